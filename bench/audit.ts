@@ -48,7 +48,7 @@ async function actMs(acts = 50_000): Promise<number> {
       clusterId: 'ab'.repeat(32) as ClusterId,
       clock: systemClock,
       log: quietLogger,
-      sealed: () => {},
+      onCheckpoint: () => {},
     },
   );
   const details = { purpose: 'any', messageHash: 'cd'.repeat(32), sessionId: 'ef'.repeat(32) };

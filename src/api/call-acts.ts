@@ -6,7 +6,7 @@
  */
 
 import { detailsOf } from '../audit/event-acts.ts';
-import type { Act, Detail, Outcome } from '../audit/row.ts';
+import type { AuditEvent, Detail, Outcome } from '../audit/row.ts';
 import { actorOf, type Grant } from '../auth/scope.ts';
 import type { BzzzError } from '../base/errors.ts';
 import { redactText } from '../system/log/redact.ts';
@@ -63,7 +63,7 @@ export const outcomeOf = (error: BzzzError | undefined): Outcome =>
  * @returns undefined for a route that only reads, or a call that is not worth a row. Strangers
  * could fill the log with theirs.
  */
-export function actOfCall(route: Route, made: CallRecord): Act | undefined {
+export function actOfCall(route: Route, made: CallRecord): AuditEvent | undefined {
   const { act } = route;
   if (act === undefined || made.granted === 'anyone') return undefined;
   const { granted, params, call, unchecked, result, error } = made;

@@ -6,7 +6,7 @@
 
 import { detailsOf } from '../audit/event-acts.ts';
 import type { READ_ACTIONS } from '../audit/recorder.ts';
-import type { Act } from '../audit/row.ts';
+import type { AuditEvent } from '../audit/row.ts';
 import { actorOf, type Grant } from '../auth/scope.ts';
 import type { RouteName } from '../base/budgets.ts';
 import type { BzzzError } from '../base/errors.ts';
@@ -38,7 +38,7 @@ export interface ReadRecord {
 }
 
 /** The row never has the content. */
-export function actOfRead(action: string, read: ReadRecord): Act {
+export function actOfRead(action: string, read: ReadRecord): AuditEvent {
   const { granted, address, id, result, error } = read;
   return {
     actor: actorOf(granted),

@@ -12,7 +12,7 @@ import {
   auditQuery,
   auditVerified,
 } from '../audit/documents.ts';
-import { scoreDocument } from '../audit/score.ts';
+import { scoreResponse } from '../audit/score.ts';
 import { matchesMember, resolveMember } from '../net/members/reference.ts';
 import type { NodeServices } from '../node/schemas/services.ts';
 import type { Route } from './route.ts';
@@ -49,7 +49,7 @@ export const auditRoutes: readonly Route[] = [
   route('GET /v1/audit/score', {
     scope: 'operate',
     doc: 'A security score from 0 to 100, and what would raise it',
-    response: scoreDocument,
+    response: scoreResponse,
     handle: ({ services }) => services.audit.score(),
   }),
   route('GET /v1/audit/part', {

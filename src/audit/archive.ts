@@ -9,26 +9,26 @@ import { peerId, time, type ViewOf } from '../base/api-schemas.ts';
 import type { ClusterId, PeerId } from '../base/brands.ts';
 import { encode } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
-import { ChainCheck } from './chain.ts';
+import { ChainVerifier } from './chain.ts';
 import type { AuditPart, AuditVerified } from './documents.ts';
 import { type AuditRow, type Head, head } from './row.ts';
-import { archiveAfter, beginningOf, openSeal, type Seal } from './seal.ts';
+import { archiveAfter, type Checkpoint, genesisHead, openCheckpoint } from './seal.ts';
 
-const first = z.object({
+const headerSchema = z.object({
   archive: z.literal('bzzz audit'),
   v: z.literal(1),
   peerId,
   clusterId: z.string(),
   begin: head,
 });
-const end = z.object({ sealedAt: time, seal: z.string() });
+const trailerSchema = z.object({ sealedAt: time, seal: z.string() });
 
 /** The maximum line length, which bounds memory if the file is not an archive. */
-const LINE = 65_536;
-const PART = 262_144;
+const MAX_LINE_LENGTH = 65_536;
+const CHUNK_LENGTH = 262_144;
 
 /** Yields the bytes of an archive, in chunks of whole lines. */
-export async function* archiveOf(
+export async function* writeArchive(
   part: AuditPart,
   rows: AsyncIterable<AuditRow>,
 ): AsyncGenerator<Uint8Array> {
@@ -37,14 +37,16 @@ export async function* archiveOf(
   const add = (document: object): void => {
     text += `${JSON.stringify(document)}\n`;
   };
-  add({ archive: 'bzzz audit', v: 1, peerId, clusterId, begin } satisfies ViewOf<typeof first>);
+  add({ archive: 'bzzz audit', v: 1, peerId, clusterId, begin } satisfies ViewOf<
+    typeof headerSchema
+  >);
   for await (const row of rows) {
     add(row);
-    if (text.length < PART) continue;
+    if (text.length < CHUNK_LENGTH) continue;
     yield Buffer.from(text);
     text = '';
   }
-  add({ sealedAt, seal } satisfies ViewOf<typeof end>);
+  add({ sealedAt, seal } satisfies ViewOf<typeof trailerSchema>);
   yield Buffer.from(text);
 }
 
@@ -54,17 +56,25 @@ export async function* archiveOf(
  */
 export async function verifyArchive(bytes: AsyncIterable<Uint8Array>): Promise<AuditVerified> {
   const lines = linesOf(bytes);
-  const { peerId, clusterId, begin } = parse(first, (await lines.next()).value, 'no audit archive');
-  const check = new ChainCheck(begin, []);
+  const { peerId, clusterId, begin } = parse(
+    headerSchema,
+    (await lines.next()).value,
+    'no audit archive',
+  );
+  const check = new ChainVerifier(begin, []);
   let last: string | undefined;
   for await (const line of lines) {
     if (last !== undefined) addLine(check, last);
     last = line;
   }
-  const { seal } = parse(end, last, 'the archive was cut: it lacks the signature at its end');
+  const { seal } = parse(
+    trailerSchema,
+    last,
+    'the archive was cut: it lacks the signature at its end',
+  );
   const cluster = clusterId as ClusterId;
-  const signed = openEnd(cluster, begin, new Uint8Array(Buffer.from(seal, 'base64')));
-  const origin = beginningOf(cluster, peerId as PeerId);
+  const signed = openTrailer(cluster, begin, new Uint8Array(Buffer.from(seal, 'base64')));
+  const origin = genesisHead(cluster, peerId as PeerId);
   if (signed?.signer !== peerId || (begin.seq === 0 && begin.hash !== origin.hash)) {
     throw new BzzzError('BAD_MESSAGE', 'the archive was changed after it was written', {
       why: 'its first line is not the one that was signed',
@@ -78,9 +88,9 @@ export async function verifyArchive(bytes: AsyncIterable<Uint8Array>): Promise<A
 /**
  * @returns undefined if the signature is invalid, or is for an archive with a different `begin`.
  */
-function openEnd(clusterId: ClusterId, begin: Head, seal: Uint8Array): Seal | undefined {
+function openTrailer(clusterId: ClusterId, begin: Head, seal: Uint8Array): Checkpoint | undefined {
   try {
-    return openSeal(clusterId, seal, { use: archiveAfter(begin) });
+    return openCheckpoint(clusterId, seal, { use: archiveAfter(begin) });
   } catch {
     // The caller reports the error.
     return undefined;
@@ -90,13 +100,13 @@ function openEnd(clusterId: ClusterId, begin: Head, seal: Uint8Array): Seal | un
 /**
  * Checks a row at the position that its own `seq` gives, so that a missing row shifts no others.
  */
-function addLine(check: ChainCheck, line: string): void {
-  const row = documentOf(line);
+function addLine(check: ChainVerifier, line: string): void {
+  const row = parseJson(line);
   const seq = typeof row === 'object' && row !== null && 'seq' in row ? row.seq : undefined;
   check.row(typeof seq === 'number' ? seq : check.next, encode(row ?? null));
 }
 
-function documentOf(line: string): unknown {
+function parseJson(line: string): unknown {
   try {
     return JSON.parse(line);
   } catch {
@@ -104,14 +114,14 @@ function documentOf(line: string): unknown {
   }
 }
 
-const NO_ARCHIVE = 'the file was altered, or is something else';
-const GIVE_ARCHIVE = 'give a file that `bzzz audit archive` wrote';
+const NOT_AN_ARCHIVE = 'the file was altered, or is something else';
+const ARCHIVE_HINT = 'give a file that `bzzz audit archive` wrote';
 
 /** @throws BAD_MESSAGE with `message`. */
-function parse<S extends z.ZodType>(schema: S, line: string | undefined, what: string) {
-  const result = schema.safeParse(documentOf(line ?? ''));
+function parse<S extends z.ZodType>(schema: S, line: string | undefined, message: string) {
+  const result = schema.safeParse(parseJson(line ?? ''));
   if (result.success) return result.data;
-  throw new BzzzError('BAD_MESSAGE', what, { why: NO_ARCHIVE, hint: GIVE_ARCHIVE });
+  throw new BzzzError('BAD_MESSAGE', message, { why: NOT_AN_ARCHIVE, hint: ARCHIVE_HINT });
 }
 
 /** @throws BAD_MESSAGE for a line that is too long. */
@@ -122,10 +132,10 @@ async function* linesOf(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<string
     const lines = (rest + decoder.decode(part, { stream: true })).split('\n');
     rest = lines.pop() ?? '';
     yield* lines;
-    if (rest.length > LINE) {
+    if (rest.length > MAX_LINE_LENGTH) {
       throw new BzzzError('BAD_MESSAGE', 'no audit archive: a line is too long', {
-        why: NO_ARCHIVE,
-        hint: GIVE_ARCHIVE,
+        why: NOT_AN_ARCHIVE,
+        hint: ARCHIVE_HINT,
       });
     }
   }

@@ -15,15 +15,15 @@ import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../base/ports.ts';
-import { type Act, encodeRow, type Head, hash, hashOf } from './row.ts';
-import { entriesFrom, FLOOR, floorOf, rowKey, sealKey } from './rows.ts';
-import { openSeal, sealHead } from './seal.ts';
+import { type AuditEvent, encodeRow, type Head, hash, hashOf } from './row.ts';
+import { checkpointKey, entriesFrom, FLOOR_KEY, floorOf, rowKey } from './rows.ts';
+import { openCheckpoint, signCheckpoint } from './seal.ts';
 
 export interface AuditLogOptions {
   /** The maximum total size of all rows. @default 256 MiB */
-  readonly roomBytes?: number;
+  readonly maxBytes?: number;
   /** The delay from the first unsigned row to the next checkpoint. @default 60,000 */
-  readonly sealMs?: number;
+  readonly checkpointMs?: number;
 }
 
 export interface AuditLogDeps {
@@ -36,7 +36,7 @@ export interface AuditLogDeps {
   readonly clock: Clock;
   readonly log: Logger;
   /** Called with each new signed checkpoint, to send it to the other members. Must not throw. */
-  readonly sealed: (seal: Uint8Array) => void;
+  readonly onCheckpoint: (checkpoint: Uint8Array) => void;
 }
 
 export interface AuditState {
@@ -54,27 +54,27 @@ export interface AuditState {
   readonly dropped: number;
 }
 
-const ROOM_BYTES = 256 * 1_048_576;
+const DEFAULT_MAX_BYTES = 256 * 1_048_576;
 /** A full log frees its capacity divided by this number. */
-const DROPPED_PART = 8;
-const SEAL_MS = 60_000;
+const DROP_DIVISOR = 8;
+const DEFAULT_CHECKPOINT_MS = 60_000;
 /**
  * Rows about signatures are batched for this long. One write for each would delay the writes that
  * other signatures depend on.
  */
-const GATHER_MS = 20;
+const BATCH_DELAY_MS = 20;
 /** The delay before retrying a failed write. */
 const RETRY_MS = 5_000;
 /** Maximum queued rows. Further events are only counted. */
-const WAITING = 4_096;
+const MAX_QUEUED = 4_096;
 /** Rows per database batch. */
-const BATCH = 512;
+const BATCH_SIZE = 512;
 /** How many checkpoints of deleted rows are kept. */
-const SEALS = 65_536;
+const MAX_OLD_CHECKPOINTS = 65_536;
 /** The bytes counted per row for its key. */
 const KEY_BYTES = 24;
 
-const HEAD = 'audit';
+const HEAD_KEY = 'audit';
 const stateSchema = z.object({
   v: z.literal(1),
   seq: field.uint,
@@ -84,31 +84,39 @@ const stateSchema = z.object({
   floor: field.uint,
 });
 
-const isSignature = ({ action }: Act): boolean => action === 'key.sign' || action === 'key.signed';
+const isSignature = ({ action }: AuditEvent): boolean =>
+  action === 'key.sign' || action === 'key.signed';
 
-interface KnownHead extends Head {
+interface SavedHead extends Head {
   readonly bytes: number;
   readonly floor: number;
   /** Whether a matching checkpoint is in the store. */
-  readonly isSealed: boolean;
+  readonly hasCheckpoint: boolean;
 }
 
 /** Loads the last checkpointed head. If it is unreadable, all rows count as unsigned. */
-async function knownHead(deps: AuditLogDeps): Promise<KnownHead | undefined> {
-  const bytes = await deps.node.get(HEAD);
+async function loadSavedHead(deps: AuditLogDeps): Promise<SavedHead | undefined> {
+  const bytes = await deps.node.get(HEAD_KEY);
   try {
-    const known = bytes && decode('head of the audit log', stateSchema, bytes, 512);
-    return known && { ...known, isSealed: await hasSeal(deps, known) };
+    const saved = bytes && decode('head of the audit log', stateSchema, bytes, 512);
+    return saved && { ...saved, hasCheckpoint: await hasCheckpoint(deps, saved) };
   } catch {
     return undefined;
   }
 }
 
-async function hasSeal({ kv, clusterId, signer }: AuditLogDeps, head: Head): Promise<boolean> {
-  const stored = await kv.get(sealKey(head.seq));
+async function hasCheckpoint(
+  { kv, clusterId, signer }: AuditLogDeps,
+  head: Head,
+): Promise<boolean> {
+  const stored = await kv.get(checkpointKey(head.seq));
   try {
-    const seal = openSeal(clusterId, stored ?? new Uint8Array());
-    return seal.signer === signer.peerId && seal.seq === head.seq && seal.hash === head.hash;
+    const checkpoint = openCheckpoint(clusterId, stored ?? new Uint8Array());
+    return (
+      checkpoint.signer === signer.peerId &&
+      checkpoint.seq === head.seq &&
+      checkpoint.hash === head.hash
+    );
   } catch {
     // The checkpoint is missing or corrupt.
     return false;
@@ -118,36 +126,36 @@ async function hasSeal({ kv, clusterId, signer }: AuditLogDeps, head: Head): Pro
 /** The write side of the audit log. `AuditReader` is the read side. */
 export class AuditLog {
   readonly #deps: AuditLogDeps;
-  readonly #roomBytes: number;
-  readonly #sealMs: number;
+  readonly #maxBytes: number;
+  readonly #checkpointMs: number;
   #head: Head;
-  #sealed: Head;
+  #checkpointed: Head;
   #floor: number;
   /** All rows up to this one have been deleted. It lags behind `#floor` during a deletion. */
   #cleared: number;
   #bytes = 0;
   /** The total size of the rows up to the last checkpoint. */
-  #sealedBytes = 0;
-  #waiting: KeyValueOp[] = [];
+  #checkpointedBytes = 0;
+  #queued: KeyValueOp[] = [];
   #lost = 0;
   /** Lost events that no `audit.lost` row has reported yet. */
-  #untold = 0;
+  #unreported = 0;
   #dropped = 0;
   #writing: Promise<void> | undefined;
   /** Whether urgent rows arrived during a write, so that another write must follow at once. */
   #isUrgent = false;
-  #retry: Cancel | undefined;
-  #soon: Cancel | undefined;
-  #timer: Cancel | undefined;
+  #retryTimer: Cancel | undefined;
+  #batchTimer: Cancel | undefined;
+  #checkpointTimer: Cancel | undefined;
   #isClosed = false;
   #upkeep: Promise<unknown> = Promise.resolve();
 
   private constructor(options: AuditLogOptions, deps: AuditLogDeps, head: Head, floor: number) {
     this.#deps = deps;
-    this.#roomBytes = options.roomBytes ?? ROOM_BYTES;
-    this.#sealMs = options.sealMs ?? SEAL_MS;
+    this.#maxBytes = options.maxBytes ?? DEFAULT_MAX_BYTES;
+    this.#checkpointMs = options.checkpointMs ?? DEFAULT_CHECKPOINT_MS;
     this.#head = head;
-    this.#sealed = head;
+    this.#checkpointed = head;
     this.#floor = this.#cleared = floor;
   }
 
@@ -158,16 +166,16 @@ export class AuditLog {
   static async open(options: AuditLogOptions, deps: AuditLogDeps): Promise<AuditLog> {
     const { kv, clusterId, signer } = deps;
     const floor = await floorOf(kv, clusterId, signer.peerId);
-    const known = await knownHead(deps);
-    const isNewer = known !== undefined && known.seq > floor.seq;
-    const { seq, hash } = isNewer && known.isSealed ? known : floor;
+    const saved = await loadSavedHead(deps);
+    const isNewer = saved !== undefined && saved.seq > floor.seq;
+    const { seq, hash } = isNewer && saved.hasCheckpoint ? saved : floor;
     const log = new AuditLog(options, deps, { seq, hash }, floor.seq);
-    const isWhole = !isNewer || (known.isSealed && (await log.#has(known)));
-    await log.#readEnd(known?.floor === floor.seq ? known : undefined);
-    const details = { unsealed: log.#head.seq - seq, ...(isWhole ? {} : { changed: true }) };
-    if (!isWhole) deps.log.error({}, 'the audit log was changed: `bzzz audit verify`');
+    const isIntact = !isNewer || (saved.hasCheckpoint && (await log.#has(saved)));
+    await log.#readEnd(saved?.floor === floor.seq ? saved : undefined);
+    const details = { unsealed: log.#head.seq - seq, ...(isIntact ? {} : { changed: true }) };
+    if (!isIntact) deps.log.error({}, 'the audit log was changed: `bzzz audit verify`');
     log.append({ actor: 'self', action: 'node.started', outcome: 'ok', details });
-    await log.seal().catch((thrown: unknown) => log.#retrySeal(thrown));
+    await log.checkpoint().catch((thrown: unknown) => log.#retryCheckpoint(thrown));
     return log;
   }
 
@@ -175,18 +183,18 @@ export class AuditLog {
    * Finds the last row and the total size of all rows.
    * @param counted undefined if a crash interrupted a deletion, which is then completed.
    */
-  async #readEnd(counted: KnownHead | undefined): Promise<void> {
-    const { seq } = this.#sealed;
+  async #readEnd(counted: SavedHead | undefined): Promise<void> {
+    const { seq } = this.#checkpointed;
     if (counted === undefined) await this.#deleteRows(this.#floor);
     const isKnown = counted !== undefined && counted.seq === seq;
-    this.#bytes = this.#sealedBytes = isKnown ? counted.bytes : 0;
+    this.#bytes = this.#checkpointedBytes = isKnown ? counted.bytes : 0;
     for await (const [at, row] of entriesFrom(
       this.#deps.kv,
       'r',
       (isKnown ? seq : this.#floor) + 1,
     )) {
       this.#bytes += row.length + KEY_BYTES;
-      if (at <= seq) this.#sealedBytes = this.#bytes;
+      if (at <= seq) this.#checkpointedBytes = this.#bytes;
       else this.#head = { seq: at, hash: hashOf(row) };
     }
   }
@@ -194,27 +202,27 @@ export class AuditLog {
   /**
    * Appends an event. It is written shortly afterwards, and from then on survives a killed process.
    */
-  append(act: Act, wallMs: number = this.#deps.clock.wallMs()): void {
-    if (this.#isClosed || this.#waiting.length >= WAITING) {
+  append(event: AuditEvent, wallMs: number = this.#deps.clock.wallMs()): void {
+    if (this.#isClosed || this.#queued.length >= MAX_QUEUED) {
       this.#lost++;
-      this.#untold++;
+      this.#unreported++;
       return;
     }
-    const { row, bytes } = encodeRow(this.#head, act, wallMs);
+    const { row, bytes } = encodeRow(this.#head, event, wallMs);
     this.#head = { seq: row.seq, hash: hashOf(bytes) };
     this.#bytes += bytes.length + KEY_BYTES;
-    this.#waiting.push({ type: 'put', key: rowKey(row.seq), value: bytes });
-    if (isSignature(act) && this.#waiting.length < BATCH) this.#writeSoon();
+    this.#queued.push({ type: 'put', key: rowKey(row.seq), value: bytes });
+    if (isSignature(event) && this.#queued.length < BATCH_SIZE) this.#writeSoon();
     else this.#writeNow();
-    this.#sealSoon();
+    this.#scheduleCheckpoint();
   }
 
   get state(): AuditState {
     return {
       last: this.#written,
       floor: this.#floor,
-      used: this.#bytes / this.#roomBytes,
-      waiting: this.#retry === undefined ? 0 : this.#waiting.length,
+      used: this.#bytes / this.#maxBytes,
+      waiting: this.#retryTimer === undefined ? 0 : this.#queued.length,
       lost: this.#lost,
       dropped: this.#dropped,
     };
@@ -224,22 +232,22 @@ export class AuditLog {
    * Writes the queued rows and signs a checkpoint that covers them.
    * @throws DISK_FAILED.
    */
-  seal(): Promise<void> {
+  checkpoint(): Promise<void> {
     return this.#inTurn(async () => {
-      this.#timer?.();
-      this.#timer = undefined;
-      await this.#makeRoom();
+      this.#checkpointTimer?.();
+      this.#checkpointTimer = undefined;
+      await this.#enforceCapacity();
       const [head, bytes] = [this.#head, this.#bytes];
       const isWritten = await this.#writeUpTo(head.seq);
-      if (!isWritten) this.#sealSoon();
-      if (!isWritten || head.seq === this.#sealed.seq) return;
-      const seal = this.#sign(head);
+      if (!isWritten) this.#scheduleCheckpoint();
+      if (!isWritten || head.seq === this.#checkpointed.seq) return;
+      const checkpoint = this.#sign(head);
       // Write the checkpoint first, so that a saved head without a checkpoint indicates tampering.
-      await this.#deps.kv.put(sealKey(head.seq), seal, { sync: true });
+      await this.#deps.kv.put(checkpointKey(head.seq), checkpoint, { sync: true });
       await this.#saveHead(head, bytes);
-      this.#sealed = head;
-      this.#sealedBytes = bytes;
-      this.#deps.sealed(seal);
+      this.#checkpointed = head;
+      this.#checkpointedBytes = bytes;
+      this.#deps.onCheckpoint(checkpoint);
     });
   }
 
@@ -262,15 +270,15 @@ export class AuditLog {
     this.#stopTimers();
     this.#writeNow();
     this.#isClosed = true;
-    await this.seal().catch((thrown: unknown) => this.#failed(thrown));
+    await this.checkpoint().catch((thrown: unknown) => this.#logFailure(thrown));
     this.#stopTimers();
   }
 
   #stopTimers(): void {
-    this.#timer?.();
-    this.#retry?.();
-    this.#soon?.();
-    this.#timer = this.#retry = this.#soon = undefined;
+    this.#checkpointTimer?.();
+    this.#retryTimer?.();
+    this.#batchTimer?.();
+    this.#checkpointTimer = this.#retryTimer = this.#batchTimer = undefined;
   }
 
   async #has({ seq, hash }: Head): Promise<boolean> {
@@ -280,24 +288,24 @@ export class AuditLog {
 
   #sign(head: Head, use?: 'floor'): Uint8Array {
     const { clusterId, signer, clock } = this.#deps;
-    return sealHead(clusterId, signer, { ...head, timeMs: clock.wallMs() }, use);
+    return signCheckpoint(clusterId, signer, { ...head, timeMs: clock.wallMs() }, use);
   }
 
   #saveHead({ seq, hash }: Head, bytes: number): Promise<void> {
     const state = { v: 1, seq, hash, bytes, floor: this.#cleared };
-    return this.#deps.node.put(HEAD, encode(state), { sync: true });
+    return this.#deps.node.put(HEAD_KEY, encode(state), { sync: true });
   }
 
-  #sealSoon(): void {
+  #scheduleCheckpoint(): void {
     if (this.#isClosed) return;
-    this.#timer ??= this.#deps.clock.after(this.#sealMs, () => {
-      this.seal().catch((thrown: unknown) => this.#retrySeal(thrown));
+    this.#checkpointTimer ??= this.#deps.clock.after(this.#checkpointMs, () => {
+      this.checkpoint().catch((thrown: unknown) => this.#retryCheckpoint(thrown));
     });
   }
 
-  #retrySeal(thrown: unknown): void {
-    this.#failed(thrown);
-    this.#sealSoon();
+  #retryCheckpoint(thrown: unknown): void {
+    this.#logFailure(thrown);
+    this.#scheduleCheckpoint();
   }
 
   /** Serializes checkpoints and deletions. */
@@ -309,21 +317,21 @@ export class AuditLog {
   }
 
   #writeSoon(): void {
-    this.#soon ??= this.#deps.clock.after(GATHER_MS, () => {
-      this.#soon = undefined;
+    this.#batchTimer ??= this.#deps.clock.after(BATCH_DELAY_MS, () => {
+      this.#batchTimer = undefined;
       this.#writeNow();
     });
   }
 
   #writeNow(): void {
-    if (this.#retry !== undefined || this.#waiting.length === 0) return;
+    if (this.#retryTimer !== undefined || this.#queued.length === 0) return;
     if (this.#writing === undefined) this.#writing = this.#write();
     else this.#isUrgent = true;
   }
 
   /** The number of the last row in the store. */
   get #written(): number {
-    return this.#head.seq - this.#waiting.length;
+    return this.#head.seq - this.#queued.length;
   }
 
   /** @returns false if the write fails. */
@@ -344,16 +352,16 @@ export class AuditLog {
     await Promise.resolve();
     this.#isUrgent = false;
     try {
-      for (let left = this.#waiting.length; left > 0; ) {
-        const rows = this.#waiting.slice(0, Math.min(left, BATCH));
+      for (let left = this.#queued.length; left > 0; ) {
+        const rows = this.#queued.slice(0, Math.min(left, BATCH_SIZE));
         await this.#deps.kv.batch(rows);
-        this.#waiting.splice(0, rows.length);
+        this.#queued.splice(0, rows.length);
         left -= rows.length;
       }
     } catch (thrown) {
-      this.#failed(thrown);
-      this.#retry = this.#deps.clock.after(RETRY_MS, () => {
-        this.#retry = undefined;
+      this.#logFailure(thrown);
+      this.#retryTimer = this.#deps.clock.after(RETRY_MS, () => {
+        this.#retryTimer = undefined;
         this.#writeNow();
       });
       return;
@@ -361,38 +369,38 @@ export class AuditLog {
       this.#writing = undefined;
     }
     if (this.#isUrgent) this.#writeNow();
-    this.#tellLost();
+    this.#reportLost();
   }
 
-  #tellLost(): void {
-    const count = this.#untold;
+  #reportLost(): void {
+    const count = this.#unreported;
     if (count === 0 || this.#isClosed) return;
-    this.#untold = 0;
+    this.#unreported = 0;
     const details = { count };
     this.append({ actor: 'self', action: 'audit.lost', outcome: 'failed', details });
   }
 
-  #failed(thrown: unknown): void {
+  #logFailure(thrown: unknown): void {
     const { code, message } = toBzzzError(thrown);
     this.#deps.log.warn({ code, hint: CHECK_DISK }, `the audit log was not written: ${message}`);
   }
 
   /** If the log is full, deletes its oldest rows and records that in a new row. */
-  async #makeRoom(): Promise<void> {
-    if (this.#bytes <= this.#roomBytes) return;
+  async #enforceCapacity(): Promise<void> {
+    if (this.#bytes <= this.#maxBytes) return;
     const { kv } = this.#deps;
-    const most = this.#bytes - this.#roomBytes + this.#roomBytes / DROPPED_PART;
+    const target = this.#bytes - this.#maxBytes + this.#maxBytes / DROP_DIVISOR;
     let through: Head | undefined;
     let size = 0;
     for await (const [seq, row] of entriesFrom(kv, 'r', this.#floor + 1)) {
-      if (size >= most || seq > this.#sealed.seq) break;
+      if (size >= target || seq > this.#checkpointed.seq) break;
       size += row.length + KEY_BYTES;
       through = { seq, hash: hashOf(row) };
     }
     if (through === undefined) return;
     const details = { from: this.#floor + 1, to: through.seq };
-    const act: Act = { actor: 'self', action: 'audit.dropped', outcome: 'ok', details };
-    this.#dropped += await this.#moveFloor(through, act);
+    const event: AuditEvent = { actor: 'self', action: 'audit.dropped', outcome: 'ok', details };
+    this.#dropped += await this.#moveFloor(through, event);
     this.#deps.log.warn(details, 'the audit log was full and gave up its oldest lines');
   }
 
@@ -400,22 +408,22 @@ export class AuditLog {
    * @param event records the reason. It is appended before the deletion, which may take a long
    * time.
    */
-  async #moveFloor(through: Head, act?: Act): Promise<number> {
+  async #moveFloor(through: Head, event?: AuditEvent): Promise<number> {
     const { kv } = this.#deps;
-    if (through.seq > this.#sealed.seq || !(await this.#has(through))) {
+    if (through.seq > this.#checkpointed.seq || !(await this.#has(through))) {
       throw new BzzzError('CONFLICT', `line ${through.seq} of the audit log cannot go`, {
         why: 'it is gone already, was changed, or was written just now',
         hint: 'see `bzzz audit verify`, then archive again',
       });
     }
     // Sign the floor first, so that missing rows are accounted for after a crash.
-    await kv.put(FLOOR, this.#sign(through, 'floor'), { sync: true });
+    await kv.put(FLOOR_KEY, this.#sign(through, 'floor'), { sync: true });
     this.#floor = through.seq;
-    if (act !== undefined) this.append(act);
+    if (event !== undefined) this.append(event);
     const count = await this.#deleteRows(through.seq);
     this.#cleared = through.seq;
-    await this.#saveHead(this.#sealed, this.#sealedBytes);
-    await this.#forgetSeals();
+    await this.#saveHead(this.#checkpointed, this.#checkpointedBytes);
+    await this.#pruneCheckpoints();
     return count;
   }
 
@@ -428,9 +436,9 @@ export class AuditLog {
       ops.push({ type: 'del', key: rowKey(seq) });
       const size = row.length + KEY_BYTES;
       this.#bytes -= size;
-      this.#sealedBytes -= size;
+      this.#checkpointedBytes -= size;
       count++;
-      if (ops.length < BATCH) continue;
+      if (ops.length < BATCH_SIZE) continue;
       await kv.batch(ops);
       ops = [];
     }
@@ -442,12 +450,13 @@ export class AuditLog {
    * Deletes the oldest checkpoints. They outlive their rows, because they prove what those rows
    * were.
    */
-  async #forgetSeals(): Promise<void> {
+  async #pruneCheckpoints(): Promise<void> {
     const { kv } = this.#deps;
     const old: KeyValueOp[] = [];
     for await (const [seq] of entriesFrom(kv, 's', 0)) {
-      if (seq <= this.#floor) old.push({ type: 'del', key: sealKey(seq) });
+      if (seq <= this.#floor) old.push({ type: 'del', key: checkpointKey(seq) });
     }
-    if (old.length > SEALS) await kv.batch(old.slice(0, old.length - SEALS));
+    if (old.length > MAX_OLD_CHECKPOINTS)
+      await kv.batch(old.slice(0, old.length - MAX_OLD_CHECKPOINTS));
   }
 }

@@ -35,8 +35,8 @@ export interface Audit {
 export async function openAudit({ store, ...deps }: AuditDeps): Promise<Audit> {
   const kv = store.sub('audit');
   const witness = new Witness({ ...deps, kv, self: deps.signer.peerId });
-  const sealed = (seal: Uint8Array): void => witness.tell(seal);
-  const log = await AuditLog.open({}, { ...deps, kv, node: store.sub('node'), sealed });
+  const onCheckpoint = (checkpoint: Uint8Array): void => witness.broadcast(checkpoint);
+  const log = await AuditLog.open({}, { ...deps, kv, node: store.sub('node'), onCheckpoint });
   const reader = new AuditReader({ ...deps, kv, log, witness });
   const close = async (): Promise<void> => {
     await witness.idle();

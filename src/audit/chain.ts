@@ -27,10 +27,10 @@ export interface Proof extends Head {
 }
 
 /** At most this many faults are reported. */
-const FAULTS = 100;
+const MAX_FAULTS = 100;
 
 /** The result of verifying all rows. */
-export interface Checked {
+export interface ChainResult {
   readonly faults: readonly Fault[];
   readonly rows: number;
   readonly first: number;
@@ -38,7 +38,7 @@ export interface Checked {
 }
 
 /** Verifies one log. Call `row` for each row in order, and then `end`. */
-export class ChainCheck {
+export class ChainVerifier {
   readonly #proofs = new Map<number, Proof[]>();
   readonly #faults: Fault[] = [];
   readonly #blamed = new Set<number>();
@@ -46,7 +46,7 @@ export class ChainCheck {
   #head: Head;
   #rows = 0;
   /** The current run of consecutive rows whose `prev` does not match the previous row's hash. */
-  #torn: { readonly from: number; readonly to: number } | undefined;
+  #brokenLinks: { readonly from: number; readonly to: number } | undefined;
   /** The number of the last row that matched a checkpoint. */
   #proven: number;
   /** The first checkpoint that did not match its row. `after` is the last row that matched one. */
@@ -83,9 +83,9 @@ export class ChainCheck {
     }
     const isNext = at === seq + 1;
     const row = read(bytes);
-    const isTorn = isNext && row?.seq === at && row.prev !== this.#head.hash;
-    if (isTorn) this.#torn = { from: this.#torn?.from ?? at, to: at };
-    else this.#settle();
+    const isBroken = isNext && row?.seq === at && row.prev !== this.#head.hash;
+    if (isBroken) this.#brokenLinks = { from: this.#brokenLinks?.from ?? at, to: at };
+    else this.#reportBrokenLinks();
     if (!isNext) this.#add({ line: seq + 1, to: at - 1, what: 'missing' });
     if (row === undefined) this.#blame(at, 'unreadable');
     else if (row.seq !== at) this.#blame(at, 'moved');
@@ -98,10 +98,10 @@ export class ChainCheck {
    * Finishes the verification.
    * @param proof a checkpoint of the last row, if it was not known earlier.
    */
-  end(proof?: Proof): Checked {
+  end(proof?: Proof): ChainResult {
     if (proof !== undefined) this.#proofs.set(proof.seq, [proof]);
     if (proof?.seq === this.#head.seq) this.#compare([proof]);
-    this.#settle();
+    this.#reportBrokenLinks();
     const { seq } = this.#head;
     const later = [...this.#proofs.values()].flat().filter((proof) => proof.seq > seq);
     const newest = later.reduce<Proof | undefined>(
@@ -127,10 +127,10 @@ export class ChainCheck {
    * row's link, and also its own if its `prev` was changed. The row before several broken links may
    * therefore be intact, but it is reported too.
    */
-  #settle(): void {
-    if (this.#torn === undefined) return;
-    const { from, to } = this.#torn;
-    this.#torn = undefined;
+  #reportBrokenLinks(): void {
+    if (this.#brokenLinks === undefined) return;
+    const { from, to } = this.#brokenLinks;
+    this.#brokenLinks = undefined;
     // If the first row's link is broken, that row was rewritten or belongs to another log.
     const line = Math.max(from - 1, this.#begin.seq + 1);
     // No link covers the last row, but a checkpoint may show that it changed.
@@ -139,7 +139,7 @@ export class ChainCheck {
       this.#blame(line, 'changed');
       return;
     }
-    for (let seq = line; seq <= last; seq++) this.#clear(seq);
+    for (let seq = line; seq <= last; seq++) this.#markBlamed(seq);
     this.#add({ line, to: last, what: 'changed' });
   }
 
@@ -153,18 +153,18 @@ export class ChainCheck {
 
   #blame(line: number, what: Fault['what']): void {
     if (this.#blamed.has(line) || line <= this.#begin.seq) return;
-    this.#clear(line);
+    this.#markBlamed(line);
     this.#add({ line, what });
   }
 
   /** Marks a row as reported. Its mismatch with a checkpoint has the same cause, so drop that. */
-  #clear(line: number): void {
+  #markBlamed(line: number): void {
     this.#blamed.add(line);
     if (this.#contradiction?.seq === line) this.#contradiction = undefined;
   }
 
   #add(fault: Fault): void {
-    if (this.#faults.length < FAULTS) this.#faults.push(fault);
+    if (this.#faults.length < MAX_FAULTS) this.#faults.push(fault);
   }
 }
 

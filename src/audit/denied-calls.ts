@@ -5,10 +5,11 @@
 import type { AuditPage, AuditQuery } from './documents.ts';
 
 /** At most this many recent refusals are counted per user. */
-const NEWEST = 200;
+const MAX_PER_USER = 200;
 
 /** An operator's denial of a signature rejects the request, not the caller's access. */
-const isNo = ({ details }: AuditPage['rows'][number]): boolean => details?.rule === 'approval';
+const isOperatorDenial = ({ details }: AuditPage['rows'][number]): boolean =>
+  details?.rule === 'approval';
 
 /**
  * Counts the refused calls of this host's users since an ISO 8601 time.
@@ -20,8 +21,8 @@ export async function deniedCalls(
 ): Promise<number> {
   const pages = await Promise.all(
     ['owner', 'group'].map((actor) =>
-      reader.page({ actor, outcome: 'refused', since, limit: NEWEST }),
+      reader.page({ actor, outcome: 'refused', since, limit: MAX_PER_USER }),
     ),
   );
-  return pages.flatMap(({ rows }) => rows.filter((row) => !isNo(row))).length;
+  return pages.flatMap(({ rows }) => rows.filter((row) => !isOperatorDenial(row))).length;
 }

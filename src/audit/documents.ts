@@ -8,7 +8,7 @@ import { fault } from './chain.ts';
 import { auditRow, hash, head, OUTCOMES } from './row.ts';
 
 /** Maximum rows per response. */
-const PAGE = 1_000;
+const MAX_PAGE_SIZE = 1_000;
 
 const number = z
   .string()
@@ -25,7 +25,9 @@ export const auditQuery = z.strictObject({
   peer: text(128).optional(),
   address: text(1_024).optional(),
   outcome: z.enum(OUTCOMES).optional(),
-  limit: number.refine((n) => n >= 1 && n <= PAGE, { message: `1 to ${PAGE}` }).optional(),
+  limit: number
+    .refine((n) => n >= 1 && n <= MAX_PAGE_SIZE, { message: `1 to ${MAX_PAGE_SIZE}` })
+    .optional(),
   /** Return the rows after this one. If omitted, the newest rows are returned. */
   after: number.optional(),
 });

@@ -3,12 +3,12 @@
  * events are audited, and which of their fields are recorded.
  * @module
  */
-import type { Act, Detail, Outcome } from './row.ts';
+import type { AuditEvent, Detail, Outcome } from './row.ts';
 
 type Data = Readonly<Record<string, unknown>>;
 
 /** The session metadata for the audit log. It never includes the message or a share. */
-export interface SessionFacts {
+export interface SessionMetadata {
   /** The audit action for this kind of session, such as `key.signed`. */
   readonly action: string;
   readonly requester: string;
@@ -21,7 +21,7 @@ export interface SessionFacts {
 }
 
 /** How one kind of node event maps to an audit event. */
-interface Shape {
+interface Mapping {
   /** @default ok */
   readonly outcome?: Outcome;
   /** The event fields to copy into `details`, if present. */
@@ -32,13 +32,13 @@ interface Shape {
   readonly key?: string;
 }
 
-const ofKey = (...details: readonly string[]): Shape => ({
+const keyMapping = (...details: readonly string[]): Mapping => ({
   key: 'name',
   details: ['keyId', 'epoch', ...details],
 });
 
 /** The audited node events. Sessions and protocol violations are handled separately. */
-const ACTS: Readonly<Record<string, Shape>> = {
+const AUDITED: Readonly<Record<string, Mapping>> = {
   'author.forked': { outcome: 'failed', peer: 'peerId', details: ['address', 'versions'] },
   'backend.switched': { details: ['component', 'command', 'from', 'to', 'percent', 'by'] },
   'config.refused': { outcome: 'refused', details: ['code', 'message'] },
@@ -48,21 +48,21 @@ const ACTS: Readonly<Record<string, Shape>> = {
   'identity.copied': { outcome: 'failed', peer: 'peerId' },
   'join.refused': { outcome: 'refused', details: ['code', 'message'] },
   'key.brought': { key: 'name' },
-  'key.change': ofKey('state', 'answer', 'sessionId', 'reason'),
-  'key.conflict': { ...ofKey('configHash', 'peerHash'), outcome: 'refused', peer: 'from' },
-  'key.created': ofKey('sessionId'),
-  'key.trusted': ofKey('configHash', 'replaced'),
-  'key.forgotten': ofKey('creator', 'count'),
-  'key.lost': { ...ofKey(), outcome: 'failed' },
-  'key.refreshed': ofKey('threshold', 'holders', 'sessionId'),
-  'key.repaired': ofKey('sessionId'),
-  'key.retired': ofKey('by'),
-  'key.share-expired': ofKey(),
-  'key.share-exported': ofKey(),
-  'key.share-taken': ofKey(),
-  'key.stale': { ...ofKey(), outcome: 'failed' },
-  'key.started': ofKey(),
-  'key.stopped': ofKey(),
+  'key.change': keyMapping('state', 'answer', 'sessionId', 'reason'),
+  'key.conflict': { ...keyMapping('configHash', 'peerHash'), outcome: 'refused', peer: 'from' },
+  'key.created': keyMapping('sessionId'),
+  'key.trusted': keyMapping('configHash', 'replaced'),
+  'key.forgotten': keyMapping('creator', 'count'),
+  'key.lost': { ...keyMapping(), outcome: 'failed' },
+  'key.refreshed': keyMapping('threshold', 'holders', 'sessionId'),
+  'key.repaired': keyMapping('sessionId'),
+  'key.retired': keyMapping('by'),
+  'key.share-expired': keyMapping(),
+  'key.share-exported': keyMapping(),
+  'key.share-taken': keyMapping(),
+  'key.stale': { ...keyMapping(), outcome: 'failed' },
+  'key.started': keyMapping(),
+  'key.stopped': keyMapping(),
   'leader.changed': { peer: 'leader', details: ['term', 'trigger'] },
   'leader.deposed': { details: ['term', 'trigger'] },
   'leader.elected': { peer: 'leader', details: ['term', 'epoch', 'trigger', 'votes'] },
@@ -111,13 +111,13 @@ const textOf = (value: unknown): string | undefined =>
   typeof value === 'string' ? value : undefined;
 
 /** The one-line summary of the message to be signed, if the event has one. */
-const whatOf = ({ what }: Data): Record<string, Detail> =>
+const summaryOf = ({ what }: Data): Record<string, Detail> =>
   typeof what === 'object' && what !== null && 'text' in what
     ? detailsOf({ what: what.text }, ['what'])
     : {};
 
 /** The audit outcome for each event that ends a session. */
-const ENDS: Readonly<Record<string, Outcome>> = {
+const SESSION_OUTCOMES: Readonly<Record<string, Outcome>> = {
   'session.completed': 'ok',
   'session.refused': 'refused',
   'session.failed': 'failed',
@@ -129,27 +129,27 @@ const ENDS: Readonly<Record<string, Outcome>> = {
  * @param lookup returns the metadata of a session.
  * @returns undefined if the event is not audited.
  */
-export function actOfEvent(
+export function toAuditEvent(
   kind: string,
   data: Data,
-  facts: (sessionId: string) => SessionFacts | undefined,
-): Act | undefined {
-  const end = ENDS[kind];
-  if (end !== undefined) return sessionAct(end, data, facts);
+  lookup: (sessionId: string) => SessionMetadata | undefined,
+): AuditEvent | undefined {
+  const end = SESSION_OUTCOMES[kind];
+  if (end !== undefined) return sessionEndEvent(end, data, lookup);
   if (kind === 'session.approval') {
-    return answerAct({ ...data, keyId: facts(String(data.sessionId))?.keyId });
+    return approvalEvent({ ...data, keyId: lookup(String(data.sessionId))?.keyId });
   }
-  const shape = Object.hasOwn(ACTS, kind) ? ACTS[kind] : undefined;
-  if (shape === undefined) return undefined;
-  const peer = textOf(data[shape.peer ?? '']);
-  const key = textOf(data[shape.key ?? '']);
+  const mapping = Object.hasOwn(AUDITED, kind) ? AUDITED[kind] : undefined;
+  if (mapping === undefined) return undefined;
+  const peer = textOf(data[mapping.peer ?? '']);
+  const key = textOf(data[mapping.key ?? '']);
   return {
     actor: 'self',
     action: kind,
     ...(key === undefined ? {} : { key }),
     ...(peer === undefined ? {} : { peer }),
-    outcome: shape.outcome ?? 'ok',
-    details: detailsOf(data, shape.details ?? []),
+    outcome: mapping.outcome ?? 'ok',
+    details: detailsOf(data, mapping.details ?? []),
   };
 }
 
@@ -157,32 +157,32 @@ export function actOfEvent(
  * Audits the end of a session on this host. Events with an `author` are other hosts' reports, and
  * are skipped.
  */
-function sessionAct(
+function sessionEndEvent(
   outcome: Outcome,
   data: Data,
-  facts: (sessionId: string) => SessionFacts | undefined,
-): Act | undefined {
+  lookup: (sessionId: string) => SessionMetadata | undefined,
+): AuditEvent | undefined {
   const sessionId = textOf(data.sessionId);
   if (sessionId === undefined || data.author !== undefined) return undefined;
-  const known = facts(sessionId);
+  const known = lookup(sessionId);
   if (known === undefined) return undefined;
-  const { action, requester, key, ...more } = known;
+  const { action, requester, key, ...rest } = known;
   return {
     actor: requester,
     action,
     ...(key === undefined ? {} : { key }),
     outcome,
     details: {
-      ...detailsOf(more, ['keyId', 'purpose', 'messageHash']),
-      ...whatOf(data),
+      ...detailsOf(rest, ['keyId', 'purpose', 'messageHash']),
+      ...summaryOf(data),
       ...detailsOf(data, ['sessionId', 'code', 'message', 'culprits']),
-      ...detailsOf(more, ['meta']),
+      ...detailsOf(rest, ['meta']),
     },
   };
 }
 
 /** Audits the local operator's approval or denial of a signing request. */
-function answerAct(data: Data): Act | undefined {
+function approvalEvent(data: Data): AuditEvent | undefined {
   const { state } = data;
   if (state !== 'approved' && state !== 'denied') return undefined;
   const key = textOf(data.key);
@@ -195,12 +195,12 @@ function answerAct(data: Data): Act | undefined {
     outcome: 'ok',
     details: {
       ...detailsOf(data, ['keyId', 'sessionId', 'purpose', 'messageHash', 'reason']),
-      ...whatOf(data),
+      ...summaryOf(data),
       ...detailsOf(data, ['meta']),
     },
   };
 }
 
 /** Whether this kind of event is listed, as either audited or not audited. */
-export const isDecided = (kind: string): boolean =>
-  kind in ACTS || kind in NOT_AUDITED || kind.replace(/\..*/, '.*') in NOT_AUDITED;
+export const isClassified = (kind: string): boolean =>
+  kind in AUDITED || kind in NOT_AUDITED || kind.replace(/\..*/, '.*') in NOT_AUDITED;

@@ -7,8 +7,8 @@
  */
 
 /** When a checkpoint was received, by this host's wall clock. */
-export interface Heard {
-  readonly heardAtMs: number;
+export interface Received {
+  readonly receivedAtMs: number;
 }
 
 const NEWEST = 16;
@@ -17,22 +17,25 @@ const DAY_MS = 24 * HOUR_MS;
 const DAYS = 90;
 
 /** The most checkpoints that {@link checkpointsToPrune} leaves for one member. */
-export const MOST_KEPT = NEWEST + 24 + 1 + DAYS + 1;
+export const MAX_KEPT = NEWEST + 24 + 1 + DAYS + 1;
 
 /**
  * @param checkpoints in order of receipt.
  * @returns those that may be deleted.
  */
-export function toForget<S extends Heard>(seals: readonly S[], nowMs: number): readonly S[] {
-  const slots = new Set<string>();
-  return seals.filter((seal, i) => {
-    const ageMs = nowMs - seal.heardAtMs;
-    const slotsOfSeal = [
-      ...(ageMs < DAY_MS ? [`h${Math.floor(seal.heardAtMs / HOUR_MS)}`] : []),
-      ...(ageMs < DAYS * DAY_MS ? [`d${Math.floor(seal.heardAtMs / DAY_MS)}`] : []),
+export function checkpointsToPrune<S extends Received>(
+  checkpoints: readonly S[],
+  nowMs: number,
+): readonly S[] {
+  const buckets = new Set<string>();
+  return checkpoints.filter((checkpoint, i) => {
+    const ageMs = nowMs - checkpoint.receivedAtMs;
+    const ownBuckets = [
+      ...(ageMs < DAY_MS ? [`h${Math.floor(checkpoint.receivedAtMs / HOUR_MS)}`] : []),
+      ...(ageMs < DAYS * DAY_MS ? [`d${Math.floor(checkpoint.receivedAtMs / DAY_MS)}`] : []),
     ];
-    const isFirst = slotsOfSeal.some((slot) => !slots.has(slot));
-    for (const slot of slotsOfSeal) slots.add(slot);
-    return !isFirst && i < seals.length - NEWEST;
+    const isFirst = ownBuckets.some((bucket) => !buckets.has(bucket));
+    for (const bucket of ownBuckets) buckets.add(bucket);
+    return !isFirst && i < checkpoints.length - NEWEST;
   });
 }

@@ -5,7 +5,7 @@
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
-import type { Act } from './row.ts';
+import type { AuditEvent } from './row.ts';
 
 export interface KeyIdentity {
   readonly name: string;
@@ -15,7 +15,7 @@ export interface KeyIdentity {
 /** Looks up the keys and sessions that this host knows. */
 export interface KeyDirectory {
   /** The keys that have exactly this name or id. */
-  exactly(reference: string): readonly KeyIdentity[];
+  byNameOrId(reference: string): readonly KeyIdentity[];
   all(): readonly KeyIdentity[];
   /** The key of a session, given the session's id or a unique prefix of it. */
   ofSession(id: string): Partial<KeyIdentity> | undefined;
@@ -43,17 +43,20 @@ const SESSION_DETAIL: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** Returns as much as is known about the key that a row refers to. */
-function keyOf({ action, key, details = {} }: Act, keys: KeyDirectory): Partial<KeyIdentity> {
+function keyOf(
+  { action, key, details = {} }: AuditEvent,
+  keys: KeyDirectory,
+): Partial<KeyIdentity> {
   const { keyId } = details;
   if (typeof keyId === 'string') {
-    const name = key ?? keys.exactly(keyId)[0]?.name;
+    const name = key ?? keys.byNameOrId(keyId)[0]?.name;
     return name === undefined ? { keyId } : { name, keyId };
   }
   if (key === undefined) {
     const session = details[SESSION_DETAIL.get(action) ?? ''];
     return (typeof session === 'string' ? keys.ofSession(session) : undefined) ?? {};
   }
-  let found = keys.exactly(key);
+  let found = keys.byNameOrId(key);
   if (found.length === 0 && PARTIAL_ID.test(key.toLowerCase())) {
     found = keys.all().filter((one) => abbreviates(key, one.keyId));
   }
@@ -65,14 +68,14 @@ function keyOf({ action, key, details = {} }: Act, keys: KeyDirectory): Partial<
 const CREATING: readonly string[] = ['key.brought', 'session.keygen'];
 
 /** Returns the event with its key's name in `key`, and the key's id in `details.keyId`. */
-export function withKeyIdentity(act: Act, keys: KeyDirectory): Act {
-  if (CREATING.includes(act.action)) return act;
-  const { name, keyId } = keyOf(act, keys);
+export function withKeyIdentity(event: AuditEvent, keys: KeyDirectory): AuditEvent {
+  if (CREATING.includes(event.action)) return event;
+  const { name, keyId } = keyOf(event, keys);
   return {
-    ...act,
+    ...event,
     ...(name === undefined ? {} : { key: name }),
     // Put the id first, because an oversized row loses its last details.
-    ...(keyId === undefined ? {} : { details: { keyId, ...act.details } }),
+    ...(keyId === undefined ? {} : { details: { keyId, ...event.details } }),
   };
 }
 
@@ -80,7 +83,7 @@ export function withKeyIdentity(act: Act, keys: KeyDirectory): Act {
 export interface KeyFilter {
   /** The encoded bytes of a matching row contain at least one of these strings. */
   readonly texts: readonly string[];
-  readonly matches: (row: Act) => boolean;
+  readonly matches: (row: AuditEvent) => boolean;
 }
 
 /**
@@ -105,9 +108,9 @@ export function keyFilter(
     });
   }
   const names = new Set([reference, ...wanted.map(({ name }) => name)]);
-  const isName = new Set(known.map(({ name }) => name));
+  const knownNames = new Set(known.map(({ name }) => name));
   const isWanted = (text: string): boolean =>
-    names.has(text) || (!isName.has(text) && [...ids].some((id) => abbreviates(text, id)));
+    names.has(text) || (!knownNames.has(text) && [...ids].some((id) => abbreviates(text, id)));
   const starts = [...ids].flatMap((id) => [id.slice(0, 4), id.slice(0, 4).toUpperCase()]);
   return {
     texts: [...names, ...starts, ...SESSION_DETAIL.keys()],

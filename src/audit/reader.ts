@@ -8,13 +8,13 @@ import type { ClusterId } from '../base/brands.ts';
 import { openEnvelope, readStoredEnvelope } from '../base/envelope.ts';
 import type { Clock, KeyValue, Signer } from '../base/ports.ts';
 import type { AuditLog } from './audit-log.ts';
-import { ChainCheck, type Fault, type Proof } from './chain.ts';
+import { ChainVerifier, type Fault, type Proof } from './chain.ts';
 import type { AuditPage, AuditPart, AuditQuery, AuditVerified } from './documents.ts';
 import { type AuditFilter, matches, mayMatch } from './filter.ts';
 import { type KeyDirectory, type KeyIdentity, keyFilter } from './key-references.ts';
 import { type AuditRow, decodeRow, type Head, hashOf } from './row.ts';
-import { blocksBefore, entriesFrom, floorOf, type Stored } from './rows.ts';
-import { archiveAfter, openSeal, sealHead } from './seal.ts';
+import { blocksBefore, entriesFrom, floorOf, type StoredRow } from './rows.ts';
+import { archiveAfter, openCheckpoint, signCheckpoint } from './seal.ts';
 import type { Witness } from './witness.ts';
 
 export interface AuditReaderDeps {
@@ -23,20 +23,20 @@ export interface AuditReaderDeps {
   readonly signer: Signer;
   readonly clock: Clock;
   readonly log: AuditLog;
-  readonly witness: Pick<Witness, 'ask'>;
+  readonly witness: Pick<Witness, 'collect'>;
   readonly keys: KeyDirectory;
 }
 
-const PAGE = 50;
+const DEFAULT_PAGE_SIZE = 50;
 /**
  * Clocks can be set back, so a backward scan stops only at a block this much older than `since`.
  */
-const CLOCK_MS = 3_600_000;
+const CLOCK_SLACK_MS = 3_600_000;
 /** How many of the newest local checkpoints have their signatures verified. */
-const CHECKED = 64;
+const VERIFIED_CHECKPOINTS = 64;
 
 /** Skips an unreadable row. `verify` reports it. */
-function read([, bytes]: Stored): readonly AuditRow[] {
+function read([, bytes]: StoredRow): readonly AuditRow[] {
   try {
     return [decodeRow(bytes)];
   } catch {
@@ -62,7 +62,7 @@ export class AuditReader {
    * @throws CONFLICT if `key` is a prefix of several key ids.
    */
   async page(query: AuditQuery): Promise<AuditPage> {
-    const { since, until, limit = PAGE, after, key, ...fields } = query;
+    const { since, until, limit = DEFAULT_PAGE_SIZE, after, key, ...fields } = query;
     const { keys } = this.#deps;
     const filter: AuditFilter = {
       ...fields,
@@ -79,18 +79,18 @@ export class AuditReader {
    */
   async verify(since = 0): Promise<AuditVerified> {
     const { log, signer, witness } = this.#deps;
-    await log.seal();
-    const { proofs, witnesses } = await witness.ask();
-    const told = proofs.filter(({ timeMs }) => timeMs >= since);
+    await log.checkpoint();
+    const { proofs, witnesses } = await witness.collect();
+    const witnessed = proofs.filter(({ timeMs }) => timeMs >= since);
     const own = await this.#ownProofs();
     for (;;) {
       const floor = await this.#floor();
-      const check = new ChainCheck(floor, [...own, ...told]);
+      const check = new ChainVerifier(floor, [...own, ...witnessed]);
       for await (const [seq, bytes] of this.#rowsAfter(floor.seq)) check.row(seq, bytes);
       // Start over if a full log dropped rows in the meantime.
       if ((await this.#floor()).seq !== floor.seq) continue;
       const checked = check.end();
-      const faults = [...denied(told, own, floor), ...checked.faults];
+      const faults = [...rewrittenBelowFloor(witnessed, own, floor), ...checked.faults];
       return { valid: faults.length === 0, peerId: signer.peerId, ...checked, faults, witnesses };
     }
   }
@@ -98,19 +98,19 @@ export class AuditReader {
   /** Selects the rows from before `beforeMs` for an archive, and signs that range. */
   async part(beforeMs: number): Promise<AuditPart> {
     const { clusterId, signer, clock, log } = this.#deps;
-    await log.seal();
+    await log.checkpoint();
     const begin = await this.#floor();
     const timeMs = clock.wallMs();
-    let last: Stored | undefined;
+    let last: StoredRow | undefined;
     for await (const stored of this.#rowsAfter(begin.seq)) {
       const [row] = read(stored);
-      const madeMs = row === undefined ? 0 : Date.parse(row.time);
-      if (madeMs < beforeMs) last = stored;
+      const rowMs = row === undefined ? 0 : Date.parse(row.time);
+      if (rowMs < beforeMs) last = stored;
       // Rows dated in the future, by a clock that was ahead, must not block archiving later rows.
-      else if (madeMs <= timeMs) break;
+      else if (rowMs <= timeMs) break;
     }
     const end = last === undefined ? begin : { seq: last[0], hash: hashOf(last[1]) };
-    const signed = sealHead(clusterId, signer, { ...end, timeMs }, archiveAfter(begin));
+    const signed = signCheckpoint(clusterId, signer, { ...end, timeMs }, archiveAfter(begin));
     const seal = Buffer.from(signed).toString('base64');
     const sealedAt = new Date(timeMs).toISOString();
     return { peerId: signer.peerId, clusterId, begin, end, seal, sealedAt };
@@ -133,27 +133,27 @@ export class AuditReader {
   async #newest(filter: AuditFilter, limit: number): Promise<AuditPage> {
     const { kv, log } = this.#deps;
     const { last, floor } = log.state;
-    const may = mayMatch(filter);
+    const prefilter = mayMatch(filter);
     const found: AuditRow[] = [];
     for await (const block of blocksBefore(kv, last, floor)) {
-      const rows = block.filter(([, bytes]) => may(bytes)).flatMap(read);
+      const rows = block.filter(([, bytes]) => prefilter(bytes)).flatMap(read);
       found.unshift(...rows.filter((row) => matches(row, filter)));
       // A host without an RTC battery starts each run in 1970, so check both ends of the block.
       const ends = [...block.slice(0, 1), ...block.slice(-1)].flatMap(read);
       const newestMs = Math.max(...ends.map(({ time }) => Date.parse(time)));
-      const isOlder = ends.length > 0 && newestMs < (filter.sinceMs ?? 0) - CLOCK_MS;
+      const isOlder = ends.length > 0 && newestMs < (filter.sinceMs ?? 0) - CLOCK_SLACK_MS;
       if (found.length >= limit || isOlder) break;
     }
     return { rows: found.slice(-limit), next: last };
   }
 
   async #after(after: number, filter: AuditFilter, limit: number): Promise<AuditPage> {
-    const may = mayMatch(filter);
+    const prefilter = mayMatch(filter);
     const rows: AuditRow[] = [];
     let next = after;
     for await (const [seq, bytes] of this.#rowsAfter(after)) {
       next = seq;
-      if (!may(bytes)) continue;
+      if (!prefilter(bytes)) continue;
       rows.push(...read([seq, bytes]).filter((row) => matches(row, filter)));
       if (rows.length >= limit) break;
     }
@@ -164,7 +164,7 @@ export class AuditReader {
    * Yields the rows that are stored now. Rows written during the scan are excluded, because the
    * scan might see only some of them.
    */
-  async *#rowsAfter(seq: number): AsyncGenerator<Stored> {
+  async *#rowsAfter(seq: number): AsyncGenerator<StoredRow> {
     const { kv, log } = this.#deps;
     const { last } = log.state;
     for await (const stored of entriesFrom(kv, 'r', seq + 1)) {
@@ -184,12 +184,13 @@ export class AuditReader {
    */
   async #ownProofs(): Promise<readonly Proof[]> {
     const { kv, clusterId } = this.#deps;
-    const seals: Uint8Array[] = [];
-    for await (const [, bytes] of entriesFrom(kv, 's', 0)) seals.push(bytes);
-    return seals.flatMap((bytes, i) => {
-      const open = i < seals.length - CHECKED ? readStoredEnvelope : openEnvelope;
+    const checkpoints: Uint8Array[] = [];
+    for await (const [, bytes] of entriesFrom(kv, 's', 0)) checkpoints.push(bytes);
+    return checkpoints.flatMap((bytes, i) => {
+      const open =
+        i < checkpoints.length - VERIFIED_CHECKPOINTS ? readStoredEnvelope : openEnvelope;
       try {
-        const { signer, seq, hash, timeMs } = openSeal(clusterId, bytes, { open });
+        const { signer, seq, hash, timeMs } = openCheckpoint(clusterId, bytes, { open });
         return signer === this.#deps.signer.peerId ? [{ seq, hash, timeMs }] : [];
       } catch {
         return [];
@@ -202,10 +203,14 @@ export class AuditReader {
  * Checks the rows below the floor, of which only the checkpoints remain. If a witness holds a
  * different checkpoint for such a row, the log was rewritten before that row was removed.
  */
-function denied(told: readonly Proof[], own: readonly Proof[], floor: Head): readonly Fault[] {
+function rewrittenBelowFloor(
+  witnessed: readonly Proof[],
+  own: readonly Proof[],
+  floor: Head,
+): readonly Fault[] {
   const [oldest] = own;
   const known = new Map(own.map(({ seq, hash }) => [seq, hash]));
-  const other = told.find(
+  const other = witnessed.find(
     ({ seq, hash }) => seq <= floor.seq && seq >= (oldest?.seq ?? 0) && known.get(seq) !== hash,
   );
   if (other === undefined) return [];

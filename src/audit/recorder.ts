@@ -26,13 +26,13 @@ import { Allowance } from '../system/limits/allowance.ts';
 import { currentSender, OWNER } from '../system/limits/sender.ts';
 import type { EventLog } from '../system/log/events.ts';
 import type { AuditLog } from './audit-log.ts';
-import { actOfEvent, detailsOf, type SessionFacts } from './event-acts.ts';
+import { detailsOf, type SessionMetadata, toAuditEvent } from './event-acts.ts';
 import { type KeyDirectory, withKeyIdentity } from './key-references.ts';
-import type { Act } from './row.ts';
-import { PAUSE_MS, type ViolationKind, Violations } from './violations.ts';
+import type { AuditEvent } from './row.ts';
+import { REPORT_INTERVAL_MS, type ViolationKind, Violations } from './violations.ts';
 
 /** Maximum events buffered before the log exists. Further events are only counted. */
-const WAITING = 1_024;
+const MAX_BUFFERED = 1_024;
 
 /** The rows that one sender can cause per ten minutes. */
 export const AUDIT_ROWS = {
@@ -66,7 +66,7 @@ const AGREED: ReadonlySet<string> = new Set([
   'session.repair',
 ]);
 
-const isAgreed = ({ action, outcome, details }: Act): boolean =>
+const isAgreed = ({ action, outcome, details }: AuditEvent): boolean =>
   outcome === 'ok' &&
   (AGREED.has(action) || (action === 'key.change' && details?.state === 'done'));
 
@@ -108,13 +108,13 @@ const LOCAL: ReadonlySet<string> = new Set([
 const isClient = (sender: string): boolean => /^(?:group$|token |page of )/.test(sender);
 
 /** Each of these follows an API call, but the session may report it outside that call's context. */
-const ANSWERS: readonly string[] = ['session.approved', 'session.denied'];
+const APPROVAL_ACTIONS: readonly string[] = ['session.approved', 'session.denied'];
 
 type Limit = Exclude<keyof typeof AUDIT_ROWS, 'reserved'>;
 
 /** Returns the allowance that an event counts against, or undefined if it is always written. */
-function limitOf(act: Act, sender: string): Limit | undefined {
-  const { action, outcome, details } = act;
+function limitOf(event: AuditEvent, sender: string): Limit | undefined {
+  const { action, outcome, details } = event;
   if (READ_ACTIONS.some((read) => read === action)) {
     return outcome === 'ok' ? 'reads' : 'failedReads';
   }
@@ -122,21 +122,21 @@ function limitOf(act: Act, sender: string): Limit | undefined {
   if (outcome !== 'ok') return 'other';
   if (details?.cached === true) return 'cached';
   if (BULK_ACTIONS.has(action)) return 'bulk';
-  if (isAgreed(act) || isClient(sender)) return undefined;
-  return ANSWERS.includes(action) ? 'answers' : 'other';
+  if (isAgreed(event) || isClient(sender)) return undefined;
+  return APPROVAL_ACTIONS.includes(action) ? 'answers' : 'other';
 }
 
 /** Refusal codes that are the requester's fault, not caused by this host's state. */
 const FORBIDDEN: readonly unknown[] = ['REFUSED_BY_POLICY', 'BAD_MESSAGE', 'UNAUTHORISED'];
 
 /** An operator's denial does not count as a violation by the requester. */
-const isForbidden = ({ actor }: Act, { code, message }: Readonly<Record<string, unknown>>) =>
+const isForbidden = ({ actor }: AuditEvent, { code, message }: Readonly<Record<string, unknown>>) =>
   actor !== 'self' && FORBIDDEN.includes(code) && !String(message).startsWith(deniedText(''));
 
 /** The parts of a running node that the recorder needs. */
 export interface RecorderTarget {
   readonly log: Pick<AuditLog, 'append'>;
-  readonly facts: (sessionId: string) => SessionFacts | undefined;
+  readonly sessionMetadata: (sessionId: string) => SessionMetadata | undefined;
   readonly keys: KeyDirectory;
 }
 
@@ -155,14 +155,14 @@ export class Recorder {
   readonly #clock: Clock;
   readonly #log: Logger;
   #target: RecorderTarget | undefined;
-  #waiting: { readonly act: Act; readonly wallMs: number }[] = [];
+  #buffered: { readonly event: AuditEvent; readonly wallMs: number }[] = [];
   #lost = 0;
 
   constructor(events: EventLog, clock: Clock, log: Logger) {
     this.#clock = clock;
     this.#log = log;
     const limits = {
-      windowMs: PAUSE_MS,
+      windowMs: REPORT_INTERVAL_MS,
       reserved: AUDIT_ROWS.reserved,
       senders: LIMITS.rosterMembers + LIMITS.tokens,
     };
@@ -185,8 +185,8 @@ export class Recorder {
     for (const allowance of Object.values(this.#allowances)) allowance.flush();
     this.#target = target;
     if (target === undefined) return;
-    for (const { act, wallMs } of this.#waiting) target.log.append(act, wallMs);
-    this.#waiting = [];
+    for (const { event, wallMs } of this.#buffered) target.log.append(event, wallMs);
+    this.#buffered = [];
     if (this.#lost === 0) return;
     const details = { count: this.#lost };
     this.#lost = 0;
@@ -194,28 +194,31 @@ export class Recorder {
   }
 
   /** Writes an event, unless its sender has used up its allowance. Never throws. */
-  record(act: Act): void {
-    const { actor, action, outcome } = act;
-    const sender = currentSender() ?? (actor === 'self' ? (act.peer ?? actor) : actor);
-    const limit = limitOf(act, sender);
+  record(event: AuditEvent): void {
+    const { actor, action, outcome } = event;
+    const sender = currentSender() ?? (actor === 'self' ? (event.peer ?? actor) : actor);
+    const limit = limitOf(event, sender);
     const report = (count: number): void =>
-      this.#write(count === 1 ? act : { ...act, details: { ...act.details, omitted: count - 1 } });
+      this.#write(
+        count === 1 ? event : { ...event, details: { ...event.details, omitted: count - 1 } },
+      );
     const kind = `${action} ${outcome}`;
-    if (limit === undefined || this.#allowances[limit].take(sender, kind, report)) this.#write(act);
+    if (limit === undefined || this.#allowances[limit].take(sender, kind, report))
+      this.#write(event);
   }
 
-  #write(act: Act): void {
+  #write(event: AuditEvent): void {
     const wallMs = this.#clock.wallMs();
     if (this.#target === undefined) {
-      if (this.#waiting.length < WAITING) this.#waiting.push({ act, wallMs });
+      if (this.#buffered.length < MAX_BUFFERED) this.#buffered.push({ event, wallMs });
       else this.#lost++;
       return;
     }
     try {
-      this.#target.log.append(withKeyIdentity(act, this.#target.keys), wallMs);
+      this.#target.log.append(withKeyIdentity(event, this.#target.keys), wallMs);
     } catch (thrown) {
       this.#log.error(
-        { action: act.action, error: errorText(thrown), hint: REPORT_IT },
+        { action: event.action, error: errorText(thrown), hint: REPORT_IT },
         'the audit log lacks a line, which could not be written',
       );
     }
@@ -243,17 +246,17 @@ export class Recorder {
   }
 
   #event(kind: string, data: Readonly<Record<string, unknown>>): void {
-    const facts = (sessionId: string) => this.#target?.facts(sessionId);
-    const act = actOfEvent(kind, data, facts);
-    if (act !== undefined) this.record(act);
+    const lookup = (sessionId: string) => this.#target?.sessionMetadata(sessionId);
+    const event = toAuditEvent(kind, data, lookup);
+    if (event !== undefined) this.record(event);
     if (kind === 'election.equivocation') {
       this.violated(data.voter as PeerId, 'votes', 'voted twice in one term');
     } else if (kind === 'session.progress' && data.event === 'culprit') {
       const peer = data.peerId ?? data.party;
       const reason = String(data.fault ?? data.crime ?? 'a false share');
       if (typeof peer === 'string') this.violated(peer as PeerId, 'shares', reason);
-    } else if (kind === 'session.refused' && act !== undefined && isForbidden(act, data)) {
-      this.violated(act.actor as PeerId, 'requests', String(data.message));
+    } else if (kind === 'session.refused' && event !== undefined && isForbidden(event, data)) {
+      this.violated(event.actor as PeerId, 'requests', String(data.message));
     }
   }
 }

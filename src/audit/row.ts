@@ -36,7 +36,7 @@ export const auditRow = z.strictObject({
 export type AuditRow = ViewOf<typeof auditRow>;
 
 /** An auditable event, before it is appended to the log. */
-export type Act = Omit<AuditRow, 'seq' | 'prev' | 'time'>;
+export type AuditEvent = Omit<AuditRow, 'seq' | 'prev' | 'time'>;
 
 /** The head of a chain: the number and hash of its last row. */
 export const head = z.strictObject({ seq: count, hash });
@@ -44,8 +44,8 @@ export type Head = ViewOf<typeof head>;
 
 /** The size budget of a stored row. */
 const ROW_BYTES = 4_096;
-const TEXT = 200;
-const ITEMS = 16;
+const MAX_TEXT_LENGTH = 200;
+const MAX_ITEMS = 16;
 
 /** Later releases may add fields. They are part of the hash, so they must be preserved. */
 const rowSchema = z.looseObject(auditRow.shape);
@@ -54,34 +54,36 @@ const rowSchema = z.looseObject(auditRow.shape);
  * Truncates text without splitting a surrogate pair. Also redacts it, because users sometimes paste
  * an invitation in place of an id.
  */
-function cut(given: string, most = TEXT): string {
-  const text = redactText(given);
-  if (text.length <= most) return text;
-  const end = /[\uD800-\uDBFF]/.test(text.charAt(most - 1)) ? most - 1 : most;
+function truncate(raw: string, maxLength = MAX_TEXT_LENGTH): string {
+  const text = redactText(raw);
+  if (text.length <= maxLength) return text;
+  const end = /[\uD800-\uDBFF]/.test(text.charAt(maxLength - 1)) ? maxLength - 1 : maxLength;
   return `${text.slice(0, end)}…`;
 }
 
-const cutDetail = (value: Detail): Detail => {
-  if (typeof value === 'string') return cut(value);
-  return Array.isArray(value) ? value.slice(0, ITEMS).map((item: string) => cut(item, 64)) : value;
+const truncateDetail = (value: Detail): Detail => {
+  if (typeof value === 'string') return truncate(value);
+  return Array.isArray(value)
+    ? value.slice(0, MAX_ITEMS).map((item: string) => truncate(item, 64))
+    : value;
 };
 
 /** Encodes an event as the row that follows `before`. Long strings are truncated. */
 export function encodeRow(
   before: Head,
-  { key, peer, address, details, ...act }: Act,
+  { key, peer, address, details, ...event }: AuditEvent,
   wallMs: number,
 ): { readonly row: AuditRow; readonly bytes: Uint8Array } {
   const row: AuditRow = {
     seq: before.seq + 1,
     prev: before.hash,
     time: new Date(wallMs).toISOString(),
-    actor: cut(act.actor),
-    action: cut(act.action),
-    ...(key === undefined ? {} : { key: cut(key) }),
-    ...(peer === undefined ? {} : { peer: cut(peer) }),
-    ...(address === undefined ? {} : { address: cut(address, LIMITS.addressBytes) }),
-    outcome: act.outcome,
+    actor: truncate(event.actor),
+    action: truncate(event.action),
+    ...(key === undefined ? {} : { key: truncate(key) }),
+    ...(peer === undefined ? {} : { peer: truncate(peer) }),
+    ...(address === undefined ? {} : { address: truncate(address, LIMITS.addressBytes) }),
+    outcome: event.outcome,
     ...(details === undefined ? {} : { details: bounded(details) }),
   };
   return { row, bytes: encode(row) };
@@ -90,12 +92,12 @@ export function encodeRow(
 /** Drops trailing details that would make the row too large. */
 function bounded(details: Readonly<Record<string, Detail>>): Record<string, Detail> {
   const out: Record<string, Detail> = {};
-  let room = ROW_BYTES / 2;
+  let remaining = ROW_BYTES / 2;
   for (const [name, value] of Object.entries(details)) {
-    const short = cutDetail(value);
-    room -= utf8Bytes(name).length + utf8Bytes(String(short)).length + 4 * ITEMS;
-    if (room < 0) return out;
-    out[name] = short;
+    const truncated = truncateDetail(value);
+    remaining -= utf8Bytes(name).length + utf8Bytes(String(truncated)).length + 4 * MAX_ITEMS;
+    if (remaining < 0) return out;
+    out[name] = truncated;
   }
   return out;
 }

@@ -14,40 +14,42 @@
 import type { ClusterId, PeerId } from '../base/brands.ts';
 import type { KeyValue } from '../base/ports.ts';
 import type { Head } from './row.ts';
-import { beginningOf, openSeal } from './seal.ts';
+import { genesisHead, openCheckpoint } from './seal.ts';
 
 const DIGITS = 12;
-const BLOCK = 256;
+const BLOCK_ROWS = 256;
 
 const hexOf = (seq: number): string => seq.toString(16).padStart(DIGITS, '0');
 export const rowKey = (seq: number): string => `r/${hexOf(seq)}`;
-export const sealKey = (seq: number): string => `s/${hexOf(seq)}`;
-export const FLOOR = 'floor';
+export const checkpointKey = (seq: number): string => `s/${hexOf(seq)}`;
+export const FLOOR_KEY = 'floor';
 
 /**
  * Returns the head that precedes the first stored row. Ignores a floor that this host did not sign.
  */
 export async function floorOf(kv: KeyValue, clusterId: ClusterId, self: PeerId): Promise<Head> {
-  const seal = await kv.get(FLOOR);
+  const checkpoint = await kv.get(FLOOR_KEY);
   try {
-    const { signer, seq, hash } = openSeal(clusterId, seal ?? new Uint8Array(), { use: 'floor' });
+    const { signer, seq, hash } = openCheckpoint(clusterId, checkpoint ?? new Uint8Array(), {
+      use: 'floor',
+    });
     if (signer === self) return { seq, hash };
   } catch {
     // The floor is missing or corrupt. Verification reports any rows that are missing as a result.
   }
-  return beginningOf(clusterId, self);
+  return genesisHead(clusterId, self);
 }
 
-export type Stored = readonly [seq: number, bytes: Uint8Array];
+export type StoredRow = readonly [seq: number, bytes: Uint8Array];
 
 /** Yields rows (`r`) or checkpoints (`s`) in order, starting at number `from`. */
 export async function* entriesFrom(
   kv: KeyValue,
   kind: 'r' | 's',
   from: number,
-): AsyncGenerator<Stored> {
+): AsyncGenerator<StoredRow> {
   const begin = hexOf(from);
-  const read = async function* (prefix: string): AsyncGenerator<Stored> {
+  const read = async function* (prefix: string): AsyncGenerator<StoredRow> {
     for await (const [key, bytes] of kv.entries(`${kind}/${prefix}`)) {
       yield [Number.parseInt(key.slice(2), 16), bytes];
     }
@@ -68,10 +70,10 @@ export async function* blocksBefore(
   kv: KeyValue,
   to: number,
   floor: number,
-): AsyncGenerator<readonly Stored[]> {
-  for (let block = Math.floor(to / BLOCK); block >= Math.floor(floor / BLOCK); block--) {
-    const rows: Stored[] = [];
-    const prefix = rowKey(block * BLOCK).slice(0, -2);
+): AsyncGenerator<readonly StoredRow[]> {
+  for (let block = Math.floor(to / BLOCK_ROWS); block >= Math.floor(floor / BLOCK_ROWS); block--) {
+    const rows: StoredRow[] = [];
+    const prefix = rowKey(block * BLOCK_ROWS).slice(0, -2);
     for await (const [key, bytes] of kv.entries(prefix)) {
       const seq = Number.parseInt(key.slice(2), 16);
       if (seq <= to) rows.push([seq, bytes]);

@@ -9,7 +9,7 @@ import { z } from 'zod';
 import { count, type ViewOf } from '../base/api-schemas.ts';
 import { counted } from '../base/counted.ts';
 
-export const scoreDocument = z.strictObject({
+export const scoreResponse = z.strictObject({
   score: z.int().min(0).max(100),
   /** The weaknesses found, largest penalty first. */
   findings: z.array(
@@ -21,7 +21,7 @@ export const scoreDocument = z.strictObject({
     }),
   ),
 });
-export type ScoreDocument = ViewOf<typeof scoreDocument>;
+export type ScoreResponse = ViewOf<typeof scoreResponse>;
 
 /** The inputs to the score. Lower is better for every field. */
 export interface Posture {
@@ -51,7 +51,7 @@ export interface Posture {
 /** The penalty for a weakness: `each` points per occurrence, up to `max` in total. */
 interface Weight {
   readonly each: number;
-  readonly most: number;
+  readonly max: number;
   readonly text: (n: number) => string;
   readonly remedy: string;
 }
@@ -59,78 +59,78 @@ interface Weight {
 export const WEIGHTS: Readonly<Record<keyof Posture, Weight>> = {
   expiredKeys: {
     each: 10,
-    most: 20,
+    max: 20,
     remedy: 'bzzz key refresh NAME',
     text: (n) => `the shares of ${counted(n, 'key')} are expired`,
   },
   expiringKeys: {
     each: 2,
-    most: 4,
+    max: 4,
     remedy: 'bzzz key refresh NAME',
     text: (n) => `the shares of ${counted(n, 'key')} expire soon`,
   },
   brokenKeys: {
     each: 8,
-    most: 16,
+    max: 16,
     remedy: '`bzzz status` names what each key needs',
     text: (n) => `${counted(n, 'key')} lost a share here, or a holder`,
   },
   deniedCalls: {
     each: 1,
-    most: 5,
+    max: 5,
     remedy: 'bzzz audit --outcome refused --since 1d',
     text: (n) => `${counted(n, 'call')} of this host’s users were refused within a day`,
   },
   falseSignatures: {
     each: 1,
-    most: 5,
+    max: 5,
     remedy: 'bzzz audit --action key.verify --since 1d',
     text: (n) => `${counted(n, 'signature')} that did not verify within a day`,
   },
   offenders: {
     each: 5,
-    most: 10,
+    max: 10,
     remedy: 'bzzz audit --action peer.violation',
     text: (n) => `${counted(n, 'member')} broke the rules`,
   },
   keyFile: {
     each: 10,
-    most: 10,
+    max: 10,
     remedy: 'BZZZ_KEY_PASSPHRASE_FILE; see docs/data.md',
     text: () => 'the shares are encrypted under a key file on the same disk, not a passphrase',
   },
   keysWithoutBackup: {
     each: 5,
-    most: 10,
+    max: 10,
     remedy: 'bzzz backup FILE --passphrase-file FILE',
     text: (n) => `the shares of ${counted(n, 'key')} are in no backup`,
   },
   oldMembers: {
     each: 3,
-    most: 6,
+    max: 6,
     remedy: 'update bzzz there; `bzzz peers --json` has the versions',
     text: (n) => `${counted(n, 'member runs', 'members run')} an earlier version`,
   },
   missingVoters: {
     each: 4,
-    most: 8,
+    max: 8,
     remedy: 'invite more persistent hosts: `bzzz invite`',
     text: (n) => `${counted(n, 'voter is', 'voters are')} missing to survive the loss of one`,
   },
   lostActs: {
     each: 1,
-    most: 6,
+    max: 6,
     remedy: 'make room on the disk; `bzzz audit archive --before TIME FILE`',
     text: (n) => `the audit log lacks ${counted(n, 'line')}`,
   },
 };
 
 /** @param posture non-negative integers. */
-export function scoreOf(posture: Posture): ScoreDocument {
+export function scoreOf(posture: Posture): ScoreResponse {
   const findings = (Object.keys(WEIGHTS) as (keyof Posture)[]).flatMap((what) => {
-    const { each, most, text, remedy } = WEIGHTS[what];
+    const { each, max, text, remedy } = WEIGHTS[what];
     const n = posture[what];
-    const points = Math.min(most, each * n);
+    const points = Math.min(max, each * n);
     return points <= 0 ? [] : [{ what, points, text: text(n), remedy }];
   });
   findings.sort((a, b) => b.points - a.points);

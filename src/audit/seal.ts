@@ -17,16 +17,16 @@ import type { Signer } from '../base/ports.ts';
 import { type Head, hash } from './row.ts';
 
 /** A signed checkpoint is about 240 bytes long. */
-export const SEAL_BYTES = 512;
+export const CHECKPOINT_BYTES = 512;
 
-const sealSchema = wireObject({
+const checkpointSchema = wireObject({
   v: z.literal(1),
   seq: field.uint,
   hash,
   timeMs: field.uint,
 });
 
-export interface Seal extends Head {
+export interface Checkpoint extends Head {
   readonly signer: PeerId;
   readonly timeMs: number;
 }
@@ -42,13 +42,13 @@ const domain = (clusterId: ClusterId, use: Use): string => `bzzz/${clusterId}/au
 /**
  * The predecessor of row 1. It is unique to the host, so one host's log cannot pass for another's.
  */
-export const beginningOf = (clusterId: ClusterId, peer: PeerId): Head => ({
+export const genesisHead = (clusterId: ClusterId, peer: PeerId): Head => ({
   seq: 0,
   hash: toHex(taggedHash(`bzzz/${clusterId}/audit/1`, utf8Bytes(peer))),
 });
 
 /** Signs a checkpoint for a row and all rows before it. */
-export const sealHead = (
+export const signCheckpoint = (
   clusterId: ClusterId,
   signer: Signer,
   { seq, hash, timeMs }: Head & { readonly timeMs: number },
@@ -59,12 +59,17 @@ export const sealHead = (
  * @param open pass `readStoredEnvelope` to skip signature verification.
  * @throws BAD_MESSAGE if the checkpoint is malformed, or not signed for this cluster and use.
  */
-export function openSeal(
+export function openCheckpoint(
   clusterId: ClusterId,
   bytes: Uint8Array,
   { use = 'seal', open = openEnvelope }: { use?: Use; open?: typeof openEnvelope } = {},
-): Seal {
+): Checkpoint {
   const { signer, payload } = open(domain(clusterId, use), bytes);
-  const { seq, hash, timeMs } = decode('seal of an audit log', sealSchema, payload, SEAL_BYTES);
+  const { seq, hash, timeMs } = decode(
+    'seal of an audit log',
+    checkpointSchema,
+    payload,
+    CHECKPOINT_BYTES,
+  );
   return { signer, seq, hash, timeMs };
 }

@@ -11,11 +11,11 @@ import type { Keyring } from '../mpc/keys/keyring.ts';
 import { keyNameOf, proposalType } from '../mpc/proposal.ts';
 import type { SessionStore } from '../mpc/sessions/store.ts';
 import type { Proposal } from '../mpc/types.ts';
-import type { SessionFacts } from './event-acts.ts';
+import type { SessionMetadata } from './event-acts.ts';
 import type { KeyDirectory } from './key-references.ts';
 
 /** Creates a lookup of session metadata, which returns undefined for an unknown session. */
-export const sessionFacts =
+export const sessionMetadata =
   ({
     sessions,
     keyring,
@@ -25,7 +25,7 @@ export const sessionFacts =
     readonly keyring: Pick<Keyring, 'byId'>;
     readonly self: PeerId;
   }) =>
-  (sessionId: string): SessionFacts | undefined => {
+  (sessionId: string): SessionMetadata | undefined => {
     const known = sessions.get(sessionId as SessionId);
     if (known === undefined) return undefined;
     const { proposal } = known.signed;
@@ -48,7 +48,7 @@ export const keyDirectory = (
   keyring: Pick<Keyring, 'byId' | 'byName' | 'list'>,
   session: (id: string) => Pick<SessionDocument, 'key' | 'keyId'>,
 ): KeyDirectory => ({
-  exactly(reference) {
+  byNameOrId(reference) {
     const byId = keyring.byId(reference as KeyId);
     return (byId === undefined ? keyring.byName(reference) : [byId]).map(({ key }) => key);
   },

@@ -36,16 +36,16 @@ const NONE: ViolationCounts = {
 };
 
 /** The minimum interval between rows for the same member and kind of violation. */
-export const PAUSE_MS = 600_000;
+export const REPORT_INTERVAL_MS = 600_000;
 
-interface Told {
+interface LastReport {
   readonly at: number;
   readonly count: number;
 }
 
 export class Violations {
   readonly #counts = new Map<PeerId, ViolationCounts>();
-  readonly #told = new Map<string, Told>();
+  readonly #lastReports = new Map<string, LastReport>();
 
   /**
    * Counts a violation.
@@ -55,10 +55,10 @@ export class Violations {
     const before = this.of(peer);
     const total = before[kind] + 1;
     this.#counts.set(peer, { ...before, [kind]: total });
-    const told = this.#told.get(`${kind} ${peer}`);
-    if (told !== undefined && nowMs - told.at < PAUSE_MS) return 0;
-    this.#told.set(`${kind} ${peer}`, { at: nowMs, count: total });
-    return total - (told?.count ?? 0);
+    const last = this.#lastReports.get(`${kind} ${peer}`);
+    if (last !== undefined && nowMs - last.at < REPORT_INTERVAL_MS) return 0;
+    this.#lastReports.set(`${kind} ${peer}`, { at: nowMs, count: total });
+    return total - (last?.count ?? 0);
   }
 
   of(peer: PeerId): ViolationCounts {
@@ -66,11 +66,11 @@ export class Violations {
   }
 
   /** Forgets peers that are no longer members. */
-  keep(isMember: (peer: PeerId) => boolean): void {
+  retain(isMember: (peer: PeerId) => boolean): void {
     for (const peer of this.#counts.keys()) {
       if (isMember(peer)) continue;
       this.#counts.delete(peer);
-      for (const kind of Object.keys(NONE)) this.#told.delete(`${kind} ${peer}`);
+      for (const kind of Object.keys(NONE)) this.#lastReports.delete(`${kind} ${peer}`);
     }
   }
 }

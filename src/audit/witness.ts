@@ -19,16 +19,16 @@ import { LIMITS } from '../base/limits.ts';
 import type { Clock, Direct, KeyValue, Logger } from '../base/ports.ts';
 import type { TagSupport } from '../base/tags.ts';
 import type { Proof } from './chain.ts';
-import { type Heard, MOST_KEPT, toForget } from './kept-seals.ts';
-import { openSeal, SEAL_BYTES } from './seal.ts';
+import { checkpointsToPrune, MAX_KEPT, type Received } from './kept-seals.ts';
+import { CHECKPOINT_BYTES, openCheckpoint } from './seal.ts';
 
-const AUDIT_TOPIC = 'audit/seals';
-const SEAL_TOPIC = 'audit/seal';
+const FETCH_TOPIC = 'audit/seals';
+const PUSH_TOPIC = 'audit/seal';
 /** The minimum interval between checkpoints from one peer. An honest host sends one a minute. */
-const PAUSE_MS = 10_000;
+const MIN_INTERVAL_MS = 10_000;
 
-export const answerSchema = wireObject({
-  seals: z.array(field.bytesUpTo(SEAL_BYTES)).max(2 * MOST_KEPT),
+export const checkpointsSchema = wireObject({
+  seals: z.array(field.bytesUpTo(CHECKPOINT_BYTES)).max(2 * MAX_KEPT),
 });
 
 export interface WitnessDeps {
@@ -42,9 +42,9 @@ export interface WitnessDeps {
   readonly tags: Pick<TagSupport, 'supports'>;
 }
 
-interface Kept extends Heard {
-  readonly row: string;
-  readonly seal: Uint8Array;
+interface StoredCheckpoint extends Received {
+  readonly key: string;
+  readonly checkpoint: Uint8Array;
 }
 
 /** The checkpoints of this host's log that other members have stored. */
@@ -58,65 +58,68 @@ export interface Testimony {
 export class Witness {
   readonly #deps: WitnessDeps;
   /** The last checkpoint received from each peer, to ignore repeats and limit the rate. */
-  readonly #last = new BoundedMap<PeerId, { readonly seal: Uint8Array; readonly at: number }>(
+  readonly #last = new BoundedMap<PeerId, { readonly checkpoint: Uint8Array; readonly at: number }>(
     LIMITS.rosterMembers,
   );
   #turns: Promise<void> = Promise.resolve();
   #own: Uint8Array | undefined;
   /** The last checkpoint sent to each peer. */
-  readonly #told = new BoundedMap<PeerId, Uint8Array | undefined>(LIMITS.rosterMembers);
+  readonly #sent = new BoundedMap<PeerId, Uint8Array | undefined>(LIMITS.rosterMembers);
 
   constructor(deps: WitnessDeps) {
     this.#deps = deps;
-    deps.direct.handle(SEAL_TOPIC, async (from, seal) => {
-      this.#hear(from, seal);
+    deps.direct.handle(PUSH_TOPIC, async (from, checkpoint) => {
+      this.#receive(from, checkpoint);
       return new Uint8Array();
     });
-    deps.direct.handle(AUDIT_TOPIC, async (from) => {
-      const kept = await this.#keptOf(from);
-      return encode({ seals: kept.map(({ seal }) => seal) });
+    deps.direct.handle(FETCH_TOPIC, async (from) => {
+      const stored = await this.#load(from);
+      return encode({ seals: stored.map(({ checkpoint }) => checkpoint) });
     });
   }
 
   /** Sends a new checkpoint of this host's log to all connected members. */
-  tell(seal: Uint8Array): void {
-    this.#own = seal;
-    for (const peer of this.#deps.direct.connected()) this.meet(peer);
+  broadcast(checkpoint: Uint8Array): void {
+    this.#own = checkpoint;
+    for (const peer of this.#deps.direct.connected()) this.sendLatest(peer);
   }
 
   /**
    * Sends a member the latest checkpoint, unless it already has it. Call this whenever the member
    * is heard from, because it may have been offline or have refused the last one as too early.
    */
-  meet(peer: PeerId): void {
+  sendLatest(peer: PeerId): void {
     const { direct, tags, log } = this.#deps;
-    const seal = this.#own;
-    if (seal === undefined || this.#told.get(peer) === seal) return;
+    const checkpoint = this.#own;
+    if (checkpoint === undefined || this.#sent.get(peer) === checkpoint) return;
     if (!tags.supports(peer, 'audit/1') || !direct.connected().includes(peer)) return;
-    this.#told.set(peer, seal);
-    direct.request(peer, SEAL_TOPIC, seal).catch((thrown: unknown) => {
-      if (this.#told.get(peer) === seal) this.#told.set(peer, undefined);
+    this.#sent.set(peer, checkpoint);
+    direct.request(peer, PUSH_TOPIC, checkpoint).catch((thrown: unknown) => {
+      if (this.#sent.get(peer) === checkpoint) this.#sent.set(peer, undefined);
       log.debug({ peer, error: String(thrown) }, 'a member did not take the seal of this log');
     });
   }
 
   /** @throws BAD_MESSAGE if the sender did not sign the checkpoint; BUSY if it comes too soon. */
-  #hear(peer: PeerId, seal: Uint8Array): void {
+  #receive(peer: PeerId, checkpoint: Uint8Array): void {
     const { clock, clusterId, log } = this.#deps;
     const last = this.#last.get(peer);
-    if (last !== undefined && equalBytes(last.seal, seal)) return;
+    if (last !== undefined && equalBytes(last.checkpoint, checkpoint)) return;
     const now = clock.now();
-    if (last !== undefined && now - last.at < PAUSE_MS) {
+    if (last !== undefined && now - last.at < MIN_INTERVAL_MS) {
       throw new BzzzError('BUSY', `${peer} sends the seals of its audit log too fast`, {
         hint: 'nothing to do: a later one is taken',
       });
     }
-    if (seal.length > SEAL_BYTES || openSeal(clusterId, seal).signer !== peer) {
+    if (
+      checkpoint.length > CHECKPOINT_BYTES ||
+      openCheckpoint(clusterId, checkpoint).signer !== peer
+    ) {
       throw new BzzzError('BAD_MESSAGE', `${peer} sent a seal that it did not sign`);
     }
-    this.#last.set(peer, { seal, at: now });
+    this.#last.set(peer, { checkpoint, at: now });
     this.#turns = this.#turns
-      .then(() => this.#keep(peer, seal))
+      .then(() => this.#store(peer, checkpoint))
       .catch((thrown: unknown) => {
         log.warn(
           { peer, error: errorText(thrown), hint: CHECK_DISK },
@@ -131,13 +134,13 @@ export class Witness {
   }
 
   /** Asks all connected members for their stored checkpoints of this host's log. */
-  async ask(): Promise<Testimony> {
+  async collect(): Promise<Testimony> {
     const { direct, tags } = this.#deps;
-    const able = direct.connected().filter((peer) => tags.supports(peer, 'audit/1'));
-    const answers = await Promise.all(able.map((peer) => this.#askOne(peer)));
+    const peers = direct.connected().filter((peer) => tags.supports(peer, 'audit/1'));
+    const responses = await Promise.all(peers.map((peer) => this.#collectFrom(peer)));
     return {
-      witnesses: able.filter((_, i) => answers[i] !== undefined),
-      proofs: answers.flatMap((proofs) => proofs ?? []),
+      witnesses: peers.filter((_, i) => responses[i] !== undefined),
+      proofs: responses.flatMap((proofs) => proofs ?? []),
     };
   }
 
@@ -145,13 +148,13 @@ export class Witness {
    * @returns undefined if the member does not respond. Skips checkpoints that this host did not
    * sign.
    */
-  async #askOne(peer: PeerId): Promise<readonly Proof[] | undefined> {
+  async #collectFrom(peer: PeerId): Promise<readonly Proof[] | undefined> {
     const { direct, clusterId, self, log } = this.#deps;
     try {
-      const bytes = await direct.request(peer, AUDIT_TOPIC, new Uint8Array());
-      const { seals } = decode('seals', answerSchema, bytes, 4 * MOST_KEPT * SEAL_BYTES);
-      return seals.flatMap((seal) => {
-        const { signer, seq, hash, timeMs } = openSeal(clusterId, seal);
+      const bytes = await direct.request(peer, FETCH_TOPIC, new Uint8Array());
+      const { seals } = decode('seals', checkpointsSchema, bytes, 4 * MAX_KEPT * CHECKPOINT_BYTES);
+      return seals.flatMap((checkpoint) => {
+        const { signer, seq, hash, timeMs } = openCheckpoint(clusterId, checkpoint);
         return signer === self ? [{ seq, hash, timeMs, witness: peer }] : [];
       });
     } catch (thrown) {
@@ -160,24 +163,24 @@ export class Witness {
     }
   }
 
-  async #keep(peer: PeerId, seal: Uint8Array): Promise<void> {
+  async #store(peer: PeerId, checkpoint: Uint8Array): Promise<void> {
     const { kv, clock } = this.#deps;
-    const kept = await this.#keptOf(peer);
-    if (kept.some((one) => toHex(one.seal) === toHex(seal))) return;
-    const heardAtMs = Math.max(clock.wallMs(), (kept.at(-1)?.heardAtMs ?? 0) + 1);
-    const row = `w/${peer}/${String(heardAtMs).padStart(16, '0')}`;
-    const old = toForget([...kept, { heardAtMs, row, seal }], heardAtMs);
+    const stored = await this.#load(peer);
+    if (stored.some((one) => toHex(one.checkpoint) === toHex(checkpoint))) return;
+    const receivedAtMs = Math.max(clock.wallMs(), (stored.at(-1)?.receivedAtMs ?? 0) + 1);
+    const key = `w/${peer}/${String(receivedAtMs).padStart(16, '0')}`;
+    const old = checkpointsToPrune([...stored, { receivedAtMs, key, checkpoint }], receivedAtMs);
     await kv.batch([
-      { type: 'put', key: row, value: seal },
-      ...old.map((one) => ({ type: 'del' as const, key: one.row })),
+      { type: 'put', key, value: checkpoint },
+      ...old.map((one) => ({ type: 'del' as const, key: one.key })),
     ]);
   }
 
-  async #keptOf(peer: PeerId): Promise<readonly Kept[]> {
-    const kept: Kept[] = [];
-    for await (const [row, seal] of this.#deps.kv.entries(`w/${peer}/`)) {
-      kept.push({ row, seal, heardAtMs: Number(row.slice(row.lastIndexOf('/') + 1)) });
+  async #load(peer: PeerId): Promise<readonly StoredCheckpoint[]> {
+    const stored: StoredCheckpoint[] = [];
+    for await (const [key, checkpoint] of this.#deps.kv.entries(`w/${peer}/`)) {
+      stored.push({ key, checkpoint, receivedAtMs: Number(key.slice(key.lastIndexOf('/') + 1)) });
     }
-    return kept;
+    return stored;
   }
 }

@@ -10,7 +10,7 @@ import { BzzzError, systemCode } from '../base/errors.ts';
 import { fileText } from '../base/file-text.ts';
 import { systemAdvice } from '../base/system-reason.ts';
 import { homeDirectory } from '../client/node/home.ts';
-import { closedOnWay } from '../system/permission.ts';
+import { deniedAncestor } from '../system/permission.ts';
 import type { EffectiveConfig, SettingKey } from './config.ts';
 import { SETTING_LIST, SETTINGS } from './config.ts';
 import type { ConfigFile, ConfigSources } from './resolve.ts';
@@ -147,7 +147,7 @@ export async function readConfigFile(path: string, named: boolean): Promise<stri
       });
     }
     if (thrown instanceof BzzzError) throw thrown;
-    const closed = closedOnWay(path);
+    const closed = deniedAncestor(path);
     if (closed !== undefined) {
       const { path: dir, why } = closed;
       const hint = `${closed.hint} with ${named ? 'BZZZ_CONFIG' : 'BZZZ_DATA_DIR'}`;

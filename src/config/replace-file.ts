@@ -6,7 +6,7 @@ import { realpath, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { utf8Bytes } from '../base/bytes.ts';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
-import { syncDir, writeWhole } from '../system/whole-file.ts';
+import { syncDir, writeAtomically } from '../system/whole-file.ts';
 
 /** Mode of a newly created file: accessible to its owner only. */
 const NEW_MODE = 0o600;
@@ -22,7 +22,7 @@ export async function replaceFile(path: string, text: string, hint: string): Pro
   try {
     const target = await realpath(path).catch(orIfMissing(path));
     const mode = await stat(target).then(({ mode }) => mode & 0o777, orIfMissing(NEW_MODE));
-    await writeWhole(target, utf8Bytes(text), mode);
+    await writeAtomically(target, utf8Bytes(text), mode);
     // Some file systems cannot fsync a directory. The file itself is already synced.
     await syncDir(dirname(target)).catch(() => {});
   } catch (thrown) {

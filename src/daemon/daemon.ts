@@ -22,7 +22,7 @@ import { waitForAddresses } from '../node/setup/late-addresses.ts';
 import { diagnosisOf } from '../status/doctor-response.ts';
 import type { NodeFiles } from '../storage/cluster.ts';
 import { prepareDataDir } from '../storage/datadir.ts';
-import { forgetFailure, noteFailure } from '../storage/last-failure.ts';
+import { clearFailure, saveFailure } from '../storage/last-failure.ts';
 import { EventLog } from '../system/log/events.ts';
 import { openLog } from '../system/log/log.ts';
 import { systemClock, systemRandom } from '../system/system.ts';
@@ -55,7 +55,7 @@ export async function runDaemon(
   try {
     await run(effective, reload, wait, party);
   } catch (thrown) {
-    await noteFailure(effective.config.dataDir, toBzzzError(thrown), new Date());
+    await saveFailure(effective.config.dataDir, toBzzzError(thrown), new Date());
     throw thrown;
   }
 }
@@ -181,7 +181,7 @@ async function start(node: Node, effective: EffectiveConfig): Promise<void> {
   await node.start();
   const { log } = node.deps;
   log.info({ peerId: node.roster.self, addresses: node.network.addresses() }, 'started');
-  await forgetFailure(effective.config.dataDir);
+  await clearFailure(effective.config.dataDir);
 }
 
 /** The configured control sockets. */

@@ -6,7 +6,7 @@
 
 import { type Audit, openAudit } from '../audit/audit.ts';
 import type { Recorder } from '../audit/recorder.ts';
-import { keyDirectory, sessionFacts } from '../audit/session-facts.ts';
+import { keyDirectory, sessionMetadata } from '../audit/session-facts.ts';
 import type { NetworkAccess } from '../auth/listener/network-access.ts';
 import { TokenBook } from '../auth/token-book.ts';
 import { createSigner } from '../base/envelope.ts';
@@ -210,8 +210,8 @@ export async function assemble<N extends Assembled>(
     direct: network.direct,
     tags: network.tags,
   });
-  const facts = sessionFacts({ sessions, keyring, self });
-  recorder.attach({ log: audit.log, facts, keys: auditedKeys });
+  const facts = sessionMetadata({ sessions, keyring, self });
+  recorder.attach({ log: audit.log, sessionMetadata: facts, keys: auditedKeys });
   // Subscribe before the network starts, because it may deliver roster entries at once.
   roster.onChange((_view, added) => recorder.rosterGrew(added));
   const party = new Party(
@@ -304,7 +304,7 @@ export async function assemble<N extends Assembled>(
 /** The operator's policy program, if one is configured. The startup preflight has checked it. */
 function policyProgramOf({ policyProgram: path }: Config, clock: Clock, logger: Logger) {
   if (path === undefined) return {};
-  return { judge: policyGate(policyProgram(path, { clock, logger }), { clock, logger }) };
+  return { judge: policyGate(policyProgram(path, { clock, log: logger }), { clock, logger }) };
 }
 
 /** The network is created before the election, so it reaches the election lazily. */

@@ -162,10 +162,10 @@ export class Node {
     this.#listening.resolve();
     await this.leadership.start();
     this.#cleanups.push(
-      network.announcer.onChange(({ peerId }) => this.audit.witness.meet(peerId)),
+      network.announcer.onChange(({ peerId }) => this.audit.witness.sendLatest(peerId)),
       network.announcer.onChange(({ peerId }) => party.peerAnnounced(peerId)),
       roster.onChange((view) => {
-        deps.recorder.violations.keep((peer) => view.members.has(peer));
+        deps.recorder.violations.retain((peer) => view.members.has(peer));
         records.backends.membersChanged();
         records.content.membersChanged();
         deps.events.emit('roster.changed', { epoch: view.epoch, members: view.members.size });

@@ -6,7 +6,7 @@
 import { BzzzError, errorText } from '../base/errors.ts';
 
 /** @param what the name of the file or database row. */
-export const altered = (what: string, cause: unknown): BzzzError =>
+export const corruptData = (what: string, cause: unknown): BzzzError =>
   new BzzzError('BAD_MESSAGE', `${what} was altered or cut short`, {
     why: `a file in the data directory of this host is damaged: ${errorText(cause)}`,
     cause,

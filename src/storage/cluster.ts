@@ -12,7 +12,7 @@ import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { createGenesis, decodeGenesis, type Genesis } from '../roster/genesis.ts';
 import { type Invitation, parseInvitation } from '../roster/invitation.ts';
-import { altered } from './altered.ts';
+import { corruptData } from './altered.ts';
 import type { DataDirPaths } from './datadir.ts';
 import { readPrivateFile, removePrivateFile, writePrivateFile } from './datadir.ts';
 
@@ -37,12 +37,12 @@ export async function loadGenesis(paths: DataDirPaths): Promise<Genesis | undefi
   try {
     return bytes && decodeGenesis(bytes);
   } catch (thrown) {
-    throw altered(paths.genesis, thrown);
+    throw corruptData(paths.genesis, thrown);
   }
 }
 
 /** The name and first member of a new cluster. */
-export interface Founding {
+export interface NewCluster {
   readonly cluster: string;
   readonly founder: PeerId;
   readonly founderName: string;
@@ -52,26 +52,26 @@ export interface Founding {
  * Creates the genesis of a new cluster. Idempotent for the same cluster name.
  * @throws ALREADY_INITIALISED if the directory belongs to a cluster with another name; BAD_USAGE.
  */
-export async function foundCluster(
+export async function createCluster(
   paths: DataDirPaths,
-  founding: Founding,
+  cluster: NewCluster,
 ): Promise<{ readonly genesis: Genesis; readonly created: boolean }> {
   const existing = await loadGenesis(paths);
   if (existing !== undefined) {
-    if (existing.name !== founding.cluster) throw taken(paths, existing);
+    if (existing.name !== cluster.cluster) throw alreadyInitialised(paths, existing);
     return { genesis: existing, created: false };
   }
   const genesis = createGenesis({
-    name: founding.cluster,
+    name: cluster.cluster,
     salt: new Uint8Array(randomBytes(16)),
-    founder: founding.founder,
-    founderName: founding.founderName,
+    founder: cluster.founder,
+    founderName: cluster.founderName,
   });
   await writePrivateFile(paths.genesis, genesis.bytes, 'create');
   return { genesis, created: true };
 }
 
-const taken = (paths: DataDirPaths, existing: Genesis): BzzzError =>
+const alreadyInitialised = (paths: DataDirPaths, existing: Genesis): BzzzError =>
   new BzzzError('ALREADY_INITIALISED', `${paths.dir} belongs to cluster ${existing.name}`, {
     why: 'this host founded that cluster, or joined it',
     hint: 'name another directory with --data-dir; or move this one away, if nothing in it counts',
@@ -87,7 +87,7 @@ export async function acceptInvitation(paths: DataDirPaths, text: string): Promi
   const invitation = parseInvitation(text);
   const existing = await loadGenesis(paths);
   if (existing !== undefined && existing.clusterId !== invitation.genesis.clusterId) {
-    throw taken(paths, existing);
+    throw alreadyInitialised(paths, existing);
   }
   const plain = utf8Bytes(text.replace(/\s+/g, '').toLowerCase());
   await writePrivateFile(paths.invitation, plain, 'replace');

@@ -27,21 +27,21 @@ export async function createNode<T>(
   paths: DataDirPaths,
   writeCluster: (self: PeerId) => Promise<T>,
 ): Promise<{ readonly peerId: PeerId; readonly written: T }> {
-  const isWhole =
+  const isComplete =
     (await loadIdentity(paths)) !== undefined && (await loadGenesis(paths)) !== undefined;
   // Keep the store open until the identity is saved: its lock excludes a concurrent creation.
-  const store = isWhole ? undefined : await createStore(paths);
+  const store = isComplete ? undefined : await createStore(paths);
   try {
-    const known = await loadIdentity(paths);
-    if (known === undefined) {
+    const existing = await loadIdentity(paths);
+    if (existing === undefined) {
       // Remove the leftovers of an interrupted creation, whose identity was never saved.
       await removePrivateFile(paths.genesis);
       await removePrivateFile(paths.invitation);
     }
-    const key = known ?? (await newIdentity());
+    const key = existing ?? (await newIdentity());
     const peerId = peerIdOf(key);
     const written = await writeCluster(peerId);
-    if (known === undefined) await saveIdentity(paths, key);
+    if (existing === undefined) await saveIdentity(paths, key);
     return { peerId, written };
   } finally {
     await store?.close();
@@ -80,8 +80,8 @@ async function createStore(paths: DataDirPaths): Promise<Store> {
  */
 export async function openNodeStore(files: NodeFiles, hasPassphrase: boolean): Promise<Store> {
   const { paths, key, genesis, invitation } = files;
-  const hasTrace =
+  const hadStore =
     hasPassphrase || (await exists(paths.shareKey)) || (await exists(formatFile(paths.db)));
-  const mayBegin = invitation !== undefined || (genesis.founder === peerIdOf(key) && !hasTrace);
-  return openStore(paths.db, mayBegin ? 'create' : 'existing');
+  const mayCreate = invitation !== undefined || (genesis.founder === peerIdOf(key) && !hadStore);
+  return openStore(paths.db, mayCreate ? 'create' : 'existing');
 }

@@ -10,11 +10,11 @@ import { dirname, join } from 'node:path';
 import { BzzzError, systemCode } from '../base/errors.ts';
 import { shellQuote } from '../base/shell-quote.ts';
 import { makeDirs } from '../client/node/make-dirs.ts';
-import { closedOnWay, type Lack, lackInDir } from '../system/permission.ts';
+import { type Denial, denialInDir, deniedAncestor } from '../system/permission.ts';
 import { renameWithoutReplacing } from '../system/rename-without-replacing.ts';
-import { syncDir, writeWhole } from '../system/whole-file.ts';
+import { syncDir, writeAtomically } from '../system/whole-file.ts';
 
-const NAME_ANOTHER = 'name another path, or move away what is there';
+const OTHER_PATH_HINT = 'name another path, or move away what is there';
 
 /** The files in a data directory. docs/data.md describes them. */
 export interface DataDirPaths {
@@ -53,8 +53,8 @@ export const dataDirPaths = (dir: string): DataDirPaths => ({
  */
 export async function prepareDataDir(dir: string): Promise<DataDirPaths> {
   try {
-    const made = await makeDirs(dir, 0o700);
-    if (made !== undefined) await chmod(dir, 0o700);
+    const created = await makeDirs(dir, 0o700);
+    if (created !== undefined) await chmod(dir, 0o700);
   } catch (thrown) {
     throw diskError(thrown, dir);
   }
@@ -74,14 +74,14 @@ export async function checkPrivateDir(dir: string, mode: '700' | '750' = '700'):
   };
   const link = await lstat(dir).catch(failed);
   const instead = `a new directory, such as ${shellQuote(join(dir, 'bzzz'))}`;
-  if (link.isSymbolicLink() && link.uid !== 0) refuseForeign(dir, link, 'a directory of your own');
+  if (link.isSymbolicLink() && link.uid !== 0) requireOwner(dir, link, 'a directory of your own');
   const info = await stat(dir).catch(failed);
   if (!info.isDirectory()) {
-    throw new BzzzError('DISK_FAILED', `${dir} is not a directory`, { hint: NAME_ANOTHER });
+    throw new BzzzError('DISK_FAILED', `${dir} is not a directory`, { hint: OTHER_PATH_HINT });
   }
-  refuseLoose(dir, info, { mode, instead });
-  const lack = lackInDir(dir);
-  if (lack !== undefined) throw noPermission(lack);
+  requirePrivate(dir, info, { mode, instead });
+  const denial = denialInDir(dir);
+  if (denial !== undefined) throw noPermission(denial);
   if (mode === '750' && (info.mode & 0o010) === 0) {
     throw new BzzzError('LOOSE_PERMISSIONS', `members of the group cannot enter ${dir}`, {
       why: `its mode is ${(info.mode & 0o777).toString(8)}`,
@@ -106,7 +106,7 @@ interface Remedy {
  * The path may be a mistake, such as /tmp or /etc/passwd. The hints therefore contain no command to
  * paste, which could lock other users out of that path.
  */
-function refuseForeign(path: string, info: Pick<Ownership, 'uid'>, instead: string): void {
+function requireOwner(path: string, info: Pick<Ownership, 'uid'>, instead: string): void {
   const uid = process.getuid?.();
   if (uid !== undefined && info.uid !== uid) {
     throw new BzzzError('LOOSE_PERMISSIONS', `${path} belongs to another user`, {
@@ -117,8 +117,8 @@ function refuseForeign(path: string, info: Pick<Ownership, 'uid'>, instead: stri
   }
 }
 
-function refuseLoose(path: string, info: Ownership, { mode, instead }: Remedy): void {
-  refuseForeign(path, info, instead);
+function requirePrivate(path: string, info: Ownership, { mode, instead }: Remedy): void {
+  requireOwner(path, info, instead);
   if ((info.mode & 0o077 & ~Number.parseInt(mode, 8)) !== 0) {
     throw new BzzzError('LOOSE_PERMISSIONS', `other users have access to ${path}`, {
       why: `its mode is ${(info.mode & 0o777).toString(8)}`,
@@ -140,9 +140,11 @@ export async function readPrivateFile(
     await using file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW);
     const info = await file.stat();
     if (!info.isFile()) {
-      throw new BzzzError('DISK_FAILED', `${path} is not a regular file`, { hint: NAME_ANOTHER });
+      throw new BzzzError('DISK_FAILED', `${path} is not a regular file`, {
+        hint: OTHER_PATH_HINT,
+      });
     }
-    refuseLoose(path, info, { mode: '600', instead: 'another file' });
+    requirePrivate(path, info, { mode: '600', instead: 'another file' });
     if (info.size > maxBytes) {
       throw new BzzzError('TOO_LARGE', `${path} has ${info.size} bytes, at most ${maxBytes}`, {
         hint: 'see whether it is the right file',
@@ -177,7 +179,12 @@ async function writeDurably(
   permissions: number | 'public',
 ): Promise<void> {
   try {
-    await writeWhole(path, bytes, permissions, mode === 'create' ? renameWithoutReplacing : rename);
+    await writeAtomically(
+      path,
+      bytes,
+      permissions,
+      mode === 'create' ? renameWithoutReplacing : rename,
+    );
     await syncDir(dirname(path));
   } catch (thrown) {
     if (mode === 'create' && systemCode(thrown) === 'EEXIST') {
@@ -223,10 +230,10 @@ function diskError(thrown: unknown, path: string): BzzzError {
       hint: 'put the file itself there',
     });
   }
-  const lack = systemCode(thrown) === 'EACCES' ? closedOnWay(path) : undefined;
-  if (lack !== undefined) return noPermission(lack);
+  const denial = systemCode(thrown) === 'EACCES' ? deniedAncestor(path) : undefined;
+  if (denial !== undefined) return noPermission(denial);
   return new BzzzError('DISK_FAILED', `the file system refuses ${path}`, { cause: thrown });
 }
 
-const noPermission = ({ path, why, hint }: Lack): BzzzError =>
+const noPermission = ({ path, why, hint }: Denial): BzzzError =>
   new BzzzError('DISK_FAILED', `no permission for ${path}`, { why, hint });

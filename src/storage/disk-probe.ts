@@ -10,9 +10,9 @@ import type { Store } from './store.ts';
 
 const KEY = 'probe';
 /** Infrequent, to limit wear on SD cards. */
-const EVERY_MS = 30_000;
+const INTERVAL_MS = 30_000;
 /** The interval while the disk is failing, so that the node notices a recovery quickly. */
-const URGENT_MS = 2_000;
+const URGENT_INTERVAL_MS = 2_000;
 
 export interface DiskState {
   /** Infinity until the first measurement. */
@@ -49,13 +49,14 @@ export class DiskProbe {
 
   /** Measures the free space, and writes if a write is due. */
   tick(isUrgent: boolean): void {
-    void this.#readRoom();
+    void this.#readFreeSpace();
     const idleMs = this.#clock.now() - this.#wroteAt;
-    if (this.#writingSince !== undefined || idleMs < (isUrgent ? URGENT_MS : EVERY_MS)) return;
+    if (this.#writingSince !== undefined || idleMs < (isUrgent ? URGENT_INTERVAL_MS : INTERVAL_MS))
+      return;
     void this.#write();
   }
 
-  async #readRoom(): Promise<void> {
+  async #readFreeSpace(): Promise<void> {
     // On a hung disk, each call would block one of libuv's few worker threads.
     if (this.#isReading) return;
     this.#isReading = true;

@@ -20,13 +20,13 @@ import { utf8Bytes } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
 import type { KeyValue, KeyValueOp } from '../base/ports.ts';
-import { altered } from './altered.ts';
+import { corruptData } from './altered.ts';
 import { writePrivateFile } from './datadir.ts';
 import { DATA_FORMAT, MIGRATIONS, type Migration } from './migrations.ts';
 
 const MAGIC = 'bzzz-data';
-const ROW = 'node!format';
-const BOOT = 'node!boot';
+const FORMAT_KEY = 'node!format';
+const BOOT_KEY = 'node!boot';
 /** Not strict, so that the version can be read even if a later format adds fields. */
 const rowSchema = z.object({ v: field.uint, boot: field.uint });
 
@@ -49,7 +49,7 @@ export async function readFormat(file: string): Promise<number> {
       hint: 'move it away: the store knows its format too',
     });
   }
-  return known(Number(number), file);
+  return requireKnownFormat(Number(number), file);
 }
 
 /**
@@ -84,8 +84,8 @@ export async function beginRun(
  * @throws BAD_MESSAGE.
  */
 export async function lastRun(root: KeyValue): Promise<number> {
-  const stored = await root.get(BOOT);
-  return stored === undefined ? 0 : read(BOOT, field.uint, stored);
+  const stored = await root.get(BOOT_KEY);
+  return stored === undefined ? 0 : read(BOOT_KEY, field.uint, stored);
 }
 
 /**
@@ -100,16 +100,16 @@ export const writeFormat = (file: string): Promise<void> =>
  * @param boot the current run.
  */
 export const formatRows = (boot: number): readonly KeyValueOp[] => [
-  { type: 'put', key: BOOT, value: encode(boot) },
-  { type: 'put', key: ROW, value: encode({ v: DATA_FORMAT, boot }) },
+  { type: 'put', key: BOOT_KEY, value: encode(boot) },
+  { type: 'put', key: FORMAT_KEY, value: encode({ v: DATA_FORMAT, boot }) },
 ];
 
 /** @param last the number of the last run by any release. */
 async function formatOf(root: KeyValue, last: number): Promise<number> {
-  const bytes = await root.get(ROW);
+  const bytes = await root.get(FORMAT_KEY);
   if (bytes === undefined) return 1;
-  const { v, boot } = read(ROW, rowSchema, bytes);
-  known(v, 'the store');
+  const { v, boot } = read(FORMAT_KEY, rowSchema, bytes);
+  requireKnownFormat(v, 'the store');
   return boot === last ? v : 1;
 }
 
@@ -117,11 +117,11 @@ function read<T>(row: string, schema: z.ZodType<T>, bytes: Uint8Array): T {
   try {
     return decode(row, schema, bytes, 64);
   } catch (thrown) {
-    throw altered(`the row ${row} of the store`, thrown);
+    throw corruptData(`the row ${row} of the store`, thrown);
   }
 }
 
-function known(format: number, where: string): number {
+function requireKnownFormat(format: number, where: string): number {
   if (format <= DATA_FORMAT) return format;
   throw new BzzzError('SCHEMA_TOO_NEW', `${where} has data format ${format}`, {
     why: `this version knows formats up to ${DATA_FORMAT}`,

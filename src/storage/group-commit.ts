@@ -24,9 +24,9 @@ interface Request {
 }
 
 /** Commits writes in groups, in arrival order. */
-class Groups {
+class GroupCommitter {
   readonly #commit: (changes: readonly Change[], options: Options) => Promise<void>;
-  #waiting: Request[] = [];
+  #pending: Request[] = [];
   #sync = false;
   #running: Promise<void> | undefined;
 
@@ -37,7 +37,7 @@ class Groups {
   /** Resolves when the changes are in the database and, with `sync`, fsynced. */
   write(changes: readonly Change[], { sync = false }: Options): Promise<void> {
     return new Promise((done, failed) => {
-      this.#waiting.push({ changes, done, failed });
+      this.#pending.push({ changes, done, failed });
       this.#sync ||= sync;
       this.#running ??= this.#run();
     });
@@ -51,10 +51,10 @@ class Groups {
   async #run(): Promise<void> {
     // Let the other writes of this tick join the first group.
     await Promise.resolve();
-    while (this.#waiting.length > 0) {
-      const group = this.#waiting;
+    while (this.#pending.length > 0) {
+      const group = this.#pending;
       const options = { sync: this.#sync };
-      this.#waiting = [];
+      this.#pending = [];
       this.#sync = false;
       await this.#write(group, options);
     }
@@ -72,7 +72,7 @@ class Groups {
         return;
       }
       // One write may have caused the failure, so retry each separately for its own result.
-      for (const one of group) await this.#write([one], options);
+      for (const request of group) await this.#write([request], options);
       return;
     }
     for (const { done } of group) done();
@@ -85,12 +85,12 @@ class Groups {
  */
 export function commitInGroups(db: Database): () => Promise<void> {
   const batch = db.batch.bind(db) as (changes: Change[], options: Options) => Promise<void>;
-  const groups = new Groups((changes, options) => batch([...changes], options));
+  const committer = new GroupCommitter((changes, options) => batch([...changes], options));
   db.put = ((key: string, value: Uint8Array, options: Options = {}) =>
-    groups.write([{ type: 'put', key, value }], options)) as Database['put'];
+    committer.write([{ type: 'put', key, value }], options)) as Database['put'];
   db.del = ((key: string, options: Options = {}) =>
-    groups.write([{ type: 'del', key }], options)) as Database['del'];
+    committer.write([{ type: 'del', key }], options)) as Database['del'];
   db.batch = ((changes: readonly Change[], options: Options = {}) =>
-    groups.write(changes, options)) as unknown as Database['batch'];
-  return () => groups.idle();
+    committer.write(changes, options)) as unknown as Database['batch'];
+  return () => committer.idle();
 }

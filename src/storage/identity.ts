@@ -44,15 +44,15 @@ export async function loadIdentity(paths: DataDirPaths): Promise<Ed25519PrivateK
     key = privateKeyFromProtobuf(bytes);
   } catch {
     // Omit the cause, because the parser's message may contain key bytes.
-    throw damaged(paths);
+    throw invalidKey(paths);
   } finally {
     bytes.fill(0);
   }
-  if (key.type !== 'Ed25519') throw damaged(paths);
+  if (key.type !== 'Ed25519') throw invalidKey(paths);
   return key;
 }
 
-const damaged = (paths: DataDirPaths): BzzzError =>
+const invalidKey = (paths: DataDirPaths): BzzzError =>
   new BzzzError('DISK_FAILED', `${paths.identityKey} is no Ed25519 key`, {
     hint: 'restore it from a backup; a new key is a new member',
   });

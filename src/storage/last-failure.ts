@@ -12,7 +12,7 @@ import { exists, readPrivateFile, removePrivateFile, writePrivateFile } from './
 
 const MAX_BYTES = 65_536;
 /** These errors are not faults of the node: another daemon is using it, or it does not exist. */
-const NOT_NOTED: readonly string[] = ['STORE_LOCKED', 'CONFLICT', 'NOT_INITIALISED'];
+const IGNORED_CODES: readonly string[] = ['STORE_LOCKED', 'CONFLICT', 'NOT_INITIALISED'];
 
 const rowSchema = z.object({
   at: z.string(),
@@ -28,9 +28,9 @@ export type LastFailure = ErrorShape & { readonly at: string };
 const pathIn = (dataDir: string): string => join(dataDir, 'last-failure');
 
 /** Saves the failure on a best-effort basis, since the disk itself may be the cause. */
-export async function noteFailure(dataDir: string, error: BzzzError, at: Date): Promise<void> {
+export async function saveFailure(dataDir: string, error: BzzzError, at: Date): Promise<void> {
   const { code, message, why, try: hint } = error.toShape();
-  if (NOT_NOTED.includes(code)) return;
+  if (IGNORED_CODES.includes(code)) return;
   const row = { at: at.toISOString(), code, message, why, try: hint };
   try {
     // Root must not create files that the daemon's own user cannot replace.
@@ -43,7 +43,7 @@ export async function noteFailure(dataDir: string, error: BzzzError, at: Date): 
 }
 
 /** Deletes the saved failure after a successful start. */
-export async function forgetFailure(dataDir: string): Promise<void> {
+export async function clearFailure(dataDir: string): Promise<void> {
   const path = pathIn(dataDir);
   try {
     if (await exists(path)) await removePrivateFile(path);

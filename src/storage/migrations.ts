@@ -26,15 +26,15 @@ export interface Migration {
 }
 
 /** Prefixes the keys of changes with their namespace. */
-export const within = (owner: string, ops: readonly KeyValueOp[]): readonly KeyValueOp[] =>
-  ops.map((op) => ({ ...op, key: `${owner}!${op.key}` }));
+export const inNamespace = (namespace: string, ops: readonly KeyValueOp[]): readonly KeyValueOp[] =>
+  ops.map((op) => ({ ...op, key: `${namespace}!${op.key}` }));
 
 /** All migrations, in order. Format 2 is format 1 plus new namespaces, which start empty. */
 export const MIGRATIONS: readonly Migration[] = [
   {
     // Schedule a compaction, because earlier releases left deleted shares in the database files.
     to: 2,
-    changes: async () => within('shares', [{ type: 'put', key: SWEEP_DUE, value: DUE }]),
+    changes: async () => inNamespace('shares', [{ type: 'put', key: SWEEP_DUE, value: DUE }]),
   },
 ];
 

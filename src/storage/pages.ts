@@ -34,14 +34,14 @@ interface Page {
  * @param settled resolves when the database is not being reopened.
  */
 export function iterateInPages(db: Database, settled: () => Promise<void>): void {
-  const plain = db.iterator.bind(db) as (options: object) => Page;
+  const originalIterator = db.iterator.bind(db) as (options: object) => Page;
 
   /** Reads a page, and retries if the database was reopened in the meantime. */
   const read = async (options: object, entries: number): Promise<Entry[]> => {
     for (;;) {
       await settled();
       try {
-        const page = plain({ ...options, highWaterMarkBytes: PAGE_BYTES });
+        const page = originalIterator({ ...options, highWaterMarkBytes: PAGE_BYTES });
         try {
           return await page.nextv(entries);
         } finally {
@@ -54,7 +54,7 @@ export function iterateInPages(db: Database, settled: () => Promise<void>): void
       }
     }
   };
-  async function* pass({ gt, gte, limit, ...rest }: Range): AsyncGenerator<Entry> {
+  async function* scan({ gt, gte, limit, ...rest }: Range): AsyncGenerator<Entry> {
     let left = limit === undefined || limit < 0 ? Number.POSITIVE_INFINITY : limit;
     let begin: Range = gt === undefined ? (gte === undefined ? {} : { gte }) : { gt };
     while (left > 0) {
@@ -67,18 +67,18 @@ export function iterateInPages(db: Database, settled: () => Promise<void>): void
     }
   }
   db.iterator = ((options: Range = {}) => {
-    if (options.reverse === true) return plain(options);
-    const entries = pass(options);
+    if (options.reverse === true) return originalIterator(options);
+    const entries = scan(options);
     return Object.assign(entries, { close: async () => void (await entries.return(undefined)) });
   }) as unknown as Database['iterator'];
   // With the patched iterator, the built-in `keys` and `values` would silently return nothing.
-  async function* part(at: 0 | 1, options: object): AsyncGenerator<unknown> {
+  async function* column(at: 0 | 1, options: object): AsyncGenerator<unknown> {
     for await (const entry of db.iterator(options) as unknown as AsyncIterable<Entry>) {
       yield entry[at];
     }
   }
-  const keys = (options = {}) => part(0, { ...options, values: false });
-  const values = (options = {}) => part(1, options);
+  const keys = (options = {}) => column(0, { ...options, values: false });
+  const values = (options = {}) => column(1, options);
   Object.assign(db, { keys, values });
 }
 

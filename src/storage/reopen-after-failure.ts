@@ -23,7 +23,7 @@ const MIB = 1_048_576;
 /**
  * The free space needed to reopen, which writes a table from the old log, a new log and a manifest.
  */
-export const ROOM_BYTES = 16 * MIB;
+export const REOPEN_FREE_BYTES = 16 * MIB;
 /** The minimum interval between attempts to reopen. */
 const RETRY_MS = 1_000;
 /** Usage errors, which leave the write-ahead log intact. */
@@ -36,7 +36,7 @@ export interface Reopening {
   /** Resolves when the database is not being reopened. */
   settled(): Promise<void>;
   /** The reason why writes are currently refused, or undefined if they are accepted. */
-  refusal(): string | undefined;
+  writeError(): string | undefined;
 }
 
 /**
@@ -51,7 +51,7 @@ export function reopenAfterFailure(
   path: string,
   clock: Clock = systemClock,
 ): Reopening {
-  const plain = {
+  const original = {
     put: db.put.bind(db) as (...args: unknown[]) => Promise<void>,
     del: db.del.bind(db) as (...args: unknown[]) => Promise<void>,
     batch: db.batch.bind(db) as (...args: unknown[]) => Promise<void>,
@@ -99,24 +99,25 @@ export function reopenAfterFailure(
     if (before !== failures) return write(work);
   };
 
-  db.put = ((...args: unknown[]) => write(() => plain.put(...args))) as Database['put'];
-  db.del = ((...args: unknown[]) => write(() => plain.del(...args))) as Database['del'];
+  db.put = ((...args: unknown[]) => write(() => original.put(...args))) as Database['put'];
+  db.del = ((...args: unknown[]) => write(() => original.del(...args))) as Database['del'];
   db.batch = ((...args: unknown[]) =>
     args.length === 0
-      ? plain.batch()
-      : write(() => plain.batch(...args))) as unknown as Database['batch'];
+      ? original.batch()
+      : write(() => original.batch(...args))) as unknown as Database['batch'];
   db.get = (async (...args: unknown[]) => {
     await settled();
     // Only the asynchronous `get` can wait for the database to open.
     const [key, options] = args as Parameters<Database['getSync']>;
-    return db.status === 'open' ? db.getSync(key, options) : plain.get(...args);
+    return db.status === 'open' ? db.getSync(key, options) : original.get(...args);
   }) as Database['get'];
-  const refusal = (): string | undefined => (failure === undefined ? undefined : reasonOf(failure));
-  return { settled, refusal };
+  const writeError = (): string | undefined =>
+    failure === undefined ? undefined : reasonOf(failure);
+  return { settled, writeError };
 }
 
 async function reopenNow(db: Database, path: string, failure: unknown): Promise<void> {
-  await requireRoom(path, failure);
+  await requireWritable(path, failure);
   await db.close();
   try {
     // If the directory has disappeared, do not replace it with an empty database.
@@ -136,11 +137,14 @@ export async function freeBytes(path: string): Promise<number> {
  * Checks the free space, and fsyncs a small file to detect a read-only disk.
  * @throws DISK_FAILED if the disk is full or not writable.
  */
-async function requireRoom(path: string, failure: unknown): Promise<void> {
+async function requireWritable(path: string, failure: unknown): Promise<void> {
   const bytes = await freeBytes(path);
-  if (bytes < ROOM_BYTES) {
+  if (bytes < REOPEN_FREE_BYTES) {
     const free = Math.floor(bytes / MIB);
-    throw refused(failure, `the disk needs ${ROOM_BYTES / MIB} MiB of free space and has ${free}`);
+    throw refused(
+      failure,
+      `the disk needs ${REOPEN_FREE_BYTES / MIB} MiB of free space and has ${free}`,
+    );
   }
   const probe = join(path, 'room-probe');
   try {

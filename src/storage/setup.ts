@@ -9,7 +9,7 @@ import { utf8Bytes } from '../base/bytes.ts';
 import { systemCode } from '../base/errors.ts';
 import { parseInvitation } from '../roster/invitation.ts';
 import type { Role } from '../roster/types.ts';
-import { acceptInvitation, foundCluster } from './cluster.ts';
+import { acceptInvitation, createCluster } from './cluster.ts';
 import { createNode } from './creation.ts';
 import { prepareDataDir, writePrivateFile } from './datadir.ts';
 import { loadIdentity } from './identity.ts';
@@ -28,7 +28,7 @@ export async function initNode(
 }> {
   const paths = await prepareDataDir(dir);
   const { peerId, written } = await createNode(paths, (founder) =>
-    foundCluster(paths, { cluster, founder, founderName: nodeName }),
+    createCluster(paths, { cluster, founder, founderName: nodeName }),
   );
   const { genesis, created } = written;
   const { name, clusterId } = genesis;

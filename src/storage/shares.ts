@@ -28,14 +28,14 @@ export const keySource = (
 export async function openShares(
   { paths, store }: { readonly paths: DataDirPaths; readonly store: Store },
   deps: Omit<KeystoreDeps, 'kv' | 'sweep'>,
-  logger: Logger,
+  log: Logger,
 ): Promise<Keystore> {
   const sweep = async (): Promise<void> => {
     try {
       await store.sweep('shares');
     } catch (thrown) {
       const { code, message } = toBzzzError(thrown);
-      logger.warn(
+      log.warn(
         { code, hint: 'the next start tries again; make sure that the disk can be written' },
         `destroyed shares may still be in the files of the store: ${message}`,
       );

@@ -24,12 +24,12 @@ export interface Store {
    * call at any time.
    * @throws DISK_FAILED, in which case some of those rows may remain.
    */
-  sweep(owner: string): Promise<void>;
+  sweep(namespace: string): Promise<void>;
   /**
    * The reason why writes are currently refused, such as a full disk. Undefined if they are
    * accepted.
    */
-  refusal(): string | undefined;
+  writeError(): string | undefined;
   /** The free space on the store's file system. */
   freeBytes(): Promise<number>;
   close(): Promise<void>;
@@ -39,9 +39,9 @@ export interface Store {
 type StoreState = 'absent' | 'whole' | 'headless';
 
 /** If this file is missing, LevelDB creates a new database and deletes the existing data files. */
-const HEAD = 'CURRENT';
+const CURRENT_FILE = 'CURRENT';
 /** LevelDB writes its data files after `CURRENT`, so an interrupted creation has none. */
-const ROWS = /\.(?:ldb|sst|log)$/;
+const DATA_FILE = /\.(?:ldb|sst|log)$/;
 
 /**
  * Determines the state from the file names alone.
@@ -52,8 +52,8 @@ async function storeState(path: string): Promise<StoreState> {
     if (systemCode(thrown) === 'ENOENT') return [];
     throw toBzzzError(thrown, 'DISK_FAILED');
   });
-  if (names.includes(HEAD)) return 'whole';
-  return names.some((name) => ROWS.test(name)) ? 'headless' : 'absent';
+  if (names.includes(CURRENT_FILE)) return 'whole';
+  return names.some((name) => DATA_FILE.test(name)) ? 'headless' : 'absent';
 }
 
 /**
@@ -75,15 +75,15 @@ export async function openStore(path: string, mode: 'create' | 'existing'): Prom
   } catch (thrown) {
     throw openingError(thrown, path);
   }
-  const { settled, refusal } = reopenAfterFailure(db, path);
+  const { settled, writeError } = reopenAfterFailure(db, path);
   const written = commitInGroups(db);
   iterateInPages(db, settled);
   const sweeps = sweeper(db, settled);
   return {
     db,
     root: keyValueOf(db, ''),
-    sweep: (owner) => sweeps.run(owner),
-    refusal,
+    sweep: (namespace) => sweeps.run(namespace),
+    writeError,
     freeBytes: () => freeBytes(path),
     async close() {
       await sweeps.idle();
@@ -98,9 +98,9 @@ export async function openStore(path: string, mode: 'create' | 'existing'): Prom
 const RESTORE = '`bzzz restore FILE --passphrase-file F --force` goes on with a backup';
 
 function missing(path: string, state: StoreState): BzzzError {
-  const what =
-    state === 'headless' ? `the store ${path} lacks its file ${HEAD}` : `no store ${path}`;
-  return new BzzzError('STORE_MISSING', what, {
+  const message =
+    state === 'headless' ? `the store ${path} lacks its file ${CURRENT_FILE}` : `no store ${path}`;
+  return new BzzzError('STORE_MISSING', message, {
     why: 'the shares and the roster of this node are in it, so it is never begun anew',
     hint: `put back what is missing; or ${RESTORE}`,
   });

@@ -25,15 +25,15 @@ interface Compactable {
 /** Runs one sweep at a time. */
 export interface Sweeper {
   /** @throws DISK_FAILED. */
-  run(owner: string): Promise<void>;
+  run(namespace: string): Promise<void>;
   /** Resolves when no sweep is running, whether or not the last one failed. */
   idle(): Promise<void>;
 }
 
 /** @param settled resolves when the database is not being reopened. */
 export function sweeper(db: Database, settled: () => Promise<void>): Sweeper {
-  const sweep = async (owner: string): Promise<void> => {
-    const [first, last] = [`${owner}!`, `${owner}!\uffff`] as const;
+  const sweep = async (namespace: string): Promise<void> => {
+    const [first, last] = [`${namespace}!`, `${namespace}!\uffff`] as const;
     const compact = async (): Promise<void> => {
       await settled();
       await (db as Database & Compactable).compactRange(first, last);
@@ -50,8 +50,8 @@ export function sweeper(db: Database, settled: () => Promise<void>): Sweeper {
   };
   let running: Promise<void> = Promise.resolve();
   return {
-    async run(owner) {
-      const mine = running.then(() => sweep(owner));
+    async run(namespace) {
+      const mine = running.then(() => sweep(namespace));
       // The next sweep runs even if this one fails.
       running = mine.catch(() => {});
       try {

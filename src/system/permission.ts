@@ -12,14 +12,14 @@ export interface Caller {
   readonly groups: readonly number[];
 }
 
-export interface Lack {
+export interface Denial {
   /** The directory or file that denies access. */
   readonly path: string;
   readonly why: string;
   readonly hint: string;
 }
 
-type Place = Pick<Stats, 'uid' | 'gid' | 'mode'>;
+type FileMode = Pick<Stats, 'uid' | 'gid' | 'mode'>;
 
 const ENTER = 0o1;
 const ALL = 0o7;
@@ -30,19 +30,24 @@ const NAMES = [
 ] as const;
 
 /** @returns undefined if the mode bits allow the access. ACLs are not considered. */
-export function lackOf(path: string, place: Place, needed: number, who: Caller): Lack | undefined {
-  const { uid, gid, mode } = place;
+export function denialFor(
+  path: string,
+  file: FileMode,
+  needed: number,
+  who: Caller,
+): Denial | undefined {
+  const { uid, gid, mode } = file;
   if (who.uid === 0) return undefined;
   const isOwner = uid === who.uid;
   const shift = isOwner ? 6 : who.groups.includes(gid) ? 3 : 0;
   const missing = needed & ~(mode >> shift);
   if (missing === 0) return undefined;
-  const acts = NAMES.flatMap(([bit, name]) => ((missing & bit) === 0 ? [] : [name]));
+  const verbs = NAMES.flatMap(([bit, name]) => ((missing & bit) === 0 ? [] : [name]));
   const modeText = (mode & 0o777).toString(8).padStart(3, '0');
   const owner = isOwner ? '' : `, its owner uid ${uid}`;
   return {
     path,
-    why: `uid ${who.uid} may not ${acts.join(' or ')} it: its mode is ${modeText}${owner}`,
+    why: `uid ${who.uid} may not ${verbs.join(' or ')} it: its mode is ${modeText}${owner}`,
     hint: isOwner
       ? 'let its owner read, write and enter it, as with mode 700; or name another directory'
       : `use bzzz as the user with uid ${uid}, or name another directory`,
@@ -50,22 +55,23 @@ export function lackOf(path: string, place: Place, needed: number, who: Caller):
 }
 
 /** Finds the first ancestor directory of `path` that this user cannot enter. */
-export function closedOnWay(path: string): Lack | undefined {
+export function deniedAncestor(path: string): Denial | undefined {
   const dir = dirname(path);
-  const above = dir === path ? undefined : closedOnWay(dir);
+  const above = dir === path ? undefined : deniedAncestor(dir);
   if (above !== undefined || dir === path) return above;
-  return lackAt(dir, ENTER);
+  return denialAt(dir, ENTER);
 }
 
 /** Finds what keeps this user from reading, writing and entering an existing directory. */
-export const lackInDir = (dir: string): Lack | undefined => closedOnWay(dir) ?? lackAt(dir, ALL);
+export const denialInDir = (dir: string): Denial | undefined =>
+  deniedAncestor(dir) ?? denialAt(dir, ALL);
 
-function lackAt(path: string, needed: number): Lack | undefined {
+function denialAt(path: string, needed: number): Denial | undefined {
   const uid = process.geteuid?.();
   if (uid === undefined) return undefined;
   const groups = [process.getegid?.() ?? -1, ...(process.getgroups?.() ?? [])];
   try {
-    return lackOf(path, statSync(path), needed, { uid, groups });
+    return denialFor(path, statSync(path), needed, { uid, groups });
   } catch {
     // The caller can still report the original system error.
     return undefined;

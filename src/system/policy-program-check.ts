@@ -25,10 +25,10 @@ export async function checkPolicyProgram(path: string): Promise<void> {
     });
   }
   if (isForeign(info) || (info.mode & 0o022) !== 0) refuse(path, path, info);
-  for (const place of await placesOnTheWay(path)) {
-    const found = await lstat(place);
+  for (const component of await pathComponents(path)) {
+    const found = await lstat(component);
     if (isForeign(found) || (found.isDirectory() && othersMayReplaceIn(found))) {
-      refuse(path, place, found);
+      refuse(path, component, found);
     }
   }
   await checkInterpreter(path);
@@ -94,8 +94,8 @@ async function firstLineOf(path: string): Promise<string> {
   }
 }
 
-function refuse(path: string, place: string, { mode, uid, gid }: Stats): never {
-  const what = place === path ? '' : `: ${place} is theirs to change`;
+function refuse(path: string, component: string, { mode, uid, gid }: Stats): never {
+  const what = component === path ? '' : `: ${component} is theirs to change`;
   throw new BzzzError(
     'LOOSE_PERMISSIONS',
     `policy program ${path} can be changed by other users${what}`,
@@ -126,8 +126,8 @@ function othersMayReplaceIn({ mode, gid }: Stats): boolean {
  * Returns every directory and symbolic link traversed to reach `path`. Changing any of them could
  * substitute another program.
  */
-async function placesOnTheWay(path: string): Promise<ReadonlySet<string>> {
-  const places = new Set(['/']);
+async function pathComponents(path: string): Promise<ReadonlySet<string>> {
+  const components = new Set(['/']);
   const names = path.split('/');
   let at = '/';
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
@@ -137,12 +137,12 @@ async function placesOnTheWay(path: string): Promise<ReadonlySet<string>> {
       if (systemCode(thrown) === 'EINVAL') return undefined;
       throw thrown;
     });
-    if (names.length > 0 || target !== undefined) places.add(next);
+    if (names.length > 0 || target !== undefined) components.add(next);
     if (target === undefined) at = next;
     else {
       names.unshift(...target.split('/'));
       if (isAbsolute(target)) at = '/';
     }
   }
-  return places;
+  return components;
 }

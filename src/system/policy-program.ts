@@ -15,24 +15,24 @@ import type { Clock, Logger } from '../base/ports.ts';
 import type { PolicyJudge, PolicyVerdict } from '../mpc/policy/policy-program.ts';
 import { failureOf, Program } from './program.ts';
 
-const PROGRAM_MS = 2_000;
+const TIMEOUT_MS = 2_000;
 /** How much of the program's standard error is kept. */
 const STDERR_BYTES = 4_096;
 
 interface ProgramDeps {
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 /** @returns a policy check that runs the program at `path`. Its promise never rejects. */
-export function policyProgram(path: string, { clock, logger }: ProgramDeps): PolicyJudge {
+export function policyProgram(path: string, { clock, log }: ProgramDeps): PolicyJudge {
   let isLogged = false;
-  return async (question) => {
+  return async (request) => {
     let stderr = Buffer.alloc(0);
     let program: Program;
     try {
       program = await Program.start(path, [], {
-        input: `${JSON.stringify(question)}\n`,
+        input: `${JSON.stringify(request)}\n`,
         stdout: 'ignore',
         stderr: (chunk) => {
           if (stderr.length < STDERR_BYTES) stderr = Buffer.concat([stderr, chunk]);
@@ -43,10 +43,10 @@ export function policyProgram(path: string, { clock, logger }: ProgramDeps): Pol
         leftovers: 'kill',
       });
     } catch (thrown) {
-      return no(`it cannot be run: ${toBzzzError(thrown).message}`);
+      return refuse(`it cannot be run: ${toBzzzError(thrown).message}`);
     }
     const timeout = Promise.withResolvers<undefined>();
-    const cancel = clock.after(PROGRAM_MS, () => timeout.resolve(undefined));
+    const cancel = clock.after(TIMEOUT_MS, () => timeout.resolve(undefined));
     const exit = await Promise.race([program.exited, timeout.promise]);
     const failure = exit && failureOf(exit);
     // The rest of the standard error may still be in the pipe.
@@ -57,17 +57,17 @@ export function policyProgram(path: string, { clock, logger }: ProgramDeps): Pol
     // The decision stands even if a process cannot be killed.
     if (program.killError !== undefined && !isLogged) {
       isLogged = true;
-      logger.warn(
+      log.warn(
         { path, err: program.killError, hint: 'see whether it still runs' },
         'the policy program took too long, and could not be ended',
       );
     }
-    if (exit === undefined) return no(`no answer within ${PROGRAM_MS} ms`);
-    return failure === undefined ? { ok: true } : no(firstLine(stderr) ?? failure);
+    if (exit === undefined) return refuse(`no answer within ${TIMEOUT_MS} ms`);
+    return failure === undefined ? { ok: true } : refuse(firstLine(stderr) ?? failure);
   };
 }
 
-const no = (reason: string): PolicyVerdict => ({ ok: false, reason });
+const refuse = (reason: string): PolicyVerdict => ({ ok: false, reason });
 
 /** @returns the printable part of the first line, up to 200 bytes, or undefined if it is empty. */
 function firstLine(bytes: Buffer): string | undefined {

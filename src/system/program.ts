@@ -196,7 +196,7 @@ class Pipes {
       writer.write(last, (error) => {
         if (error || writer.destroyed) return;
         writer.destroy();
-        this.#watchdog.fed();
+        this.#watchdog.endInput();
       });
     };
     if (input !== undefined) finish(input);

@@ -14,8 +14,8 @@ export const systemClock: Clock = {
   after(ms, fn) {
     let timer: NodeJS.Timeout;
     const wait = (left: number): void => {
-      const turn = Math.min(left, LIMITS.timerMs);
-      timer = setTimeout(() => (left > turn ? wait(left - turn) : fn()), turn).unref();
+      const step = Math.min(left, LIMITS.timerMs);
+      timer = setTimeout(() => (left > step ? wait(left - step) : fn()), step).unref();
     };
     wait(ms);
     return () => clearTimeout(timer);

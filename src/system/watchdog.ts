@@ -145,7 +145,7 @@ export class Watchdog {
   }
 
   /** Reports that all input has been written, so that the program may see end-of-file. */
-  fed(): void {
+  endInput(): void {
     this.#send('fed');
   }
 

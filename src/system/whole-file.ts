@@ -18,11 +18,11 @@ let serial = 0;
  * @param commit renames the temporary file. The default replaces an existing file.
  * @throws file system errors, after removing the temporary file.
  */
-export async function writeWhole(
+export async function writeAtomically(
   path: string,
   bytes: Uint8Array,
   mode: number | 'public',
-  give: (temporary: string, path: string) => Promise<void> = rename,
+  commit: (temporary: string, path: string) => Promise<void> = rename,
 ): Promise<void> {
   const temporary = `${path}.${process.pid}-${++serial}.tmp`;
   try {
@@ -34,7 +34,7 @@ export async function writeWhole(
       await file.writeFile(bytes);
       await file.sync();
     }
-    await give(temporary, path);
+    await commit(temporary, path);
   } catch (thrown) {
     await unlink(temporary).catch(ignoreMissing);
     throw thrown;

@@ -4,7 +4,7 @@ import { request } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Act } from '../../src/audit/row.ts';
+import type { AuditEvent } from '../../src/audit/row.ts';
 import type { Logger, Service } from '../../src/base/ports.ts';
 import { type ControlOptions, createControlServer } from '../../src/frontends/http/server.ts';
 import { systemClock } from '../../src/system/system.ts';
@@ -23,7 +23,7 @@ export class Harness {
   readonly node: FakeNode;
   readonly logged: { level: string; message: string; fields: object }[] = [];
   /** What the audit log was told. */
-  readonly acts: Act[] = [];
+  readonly acts: AuditEvent[] = [];
   server: Service;
   #options: Partial<ControlOptions>;
 

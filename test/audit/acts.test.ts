@@ -3,10 +3,10 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { actOfEvent, isDecided, type SessionFacts } from '../../src/audit/event-acts.ts';
+import { isClassified, type SessionMetadata, toAuditEvent } from '../../src/audit/event-acts.ts';
 import { AUDIT_ROWS, BULK_ACTIONS, Recorder } from '../../src/audit/recorder.ts';
-import type { Act } from '../../src/audit/row.ts';
-import { PAUSE_MS } from '../../src/audit/violations.ts';
+import type { AuditEvent } from '../../src/audit/row.ts';
+import { REPORT_INTERVAL_MS } from '../../src/audit/violations.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import { ROUTES } from '../../src/frontends/http/app.ts';
 import { budgetOf } from '../../src/system/limits/route-dispatcher.ts';
@@ -18,7 +18,7 @@ import { directoryOf } from './world.ts';
 const BOB = '12D3KooWLr1gYejUTeriAsSu6roR2aQ423G3Q4fFTqzqSwTsMz9n' as PeerId;
 const root = resolve(import.meta.dirname, '../..');
 
-const SIGNING: SessionFacts = {
+const SIGNING: SessionMetadata = {
   action: 'key.signed',
   requester: BOB,
   key: 'release',
@@ -34,13 +34,13 @@ describe('events', () => {
         .filter((kind) => kind.includes('.')),
     );
     expect(kinds.length).toBeGreaterThan(30);
-    expect(kinds.filter((kind) => !isDecided(kind) && !kind.includes('${'))).toEqual([]);
+    expect(kinds.filter((kind) => !isClassified(kind) && !kind.includes('${'))).toEqual([]);
   });
 
   it('say at each holder what was signed for whom, once, and nothing about others', () => {
     const facts = (id: string) => (id === 'aa' ? SIGNING : undefined);
     const what = { form: 'raw', text: '5 bytes', fields: {} };
-    expect(actOfEvent('session.completed', { sessionId: 'aa', what }, facts)).toEqual({
+    expect(toAuditEvent('session.completed', { sessionId: 'aa', what }, facts)).toEqual({
       actor: BOB,
       action: 'key.signed',
       key: 'release',
@@ -52,19 +52,21 @@ describe('events', () => {
         what: '5 bytes',
       },
     });
-    expect(actOfEvent('session.refused', { sessionId: 'aa', code: 'BUSY' }, facts)).toMatchObject({
-      action: 'key.signed',
-      outcome: 'refused',
-      details: { code: 'BUSY' },
-    });
+    expect(toAuditEvent('session.refused', { sessionId: 'aa', code: 'BUSY' }, facts)).toMatchObject(
+      {
+        action: 'key.signed',
+        outcome: 'refused',
+        details: { code: 'BUSY' },
+      },
+    );
     const told = { sessionId: 'aa', author: BOB };
-    expect(actOfEvent('session.completed', told, facts)).toBeUndefined();
-    expect(actOfEvent('session.joined', { sessionId: 'aa' }, facts)).toBeUndefined();
+    expect(toAuditEvent('session.completed', told, facts)).toBeUndefined();
+    expect(toAuditEvent('session.joined', { sessionId: 'aa' }, facts)).toBeUndefined();
   });
 
   it('with a secret are left out', () => {
     const data = { name: 'late', token: 'bzzz-join1secret' };
-    expect(actOfEvent('session.gathering', data, () => undefined)).toBeUndefined();
+    expect(toAuditEvent('session.gathering', data, () => undefined)).toBeUndefined();
   });
 });
 
@@ -73,9 +75,10 @@ describe('the recorder', () => {
     const clock = testClock();
     const events = new EventLog(clock);
     const recorder = new Recorder(events, clock, quietLogger);
-    const acts: { act: Act; wallMs: number }[] = [];
-    const log = { append: (act: Act, wallMs = 0) => void acts.push({ act, wallMs }) };
-    const attach = () => recorder.attach({ log, facts: () => SIGNING, keys: directoryOf() });
+    const acts: { act: AuditEvent; wallMs: number }[] = [];
+    const log = { append: (act: AuditEvent, wallMs = 0) => void acts.push({ act, wallMs }) };
+    const attach = () =>
+      recorder.attach({ log, sessionMetadata: () => SIGNING, keys: directoryOf() });
     return { clock, events, recorder, acts, attach };
   }
 
@@ -130,7 +133,7 @@ describe('the recorder', () => {
     for (let i = 0; i < 10_000; i++) recorder.violated(BOB, 'messages', 'forged');
     expect(recorder.violations.of(BOB).messages).toBe(10_000);
     expect(acts.map(({ act }) => act.details?.count)).toEqual([1]);
-    clock.advance(PAUSE_MS);
+    clock.advance(REPORT_INTERVAL_MS);
     recorder.violated(BOB, 'messages', 'forged');
     expect(acts.map(({ act }) => act.details?.count)).toEqual([1, 10_000]);
   });
@@ -154,7 +157,7 @@ describe('the recorder', () => {
       events.emit('session.refused', { sessionId: 'aa', code: 'BUSY', message: 'later' });
     }
     expect(acts).toHaveLength(100);
-    clock.advance(PAUSE_MS);
+    clock.advance(REPORT_INTERVAL_MS);
     expect(acts).toHaveLength(101);
     expect(acts.at(-1)?.act.details).toMatchObject({ code: 'BUSY', omitted: 899 });
     for (let i = 0; i < 1_000; i++) events.emit('party.reported', { sessionId: 'aa', by: BOB });
@@ -252,7 +255,7 @@ describe('the recorder', () => {
       }
     });
     expect(acts.length).toBe(AUDIT_ROWS.reads + 50);
-    clock.advance(PAUSE_MS);
+    clock.advance(REPORT_INTERVAL_MS);
     expect(acts.slice(-2).map(({ act }) => act.details?.omitted)).toEqual([999, 999]);
   });
 

@@ -1,6 +1,6 @@
 /** The audit log on its store: crashes, full disks, room, archives, and what others remember. */
 import { beforeAll, describe, expect, it } from 'vitest';
-import { archiveOf, verifyArchive } from '../../src/audit/archive.ts';
+import { verifyArchive, writeArchive } from '../../src/audit/archive.ts';
 import type { AuditRow } from '../../src/audit/row.ts';
 import type { Signer } from '../../src/base/ports.ts';
 import { MemoryNet } from '../support/memory-net.ts';
@@ -41,7 +41,7 @@ describe('the audit log', () => {
     const first = await host.open();
     for (let i = 0; i < 9; i++) first.append(act('key.sign'));
     await settle(host);
-    await first.seal();
+    await first.checkpoint();
     await first.moveFloor((await host.reader(first).part(host.clock.wallMs() + 1)).end);
     first.append(act('key.stop'));
     await settle(host);
@@ -135,7 +135,7 @@ describe('the audit log', () => {
     const log = await host.open();
     for (let i = 0; i < 400; i++) log.append(act('key.sign'));
     await settle(host);
-    await log.seal();
+    await log.checkpoint();
     const before = host.map.get('node!audit')!;
     await log.moveFloor((await host.reader(log).part(host.clock.wallMs() + 1)).end);
     const { used } = log.state;
@@ -153,7 +153,7 @@ describe('the audit log', () => {
       for (let i = 0; i < 20 && left > 0; i++, left--) log.append(act('key.stop'));
     };
     log.append(act('key.stop'));
-    await log.seal();
+    await log.checkpoint();
     expect(left).toBeGreaterThan(2_000);
     expect(await host.reader(log).verify()).toMatchObject({ valid: true, faults: [] });
     expect(left).toBeLessThan(2_000);
@@ -161,11 +161,11 @@ describe('the audit log', () => {
 
   it('gives up its oldest lines when its room is full, and says which', async () => {
     const host = new AuditHost(ann);
-    const log = await host.open({ roomBytes: 64_000 });
+    const log = await host.open({ maxBytes: 64_000 });
     for (let i = 0; i < 20; i++) {
       for (let n = 0; n < 20; n++) log.append(act('key.sign'));
       await settle(host);
-      await log.seal();
+      await log.checkpoint();
     }
     const { floor, used, dropped } = log.state;
     expect(dropped).toBe(floor);
@@ -174,7 +174,7 @@ describe('the audit log', () => {
     const { rows } = await host.reader(log).page({ action: 'audit.dropped' });
     expect(rows.at(-1)?.details).toMatchObject({ to: floor });
     expect(await host.reader(log).verify()).toMatchObject({ valid: true, first: floor + 1 });
-    const again = await host.open({ roomBytes: 64_000 });
+    const again = await host.open({ maxBytes: 64_000 });
     expect(again.state.used).toBeCloseTo(log.state.used, 1);
     // The warning about dropped rows asks for an archive, and ends with it.
     await log.moveFloor((await host.reader(log).part(host.clock.wallMs() + 1)).end);
@@ -272,7 +272,7 @@ describe('members that remember seals', () => {
     for (const name of ['key.create', 'key.export-share', 'key.sign']) {
       log.append(act(name));
       await settle(host);
-      await log.seal();
+      await log.checkpoint();
     }
     await host.tell(other);
     return { net, host, other, log };
@@ -311,27 +311,27 @@ describe('members that remember seals', () => {
 
   it('take no seal that its host did not sign, and tell each host only its own', async () => {
     const { host, other } = await hosts();
-    other.witness.tell(host.seals[0]!);
+    other.witness.broadcast(host.seals[0]!);
     await delivered();
     await host.witness.idle();
     expect([...host.map.keys()].filter((key) => key.includes(peerOf(other)))).toEqual([]);
-    expect((await other.witness.ask()).proofs).toEqual([]);
+    expect((await other.witness.collect()).proofs).toEqual([]);
   });
 
   it('are told again when they had no time, or were away', async () => {
     const { net, host, other, log } = await hosts();
-    const known = async () => (await host.witness.ask()).proofs.map(({ seq }) => seq);
+    const known = async () => (await host.witness.collect()).proofs.map(({ seq }) => seq);
     const next = async (): Promise<void> => {
       log.append(act('key.stop'));
-      await log.seal();
-      host.witness.tell(host.seals.at(-1)!);
+      await log.checkpoint();
+      host.witness.broadcast(host.seals.at(-1)!);
       await delivered();
     };
     await next();
     await next();
     expect(await known()).toEqual([1, 2, 3, 4, 5]);
     other.clock.advance(10_000);
-    host.witness.meet(peerOf(other));
+    host.witness.sendLatest(peerOf(other));
     await delivered();
     expect(await known()).toEqual([1, 2, 3, 4, 5, 6]);
     net.cut(ann.peerId, bob.peerId);
@@ -339,7 +339,7 @@ describe('members that remember seals', () => {
     await next();
     net.cut(ann.peerId, bob.peerId, false);
     await delivered();
-    host.witness.meet(peerOf(other));
+    host.witness.sendLatest(peerOf(other));
     await delivered();
     expect((await known()).at(-1)).toBe(7);
   });
@@ -360,7 +360,7 @@ describe('an archive', () => {
     const lines = (async function* () {
       yield* rows;
     })();
-    for await (const bytes of archiveOf(part, lines)) file.push(bytes);
+    for await (const bytes of writeArchive(part, lines)) file.push(bytes);
     return { host, log, reader, part, text: Buffer.concat(file).toString() };
   }
   const check = (text: string) =>

@@ -1,6 +1,6 @@
 /** The chain of the audit log: whatever is done to a line is found, and the line is named. */
 import { describe, expect, it } from 'vitest';
-import { ChainCheck, type Fault, type Proof } from '../../src/audit/chain.ts';
+import { ChainVerifier, type Fault, type Proof } from '../../src/audit/chain.ts';
 import { decodeRow, encodeRow, type Head, hashOf } from '../../src/audit/row.ts';
 import { encode } from '../../src/base/codec.ts';
 import { act } from './world.ts';
@@ -29,7 +29,7 @@ const proofOf = ([seq, bytes]: Line, witness?: string): Proof => ({
 });
 
 function faultsOf(lines: readonly Line[], proofs: readonly Proof[]): readonly Fault[] {
-  const check = new ChainCheck(BEGIN, proofs);
+  const check = new ChainVerifier(BEGIN, proofs);
   for (const [at, bytes] of lines) check.row(at, bytes);
   return check.end().faults;
 }
@@ -118,7 +118,7 @@ describe('the chain of the audit log', () => {
 
   it('goes on from a line that was archived', () => {
     const head = { seq: 4, hash: hashOf(lines[3]![1]) };
-    const check = new ChainCheck(head, proofs);
+    const check = new ChainVerifier(head, proofs);
     for (const [at, bytes] of lines.slice(4)) check.row(at, bytes);
     expect(check.end()).toEqual({ faults: [], rows: 5, first: 5, last: 9 });
     expect(faultsOf(lines.slice(4), proofs)).toEqual([{ line: 1, to: 4, what: 'missing' }]);

@@ -1,15 +1,15 @@
 /** Which seals of another host's log a member keeps. */
 import { expect, it } from 'vitest';
-import { MOST_KEPT, toForget } from '../../src/audit/kept-seals.ts';
+import { checkpointsToPrune, MAX_KEPT } from '../../src/audit/kept-seals.ts';
 
 const MINUTE = 60_000;
 
 /** Hears a seal each minute. */
-function hear(minutes: number, kept: { heardAtMs: number }[] = [], from = 0, stepMs = MINUTE) {
+function hear(minutes: number, kept: { receivedAtMs: number }[] = [], from = 0, stepMs = MINUTE) {
   for (let i = 0; i < minutes; i++) {
-    const heardAtMs = from + i * stepMs;
-    kept.push({ heardAtMs });
-    const old = new Set(toForget(kept, heardAtMs));
+    const receivedAtMs = from + i * stepMs;
+    kept.push({ receivedAtMs });
+    const old = new Set(checkpointsToPrune(kept, receivedAtMs));
     kept = kept.filter((seal) => !old.has(seal));
   }
   return kept;
@@ -18,8 +18,8 @@ function hear(minutes: number, kept: { heardAtMs: number }[] = [], from = 0, ste
 it('keeps few, from every hour of a day and every day of three months', () => {
   const days = 120;
   const kept = hear(days * 24 * 3, [], 0, 20 * MINUTE);
-  expect(kept.length).toBeLessThanOrEqual(MOST_KEPT);
-  const agesInDays = kept.map(({ heardAtMs }) => days - heardAtMs / (24 * 60 * MINUTE));
+  expect(kept.length).toBeLessThanOrEqual(MAX_KEPT);
+  const agesInDays = kept.map(({ receivedAtMs }) => days - receivedAtMs / (24 * 60 * MINUTE));
   for (let day = 1; day < 89; day++) {
     expect(
       agesInDays.some((age) => age >= day && age < day + 1.01),

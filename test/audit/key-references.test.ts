@@ -2,7 +2,7 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { withKeyIdentity } from '../../src/audit/key-references.ts';
 import type { AuditReader } from '../../src/audit/reader.ts';
-import type { Act } from '../../src/audit/row.ts';
+import type { AuditEvent } from '../../src/audit/row.ts';
 import { testSigner } from '../support/world.ts';
 import { AuditHost, directoryOf, settle } from './world.ts';
 
@@ -14,7 +14,7 @@ const GONE = { name: 'gone', keyId: 'd'.repeat(64) };
 const SESSION = '5e55'.repeat(16);
 const keys = directoryOf([ADA, BEEF, NEAR], { [SESSION]: ADA });
 
-const row = (action: string, more: Partial<Act>): Act => ({
+const row = (action: string, more: Partial<AuditEvent>): AuditEvent => ({
   actor: 'owner',
   action,
   outcome: 'ok',
@@ -22,7 +22,7 @@ const row = (action: string, more: Partial<Act>): Act => ({
 });
 
 /** As the releases wrote them. */
-const OF_ADA: readonly Act[] = [
+const OF_ADA: readonly AuditEvent[] = [
   row('key.created', { key: 'ada', details: { keyId: ADA.keyId } }),
   row('key.sign', { key: 'ada' }),
   row('key.sign', { key: ADA.keyId, outcome: 'refused' }),
@@ -32,7 +32,7 @@ const OF_ADA: readonly Act[] = [
   row('session.approve', { details: { id: SESSION.slice(0, 16) } }),
   row('party.reported', { details: { sessionId: SESSION } }),
 ];
-const OTHERS: readonly Act[] = [
+const OTHERS: readonly AuditEvent[] = [
   row('key.sign', { key: 'beef' }),
   row('key.sign', { key: BEEF.keyId }),
   row('key.sign', { key: 'ada-2' }),
@@ -44,7 +44,7 @@ const OTHERS: readonly Act[] = [
   row('token.revoke', { details: { id: SESSION.slice(0, 16) } }),
 ];
 
-async function readerOf(acts: readonly Act[]): Promise<AuditReader> {
+async function readerOf(acts: readonly AuditEvent[]): Promise<AuditReader> {
   const host = new AuditHost(await testSigner('auditor'));
   const log = await host.open();
   for (const act of acts) log.append(act);
@@ -53,8 +53,8 @@ async function readerOf(acts: readonly Act[]): Promise<AuditReader> {
 }
 
 describe.each([
-  ['written by a release', (act: Act) => act],
-  ['written today', (act: Act) => withKeyIdentity(act, keys)],
+  ['written by a release', (act: AuditEvent) => act],
+  ['written today', (act: AuditEvent) => withKeyIdentity(act, keys)],
 ])('rows %s', (_, written) => {
   let reader: AuditReader;
   beforeAll(async () => {

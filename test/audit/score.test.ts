@@ -34,7 +34,7 @@ describe('the security score', () => {
   it('has its weights on the page', () => {
     const page = readFileSync(join(resolve(import.meta.dirname, '../..'), 'docs/audit.md'), 'utf8');
     const rows = NAMES.map(
-      (name) => `| \`${name}\` | ${WEIGHTS[name].each} | ${WEIGHTS[name].most} |`,
+      (name) => `| \`${name}\` | ${WEIGHTS[name].each} | ${WEIGHTS[name].max} |`,
     );
     expect(rows.filter((row) => !page.includes(row))).toEqual([]);
   });

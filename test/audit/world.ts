@@ -3,7 +3,7 @@
 import { AuditLog, type AuditLogOptions } from '../../src/audit/audit-log.ts';
 import type { KeyDirectory, KeyIdentity } from '../../src/audit/key-references.ts';
 import { AuditReader } from '../../src/audit/reader.ts';
-import type { Act } from '../../src/audit/row.ts';
+import type { AuditEvent } from '../../src/audit/row.ts';
 import { Witness } from '../../src/audit/witness.ts';
 import type { ClusterId, PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -13,7 +13,7 @@ import { memoryKeyValue, quietLogger, type TestClock, testClock } from '../suppo
 
 export const CLUSTER = 'ab'.repeat(32) as ClusterId;
 
-export const act = (action: string, more: Partial<Act> = {}): Act => ({
+export const act = (action: string, more: Partial<AuditEvent> = {}): AuditEvent => ({
   actor: 'owner',
   action,
   outcome: 'ok',
@@ -27,7 +27,7 @@ export const directoryOf = (
   sessions: Readonly<Record<string, KeyIdentity>> = {},
 ): KeyDirectory => ({
   all: () => keys,
-  exactly: (text) => keys.filter(({ name, keyId }) => name === text || keyId === text),
+  byNameOrId: (text) => keys.filter(({ name, keyId }) => name === text || keyId === text),
   ofSession: (id) => Object.entries(sessions).find(([sid]) => sid.startsWith(id))?.[1],
 });
 
@@ -65,7 +65,7 @@ export class AuditHost {
       signer: this.signer,
       clock: this.clock,
       log: quietLogger,
-      sealed: (seal) => void this.seals.push(seal),
+      onCheckpoint: (seal) => void this.seals.push(seal),
     });
   }
 
@@ -78,7 +78,7 @@ export class AuditHost {
   /** Tells another member all seals, a minute apart. */
   async tell(other: AuditHost): Promise<void> {
     for (const seal of this.seals) {
-      this.witness.tell(seal);
+      this.witness.broadcast(seal);
       await delivered();
       other.clock.advance(60_000);
     }

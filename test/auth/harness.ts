@@ -4,7 +4,7 @@ import { type IncomingHttpHeaders, type RequestOptions, request } from 'node:htt
 import { request as requestTls } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Act } from '../../src/audit/row.ts';
+import type { AuditEvent } from '../../src/audit/row.ts';
 import { type NetworkAccess, openNetworkAccess } from '../../src/auth/listener/network-access.ts';
 import type { StrangerLimits } from '../../src/auth/listener/strangers.ts';
 import type { Permission } from '../../src/auth/scope.ts';
@@ -34,7 +34,7 @@ export interface Reply {
 
 export class NetworkHarness {
   readonly node: FakeNode = fakeNode();
-  readonly acts: Act[] = [];
+  readonly acts: AuditEvent[] = [];
   /** The setting `audit.reads`. */
   auditsReads = false;
   /** Messages of the log. */

@@ -3,7 +3,7 @@
  * within the size limit, and false. Mallory sends both.
  */
 
-import { sealHead } from '../../src/audit/seal.ts';
+import { signCheckpoint } from '../../src/audit/seal.ts';
 import type { Epoch, KeyId, SessionId, Term, VersionId } from '../../src/base/brands.ts';
 import type { Topic } from '../../src/base/budgets.ts';
 import { sha256 } from '../../src/base/bytes.ts';
@@ -135,7 +135,7 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
   'audit/seal': {
     via: 'send',
     request: (n, world) =>
-      sealHead(clusterOf(world), world.mallory.signer, { seq: n, hash: hex(n), timeMs: n }),
+      signCheckpoint(clusterOf(world), world.mallory.signer, { seq: n, hash: hex(n), timeMs: n }),
   },
   'audit/seals': ask(
     (n) => encode({ n }),

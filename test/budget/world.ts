@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nodeServices } from '../../src/api/node-services.ts';
 import { Recorder } from '../../src/audit/recorder.ts';
-import type { Act } from '../../src/audit/row.ts';
+import type { AuditEvent } from '../../src/audit/row.ts';
 import { openNetworkAccess } from '../../src/auth/listener/network-access.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Topic } from '../../src/base/budgets.ts';
@@ -43,7 +43,7 @@ export interface Host {
   readonly port: number;
   /** What was written to its log and its audit log. */
   readonly lines: string[];
-  readonly acts: Act[];
+  readonly acts: AuditEvent[];
   /** Starts new windows of the log and audit allowances. */
   readonly resetAllowances: () => void;
   /** Calls the control API as the owner. @throws for an error. */
@@ -89,12 +89,12 @@ async function startHost(dir: string, name: string, clock: TestClock): Promise<H
   const root = createLogger({ level: 'info', format: 'json', sink });
   const { log, flush } = rateLimitedLog(root, clock, (level) => level !== 'debug');
   const events = new EventLog(clock);
-  const acts: Act[] = [];
+  const acts: AuditEvent[] = [];
   const recorder = new Recorder(events, clock, log);
   const attach = recorder.attach.bind(recorder);
   let reattach = (): void => {};
   recorder.attach = (target) => {
-    const append = (act: Act, wallMs?: number): void => {
+    const append = (act: AuditEvent, wallMs?: number): void => {
       acts.push(act);
       target?.log.append(act, wallMs);
     };

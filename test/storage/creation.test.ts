@@ -15,7 +15,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { NodeFiles } from '../../src/storage/cluster.ts';
 import {
   acceptInvitation,
-  foundCluster,
+  createCluster,
   loadGenesis,
   loadInvitation,
 } from '../../src/storage/cluster.ts';
@@ -123,7 +123,7 @@ describe('init and join', () => {
     const paths = dataDirPaths(dir);
     const { peerId } = await createNode(paths, async (founder) => {
       await expect(init()).rejects.toMatchObject({ code: 'STORE_LOCKED' });
-      return foundCluster(paths, { cluster: 'den', founder, founderName: 'host1' });
+      return createCluster(paths, { cluster: 'den', founder, founderName: 'host1' });
     });
     expect((await files()).genesis).toMatchObject({ name: 'den', founder: peerId });
   });

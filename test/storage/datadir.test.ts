@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { BzzzError } from '../../src/base/errors.ts';
-import { foundCluster, loadGenesis } from '../../src/storage/cluster.ts';
+import { createCluster, loadGenesis } from '../../src/storage/cluster.ts';
 import {
   checkPrivateDir,
   prepareDataDir,
@@ -172,12 +172,12 @@ describe('the cluster of a directory', () => {
     const paths = await prepareDataDir(join(root, 'n'));
     const founder = peerIdOf(await newIdentity());
     const founding = { cluster: 'lab', founder, founderName: 'host1' };
-    const first = await foundCluster(paths, founding);
-    const second = await foundCluster(paths, founding);
+    const first = await createCluster(paths, founding);
+    const second = await createCluster(paths, founding);
     expect([first.created, second.created]).toEqual([true, false]);
     expect(second.genesis.clusterId).toBe(first.genesis.clusterId);
     expect(first.genesis).toMatchObject({ name: 'lab', founder, founderName: 'host1' });
-    const other = await refusal(foundCluster(paths, { ...founding, cluster: 'home' }));
+    const other = await refusal(createCluster(paths, { ...founding, cluster: 'home' }));
     expect(other).toMatchObject({ code: 'ALREADY_INITIALISED', exit: 8 });
     expect((await loadGenesis(paths))?.clusterId).toBe(first.genesis.clusterId);
   });
@@ -185,7 +185,7 @@ describe('the cluster of a directory', () => {
   it('with an altered genesis is refused', async () => {
     const paths = await prepareDataDir(join(root, 'n'));
     const founder = peerIdOf(await newIdentity());
-    await foundCluster(paths, { cluster: 'lab', founder, founderName: 'h' });
+    await createCluster(paths, { cluster: 'lab', founder, founderName: 'h' });
     await writePrivateFile(paths.genesis, bytes('garbage'), 'replace');
     expect(await refusal(loadGenesis(paths))).toMatchObject({ code: 'BAD_MESSAGE' });
   });

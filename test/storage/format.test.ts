@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { encode } from '../../src/base/codec.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
 import { beginRun, formatFile, lastRun } from '../../src/storage/format.ts';
-import { DATA_FORMAT, type Migration, within } from '../../src/storage/migrations.ts';
+import { DATA_FORMAT, inNamespace, type Migration } from '../../src/storage/migrations.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { memoryKeyValue } from '../support/world.ts';
 
@@ -25,7 +25,7 @@ const marking: Migration = {
     const times = (await store.sub('marks').get('times'))?.[0] ?? 0;
     const keys: string[] = [];
     for await (const [key] of store.sub('keys').entries()) keys.push(key);
-    return within('marks', [
+    return inNamespace('marks', [
       { type: 'put', key: 'times', value: Uint8Array.of(times + 1) },
       ...keys.map((key) => ({ type: 'put', key, value: Uint8Array.of(1) }) as const),
     ]);

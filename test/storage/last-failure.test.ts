@@ -4,14 +4,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
-import { lastFailure, noteFailure } from '../../src/storage/last-failure.ts';
+import { lastFailure, saveFailure } from '../../src/storage/last-failure.ts';
 
 it('is read back however long it is, and without invitations', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'bzzz-failure-'));
   try {
     const settings = Array.from({ length: 200 }, (_, i) => `setting ${i} is bad`).join('; ');
     const error = new BzzzError('BAD_CONFIG', settings, { why: `bzzz1${'x'.repeat(40)} is there` });
-    await noteFailure(dir, error, new Date(0));
+    await saveFailure(dir, error, new Date(0));
     expect(await lastFailure(dir)).toMatchObject({
       at: '1970-01-01T00:00:00.000Z',
       code: 'BAD_CONFIG',

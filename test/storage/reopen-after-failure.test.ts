@@ -116,12 +116,12 @@ describe('behind a failed write', () => {
   });
 
   it('names the reason until a write succeeds again', async () => {
-    expect(guard.refusal()).toBeUndefined();
+    expect(guard.writeError()).toBeUndefined();
     raw.fates.push(full);
     await expect(put('b')).rejects.toThrow('no space left');
-    expect(guard.refusal()).toContain('no space left');
+    expect(guard.writeError()).toContain('no space left');
     await put('c');
-    expect(guard.refusal()).toBeUndefined();
+    expect(guard.writeError()).toBeUndefined();
   });
 
   it('an error of the caller changes nothing', async () => {

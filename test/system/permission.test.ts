@@ -1,29 +1,29 @@
 /** The refusal of a path names the directory, the user and the permission. */
 import { describe, expect, it } from 'vitest';
-import { lackOf } from '../../src/system/permission.ts';
+import { denialFor } from '../../src/system/permission.ts';
 
 const mine = { uid: 7, gid: 7, mode: 0o40_500 };
 const me = { uid: 7, groups: [7] };
 
 describe('a missing permission', () => {
   it('is named with the user and the mode', () => {
-    expect(lackOf('/data', mine, 0o7, me)).toMatchObject({
+    expect(denialFor('/data', mine, 0o7, me)).toMatchObject({
       path: '/data',
       why: 'uid 7 may not write it: its mode is 500',
     });
-    const closed = lackOf('/data', { ...mine, mode: 0o40_000 }, 0o1, me);
+    const closed = denialFor('/data', { ...mine, mode: 0o40_000 }, 0o1, me);
     expect(closed?.why).toBe('uid 7 may not enter it: its mode is 000');
   });
 
   it('leads to the owner where the directory is that of another user', () => {
-    const found = lackOf('/data', { ...mine, mode: 0o40_700 }, 0o1, { uid: 8, groups: [8] });
+    const found = denialFor('/data', { ...mine, mode: 0o40_700 }, 0o1, { uid: 8, groups: [8] });
     expect(found?.why).toContain('its owner uid 7');
     expect(found?.hint).toContain('uid 7');
   });
 
   it('counts the bits of the group, and none for root', () => {
     const shared = { ...mine, mode: 0o40_710 };
-    expect(lackOf('/data', shared, 0o1, { uid: 8, groups: [7] })).toBeUndefined();
-    expect(lackOf('/data', mine, 0o7, { uid: 0, groups: [0] })).toBeUndefined();
+    expect(denialFor('/data', shared, 0o1, { uid: 8, groups: [7] })).toBeUndefined();
+    expect(denialFor('/data', mine, 0o7, { uid: 0, groups: [0] })).toBeUndefined();
   });
 });

@@ -34,7 +34,7 @@ async function program(body: string): Promise<string> {
   await writeFile(path, `#!/bin/sh\n${body}\n`, { mode: 0o700 });
   return path;
 }
-const deps = { clock: steadyClock, logger: quietLogger };
+const deps = { clock: steadyClock, log: quietLogger };
 const ask = async (body: string) => policyProgram(await program(body), deps)(question);
 
 describe('an external policy program', () => {
@@ -109,14 +109,14 @@ describe('an external policy program', () => {
 
   it('that became another user and cannot be killed: the verdict stands, the log says it once', async () => {
     const lines: string[] = [];
-    const logger = { ...quietLogger, warn: (_: object, text: string) => void lines.push(text) };
+    const log = { ...quietLogger, warn: (_: object, text: string) => void lines.push(text) };
     const left: number[] = [];
     const kill = vi.spyOn(process, 'kill').mockImplementation((pid) => {
       left.push(pid);
       throw Object.assign(new Error('kill EPERM'), { code: 'EPERM' });
     });
     try {
-      const slow = policyProgram(await program('exec sleep 60'), { ...deps, logger });
+      const slow = policyProgram(await program('exec sleep 60'), { ...deps, log: log });
       const verdicts = await Promise.all([slow(question), slow(question)]);
       const late = { ok: false, reason: 'no answer within 2000 ms' };
       expect(verdicts).toEqual([late, late]);

@@ -1,3 +1,4 @@
+/** Property-based and fuzz tests of the UCXL address parser and formatter. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
@@ -67,7 +68,7 @@ const pattern = fc.record({
 });
 const address: fc.Arbitrary<UcxlAddress> = fc.oneof(concrete, pattern);
 
-/** The parsed form, or undefined for INVALID_ADDRESS; every other throw fails the test. */
+/** Returns the parsed address, or undefined for INVALID_ADDRESS. Any other error fails the test. */
 function tryParse(text: string): UcxlAddress | undefined {
   try {
     return parse(text);
@@ -82,7 +83,7 @@ describe('addresses with random input', () => {
     fc.assert(fc.property(address, (x) => void expect(parse(format(x))).toEqual(x)));
   });
 
-  test('a mutated address is refused as INVALID_ADDRESS or has one canonical form', () => {
+  test('a mutated address is either rejected with INVALID_ADDRESS or has one canonical form', () => {
     const edit = fc.tuple(
       fc.nat(),
       fc.nat(3),
@@ -116,7 +117,7 @@ describe('addresses with random input', () => {
     expect(Math.min(accepted, refused)).toBeGreaterThan(100);
   });
 
-  test('arbitrary text is parsed or refused with INVALID_ADDRESS, and with no other error', () => {
+  test('arbitrary text either parses or throws INVALID_ADDRESS, never another error', () => {
     const text = fc.oneof(
       fc.string({ unit: 'binary', maxLength: 200 }),
       fc.string({ unit: 'binary', maxLength: 60 }).map((rest) => `ucxl://${rest}`),
@@ -128,7 +129,7 @@ describe('addresses with random input', () => {
     );
   });
 
-  test('the series of a concrete address is canonical, and the same for every version', () => {
+  test('the series of a concrete address is canonical and independent of the version', () => {
     fc.assert(
       fc.property(concrete, temporal, (x, other) => {
         const text = series(x);

@@ -1,3 +1,7 @@
+/**
+ * Tests parsing and formatting of UCXL addresses. A *series* is the canonical address without its
+ * version selector, query and fragment.
+ */
 import { describe, expect, test } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { format, series, seriesId } from '../../src/ucxl/address.ts';
@@ -72,7 +76,7 @@ describe('a concrete address', () => {
     expect(parse(canonical)).toEqual(address);
   });
 
-  test('1,024 bytes are accepted, one more is not', () => {
+  test('may be 1,024 bytes long, but not 1,025', () => {
     const path = `${'x'.repeat(128)}/`.repeat(9).slice(0, 1_024 - base.length - 1);
     const longest = `${base}/${path}`;
     expect(longest.length).toBe(1_024);
@@ -84,7 +88,7 @@ describe('a concrete address', () => {
   });
 });
 
-describe('an invalid address is refused with part, position and what is allowed there', () => {
+describe('the error for an invalid address reports the part, the position and what is allowed', () => {
   test.each([
     ['nothing at all', '', 'scheme', 0],
     ['another scheme', 'http://a:b@c:d', 'scheme', 0],
@@ -177,7 +181,7 @@ describe('an invalid address is refused with part, position and what is allowed 
     expect(error.why).toContain(`expected after ${position} characters: `);
   });
 
-  test('an error quotes only the beginning of a long input, without control characters', () => {
+  test('truncates long input and escapes control characters', () => {
     const error = refusal(() => parse(`${base}/\u001b[2J${'x'.repeat(900)}`));
     expect(error.message).not.toContain('\u001b');
     expect(refusal(() => parse('y'.repeat(100_000))).message.length).toBeLessThan(200);
@@ -214,7 +218,7 @@ describe('a pattern', () => {
     ['ucxl://a:b@c:ANY/x', 'task', 13],
     [`${base}/*~1/x/**`, 'path', 21],
     [`${base}/*`, 'path', 15],
-  ])('is refused where a concrete address is expected: %s', (text, part, position) => {
+  ])('is rejected where a concrete address is expected: %s', (text, part, position) => {
     expect(parse(text).form).toBe('pattern');
     const error = refusal(() => parseConcrete(text));
     expect(error.code).toBe('INVALID_ADDRESS');
@@ -234,13 +238,13 @@ describe('the series of an address', () => {
     }
   });
 
-  test('has as its id the SHA-256 of domain tag and series, in base32', () => {
+  test('has an id that is the base32 SHA-256 of the domain tag and the series', () => {
     // printf 'ucxl/series/1\0ucxl://a:b@c:d/x' | sha256sum | xxd -r -p | base32 | tr A-Z a-z
     expect(seriesId(`${base}/x`)).toBe('zuw4n7zrbhfp4p5mr6dsygypj4tjygb24k43uighpipltcoi2urq');
     expect(seriesId(`${base}/x`)).toHaveLength(52);
   });
 
-  test('is read only in its canonical form', () => {
+  test('is parsed only in canonical form', () => {
     expect(parseSeries(`${base}/x`)).toEqual({ ...makeAddress(parseSeries(`${base}/x`)) });
     for (const text of [
       `${base}/x/`,

@@ -1,8 +1,9 @@
+/** Tests the resolver's byte-bounded LRU cache. */
 import { describe, expect, test } from 'vitest';
 import { ByteCache } from '../../src/ucxl/cache.ts';
 import { testClock } from '../support/world.ts';
 
-/** Room for `entries` entries of 488 bytes: 1,000 each with the overhead. */
+/** A cache that fits `entries` values of 488 bytes, each of which takes 1,000 with overhead. */
 function cacheFor(entries: number) {
   const clock = testClock();
   return { clock, cache: new ByteCache<string>({ maxBytes: entries * 1_000 }, { clock }) };
@@ -50,7 +51,7 @@ describe('the byte cache', () => {
     expect(cache.get('a')).toBeUndefined();
   });
 
-  test('expires entries by the monotonic clock, and keeps those without a time to live', () => {
+  test('expires entries by the monotonic clock, and keeps those without a TTL', () => {
     const { cache, clock } = cacheFor(3);
     cache.set('short', 'x', 1, 5_000);
     cache.set('ever', 'x', 1);

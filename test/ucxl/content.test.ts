@@ -1,4 +1,7 @@
-/** Content of any size through the resolver: in one record, or in blocks with a list. */
+/**
+ * Tests storing content through the resolver, either as one record or as blocks with a block list.
+ * A *pin* is the CID of the content.
+ */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { contentCid } from '../../src/base/codec.ts';
@@ -21,14 +24,14 @@ const ADDRESS = `ucxl://self:notes@${CLUSTER}:handbook/film.bin`;
 const self = signers[0]!.peerId;
 const OUTCOME: PutOutcome = { ack: 'quorum', holders: [self], pending: 0 };
 
-/** Pieces in memory; `outcome` is what placing them reaches. */
+/** In-memory block storage. `outcome` is the replication result that it reports. */
 class MemoryBlocks implements BlockStorage {
   readonly chunks = new Map<string, Uint8Array>();
   readonly roots = new Set<string>();
   outcome: PutOutcome = OUTCOME;
   largest = 0;
   readonly ensured: (readonly [string, Uint8Array | undefined])[] = [];
-  /** Pieces that were read. */
+  /** The number of blocks read. */
   reads = 0;
 
   async add(source: Parameters<BlockStorage['add']>[0], accept?: (root: string) => void) {
@@ -78,7 +81,7 @@ function world(blocks?: MemoryBlocks) {
 
 const bytesOf = (size: number): Uint8Array => Uint8Array.from({ length: size }, (_, i) => i * 7);
 async function* parts(bytes: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
-  // One buffer, used again and again, as a socket's may be.
+  // Reuse one buffer, as a socket might.
   const buffer = new Uint8Array(size);
   for (let at = 0; at < bytes.length; at += size) {
     const part = bytes.subarray(at, at + size);
@@ -124,7 +127,7 @@ describe('content stored through the resolver', () => {
     expect((await resolver.resolve(address)).bytes).toEqual(list);
   });
 
-  it('reports what both its list and its blocks have reached', async () => {
+  it('reports the weaker replication outcome of its list and its blocks', async () => {
     const blocks = new MemoryBlocks();
     const { resolver, store } = world(blocks);
     const other = signers[1]!.peerId;
@@ -137,12 +140,12 @@ describe('content stored through the resolver', () => {
     });
     const error = await errorOf(() => resolver.putContent(ADDRESS, bytes, { require: 'quorum' }));
     expect(error).toMatchObject({ code: 'NO_QUORUM', exit: 5, details: { required: 'quorum' } });
-    // The list was not refused for what its pieces reached: it is there for a later try.
+    // The list is stored even though its blocks missed the quorum, so a retry can succeed.
     expect(store.values.size).toBe(1);
     await expect(resolver.putContent(ADDRESS, bytes, { require: 'one' })).resolves.toBeDefined();
   });
 
-  it('with the pin of other bytes is refused, and the old content is kept', async () => {
+  it('is refused if the address pins other bytes, and the old content is kept', async () => {
     const blocks = new MemoryBlocks();
     const { resolver } = world(blocks);
     const { address, pin } = await resolver.putContent(ADDRESS, bytesOf(LIMITS.chunkBytes));
@@ -153,7 +156,7 @@ describe('content stored through the resolver', () => {
     await expect(resolver.putContent(address, bytesOf(LIMITS.chunkBytes))).resolves.toBeDefined();
   });
 
-  it('is limited to one record without block storage, and not local without its blocks', async () => {
+  it('is limited to one record without block storage, and a local read needs its blocks', async () => {
     const { resolver } = world();
     const error = await errorOf(() => resolver.putContent(ADDRESS, bytesOf(40_000)));
     expect(error.code).toBe('TOO_LARGE');
@@ -177,7 +180,7 @@ describe('content stored through the resolver', () => {
     store.puts.length = 0;
     const other = signers[1]!.peerId;
     blocks.outcome = { ack: 'one', holders: [self, other], pending: 3 };
-    // Whoever gets the job need not be who wrote it.
+    // The repair job may run on a host other than the writer.
     const theirs = address.replace(/ucxl:\/\/[^:]+/, `ucxl://${selfAgent(other)}`);
     const { repair } = executorsOf(
       { resolver },
@@ -198,7 +201,7 @@ describe('content stored through the resolver', () => {
     expect(store.puts[1]).toEqual(store.puts[0]);
   });
 
-  it('is an error if it has more or fewer bytes than expected', async () => {
+  it('causes an error if it has more or fewer bytes than expected', async () => {
     const bytes = bytesOf(10);
     await expect(readAll(parts(bytes, 3), 11)).rejects.toThrow('10 of 11');
     await expect(readAll(parts(bytes, 3), 9)).rejects.toThrow('more than 9');
@@ -220,7 +223,7 @@ describe('content stored through the resolver', () => {
 describe('a block list', () => {
   const cid = contentCid(bytesOf(3)).toString();
 
-  it('has one raw SHA-256 link for each block, and no others', () => {
+  it('has exactly one raw SHA-256 link per block', () => {
     const forms = [
       { size: LIMITS.chunkBytes + 1, chunks: [cid] },
       { size: 5, chunks: [cid, cid] },
@@ -232,14 +235,14 @@ describe('a block list', () => {
     expect(asBlockList(encodeBlockList({ size: 5, chunks: [cid] }))).toBeDefined();
   });
 
-  it('of the largest content fits into one record', () => {
+  it('fits into one record even for the largest content', () => {
     const chunks = Array.from({ length: LIMITS.chunkedBytes / LIMITS.chunkBytes }, () => cid);
     const list = encodeBlockList({ size: LIMITS.chunkedBytes, chunks });
     expect(list.length).toBeLessThanOrEqual(LIMITS.contentBytes);
     expect(decodeBlockList(list).chunks).toEqual(chunks);
   });
 
-  it('and its blocks together have the weaker outcome of the two', () => {
+  it('combines with its blocks into the weaker replication outcome', () => {
     const a: PutOutcome = { ack: 'one', holders: ['p1', 'p2'] as PeerId[], pending: 1 };
     const b: PutOutcome = { ack: 'quorum', holders: ['p2', 'p3'] as PeerId[], pending: 0 };
     expect(weakerOutcome(a, b)).toEqual({ ack: 'one', holders: ['p2'], pending: 1 });

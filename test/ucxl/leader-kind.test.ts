@@ -1,4 +1,7 @@
-/** The record that names the leader: verification, merging and reading. */
+/**
+ * Tests verifying, merging and reading the DHT record that names the leader. It is a *head* record:
+ * a mutable value that a higher term or sequence number replaces.
+ */
 import fc from 'fast-check';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import type { Epoch } from '../../src/base/brands.ts';
@@ -44,15 +47,15 @@ const suffix = seriesId(series(leaderAddress('lab')));
 const stored = (body: Uint8Array): Uint8Array => encodeOne(ADDRESS, body);
 const pinOf = (body: Uint8Array): string => contentCid(body).toString();
 const validate = (body: Uint8Array) => heads.validate(suffix, stored(body));
-/** Sealed by ada, around whatever certificate. */
+/** A head signed by ada that contains the given certificate. */
 const around = (certificate: Uint8Array) =>
   signLeaderHead(CLUSTER_ID, ada, { certificate, seq: 1, time: NOON });
 const sealed = (payload: unknown) => ada.seal(`bzzz/${CLUSTER_ID}/leader-head/1`, encode(payload));
 
 beforeEach(() => void ahead.splice(0));
 
-describe('a store accepts', () => {
-  test('a head signed by the leader, and reads its leader, time and expiry', () => {
+describe("the store's validator", () => {
+  test('accepts a head signed by the leader, and extracts its leader, time and expiry', () => {
     validate(headOf(ben, { term: 3 }));
     expect(kind.verify(leaderAddress('lab'), headOf(ben))).toEqual({
       writer: ben.peerId,
@@ -62,7 +65,7 @@ describe('a store accepts', () => {
     });
   });
 
-  test('a head only at the address of its own cluster', async () => {
+  test("accepts a head only at its own cluster's address", async () => {
     expect(kind.matches(leaderAddress('lab'))).toBe(true);
     expect(kind.matches(leaderAddress('other'))).toBe(false);
     const error = await errorOf(() => kind.verify(leaderAddress('other'), headOf()));
@@ -113,14 +116,14 @@ describe('a store accepts', () => {
       /x/,
     ],
     ['more bytes than a head may have', new Uint8Array(LIMITS.headBytes + 1), /at most 4096/],
-  ])('no head with %s', async (_what, body, reason) => {
+  ])('rejects a head with %s', async (_what, body, reason) => {
     const error = await errorOf(() => validate(body));
     expect(error.code).toBe('BAD_MESSAGE');
     expect(error.message).toMatch(reason);
     expect(ahead).toEqual([]);
   });
 
-  test('a head of a newer epoch only after its own roster has reached that epoch', () => {
+  test('accepts a head from a newer epoch only once the local roster has reached that epoch', () => {
     let chain = chainWith([admit(ben)]);
     const behind = namespaceOf(
       'h',
@@ -134,14 +137,14 @@ describe('a store accepts', () => {
     expect(ahead).toEqual([4]);
   });
 
-  test('a head with the largest certificate', () => {
+  test('accepts a head with a certificate of the maximum size', () => {
     const most = new Uint8Array(LIMITS.leaderCertificateBytes);
     const seq = Number.MAX_SAFE_INTEGER;
     const head = signLeaderHead(CLUSTER_ID, ada, { certificate: most, seq, time: NOON });
     expect(head.length).toBeLessThanOrEqual(LIMITS.headBytes);
   });
 
-  test('heads that anybody can verify without a network', () => {
+  test('accepts heads that anyone can verify offline', () => {
     const { verified, seq } = openLeaderHead(headOf(cyd, { seq: 9, term: 12 }), CHAIN);
     expect({ leader: verified.leader, term: verified.term, seq }).toEqual({
       leader: cyd.peerId,
@@ -151,7 +154,7 @@ describe('a store accepts', () => {
   });
 });
 
-describe('of two heads the store keeps the one with', () => {
+describe('merging two heads keeps', () => {
   const merge = (a: Uint8Array, b: Uint8Array) => heads.merge(suffix, stored(a), stored(b));
   const late = NOON + 100 * HOUR;
 
@@ -159,7 +162,7 @@ describe('of two heads the store keeps the one with', () => {
     ['a higher term', headOf(ben, { term: 8 }), headOf(ada, { term: 7, seq: 99, time: late })],
     ['a higher term of an older epoch', headOf(ben, { term: 9, epoch: 2 }), headOf(ada)],
     ['a later seq of one term', headOf(ada, { seq: 2, time: NOON - HOUR }), headOf(ada)],
-  ])('%s, whatever the clocks say', (_what, high, low) => {
+  ])('%s, regardless of timestamps', (_what, high, low) => {
     expect(merge(high, low)).toEqual(stored(high));
     expect(merge(low, high)).toEqual(stored(high));
     expect(merge(high, high)).toEqual(stored(high));
@@ -172,7 +175,7 @@ describe('of two heads the store keeps the one with', () => {
     expect(merge(second!, first!)).toEqual(stored(second!));
   });
 
-  test('the same one in whatever order they are merged', () => {
+  test('the same head in any merge order', () => {
     const pool = [3, 4, 5].flatMap((term) =>
       [1, 2].flatMap((seq) => [
         headOf(ada, { term, seq }),
@@ -198,11 +201,11 @@ describe('of two heads the store keeps the one with', () => {
   });
 });
 
-describe('the guard of the record store', () => {
+describe('the validating datastore', () => {
   const disks: { remove(): Promise<void> }[] = [];
   afterAll(() => Promise.all(disks.map((disk) => disk.remove())));
 
-  test('never replaces a head by one of a lower term, nor by an invalid one', async () => {
+  test('never replaces a head with an invalid one or one from a lower term', async () => {
     const disk = await openDisk();
     disks.push(disk);
     const counters = new Counters();
@@ -228,7 +231,7 @@ describe('the guard of the record store', () => {
   });
 });
 
-describe('a reader of the address gets', () => {
+describe("resolving the leader's address", () => {
   interface Reading extends ReturnType<typeof world> {
     readonly clock: TestClock;
   }
@@ -240,7 +243,7 @@ describe('a reader of the address gets', () => {
     return made;
   };
 
-  test('the leader, and the bytes that prove it', async () => {
+  test('returns the leader and the signed proof', async () => {
     const body = headOf(ben, { term: 8 });
     const found = await at(body).resolver.resolve(ADDRESS);
     expect(found).toMatchObject({
@@ -256,7 +259,7 @@ describe('a reader of the address gets', () => {
     expect(openLeaderHead(found.bytes, CHAIN).verified.term).toBe(8);
   });
 
-  test('always the newest head, from several holders and never from the cache', async () => {
+  test('always queries several replicas and never uses the cache', async () => {
     const { resolver, store } = at(headOf());
     await resolver.resolve(ADDRESS);
     store.values.set(`h/${suffix}`, stored(headOf(cyd, { term: 8 })));
@@ -268,7 +271,7 @@ describe('a reader of the address gets', () => {
     expect((await resolver.resolve(ADDRESS)).writer).toBe(ada.peerId);
   });
 
-  test('the same head after a lower term was published', async () => {
+  test('returns the same head after a lower term was published', async () => {
     const { resolver, store } = at(headOf(ben, { term: 8 }));
     const outcome = await resolver.publish(ADDRESS, headOf(ada, { term: 7, seq: 99 }));
     expect(outcome).toMatchObject({ address: ADDRESS, version: null });
@@ -278,17 +281,17 @@ describe('a reader of the address gets', () => {
     expect((await errorOf(() => resolver.publish(ADDRESS, forged))).code).toBe('BAD_MESSAGE');
   });
 
-  test('a head marked as stale if no majority of its holders answered', async () => {
+  test('marks the head as stale if no majority of its replicas responded', async () => {
     const { resolver, store } = at(headOf(ben));
     store.majority = false;
     expect(await resolver.resolve(ADDRESS)).toMatchObject({ stale: true, writer: ben.peerId });
-    // Who asks for the first valid copy knows what it is.
+    // A caller that asks for the first valid replica has accepted that it may be old.
     expect(await resolver.resolve(ADDRESS, { merge: false })).toMatchObject({ stale: false });
     store.majority = true;
     expect(await resolver.resolve(ADDRESS)).toMatchObject({ stale: false });
   });
 
-  test('an expired head only if it asks for stale ones', async () => {
+  test('returns an expired head only with `?stale`', async () => {
     const { resolver, clock } = at(headOf(ben));
     clock.advance(24 * HOUR - 1);
     expect(await resolver.resolve(`${ADDRESS}?stale`)).toMatchObject({ stale: false });
@@ -302,15 +305,15 @@ describe('a reader of the address gets', () => {
     expect(stale).toMatchObject({ stale: true, writer: ben.peerId });
   });
 
-  test('no invalid head that a store returns', async () => {
+  test('ignores an invalid head from the store', async () => {
     const { resolver, store, warnings } = at(headOf());
-    store.answer = () => stored(around(rawCertificate(votesBy([ada]))));
+    store.respond = () => stored(around(rawCertificate(votesBy([ada]))));
     const error = await errorOf(() => resolver.resolve(ADDRESS));
     expect(error.why).toMatch(/refused: \S+ claims to lead with 1 votes, and needs 2/);
     expect(warnings).toHaveLength(1);
   });
 
-  test('no older versions, and only the newest head by its pin', async () => {
+  test("rejects version selectors, and accepts only the current head's CID", async () => {
     const body = headOf();
     const { resolver } = at(body);
     for (const temporal of ['*~', '*~1', '~~1', '^^1', '*@20270101T000000Z']) {

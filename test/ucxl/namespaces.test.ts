@@ -1,3 +1,4 @@
+/** Tests the validators and merge functions of the DHT record namespaces. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { compareText, toHex, utf8Bytes } from '../../src/base/bytes.ts';
@@ -49,12 +50,12 @@ const resultOf = (author = ada, text = ''): Candidate => ({
 });
 const candidates = (...list: Candidate[]): Uint8Array => encodeCandidates(series(resultAt), list);
 
-describe('a store refuses immutable records that are not valid for their key (A3)', () => {
+describe('the validator rejects immutable records that do not match their key (A3)', () => {
   const good = encodeOne(series(proposalAt), proposal);
   const other = sealBody(bea, 'another');
   const otherAt = proposalAddress(CLUSTER, sessionOf(other));
 
-  test('valid values pass', () => {
+  test('but accepts valid values', () => {
     one.validate(suffixOf(proposalAt), good);
     perAuthor.validate(suffixOf(resultAt), candidates(resultOf(ada), resultOf(bea)));
     content.validate(contentCid(utf8Bytes('x')).toString(), utf8Bytes('x'));
@@ -98,11 +99,11 @@ describe('a store refuses immutable records that are not valid for their key (A3
     ['no address', 'x'],
     ['an address at which no kind stands', 'ucxl://a:b@c:d/x'],
     ['an address at which candidates stand', series(resultAt)],
-  ])('%s, under its own hash', (_what, wrong) => {
+  ])('%s, even under its own hash', (_what, wrong) => {
     refuses(() => one.validate(seriesId(wrong), encodeOne(wrong, proposal)), /./);
   });
 
-  test('a valid body in the namespace of the other form', () => {
+  test('a valid body in the wrong namespace', () => {
     const { author, body } = resultOf();
     const inOne = encodeOne(series(resultAt), body);
     refuses(() => one.validate(suffixOf(resultAt), inOne), /has the wrong form/);
@@ -111,13 +112,13 @@ describe('a store refuses immutable records that are not valid for their key (A3
     refuses(() => perAuthor.validate(suffixOf(keyAt), inSet), /has the wrong form/);
   });
 
-  test('a record at which two kinds stand, rather than a guess between them', () => {
+  test('a record whose address matches two kinds', () => {
     const twice = { ...certificateKind, name: 'twice', matches: proposalKind.matches };
     const ns = namespaceOf('i', { ...rules, kinds: [...rules.kinds, twice] });
     refuses(() => ns.validate(at, good), /proposal and twice, claim/);
   });
 
-  test('a record for which the check of its kind throws any error', () => {
+  test('a record whose kind throws an unexpected error', () => {
     const broken = {
       ...proposalKind,
       verify: () => {
@@ -128,7 +129,7 @@ describe('a store refuses immutable records that are not valid for their key (A3
     refuses(() => ns.validate(at, good), /x is undefined/);
   });
 
-  test('but accepts records up to the largest allowed size', () => {
+  test('but accepts records of the maximum size', () => {
     const longest = `ucxl://a:b@c:d/${'x'.repeat(128)}/`.padEnd(1_024, 'y');
     const body = new Uint8Array(LIMITS.recordBytes);
     expect(encodeOne(longest, body).length).toBeLessThanOrEqual(one.maxBytes);
@@ -140,7 +141,7 @@ describe('a store refuses immutable records that are not valid for their key (A3
   });
 });
 
-describe('a set of candidates', () => {
+describe('a candidate set', () => {
   const at = suffixOf(resultAt);
   const inOrder = [resultOf(ada), resultOf(bea)].sort((a, b) => compareText(a.author, b.author));
   const raw = (list: readonly unknown[]): Uint8Array =>
@@ -170,11 +171,11 @@ describe('a set of candidates', () => {
     ['a body over the limit', candidates(resultOf(ada, 'x'.repeat(4_096))), /4096/],
     ['a field too many', raw([{ ...resultOf(ada), x: 1 }]), /x/],
     ['__proto__ as an author', raw([{ ...resultOf(ada), author: '__proto__' }]), /peer id/],
-  ])('is refused: %s', (_what, value, reason) => {
+  ])('is rejected: %s', (_what, value, reason) => {
     refuses(() => perAuthor.validate(at, value), reason);
   });
 
-  test('is refused under the key of another request', () => {
+  test('is rejected under the key of another request', () => {
     const foreign = seriesId(series(resultAddress(CLUSTER, hashOf('other request'))));
     refuses(() => perAuthor.validate(foreign, candidates(resultOf())), /address of another/);
   });
@@ -201,7 +202,7 @@ describe('a set of candidates', () => {
   });
 });
 
-describe('a value with the content of a record', () => {
+describe('a content value', () => {
   test.each<[string, string, Uint8Array]>([
     ['other bytes', contentCid(utf8Bytes('x')).toString(), utf8Bytes('y')],
     [
@@ -211,11 +212,11 @@ describe('a value with the content of a record', () => {
     ],
     ['no hash', 'x', utf8Bytes('x')],
     ['32 KiB and one', contentCid(new Uint8Array(32_769)).toString(), new Uint8Array(32_769)],
-  ])('is refused: %s', (_what, suffix, value) => {
+  ])('is rejected: %s', (_what, suffix, value) => {
     refuses(() => content.validate(suffix, value), /./);
   });
 
-  test('32 KiB pass', () => {
+  test('may be 32 KiB long', () => {
     const value = new Uint8Array(32_768);
     content.validate(contentCid(value).toString(), value);
   });
@@ -257,7 +258,7 @@ describe('merge is commutative, associative and idempotent (A5)', () => {
     expect(toHex(merged)).toBe(toHex(encodeOne(series(keyAt), smallest)));
   });
 
-  test('sets of candidates, also above the limit', () => {
+  test('candidate sets, including those above the size limit', () => {
     laws(perAuthor, suffixOf(resultAt), aSet);
   });
 
@@ -272,7 +273,7 @@ describe('merge is commutative, associative and idempotent (A5)', () => {
     expect(toHex(merged)).toBe(toHex(candidates(smaller, resultOf(bea))));
   });
 
-  test('a merged set above the limit is cut, valid, and the same in any order', () => {
+  test('a merged set above the limit is truncated, valid, and independent of merge order', () => {
     const sets = crowd.map((who) => candidates(resultOf(who)));
     const merged = sets.reduce((a, b) => perAuthor.merge('', a, b));
     expect(decodeCandidates(merged).candidates).toHaveLength(LIMITS.candidates);
@@ -306,7 +307,7 @@ function flipped(value: Uint8Array): Uint8Array {
   return copy;
 }
 
-/** The same map with an indefinite length (RFC 8949 §3.2.2), which DAG-CBOR does not allow. */
+/** Re-encodes a map with an indefinite length (RFC 8949 §3.2.2), which DAG-CBOR forbids. */
 function indefinite(value: Uint8Array): Uint8Array {
   return Uint8Array.from([0xbf, ...value.subarray(1), 0xff]);
 }

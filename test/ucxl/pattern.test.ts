@@ -1,3 +1,4 @@
+/** Tests glob matching of UCXL addresses. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { PatternAddress } from '../../src/ucxl/address.ts';

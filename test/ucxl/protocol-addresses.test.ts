@@ -1,3 +1,4 @@
+/** Tests the well-known addresses of bzzz's own records, and the hash-derived agent names. */
 import { describe, expect, test } from 'vitest';
 import type { Epoch, PeerId } from '../../src/base/brands.ts';
 import { fromHex, sha256, toBase32, toHex, utf8Bytes } from '../../src/base/bytes.ts';
@@ -61,12 +62,12 @@ describe('the addresses of protocol records', () => {
       'ucxl://leader:slurp@lab:election/current',
       { record: 'leader', cluster: 'lab' },
     ],
-  ])('are built in canonical form and recognised again (%#)', (address, text, fixed) => {
+  ])('are built in canonical form and parsed back (%#)', (address, text, fixed) => {
     expect(series(address)).toBe(text);
     expect(parseProtocolAddress(parseConcrete(text))).toEqual(fixed);
   });
 
-  test('contain ids without loss', () => {
+  test('encode ids losslessly', () => {
     for (const hex of ['00'.repeat(32), 'ff'.repeat(32), `${'00'.repeat(31)}01`]) {
       const address = parseConcrete(series(resultAddress('lab', hex)));
       expect(parseProtocolAddress(address)).toMatchObject({ requestId: hex });
@@ -122,14 +123,14 @@ describe('agents derived from hashes', () => {
     expect(keyAgent(keyId)).toBe(`g-${toBase32(fromHex(keyId)!.subarray(0, 20))}`);
   });
 
-  test('ids of other keys, and text that is not an id, are refused', async () => {
+  test('non-Ed25519 peer ids and malformed ids are rejected', async () => {
     for (const wrong of ['', 'x', '__proto__', 'QmYwAPJzv5CZsnA625s3Xf2nemtYgPpHdWEz79ojWnPBdG']) {
       expect((await errorOf(() => selfAgent(wrong as PeerId))).code).toBe('BAD_MESSAGE');
     }
     expect((await errorOf(() => keyAgent('abc'))).code).toBe('BAD_MESSAGE');
   });
 
-  test('self is replaced by the own agent, in the agent alone', async () => {
+  test('`self` is expanded only in the agent position', async () => {
     const own = selfAgent(peer);
     const text = 'ucxl://self:self@self:self/*~2/self?stale#self';
     expect(expandSelf(parseConcrete(text), own)).toEqual({ ...parseConcrete(text), agent: own });

@@ -1,3 +1,4 @@
+/** Tests the resolver's cache, and its sharing of concurrent reads. */
 import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -10,7 +11,7 @@ const proposalAt = proposalAddress(CLUSTER, sessionOf(proposal));
 const request = hashOf('request');
 const resultAt = resultAddress(CLUSTER, request);
 
-describe('the cache of the resolver', () => {
+describe("the resolver's cache", () => {
   test('an immutable record is read once and never expires', async () => {
     const { resolver, store, clock } = world();
     await resolver.publish(proposalAt, proposal);
@@ -33,7 +34,7 @@ describe('the cache of the resolver', () => {
     expect(store.gets).toHaveLength(1);
   });
 
-  test('without a cache, every read asks the store', async () => {
+  test('without a cache, every read goes to the store', async () => {
     for (const options of [{ cacheEnabled: false }, { cacheMaxBytes: 0 }]) {
       const { resolver, store } = world(options);
       await errorOf(() => resolver.resolve(proposalAt));
@@ -45,7 +46,7 @@ describe('the cache of the resolver', () => {
     }
   });
 
-  test('a set of candidates is cached only for a limited time, because it may grow', async () => {
+  test('a candidate set expires after its TTL, because it may grow', async () => {
     const { resolver, store, clock } = world({ cacheTtlMs: 1_000 });
     await resolver.publish(resultAt, sealBody(ada, request));
     expect(await resolver.candidates(resultAt)).toHaveLength(1);
@@ -66,7 +67,7 @@ describe('the cache of the resolver', () => {
     expect(await resolver.candidates(resultAt)).toHaveLength(2);
   });
 
-  test('a set read from a single holder is not cached, because it may be incomplete', async () => {
+  test('a set read from a single replica is not cached, because it may be incomplete', async () => {
     const { resolver, store } = world();
     await resolver.publish(resultAt, sealBody(ada, request));
     await resolver.candidates(resultAt, { merge: false });
@@ -85,7 +86,7 @@ describe('the cache of the resolver', () => {
     expect((await resolver.resolve(proposalAt)).pin).toBeTruthy();
   });
 
-  test('"not found" is not cached, and not called certain, while too few holders answer', async () => {
+  test('"not found" is marked uncertain and not cached if too few replicas respond', async () => {
     const { resolver, store } = world();
     store.certain = false;
     const unheard = await errorOf(() => resolver.resolve(proposalAt));
@@ -94,7 +95,7 @@ describe('the cache of the resolver', () => {
     expect((await resolver.resolve(proposalAt)).pin).toBeTruthy();
   });
 
-  test('a node reads its own writes at once, also after "not found" (A2)', async () => {
+  test('a node reads its own writes immediately, even after "not found" (A2)', async () => {
     const { resolver } = world();
     await errorOf(() => resolver.resolve(proposalAt));
     await resolver.publish(proposalAt, proposal);
@@ -138,7 +139,7 @@ describe('concurrent reads', () => {
     expect(store.gets).toHaveLength(2);
   });
 
-  test('with different time-outs do not share a request', async () => {
+  test('with different timeouts do not share a request', async () => {
     const { resolver, store } = world();
     await resolver.publish(proposalAt, proposal);
     const release = hold(store);
@@ -160,7 +161,7 @@ describe('concurrent reads', () => {
     expect((await resolver.resolve(proposalAt)).bytes).toEqual(proposal);
   });
 
-  test('that end late do not replace a newer value in the cache', async () => {
+  test('that finish late do not overwrite a newer cached value', async () => {
     const { resolver, store } = world();
     const releaseEarly = hold(store);
     const early = errorOf(() => resolver.resolve(proposalAt));
@@ -173,7 +174,7 @@ describe('concurrent reads', () => {
   });
 });
 
-/** Holds reads of the store, as they stand now, until the returned function is called. */
+/** Delays the store's reads, which see its current data, until the returned function is called. */
 function hold(store: { delay: Promise<void> | undefined }): () => void {
   const { promise, resolve } = Promise.withResolvers<void>();
   store.delay = promise;

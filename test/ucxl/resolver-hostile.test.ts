@@ -1,3 +1,4 @@
+/** Tests that the resolver verifies everything that a malicious store returns. */
 import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { encode } from '../../src/base/codec.ts';
@@ -27,7 +28,7 @@ const good = sealBody(ada, request);
 const setOf = (...list: { author: string; body: Uint8Array }[]): Uint8Array =>
   encode({ v: 1, series: series(resultAt), candidates: list });
 
-describe('a lying store can withhold records, but not forge them (A3)', () => {
+describe('a malicious store can withhold records but not forge them (A3)', () => {
   test.each<[string, Uint8Array]>([
     ["another key's valid record", encodeOne(series(otherAt), other)],
     ["another record under this key's series", encodeOne(series(proposalAt), other)],
@@ -36,17 +37,17 @@ describe('a lying store can withhold records, but not forge them (A3)', () => {
     ['1 MiB of zeros', new Uint8Array(1_048_576)],
     ['the bare body', proposal],
     ['nothing', new Uint8Array()],
-  ])('%s is refused, logged and not cached', async (_what, lie) => {
+  ])('%s is rejected, logged and not cached', async (_what, lie) => {
     const { resolver, store, warnings } = world();
     await resolver.publish(proposalAt, proposal);
-    store.answer = () => lie;
+    store.respond = () => lie;
     const error = await errorOf(() => resolver.resolve(proposalAt));
     expect(error.code).toBe('NOT_FOUND');
     expect(error.why).toMatch(/^a copy was found and refused: /);
     expect(await resolver.candidates(proposalAt)).toEqual([]);
     expect(warnings).toHaveLength(2);
     expect(resolver.counters.refused).toBe(2);
-    store.answer = undefined;
+    store.respond = undefined;
     expect((await resolver.resolve(proposalAt)).bytes).toEqual(proposal);
   });
 
@@ -71,32 +72,32 @@ describe('a lying store can withhold records, but not forge them (A3)', () => {
     ['a self-proving record', encodeOne(series(resultAt), good)],
   ])('%s is not accepted as a candidate', async (_what, lie) => {
     const { resolver, store } = world();
-    store.answer = () => lie;
+    store.respond = () => lie;
     expect(await resolver.candidates(resultAt)).toEqual([]);
     expect((await errorOf(() => resolver.resolve(resultAt))).code).toBe('NOT_FOUND');
   });
 
-  test('altered content is refused', async () => {
+  test('modified content is rejected', async () => {
     const { resolver, store } = world();
     const bytes = utf8Bytes('exactly these');
     const { address } = await resolver.putContent('ucxl://shared:b@c:d/x', bytes);
-    store.answer = (_key, honest) => honest?.with(3, honest[3]! ^ 1);
+    store.respond = (_key, honest) => honest?.with(3, honest[3]! ^ 1);
     expect((await errorOf(() => resolver.resolve(address))).code).toBe('NOT_FOUND');
-    store.answer = () => new Uint8Array(40_000);
+    store.respond = () => new Uint8Array(40_000);
     expect((await errorOf(() => resolver.resolve(address))).code).toBe('NOT_FOUND');
-    store.answer = undefined;
+    store.respond = undefined;
     expect((await resolver.resolve(address)).bytes).toEqual(bytes);
   });
 
   test.each(['record', 'content'])(
-    'a store that reuses its buffer does not change a %s that was read',
+    'a store that reuses its buffer cannot modify a %s after it was read',
     async (what) => {
       const { resolver, store } = world();
       const { address } = await (what === 'record'
         ? resolver.publish(proposalAt, proposal)
         : resolver.putContent('ucxl://shared:b@c:d', proposal));
       const buffer = new Uint8Array([...store.values.values()][0]!);
-      store.answer = () => buffer;
+      store.respond = () => buffer;
       const read = await resolver.resolve(address);
       buffer.fill(0);
       expect(read.bytes).toEqual(proposal);

@@ -1,3 +1,7 @@
+/**
+ * Tests publishing and resolving records and content by UCXL address. A *pin* (`*=CID`) selects
+ * content by its hash.
+ */
 import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { contentCid } from '../../src/base/codec.ts';
@@ -37,7 +41,7 @@ const pinOf = (bytes: Uint8Array): string => contentCid(bytes).toString();
 const readme = utf8Bytes('read me');
 
 describe('immutable records (A3)', () => {
-  test('are resolved with all their metadata after they were published', async () => {
+  test('resolve with all their metadata once published', async () => {
     const { resolver } = world();
     const published = await resolver.publish(proposalAt, proposal, { require: 'quorum' });
     expect(published).toEqual({
@@ -63,7 +67,7 @@ describe('immutable records (A3)', () => {
     });
   });
 
-  test('are written and read with the options of the caller', async () => {
+  test("are written and read with the caller's options", async () => {
     const { resolver, store } = world();
     await resolver.publish(proposalAt, proposal, { require: 'one', timeoutMs: 7 });
     expect(store.puts[0]?.options).toEqual({ require: 'one', timeoutMs: 7 });
@@ -72,7 +76,7 @@ describe('immutable records (A3)', () => {
     expect(store.gets.map((get) => get.options)).toEqual([{ timeoutMs: 8 }, { merge: true }]);
   });
 
-  test('are not stored if their kind refuses them', async () => {
+  test('are not stored if their kind rejects them', async () => {
     const { resolver, store } = world();
     const error = await errorOf(() => resolver.publish(proposalAt, sealBody(bea, 'other')));
     expect(error.code).toBe('BAD_MESSAGE');
@@ -80,7 +84,7 @@ describe('immutable records (A3)', () => {
     expect(store.puts).toEqual([]);
   });
 
-  test('cannot be published at an address of no record kind', async () => {
+  test('cannot be published at an address that matches no record kind', async () => {
     const { resolver } = world();
     const error = await errorOf(() => resolver.publish('ucxl://a:b@c:d/x', proposal));
     expect(error.code).toBe('NOT_FOUND');
@@ -93,7 +97,7 @@ describe('immutable records (A3)', () => {
     }
   });
 
-  test('can be read after a write that was not sufficiently acknowledged', async () => {
+  test('can be read after a write that missed its quorum', async () => {
     const { resolver, store } = world();
     await errorOf(() => resolver.resolve(proposalAt));
     store.failure = new BzzzError('NO_QUORUM', 'one of three');
@@ -118,7 +122,7 @@ describe('immutable records (A3)', () => {
   });
 });
 
-describe('candidates of several authors (S6)', () => {
+describe('candidates from several authors (S6)', () => {
   test('are all returned, and the smallest CID is the default', async () => {
     const { resolver } = world();
     for (const author of [ada, bea, cyd]) {
@@ -133,7 +137,7 @@ describe('candidates of several authors (S6)', () => {
     expect(resolved).toMatchObject({ pin: smallest[0], version: null, source: 'cache' });
   });
 
-  test('are each found by their pin', async () => {
+  test('can each be selected by pin', async () => {
     const { resolver } = world();
     for (const author of [ada, bea]) await resolver.publish(resultAt, resultBy(author));
     for (const author of [ada, bea]) {
@@ -159,14 +163,14 @@ describe('candidates of several authors (S6)', () => {
     expect((await errorOf(() => resolver.resolve(resultAt))).code).toBe('NOT_FOUND');
   });
 
-  test('are refused if the author was never a member', async () => {
+  test('are rejected if the author was never a member', async () => {
     const { resolver, store } = world();
     const error = await errorOf(() => resolver.publish(resultAt, resultBy(stranger)));
     expect(error.code).toBe('BAD_MESSAGE');
     expect(store.puts).toEqual([]);
   });
 
-  test('are merged from several holders, unless the caller asks for the first answer', async () => {
+  test('are merged from several replicas, unless the caller asks for the first response', async () => {
     const { resolver, store } = world();
     await resolver.candidates(resultAt, { merge: false });
     await resolver.candidates(resultAt);
@@ -174,7 +178,7 @@ describe('candidates of several authors (S6)', () => {
   });
 });
 
-describe('content with a pin', () => {
+describe('pinned content', () => {
   test('is stored at the pinned address that `put` returns', async () => {
     const { resolver } = world();
     const published = await resolver.putContent('ucxl://self:notes@lab:v1/readme', readme);
@@ -195,7 +199,7 @@ describe('content with a pin', () => {
     });
   });
 
-  test('has at most 32 KiB without block storage', async () => {
+  test('is limited to 32 KiB without block storage', async () => {
     const { resolver } = world();
     for (const size of [0, 32_768]) {
       const { address } = await resolver.putContent('ucxl://shared:b@c:d', new Uint8Array(size));
@@ -208,7 +212,7 @@ describe('content with a pin', () => {
     expect(error.http).toBe(413);
   });
 
-  test('is accepted with its own pin only', async () => {
+  test('is accepted only if the address pins its own CID', async () => {
     const { resolver, store } = world();
     const at = (pin: string) => `ucxl://shared:b@c:d/*=${pin}/x`;
     await resolver.putContent(at(pinOf(readme)), readme);
@@ -232,7 +236,7 @@ describe('content with a pin', () => {
     expect(store.puts).toEqual([]);
   });
 
-  test('cannot be written to the address of a record, even under the own agent', async () => {
+  test("cannot be written to a record's address, even under the node's own agent", async () => {
     const self = registryAddress(CLUSTER, ada.peerId);
     const kind = { ...certificateKind, matches: (at: Address) => series(at) === series(self) };
     const { resolver, store } = world({}, undefined, { ...rules, kinds: [kind] });
@@ -242,7 +246,7 @@ describe('content with a pin', () => {
     expect(store.puts).toEqual([]);
   });
 
-  test('can be read under any agent and path, because the pin proves it', async () => {
+  test('can be read under any agent and path, because the pin authenticates it', async () => {
     const { resolver } = world();
     await resolver.putContent('ucxl://shared:b@c:d/x', readme);
     const address = `ucxl://alice:b@c:d/*=${pinOf(readme)}/y/z`;
@@ -253,7 +257,7 @@ describe('content with a pin', () => {
 describe('a strict read', () => {
   const STRICT = { merge: true, strict: true } as const;
 
-  test('fails unless a majority of the holders answered, whether they have it or not', async () => {
+  test('fails unless a majority of the replicas responds, whether or not they have the value', async () => {
     const { store, resolver } = world({ cacheEnabled: false });
     const { address } = await resolver.putContent('ucxl://self:x@lab:y', utf8Bytes('z'));
     expect((await resolver.resolve(address, STRICT)).size).toBe(1);
@@ -268,7 +272,7 @@ describe('a strict read', () => {
   });
 });
 
-describe('an address cannot be resolved', () => {
+describe('resolving an address fails', () => {
   test('without a record kind or a pin, and the error says why', async () => {
     const { resolver, store } = world();
     for (const address of ['ucxl://a:b@c:d/x', 'ucxl://a:b@c:d/*~3/x', 'ucxl://a:b@c:d']) {
@@ -292,7 +296,7 @@ describe('an address cannot be resolved', () => {
     expect((await errorOf(() => resolver.resolve('readme'))).code).toBe('INVALID_ADDRESS');
   });
 
-  test('if its version does not exist, also when it is passed in parsed form', async () => {
+  test('if its version does not exist, also for a pre-parsed address', async () => {
     const { resolver } = world();
     await resolver.publish(proposalAt, proposal);
     const second = parseConcrete(series(proposalAt).replace('/proposal', '/*~2/proposal'));
@@ -300,7 +304,7 @@ describe('an address cannot be resolved', () => {
   });
 });
 
-test('of two valid certificates of a key, only the one with the smaller CID is found', async () => {
+test('of two valid certificates for one key, the one with the smaller CID is returned', async () => {
   const { resolver } = world();
   const at = certificateAddress(CLUSTER, hashOf('key'));
   const bodies = [sealBody(ada, 'one'), sealBody(bea, 'two')];

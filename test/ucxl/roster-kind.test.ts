@@ -1,3 +1,4 @@
+/** Tests the DHT record kind for roster entries. */
 import { expect, test } from 'vitest';
 import type { Epoch } from '../../src/base/brands.ts';
 import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
@@ -34,7 +35,7 @@ test('the roster kind matches only the addresses of its own cluster', () => {
   expect(kind.matches(makeAddress({ ...membershipAddress('lab', 2), role: 'fork' }))).toBe(false);
 });
 
-test('a roster entry is verified with the epoch of its address, and has writer and time', async () => {
+test("a roster entry is verified against its address's epoch, and yields a writer and a time", async () => {
   seen.length = 0;
   const type = ROSTER_ENTRY_TYPE;
   const genesis = kind.verify(membershipAddress('lab', 0), utf8Bytes('genesis'));
@@ -46,7 +47,7 @@ test('a roster entry is verified with the epoch of its address, and has writer a
   expect(late.code).toBe('BAD_MESSAGE');
 });
 
-test('a store refuses the roster entry of another epoch, and one that is too large', async () => {
+test('the store rejects a roster entry that is for another epoch or too large', async () => {
   const at = series(membershipAddress('lab', 1));
   store.validate(seriesId(at), encodeOne(at, utf8Bytes('first')));
   const wrong = await errorOf(() =>
@@ -60,14 +61,14 @@ test('a store refuses the roster entry of another epoch, and one that is too lar
   );
 });
 
-test('a roster entry at an address of another cluster is refused without verifying it', async () => {
+test("a roster entry at another cluster's address is rejected without being verified", async () => {
   seen.length = 0;
   const address = membershipAddress('other', 1);
   expect((await errorOf(() => kind.verify(address, utf8Bytes('first')))).code).toBe('BAD_MESSAGE');
   expect(seen).toEqual([]);
 });
 
-test('a node resolves roster entries of its own cluster, and refuses those of another', async () => {
+test("a node resolves its own cluster's roster entries, and rejects those of another cluster", async () => {
   const chain = chainWith([admit(ben), admit(cyd)]);
   const ofChain = (known: Chain) => ({
     ...rules,

@@ -1,3 +1,4 @@
+/** Tests how version selectors ("temporals") apply to immutable records and candidate sets. */
 import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { contentCid } from '../../src/base/codec.ts';
@@ -19,7 +20,7 @@ const second = copyOf('second');
 const at = (temporal: string, query = '') =>
   parseConcrete(`ucxl://a:b@c:d/${temporal === '' ? '' : `${temporal}/`}x${query}`);
 
-describe('an immutable record has one version, number 1, and is found by', () => {
+describe('an immutable record has only version 1, and is selected by', () => {
   test.each([
     ['latest', '', ''],
     ['latest, written out', '*^', ''],
@@ -51,7 +52,7 @@ describe('an immutable record has one version, number 1, and is found by', () =>
     ['the pin of other bytes', `*=${second.pin}`, '', 'NOT_FOUND'],
     ['a base that nothing counts from', '', '?base=*~1', 'INVALID_ADDRESS'],
     ['a base beside a version', '*~1', '?base=*~1', 'INVALID_ADDRESS'],
-  ])('%s is an error', async (_what, temporal, query, code) => {
+  ])('but %s is an error', async (_what, temporal, query, code) => {
     const address = at(temporal, query);
     const error = await errorOf(() => selectCopy(address, [record], certificateKind));
     expect(error.code).toBe(code);
@@ -66,7 +67,7 @@ describe('an immutable record has one version, number 1, and is found by', () =>
   });
 });
 
-describe('candidates have no versions, and are found by', () => {
+describe('candidates have no version numbers, and are selected by', () => {
   test.each([
     ['latest: the first', '', record],
     ['0 back: the first', '~~0', record],

@@ -1,4 +1,7 @@
-/** Record kinds with real signatures, a memory store that can return false data, and a resolver. */
+/**
+ * Test helpers for the resolver: record kinds with real signatures, and an in-memory store that can
+ * return forged data.
+ */
 import type { PeerId } from '../../src/base/brands.ts';
 import { sha256, toHex, utf8Bytes } from '../../src/base/bytes.ts';
 import { openEnvelope } from '../../src/base/envelope.ts';
@@ -28,7 +31,7 @@ const DOMAIN = 'bzzz/test-record/1';
 export const sealBody = (author: Signer, text: string): Uint8Array =>
   author.seal(DOMAIN, utf8Bytes(text));
 
-/** The session id that proves a proposal: its hash. */
+/** A proposal's session id, which is its hash. */
 export const sessionOf = (body: Uint8Array): string => toHex(sha256(body));
 
 /** Like a proposal: the address contains the hash of the body. */
@@ -47,7 +50,7 @@ export const proposalKind: RecordKind = {
   },
 };
 
-/** Like a certificate: several bodies can be valid, here any signed one. */
+/** Like a certificate: several bodies can be valid. Here, any signed body is. */
 export const certificateKind: RecordKind = {
   name: 'certificate',
   copies: 'one',
@@ -59,7 +62,7 @@ export const certificateKind: RecordKind = {
   }),
 };
 
-/** One candidate an author, bound to the request in its payload. */
+/** Like a result: one candidate per author, whose payload names the request. */
 export const resultKind: RecordKind = {
   name: 'result',
   copies: 'perAuthor',
@@ -77,7 +80,7 @@ export const resultKind: RecordKind = {
 };
 
 export const signers = await Promise.all(['ada', 'bea', 'cyd'].map(testSigner));
-/** More authors than a candidate set has places. */
+/** More authors than a candidate set can hold. */
 export const crowd = await Promise.all(
   Array.from({ length: 20 }, (_, i) => testSigner(`crowd${i}`)),
 );
@@ -92,24 +95,24 @@ export const rules: RecordRules = {
 
 export const hashOf = (text: string): string => toHex(sha256(utf8Bytes(text)));
 
-/** The namespace by its name. */
+/** Looks up a namespace by name. */
 export function namespaceOf(name: string, ofRules: RecordRules = rules): Namespace {
   const found = recordNamespaces(ofRules).find((ns) => ns.name === name);
   if (found === undefined) throw new Error(`no namespace ${name}`);
   return found;
 }
 
-/** A memory store. `answer` makes it return other data, `delay` makes it slow. */
+/** An in-memory store. Set `respond` to forge its data, and `delay` to slow it down. */
 export class MemoryStore implements RecordStore {
   readonly values = new Map<string, Uint8Array>();
   readonly gets: { readonly key: string; readonly options: GetOptions }[] = [];
   readonly puts: { readonly key: string; readonly options: PutOptions }[] = [];
-  answer: ((key: string, honest: Uint8Array | undefined) => Uint8Array | undefined) | undefined;
+  respond: ((key: string, honest: Uint8Array | undefined) => Uint8Array | undefined) | undefined;
   delay: Promise<void> | undefined;
   failure: BzzzError | undefined;
   /** The `majority` that merging reads report. */
   majority = true;
-  /** Whether enough holders answer to tell that there is nothing. */
+  /** Whether enough replicas respond to conclude that a record does not exist. */
   certain = true;
   readonly #rules: RecordRules;
 
@@ -139,7 +142,7 @@ export class MemoryStore implements RecordStore {
     const honest = this.values.get(key);
     if (this.delay !== undefined) await this.delay;
     if (this.failure !== undefined) throw this.failure;
-    const value = this.answer === undefined ? honest : this.answer(key, honest);
+    const value = this.respond === undefined ? honest : this.respond(key, honest);
     if (value === undefined) return this.certain ? undefined : UNCERTAIN;
     const heard = options.merge === true ? { majority: this.majority } : {};
     return { value, source: 'dht', holders: [signers[1]!.peerId], ...heard } satisfies Found;
@@ -184,7 +187,7 @@ export function world(
   return { store, clock, resolver, warnings };
 }
 
-/** Runs `fn` and gives the BzzzError it throws; fails when it throws none. */
+/** Returns the BzzzError that `fn` throws. Fails if it does not throw. */
 export async function errorOf(fn: () => unknown): Promise<BzzzError> {
   try {
     await fn();

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { AuditPage, AuditPart, AuditVerified } from '../../audit/documents.ts';
 import type { AuditRow } from '../../audit/row.ts';
-import type { ScoreDocument } from '../../audit/score.ts';
+import type { ScoreResponse } from '../../audit/score.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
@@ -160,7 +160,7 @@ async function archive(context: Context, file: string, before: string): Promise<
     });
   }
   const { writeBackup } = await import('../../node/backup/file-io.ts');
-  const { archiveOf, verifyArchive } = await import('../../audit/archive.ts');
+  const { writeArchive: archiveOf, verifyArchive } = await import('../../audit/archive.ts');
   await writeBackup({
     path: file,
     parts: archiveOf(part, rowsOf(client, begin.seq, end.seq)),
@@ -197,7 +197,7 @@ async function* rowsOf(
 
 async function score(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  context.result(await client.call<ScoreDocument>('GET', '/v1/audit/score'), (s) =>
+  context.result(await client.call<ScoreResponse>('GET', '/v1/audit/score'), (s) =>
     fields([
       ['score', `${s.score} of 100`],
       ...s.findings.map(

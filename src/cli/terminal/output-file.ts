@@ -6,7 +6,7 @@
 import { access, constants, open, realpath, stat, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import { PUBLIC_MODE, writeWhole } from '../../system/whole-file.ts';
+import { PUBLIC_MODE, writeAtomically } from '../../system/whole-file.ts';
 import { confirm, type Prompt, requireName } from './confirm.ts';
 import type { Context } from './context.ts';
 import { visible } from './text.ts';
@@ -102,10 +102,10 @@ export async function writeOutputFile(
     const found = await stat(path).catch((thrown: unknown) => {
       if (systemCode(thrown) !== 'ENOENT') throw thrown;
     });
-    if (found === undefined) await writeWhole(path, bytes, PUBLIC_MODE);
+    if (found === undefined) await writeAtomically(path, bytes, PUBLIC_MODE);
     else if (found.isFile()) {
       await access(path, constants.W_OK);
-      await writeWhole(await realpath(path), bytes, found.mode & 0o777);
+      await writeAtomically(await realpath(path), bytes, found.mode & 0o777);
     } else await writeFile(path, bytes);
   } catch (cause) {
     throw new BzzzError('DISK_FAILED', `cannot write ${path}`, { cause, hint });

@@ -25,7 +25,7 @@ import { sessionRoutes } from '../../api/routes-sessions.ts';
 import { setupRoutes } from '../../api/routes-setup.ts';
 import { tokenRoutes } from '../../api/routes-tokens.ts';
 import { Turns } from '../../api/turns.ts';
-import type { Act } from '../../audit/row.ts';
+import type { AuditEvent } from '../../audit/row.ts';
 import type { Callers } from '../../auth/listener/callers.ts';
 import { closeIfUnread } from '../../auth/listener/lingering-close.ts';
 import { checkScope, checkTarget, type Grant, type Scope } from '../../auth/scope.ts';
@@ -69,7 +69,7 @@ export interface AppDependencies {
   readonly clock: Clock;
   readonly log: Logger;
   /** Writes an act to the audit log. Must not throw. */
-  readonly record: (act: Act) => void;
+  readonly record: (act: AuditEvent) => void;
   /** Whether reads of content are recorded too. @default never */
   readonly auditsReads?: (() => boolean) | undefined;
   readonly version: string;

@@ -5,7 +5,7 @@
  */
 
 import { outcomeOf } from '../../api/call-acts.ts';
-import type { Act } from '../../audit/row.ts';
+import type { AuditEvent } from '../../audit/row.ts';
 import { sha256, toHex } from '../../base/bytes.ts';
 import { type BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
@@ -18,7 +18,7 @@ export interface AnswerDependencies {
   services(): Promise<Pick<NodeServices, 'asMember' | 'events' | 'party' | 'status'>>;
   readonly log: Logger;
   /** Writes to the audit log what clients had signed. */
-  readonly record: (act: Act) => void;
+  readonly record: (act: AuditEvent) => void;
 }
 
 /** For the audit log, `owner` or `group`: who may open the socket that a request came by. */
@@ -99,8 +99,8 @@ export class Answers {
   #record(
     actor: Actor,
     { key, message, reading }: Asked,
-    outcome: Act['outcome'],
-    more: Act['details'] = {},
+    outcome: AuditEvent['outcome'],
+    more: AuditEvent['details'] = {},
   ): void {
     this.#deps.record({
       actor,

@@ -16,7 +16,7 @@ const TICK_MS = 1_000;
 const SUSPENDED_MS = 5_000;
 
 export interface ReadinessDeps {
-  readonly store: Pick<Store, 'root' | 'refusal' | 'freeBytes'>;
+  readonly store: Pick<Store, 'root' | 'writeError' | 'freeBytes'>;
   readonly network: Pick<Network, 'peers' | 'clockSkew'>;
   readonly roster: Pick<RosterService, 'view'>;
   readonly clock: Clock;
@@ -62,7 +62,7 @@ export class ReadinessMonitor {
   #check(links: Omit<Links, 'isolatedMs'>): readonly FailedCheck[] {
     const { store, network, clock } = this.#deps;
     return failedChecks({
-      disk: { ...this.#disk.state, refusal: store.refusal() },
+      disk: { ...this.#disk.state, refusal: store.writeError() },
       clockErrorMs: network.clockSkew.ownErrorMs(),
       links: { ...links, isolatedMs: clock.now() - this.#linkedAt },
     });
@@ -74,7 +74,7 @@ export class ReadinessMonitor {
     const links = this.#links();
     if (!isIsolated(links) || now - this.#tickedAt > SUSPENDED_MS) this.#linkedAt = now;
     this.#tickedAt = now;
-    this.#disk.tick(store.refusal() !== undefined || isSlow(this.#disk.state));
+    this.#disk.tick(store.writeError() !== undefined || isSlow(this.#disk.state));
     const failures = this.#check(links);
     const kinds = failures.map((failure) => failure.with).join();
     if (kinds !== this.#lastFailed) {

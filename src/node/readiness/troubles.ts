@@ -23,7 +23,7 @@
 import { clockOffsetText, durationText } from '../../base/duration-text.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { DiskState } from '../../storage/disk-probe.ts';
-import { ROOM_BYTES } from '../../storage/reopen-after-failure.ts';
+import { REOPEN_FREE_BYTES } from '../../storage/reopen-after-failure.ts';
 
 /** The measurements on which the checks are based. */
 export interface Measurements {
@@ -91,8 +91,8 @@ export function failedChecks({ disk, clockErrorMs, links }: Measurements): reado
 function checkDisk({ refusal, freeBytes, waitingMs }: Measurements['disk']): string | undefined {
   const what = 'nothing can be written to the data directory';
   if (refusal !== undefined) return `${what}: ${refusal}; with room it goes on by itself`;
-  if (freeBytes < ROOM_BYTES) {
-    const [free, needed] = [freeBytes, ROOM_BYTES].map((bytes) => Math.floor(bytes / MIB));
+  if (freeBytes < REOPEN_FREE_BYTES) {
+    const [free, needed] = [freeBytes, REOPEN_FREE_BYTES].map((bytes) => Math.floor(bytes / MIB));
     return `the disk of the data directory is full: ${free} MiB are free, ${needed} are needed`;
   }
   if (waitingMs >= HANGING_MS)

@@ -6,7 +6,7 @@
 
 import type { AuditPage, AuditPart, AuditQuery, AuditVerified } from '../../audit/documents.ts';
 import type { Head } from '../../audit/row.ts';
-import type { ScoreDocument } from '../../audit/score.ts';
+import type { ScoreResponse } from '../../audit/score.ts';
 import type { TokenGrant } from '../../auth/scope.ts';
 import type { BackendMetrics } from '../../base/backend-meter.ts';
 import type { Choice } from '../../base/switch.ts';
@@ -124,7 +124,7 @@ export interface AuditServices {
   part(beforeMs: number): Promise<AuditPart>;
   /** Deletes lines that are in an archive. @throws CONFLICT if the log has other ones. */
   archived(through: Head): Promise<number>;
-  score(): Promise<ScoreDocument>;
+  score(): Promise<ScoreResponse>;
 }
 
 /** Brings this host into a cluster. */

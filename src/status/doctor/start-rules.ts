@@ -13,7 +13,7 @@ import type {
   ListenFacts,
   Rule,
 } from '../../net/diagnostics/types.ts';
-import { ROOM_BYTES } from '../../storage/reopen-after-failure.ts';
+import { REOPEN_FREE_BYTES } from '../../storage/reopen-after-failure.ts';
 
 const MIB = 1_048_576;
 
@@ -95,9 +95,9 @@ export const START_RULES: readonly Rule[] = [
     level: 'error',
     explains: [...NOT_RUNNING, 'disk'],
     find({ host: { disk, dataDir } }) {
-      if (disk.freeBytes >= ROOM_BYTES) return NONE;
+      if (disk.freeBytes >= REOPEN_FREE_BYTES) return NONE;
       const free = Math.floor(disk.freeBytes / MIB);
-      const needed = ROOM_BYTES / MIB;
+      const needed = REOPEN_FREE_BYTES / MIB;
       const text = `the disk of ${dataDir} is full: ${free} MiB are free, ${needed} are needed`;
       return advise(text, `make room; \`df -h ${shellQuote(dataDir)}\` shows how much there is`);
     },

@@ -54,10 +54,10 @@ export class EventLog {
    * @returns the subscriber's queue, which must be passed to `release` afterwards.
    */
   subscribe(afterId?: number): BoundedQueue<NodeEvent> {
-    const owed = afterId === undefined ? [] : this.#history.filter(({ id }) => id > afterId);
+    const replay = afterId === undefined ? [] : this.#history.filter(({ id }) => id > afterId);
     // Enlarge the queue so that no replayed event is dropped.
-    const queue = new BoundedQueue<NodeEvent>(LIMITS.subscriberQueue + owed.length);
-    for (const event of owed) queue.push(event);
+    const queue = new BoundedQueue<NodeEvent>(LIMITS.subscriberQueue + replay.length);
+    for (const event of replay) queue.push(event);
     this.#queues.add(queue);
     return queue;
   }

@@ -13,7 +13,7 @@
  */
 
 /** A non-blocking output for log lines. */
-export interface LinePort {
+export interface LogOutput {
   /**
    * Writes as much as possible without blocking.
    * @returns the number of bytes written, which is 0 if the reader is not ready.
@@ -31,7 +31,7 @@ export interface LogLosses {
   readonly reason?: string;
 }
 
-interface Waiting {
+interface BufferedLine {
   readonly bytes: Uint8Array;
   /** For a loss notice, the number of dropped lines that it reports. Otherwise 0. */
   readonly reports: number;
@@ -43,25 +43,29 @@ const reasonOf = (thrown: unknown): string =>
   thrown instanceof Error ? thrown.message : String(thrown);
 
 /** All I/O and timers go through the port. */
-export class LogLines {
-  readonly #port: LinePort;
+export class LogBuffer {
+  readonly #port: LogOutput;
   readonly #notice: (losses: Required<LogLosses>) => string;
   readonly #limitBytes: number;
-  #waiting: Waiting[] = [];
-  #waitingBytes = 0;
+  #buffer: BufferedLine[] = [];
+  #bufferedBytes = 0;
   /** How many bytes of the first buffered line have been written. */
   #written = 0;
   /** Whether the output ends in the middle of a line. */
   #torn = false;
   /** Whether a retry is scheduled. */
-  #isTimed = false;
+  #isRetryScheduled = false;
   #lost = 0;
   /** Dropped lines that no notice has reported yet. */
   #unreported = 0;
   #reason: string | undefined;
 
   /** @param notice formats the line that reports dropped lines. */
-  constructor(port: LinePort, notice: (losses: Required<LogLosses>) => string, limitBytes: number) {
+  constructor(
+    port: LogOutput,
+    notice: (losses: Required<LogLosses>) => string,
+    limitBytes: number,
+  ) {
     this.#port = port;
     this.#notice = notice;
     this.#limitBytes = limitBytes;
@@ -75,16 +79,16 @@ export class LogLines {
   /** @param line must end with a newline. */
   write(line: string): void {
     const bytes = Buffer.from(line);
-    const isEmpty = this.#waiting.length === 0;
+    const isEmpty = this.#buffer.length === 0;
     // After a loss, drop new lines until the buffer has drained, so that the notice comes first.
     const isGap = this.#unreported > 0 && !isEmpty;
-    if (isGap || this.#waitingBytes + bytes.length > this.#limitBytes) {
+    if (isGap || this.#bufferedBytes + bytes.length > this.#limitBytes) {
       this.#lose(1, SLOW);
       return;
     }
     if (isEmpty) this.#report();
     this.#add({ bytes, reports: 0 });
-    if (!this.#isTimed) this.#drain();
+    if (!this.#isRetryScheduled) this.#drain();
   }
 
   /**
@@ -93,40 +97,40 @@ export class LogLines {
    */
   flush(): boolean {
     this.#drain();
-    return this.#waiting.length === 0;
+    return this.#buffer.length === 0;
   }
 
   #drain(): void {
     try {
       for (let next = this.#next(); next !== undefined; next = this.#next()) {
-        const taken = this.#port.write(next.bytes.subarray(this.#written));
-        if (taken === 0) {
+        const written = this.#port.write(next.bytes.subarray(this.#written));
+        if (written === 0) {
           this.#retry();
           return;
         }
-        this.#written += taken;
+        this.#written += written;
         if (this.#written >= next.bytes.length) this.#shift(next);
       }
     } catch (thrown) {
-      this.#giveUp(reasonOf(thrown));
+      this.#dropBuffer(reasonOf(thrown));
     }
   }
 
-  #next(): Waiting | undefined {
-    if (this.#waiting.length === 0) this.#report();
-    return this.#waiting[0];
+  #next(): BufferedLine | undefined {
+    if (this.#buffer.length === 0) this.#report();
+    return this.#buffer[0];
   }
 
-  #shift({ bytes }: Waiting): void {
-    this.#waiting.shift();
-    this.#waitingBytes -= bytes.length;
+  #shift({ bytes }: BufferedLine): void {
+    this.#buffer.shift();
+    this.#bufferedBytes -= bytes.length;
     this.#written = 0;
     this.#torn = false;
   }
 
-  #add(next: Waiting): void {
-    this.#waiting.push(next);
-    this.#waitingBytes += next.bytes.length;
+  #add(next: BufferedLine): void {
+    this.#buffer.push(next);
+    this.#bufferedBytes += next.bytes.length;
   }
 
   #report(): void {
@@ -138,19 +142,19 @@ export class LogLines {
   }
 
   #retry(): void {
-    if (this.#isTimed) return;
-    this.#isTimed = true;
+    if (this.#isRetryScheduled) return;
+    this.#isRetryScheduled = true;
     this.#port.later(() => {
-      this.#isTimed = false;
+      this.#isRetryScheduled = false;
       this.#drain();
     });
   }
 
-  #giveUp(reason: string): void {
+  #dropBuffer(reason: string): void {
     if (this.#written > 0) this.#torn = true;
-    const left = this.#waiting;
-    this.#waiting = [];
-    this.#waitingBytes = 0;
+    const left = this.#buffer;
+    this.#buffer = [];
+    this.#bufferedBytes = 0;
     this.#written = 0;
     this.#unreported += left.reduce((sum, { reports }) => sum + reports, 0);
     this.#lose(left.filter(({ reports }) => reports === 0).length, reason);

@@ -10,7 +10,7 @@
 import { type Logger as PinoLogger, pino } from 'pino';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
-import { LogLines, type LogLosses } from './lines.ts';
+import { LogBuffer, type LogLosses } from './lines.ts';
 import { flushAtExit, standardError } from './output.ts';
 import { formatPretty } from './pretty.ts';
 import { rateLimitedLog } from './rate-limited-log.ts';
@@ -43,7 +43,7 @@ export function openLog(options: Omit<LogOptions, 'sink'>, clock: Clock): Proces
     const fields = { level: 'warn', time: now(), lines, reason, msg: 'log lines were lost' };
     return format(`${JSON.stringify(fields)}\n`);
   };
-  const sink = new LogLines(standardError(), notice, LIMITS.logWaitingBytes);
+  const sink = new LogBuffer(standardError(), notice, LIMITS.logWaitingBytes);
   const threshold = { level: options.level };
   const root = createLogger({ ...options, sink }, threshold);
   const limited = rateLimitedLog(root, clock, (level) => isEnabled(level, threshold));

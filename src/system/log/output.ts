@@ -5,16 +5,16 @@
 import { closeSync, constants, fstatSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { systemCode } from '../../base/errors.ts';
-import type { LinePort } from './lines.ts';
+import type { LogOutput } from './lines.ts';
 
 const STDERR = 2;
 const RETRY_MS = 50;
 /** How long the process may delay its exit to flush the last lines. */
-const LAST_MS = 200;
-const LAST_STEP_MS = 10;
+const EXIT_FLUSH_MS = 200;
+const EXIT_POLL_MS = 10;
 
 /** Returns an output whose writes return 0 instead of blocking. */
-export function standardError(): LinePort {
+export function standardError(): LogOutput {
   const fd = nonBlocking();
   return {
     write(bytes) {
@@ -32,16 +32,16 @@ export function standardError(): LinePort {
 /** At process exit, calls `flush` until it returns true, for at most {@link EXIT_FLUSH_MS}. */
 export function flushAtExit(flush: () => boolean): void {
   process.once('exit', () => {
-    const still = new Int32Array(new SharedArrayBuffer(4));
-    for (let ms = 0; !flush() && ms < LAST_MS; ms += LAST_STEP_MS) {
-      Atomics.wait(still, 0, 0, LAST_STEP_MS);
+    const sleepCell = new Int32Array(new SharedArrayBuffer(4));
+    for (let ms = 0; !flush() && ms < EXIT_FLUSH_MS; ms += EXIT_POLL_MS) {
+      Atomics.wait(sleepCell, 0, 0, EXIT_POLL_MS);
     }
   });
 }
 
 /** @returns a descriptor for standard error whose writes fail with EAGAIN instead of blocking. */
 function nonBlocking(): number {
-  if (isatty(STDERR)) return ownTerminal() ?? STDERR;
+  if (isatty(STDERR)) return reopenTerminal() ?? STDERR;
   // Creating this stream makes a pipe or socket non-blocking. Regular files never block.
   void process.stderr;
   return STDERR;
@@ -52,7 +52,7 @@ function nonBlocking(): number {
  * non-blocking would affect the shell too.
  * @returns undefined if the terminal belongs to another user and is not the controlling terminal.
  */
-function ownTerminal(): number | undefined {
+function reopenTerminal(): number | undefined {
   const flags = constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
   for (const path of [`/proc/self/fd/${STDERR}`, '/dev/tty']) {
     if (path === '/dev/tty' && !isControlling()) continue;

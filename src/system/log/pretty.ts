@@ -6,7 +6,7 @@
 const COLOURS: Readonly<Record<string, number>> = { error: 31, warn: 33, info: 32, debug: 90 };
 
 /** Escapes control characters, so that text from a peer cannot inject terminal escape sequences. */
-const visible = (text: string): string =>
+const escapeControls = (text: string): string =>
   text.replaceAll(/[\p{Cc}\p{Cf}]/gu, (c) => JSON.stringify(c).slice(1, -1).padEnd(1, '?'));
 
 /** Formats one JSON log line. Any other line is returned unchanged. */
@@ -18,18 +18,18 @@ export function formatPretty(line: string, colour: boolean): string {
     return line;
   }
   const { level, time, msg, component, ...rest } = fields;
-  const word = String(level).padEnd(5);
+  const label = String(level).padEnd(5);
   const code = COLOURS[String(level)];
-  const painted = colour && code !== undefined ? `\u001b[${code}m${word}\u001b[0m` : word;
-  const where = component === undefined ? '' : `${visible(String(component))}: `;
-  const tail = Object.entries(rest).map(([k, v]) => ` ${k}=${short(v)}`);
-  const text = `${where}${visible(String(msg))}${tail.join('')}`;
+  const painted = colour && code !== undefined ? `\u001b[${code}m${label}\u001b[0m` : label;
+  const where = component === undefined ? '' : `${escapeControls(String(component))}: `;
+  const tail = Object.entries(rest).map(([k, v]) => ` ${k}=${formatValue(v)}`);
+  const text = `${where}${escapeControls(String(msg))}${tail.join('')}`;
   return `${String(time).slice(11, 23)} ${painted} ${text}\n`;
 }
 
-function short(v: unknown): string {
+function formatValue(v: unknown): string {
   const text = typeof v === 'string' ? v : (errorText(v) ?? JSON.stringify(v));
-  return visible(text);
+  return escapeControls(text);
 }
 
 /** Formats an error as the CLI does: message, reason and code. */

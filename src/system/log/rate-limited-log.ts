@@ -33,9 +33,9 @@ export function rateLimitedLog(
   const all: Allowance[] = [];
   const allowance = (entries: number): Allowance => {
     const options = { windowMs: WINDOW_MS, entries, reserved: 0, senders: SENDERS };
-    const made = new Allowance(options, clock);
-    all.push(made);
-    return made;
+    const created = new Allowance(options, clock);
+    all.push(created);
+    return created;
   };
   const levels = (factor: number): Record<Level, Allowance> => ({
     error: allowance(factor * LOG_LINES.error),

@@ -41,28 +41,28 @@ export const redactText = (text: string): string => {
 };
 
 /** Limits on how much of a nested value is kept. */
-interface Room {
+interface Limits {
   readonly depth: number;
   /** Maximum entries per array or object. */
   readonly items: number;
 }
 
-const LINE: Room = { depth: 6, items: 32 };
-const DOCUMENT: Room = { depth: Number.POSITIVE_INFINITY, items: Number.POSITIVE_INFINITY };
+const LOG_LIMITS: Limits = { depth: 6, items: 32 };
+const NO_LIMITS: Limits = { depth: Number.POSITIVE_INFINITY, items: Number.POSITIVE_INFINITY };
 
-const inside = ({ depth, items }: Room): Room => ({ depth: depth - 1, items });
+const nested = ({ depth, items }: Limits): Limits => ({ depth: depth - 1, items });
 
 /** @returns a size-bounded, JSON-safe copy of `fields` without secrets or bytes. */
 export const redact = (fields: object): Record<string, unknown> =>
-  record(fields, LINE) as Record<string, unknown>;
+  record(fields, LOG_LIMITS) as Record<string, unknown>;
 
 /**
  * @returns a copy of a JSON document without secrets. Its depth and number of entries are not
  * limited.
  */
-export const redactDocument = (document: unknown): unknown => value(document, DOCUMENT);
+export const redactDocument = (document: unknown): unknown => value(document, NO_LIMITS);
 
-function value(v: unknown, room: Room): unknown {
+function value(v: unknown, limits: Limits): unknown {
   if (typeof v === 'string') return redactText(v);
   if (typeof v === 'bigint' || typeof v === 'symbol') return String(v);
   if (typeof v === 'function') return '[function]';
@@ -70,29 +70,29 @@ function value(v: unknown, room: Room): unknown {
   // Bytes may be key material. To log a hash, pass it as hex.
   if (ArrayBuffer.isView(v)) return `[${v.byteLength} bytes]`;
   if (v instanceof ArrayBuffer) return `[${v.byteLength} bytes]`;
-  if (v instanceof Error) return error(v, room);
+  if (v instanceof Error) return error(v, limits);
   if (v instanceof Date) return Number.isNaN(v.getTime()) ? 'invalid date' : v.toISOString();
-  if (room.depth <= 0) return '[deep]';
-  if (Array.isArray(v)) return list(v, room);
-  if (v instanceof Map) return record(Object.fromEntries(v), room);
-  if (v instanceof Set) return list([...v], room);
-  return record(v, room);
+  if (limits.depth <= 0) return '[deep]';
+  if (Array.isArray(v)) return list(v, limits);
+  if (v instanceof Map) return record(Object.fromEntries(v), limits);
+  if (v instanceof Set) return list([...v], limits);
+  return record(v, limits);
 }
 
-function list(items: readonly unknown[], room: Room): unknown[] {
-  const shown = items.slice(0, room.items).map((item) => value(item, inside(room)));
-  if (items.length > room.items) shown.push(`[${items.length - room.items} more]`);
-  return shown;
+function list(items: readonly unknown[], limits: Limits): unknown[] {
+  const redacted = items.slice(0, limits.items).map((item) => value(item, nested(limits)));
+  if (items.length > limits.items) redacted.push(`[${items.length - limits.items} more]`);
+  return redacted;
 }
 
-function record(fields: object, room: Room): unknown {
-  if (room.depth <= 0) return '[deep]';
-  const entries = Object.entries(fields).slice(0, room.items);
+function record(fields: object, limits: Limits): unknown {
+  if (limits.depth <= 0) return '[deep]';
+  const entries = Object.entries(fields).slice(0, limits.items);
   // A number under a secret name is just a count, such as `shares: 3`.
-  const isShown = (name: string, v: unknown): boolean =>
+  const isLoggable = (name: string, v: unknown): boolean =>
     typeof v === 'number' || !isSecretName(name) || (name === 'message' && isErrorShape(fields));
   return Object.fromEntries(
-    entries.map(([name, v]) => [name, isShown(name, v) ? value(v, inside(room)) : HIDDEN]),
+    entries.map(([name, v]) => [name, isLoggable(name, v) ? value(v, nested(limits)) : HIDDEN]),
   );
 }
 
@@ -104,7 +104,7 @@ const isErrorShape = (fields: object): boolean =>
   'message' in fields &&
   typeof fields.message === 'string';
 
-function error(e: Error, room: Room): unknown {
+function error(e: Error, limits: Limits): unknown {
   const base = { name: e.name, message: redactText(e.message) };
   if (e instanceof BzzzError) {
     const { code, why, details } = e;
@@ -112,12 +112,12 @@ function error(e: Error, room: Room): unknown {
       ...base,
       code,
       ...(why === undefined ? {} : { why: redactText(why) }),
-      ...cause(e, room),
-      ...(Object.keys(details).length === 0 ? {} : { details: value(details, inside(room)) }),
+      ...cause(e, limits),
+      ...(Object.keys(details).length === 0 ? {} : { details: value(details, nested(limits)) }),
     };
   }
-  return { ...base, stack: redactText(e.stack ?? ''), ...cause(e, room) };
+  return { ...base, stack: redactText(e.stack ?? ''), ...cause(e, limits) };
 }
 
-const cause = (e: Error, room: Room): object =>
-  e.cause === undefined || room.depth <= 0 ? {} : { cause: value(e.cause, inside(room)) };
+const cause = (e: Error, limits: Limits): object =>
+  e.cause === undefined || limits.depth <= 0 ? {} : { cause: value(e.cause, nested(limits)) };

@@ -1,6 +1,6 @@
 /** Samples of the transport, of announcements and of the small services of a node. */
 
-import { openSeal, sealHead } from '../../../src/audit/seal.ts';
+import { openCheckpoint, signCheckpoint } from '../../../src/audit/seal.ts';
 import * as witness from '../../../src/audit/witness.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
@@ -146,12 +146,12 @@ export const topics: Record<string, Samples> = {
   'audit/seal': {
     message: sample(
       { seq: 12, hash: 'ef'.repeat(32), timeMs },
-      (head) => sealHead(clusterId, ada, head),
-      (seal) => openSeal(clusterId, seal),
+      (head) => signCheckpoint(clusterId, ada, head),
+      (seal) => openCheckpoint(clusterId, seal),
     ),
   },
   // The request has no body.
-  'audit/seals': { response: plain(witness.answerSchema, { seals: [bytes(9)] }) },
+  'audit/seals': { response: plain(witness.checkpointsSchema, { seals: [bytes(9)] }) },
   clock: { message: sample(timeMs, clockNote, readClockNote) },
   pulse: {
     request: sample(Uint8Array.of(1, 0, 0, 0, 1), ping, replyTo),

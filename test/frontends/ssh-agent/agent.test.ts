@@ -5,7 +5,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Act } from '../../../src/audit/row.ts';
+import type { AuditEvent } from '../../../src/audit/row.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { Service } from '../../../src/base/ports.ts';
@@ -30,7 +30,7 @@ const LISTED = listAnswer([{ publicKey: KEY, name: 'release' }]);
 let dir: string;
 let agent: Service;
 let sign: Sign;
-let acts: Act[];
+let acts: AuditEvent[];
 let warnings: { readonly message: string; readonly fields: object }[];
 let events: EventLog;
 /** Timers of the agent, which only fire when told to. */

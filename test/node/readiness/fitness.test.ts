@@ -26,7 +26,7 @@ function host() {
     ['ben', 'cyd'].map((peerId) => ({ peerId, connected: connected.has(peerId), fresh: false }));
   const members = new Map(['ada', 'ben', 'cyd'].map((peer) => [peer, { role: 'persistent' }]));
   const fitness = new ReadinessMonitor({
-    store: { root, refusal: () => undefined, freeBytes: async () => room.bytes },
+    store: { root, writeError: () => undefined, freeBytes: async () => room.bytes },
     network: { peers, clocks: { ownErrorMs: () => 0 } },
     roster: { view: { members } },
     clock,

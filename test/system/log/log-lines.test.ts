@@ -1,9 +1,9 @@
 /** Log lines when the output is full, gone or stuck, and when it recovers. */
 import { describe, expect, it } from 'vitest';
-import { type LinePort, LogLines } from '../../../src/system/log/lines.ts';
+import { LogBuffer, type LogOutput } from '../../../src/system/log/lines.ts';
 
 /** A log with room for `room` bytes, then an error, or no answer when there is none. */
-class FakeLog implements LinePort {
+class FakeLog implements LogOutput {
   room = Number.POSITIVE_INFINITY;
   error: Error | undefined;
   text = '';
@@ -32,7 +32,7 @@ function setUp(limitBytes = 100) {
   const log = new FakeLog();
   const notice = ({ lines, reason }: { lines: number; reason: string }) =>
     `[${lines} lost: ${reason}]\n`;
-  const lines = new LogLines(log, notice, limitBytes);
+  const lines = new LogBuffer(log, notice, limitBytes);
   const write = (...all: string[]) => {
     for (const line of all) lines.write(`${line}\n`);
   };

@@ -1,4 +1,4 @@
-/** What a decision record has to have, and how errors name what is wrong. */
+/** Tests the validation of decision records, and its error messages. */
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
@@ -20,7 +20,7 @@ const GOOD = {
 const bytesOf = (value: unknown): Uint8Array => utf8Bytes(JSON.stringify(value));
 
 describe('a decision', () => {
-  it('has six fields, and others that are its author’s', () => {
+  it('has six required fields, and keeps additional ones', () => {
     expect(parseDecision(bytesOf(GOOD))).toEqual(GOOD);
     const own = { ...GOOD, title: 'Where data lives', links: [{ ...GOOD.links[0], since: 2026 }] };
     expect(parseDecision(bytesOf(own))).toEqual(own);
@@ -47,7 +47,7 @@ describe('a decision', () => {
     ],
     [[], 'the decision is no object', 'an object'],
     [null, 'the decision is no object', 'an object'],
-  ])('%j is refused by the name of its field', (value, message, why) => {
+  ])('%j is rejected with an error that names the field', (value, message, why) => {
     const bytes = bytesOf(value);
     const thrown = (() => {
       try {
@@ -66,7 +66,7 @@ describe('a decision', () => {
     expect(readDecision(bytes)).toBeUndefined();
   });
 
-  it('is JSON in UTF-8, of 32 KiB at most', async () => {
+  it('must be UTF-8 JSON of at most 32 KiB', async () => {
     expect(() => parseDecision(utf8Bytes('{'))).toThrow('the decision is not JSON');
     expect(() => parseDecision(Uint8Array.of(0x22, 0xff, 0x22))).toThrow('not JSON');
     const large = bytesOf({ ...GOOD, reasons: ['x'.repeat(LIMITS.contentBytes)] });

@@ -1,4 +1,4 @@
-/** Who links to whom among decisions: found in an index that is made from their versions. */
+/** Tests the index of links between decision records, and the paginated search over it. */
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
@@ -16,7 +16,7 @@ import { CLUSTER } from '../versions/support.ts';
 const at = (name: string): string => `ucxl://shared:decisions@lab:web/${name}`;
 type Written = readonly (readonly [to: string, type: LinkType])[];
 
-/** Versions of decisions on one disk, and the index of their links. */
+/** A version store with decision records, and its link index. */
 class World {
   readonly contents = new Map<string, Uint8Array>();
   readonly #newest = new Map<string, Version>();
@@ -24,9 +24,9 @@ class World {
   readonly #signer: Signer;
   readonly #kv: KeyValue;
   index: LinkIndex;
-  /** Contents that were looked for on other hosts. */
+  /** The number of contents requested from other hosts. */
   asked = 0;
-  /** Places from which versions were read. */
+  /** The feed offsets at which reads started. */
   read: number[] = [];
   isAway = false;
 
@@ -79,19 +79,19 @@ class World {
     });
   }
 
-  /** Starts the host again, with a feed of another name. */
+  /** Restarts the host, which begins a new incarnation of its feed. */
   async restart(): Promise<void> {
     this.#store = await World.#versions(this.#kv, 'a', 1);
     this.index = this.#open();
     this.read = [];
   }
 
-  /** The disk gives other bytes for the first version. */
+  /** Corrupts the first version on disk. */
   damageFirst(): Promise<void> {
     return this.#kv.sub('versions-a').put(rowKeys.feed(0), new Uint8Array(80));
   }
 
-  /** The disk had to be begun anew. */
+  /** Replaces the version store with an empty one. */
   async loseVersions(): Promise<void> {
     this.#store = await World.#versions(this.#kv, 'b');
     this.#newest.clear();
@@ -129,12 +129,12 @@ class World {
     return version;
   }
 
-  /** As a host has them that was not asked before. */
+  /** Creates a search without any paused state, as on a host that was not queried before. */
   walks(): LinkWalks {
     return new LinkWalks(this.index, testClock());
   }
 
-  /** The last part of each address that is found, with its depth. */
+  /** Returns the depth and the last path segment of each address found. */
   async find(name: string, query?: LinkQuery): Promise<string[]> {
     await this.index.update();
     const { found } = await this.walks().find(at(name), query);
@@ -142,8 +142,8 @@ class World {
   }
 }
 
-describe('links of decisions', () => {
-  it('are followed in either direction, by type, and each address comes once', async () => {
+describe('links between decisions', () => {
+  it('can be followed in either direction and filtered by type, visiting each address once', async () => {
     const world = await World.open();
     await world.write([
       [
@@ -184,7 +184,7 @@ describe('links of decisions', () => {
     ]);
   });
 
-  it('are those of the newest versions', async () => {
+  it('come from the latest version of each address', async () => {
     const world = await World.open();
     await world.write([['a', [[at('b'), 'depends-on']]]]);
     expect(await world.find('b', { back: true })).toEqual(['1 a']);
@@ -206,7 +206,7 @@ describe('links of decisions', () => {
     expect(await world.find('a')).toEqual([]);
   });
 
-  it('are found behind a damaged version', async () => {
+  it('are still indexed after a corrupt version', async () => {
     const world = await World.open();
     await world.writeOther('x', 'text');
     await world.write([['a', [[at('b'), 'depends-on']]]]);
@@ -214,7 +214,7 @@ describe('links of decisions', () => {
     expect(await world.find('b', { back: true })).toEqual(['1 a']);
   });
 
-  it('may name a version, and their author as `self`', async () => {
+  it('may select a version, and may use `self` for their author', async () => {
     const world = await World.open();
     const own = selfAgent((await testSigner('ann')).peerId);
     const old = 'ucxl://shared:decisions@lab:web/*~3/b#part';
@@ -236,14 +236,14 @@ describe('links of decisions', () => {
     expect(await world.find('b', { back: true })).toEqual(['1 a']);
   });
 
-  it('of a document that is no decision are none', async () => {
+  it('are ignored in a document that is not a valid decision', async () => {
     const world = await World.open();
     await world.writeOther('a', '{"links": 1}', DECISION_TYPE);
     expect(await world.index.update()).toBe(false);
     expect(await world.find('a')).toEqual([]);
   });
 
-  it('come when the contents do, and the answer says that some are missing', async () => {
+  it('appear once their contents arrive, and the update reports missing contents until then', async () => {
     const world = await World.open();
     world.isAway = true;
     const many = Array.from(
@@ -255,7 +255,7 @@ describe('links of decisions', () => {
     const [lost] = contents.keys();
     world.contents.clear();
     expect(await world.index.update()).toBe(true);
-    // One question does not wait for all of them.
+    // One query does not wait for all missing contents.
     expect(world.asked).toBe(64);
     for (const [pin, content] of contents) if (pin !== lost) world.contents.set(pin, content);
     expect(await world.index.update()).toBe(true);
@@ -272,7 +272,7 @@ describe('10,000 decisions', () => {
   const link = (address: string, from: string, to: string): Link => {
     return { address, from, to, type: 'depends-on' };
   };
-  /** Each links to the three that follow it, and the last ones to the first. */
+  /** A ring in which each decision links to the next three. */
   const ring: Links = {
     summary: async () => undefined,
     async *linksFrom(from) {
@@ -289,29 +289,32 @@ describe('10,000 decisions', () => {
     },
   };
 
-  it.each([false, true])('are followed page by page, each once (back: %j)', async (back) => {
-    const walks = new LinkWalks(ring, testClock());
-    const seen = new Set<string>();
-    let after: string | undefined;
-    do {
-      const query = { back, depth: 100_000, ...(after === undefined ? {} : { after }) };
-      // The fifth page is asked of another host, which has to walk there.
-      const asked = seen.size === 4_000 ? new LinkWalks(ring, testClock()) : walks;
-      const page = await asked.find(name(0), query);
-      const before = seen.size;
-      for (const { address } of page.found) seen.add(address);
-      expect(seen.size - before).toBe(Math.min(1_000, 9_999 - before));
-      after = page.next;
-    } while (after !== undefined);
-    expect(seen.size).toBe(9_999);
-  });
+  it.each([false, true])(
+    'are traversed page by page, each exactly once (back: %j)',
+    async (back) => {
+      const walks = new LinkWalks(ring, testClock());
+      const seen = new Set<string>();
+      let after: string | undefined;
+      do {
+        const query = { back, depth: 100_000, ...(after === undefined ? {} : { after }) };
+        // Request the fifth page from another host, which must replay the search.
+        const asked = seen.size === 4_000 ? new LinkWalks(ring, testClock()) : walks;
+        const page = await asked.find(name(0), query);
+        const before = seen.size;
+        for (const { address } of page.found) seen.add(address);
+        expect(seen.size - before).toBe(Math.min(1_000, 9_999 - before));
+        after = page.next;
+      } while (after !== undefined);
+      expect(seen.size).toBe(9_999);
+    },
+  );
 
-  it('a page after an address to which no link leads any more is refused', async () => {
+  it('a cursor is rejected if its address is no longer reachable', async () => {
     const found = new LinkWalks(ring, testClock()).find(name(0), { depth: 2, after: at('x') });
     await expect(found).rejects.toThrow('no link leads to');
   });
 
-  it('a question that reaches too many ends with an error', async () => {
+  it('a query that reaches too many addresses fails', async () => {
     const endless: Links = {
       ...ring,
       async *linksFrom(from) {

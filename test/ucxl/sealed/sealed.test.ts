@@ -1,4 +1,4 @@
-/** The form of content that only some members can read. */
+/** Tests the format of content that is encrypted to a list of members. */
 import { createHash, createHmac } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
@@ -15,7 +15,7 @@ import { decrypt, encrypt, maxPlaintextBytes } from '../../../src/ucxl/sealed/st
 import { CLUSTER, gathered, inParts, member, opened, PAGE, sealedFor } from './support.ts';
 import { VECTORS } from './vectors.ts';
 
-/** Bytes of a chunk, as it was and as it is encrypted. */
+/** The size of a chunk before and after encryption. */
 const CHUNK = 65_536;
 const SEALED_CHUNK = CHUNK + 17;
 const STREAM_HEADER = 24;
@@ -31,16 +31,19 @@ const bytes = (length: number): Uint8Array => Uint8Array.from({ length }, (_, i)
 const preambleOf = (sealed: Uint8Array): number =>
   18 + new DataView(sealed.buffer, sealed.byteOffset).getUint32(14) + 32;
 
-describe('A4: content for some readers', () => {
-  it.each([0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK])('of %i bytes', async (length) => {
-    const sealed = await sealedFor([ann.self, ben.self], bytes(length));
-    expect(await opened(ann, sealed)).toEqual(bytes(length));
-    expect(await opened(ben, sealed)).toEqual(bytes(length));
-    const chunks = Math.max(1, Math.ceil(length / CHUNK));
-    expect(sealed.length).toBe(preambleOf(sealed) + STREAM_HEADER + length + 17 * chunks);
-  });
+describe('A4: encrypted content', () => {
+  it.each([0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK])(
+    'round-trips at %i bytes',
+    async (length) => {
+      const sealed = await sealedFor([ann.self, ben.self], bytes(length));
+      expect(await opened(ann, sealed)).toEqual(bytes(length));
+      expect(await opened(ben, sealed)).toEqual(bytes(length));
+      const chunks = Math.max(1, Math.ceil(length / CHUNK));
+      expect(sealed.length).toBe(preambleOf(sealed) + STREAM_HEADER + length + 17 * chunks);
+    },
+  );
 
-  it('is closed to everybody else, who sees for whom and for what address it is', async () => {
+  it('cannot be decrypted by others, who can see only its readers and its address', async () => {
     const sealed = await sealedFor([ann.self, ben.self], bytes(100));
     expect(await opened(eve, sealed)).toBeUndefined();
     const { at, readers } = readPreamble(sealed.subarray(0, preambleOf(sealed)));
@@ -48,7 +51,7 @@ describe('A4: content for some readers', () => {
     expect(readers.map(({ peer }) => peer)).toEqual([ann.self, ben.self]);
   });
 
-  it('has other bytes each time, so equal contents do not show', async () => {
+  it('is randomized, so equal plaintexts cannot be recognized', async () => {
     const [one, other] = await Promise.all([
       sealedFor([ann.self], bytes(100)),
       sealedFor([ann.self], bytes(100)),
@@ -56,7 +59,7 @@ describe('A4: content for some readers', () => {
     expect(one).not.toEqual(other);
   });
 
-  it.each(VECTORS)('that was stored before opens: $plain', async ({ plain, sealed }) => {
+  it.each(VECTORS)('from a stored test vector decrypts: $plain', async ({ plain, sealed }) => {
     const stored = new Uint8Array(Buffer.from(sealed, 'base64'));
     for (const reader of [ann, ben]) {
       expect(Buffer.from((await opened(reader, stored)) ?? []).toString()).toBe(plain);
@@ -65,19 +68,19 @@ describe('A4: content for some readers', () => {
   });
 });
 
-describe('A4: what was altered is refused', () => {
-  it('one byte, wherever it is', async () => {
+describe('A4: decryption rejects', () => {
+  it('a change to any single byte', async () => {
     const sealed = await sealedFor([ann.self, ben.self], bytes(40));
     for (let i = 0; i < sealed.length; i++) {
       const altered = sealed.slice();
       altered[i] = (altered[i] ?? 0) ^ 1;
       const seen = await opened(ann, altered).catch(({ code }: { code: string }) => code);
-      // A change of the first bytes, or of the reader's name, makes it something else.
+      // Changing the magic or a reader's id makes the content look unencrypted or not for us.
       expect([i, seen === undefined || seen === 'BAD_MESSAGE']).toEqual([i, true]);
     }
   });
 
-  it('an end that is missing, also at the border of a chunk', async () => {
+  it('truncation, even at a chunk boundary', async () => {
     const sealed = await sealedFor([ann.self], bytes(3 * CHUNK + 5));
     const begin = preambleOf(sealed) + STREAM_HEADER;
     const borders = [0, 1, 2, 3].map((n) => begin + n * SEALED_CHUNK);
@@ -88,7 +91,7 @@ describe('A4: what was altered is refused', () => {
     }
   });
 
-  it('chunks that are swapped, left out, repeated, or of another content', async () => {
+  it('chunks that are swapped, omitted, repeated, or taken from other content', async () => {
     const sealed = await sealedFor([ann.self], bytes(3 * CHUNK + 5));
     const other = await sealedFor([ann.self], bytes(3 * CHUNK + 5));
     const begin = preambleOf(sealed) + STREAM_HEADER;
@@ -109,7 +112,7 @@ describe('A4: what was altered is refused', () => {
     }
   });
 
-  it('an address or a list of readers that others put in front of it', async () => {
+  it('a substituted address or reader list', async () => {
     const sealed = await sealedFor([ann.self], bytes(40));
     const length = preambleOf(sealed);
     const { readers, check } = readPreamble(sealed.subarray(0, length));
@@ -124,13 +127,13 @@ describe('A4: what was altered is refused', () => {
     }
   });
 
-  it('content of another cluster', async () => {
+  it('content from another cluster', async () => {
     const sealed = await sealedFor([ann.self], bytes(40));
     const other = 'd1'.repeat(32) as ClusterId;
     await expect(opened(ann, sealed, other)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
   });
 
-  it('a secret that is not that of the other readers', async () => {
+  it('a secret that differs between readers', async () => {
     const mine = await sealedFor([ann.self], bytes(40));
     const theirs = await sealedFor([ben.self], bytes(40));
     const boxOf = (sealed: Uint8Array) =>
@@ -144,7 +147,7 @@ describe('A4: what was altered is refused', () => {
   });
 });
 
-it('derives key and check as the docs say', () => {
+it('derives the key and the check as documented', () => {
   const sealed = new Uint8Array(Buffer.from(VECTORS[1]?.sealed ?? '', 'base64'));
   const preamble = readPreamble(sealed.subarray(0, preambleOf(sealed)));
   const pair = sodium.crypto_sign_seed_keypair(new Uint8Array(32).fill(1));
@@ -153,7 +156,7 @@ it('derives key and check as the docs say', () => {
     sodium.crypto_sign_ed25519_pk_to_curve25519(pair.publicKey),
     sodium.crypto_sign_ed25519_sk_to_curve25519(pair.privateKey),
   );
-  // HKDF in the steps of RFC 5869, with a salt of zeros.
+  // Compute HKDF step by step as in RFC 5869, with an all-zero salt.
   const hmac = (key: Uint8Array, ...parts: readonly Uint8Array[]): Buffer =>
     createHmac('sha256', key).update(Buffer.concat(parts)).digest();
   const info = Buffer.concat([
@@ -167,7 +170,7 @@ it('derives key and check as the docs say', () => {
   expect(second.equals(preamble.check)).toBe(true);
 });
 
-it('reads other bytes as something else, whatever they are', async () => {
+it('never mistakes arbitrary bytes for valid encrypted content', async () => {
   const magic = Buffer.from('bzzz/sealed/1\n');
   await fc.assert(
     fc.asyncProperty(fc.uint8Array({ maxLength: 200 }), fc.boolean(), async (tail, begins) => {
@@ -180,7 +183,7 @@ it('reads other bytes as something else, whatever they are', async () => {
   );
 });
 
-it('takes the largest content that there is room for, in little memory', async () => {
+it('streams content of the maximum size in bounded memory', async () => {
   const sealing = newEncryptionKey(CLUSTER, PAGE, [ann.self]);
   const size = maxPlaintextBytes(sealing);
   expect(LIMITS.chunkedBytes - size).toBeLessThan(20_000);
@@ -202,7 +205,7 @@ it('takes the largest content that there is room for, in little memory', async (
   const collect: () => void = runInNewContext('gc');
   const live = async (): Promise<number> => {
     collect();
-    // Buffers are given back beside the program, when it pauses.
+    // Buffers are freed in the background, so pause before measuring.
     await setTimeout(20);
     collect();
     const { heapUsed, arrayBuffers } = process.memoryUsage();
@@ -222,7 +225,7 @@ it('takes the largest content that there is room for, in little memory', async (
   expect(most).toBeLessThan(2 * 1_048_576);
 });
 
-it('reads portions of any size from parts of any size', async () => {
+it('rechunks a stream correctly for any input and output sizes', async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(fc.nat({ max: 40 }), { minLength: 1 }),

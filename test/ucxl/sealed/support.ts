@@ -1,4 +1,4 @@
-/** Members whose identities come from a number, and content that is encrypted for them. */
+/** Test helpers: members with deterministic identities, and content encrypted to them. */
 import { generateKeyPairFromSeed } from '@libp2p/crypto/keys';
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
 import { ChunkReader } from '../../../src/base/chunk-reader.ts';
@@ -33,7 +33,10 @@ export const sealedFor = (
 ): Promise<Uint8Array> =>
   gathered(encrypt(newEncryptionKey(CLUSTER, at, readers), inParts(plain, 50_000)));
 
-/** As a reader's host does it. @returns undefined for other content, or where it is no reader. */
+/**
+ * Decrypts as a reader's host does.
+ * @returns undefined if the content is not encrypted, or not encrypted to this reader.
+ */
 export async function opened(
   reader: KeyUnwrapper,
   sealed: Uint8Array,

@@ -1,6 +1,7 @@
 /**
- * Encrypted contents, made once and never again: what is stored today must open in every later
- * version. The readers have the Ed25519 seeds `01…01` and `02…02`, and the cluster is `c1…c1`.
+ * Test vectors of encrypted content. Never regenerate them: every later release must be able to
+ * decrypt what is stored today. The readers' Ed25519 seeds are `01…01` and `02…02`, and the cluster
+ * id is `c1…c1`.
  */
 export const VECTORS: readonly { readonly plain: string; readonly sealed: string }[] = [
   {

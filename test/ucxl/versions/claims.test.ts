@@ -1,4 +1,7 @@
-/** A voter's table of claims, and simulated clusters in which writers compete for one version. */
+/**
+ * Tests the voter's state machine for compare-and-swap reservations: first its transition table,
+ * then a randomized simulation in which writers compete to replace one version.
+ */
 import { describe, expect, it } from 'vitest';
 import type { PeerId, VersionId } from '../../../src/base/brands.ts';
 import { majority } from '../../../src/roster/entry.ts';
@@ -104,23 +107,23 @@ describe('a voter', () => {
     ['a sibling of the old version', undefined, [y, 'z' as VersionId], 'other'],
     ['another new version', 'z' as VersionId, ['z' as VersionId], 'other'],
     ['the new version, and what was built on it', x, ['z' as VersionId], 'new'],
-  ])('with %s', (_, first, open, standing) => {
+  ])('classifies its local status with %s', (_, first, open, standing) => {
     expect(localStatusOf({ id: x, old: y }, first, open)).toBe(standing);
   });
 });
 
-/** Two versions with number 1, made on two sides of a partition. Writers build on either. */
+/** Two versions numbered 1, from the two sides of a partition. Writers replace either one. */
 const OLD = ['b1', 'b2'] as VersionId[];
 interface Made {
   readonly id: VersionId;
   readonly old: VersionId;
 }
 
-/** What a voter is made to do wrong. */
+/** A bug to inject into the voters. */
 type Fault = 'none' | 'holds two' | 'forgets the order';
 
 class Voter {
-  /** In the order of arrival. */
+  /** The stored versions, in arrival order. */
   readonly disk: (Made | VersionId)[] = [];
   claims = new Map<VersionId, Reservation>();
   readonly #fault: Fault;
@@ -195,7 +198,7 @@ function compete(seed: number, fault: Fault): number {
   const wins = ({ size }: ReadonlySet<Voter>) => size >= majority(voters.length);
   const lines: (() => void)[] = [];
   let now = 0;
-  /** Lost, delayed or doubled. */
+  /** Sends a message that may be lost, delayed or duplicated. */
   const post = (what: () => void): void => {
     if (rng.chance(0.9)) lines.push(what);
     if (rng.chance(0.05)) lines.push(what);
@@ -230,7 +233,7 @@ function compete(seed: number, fault: Fault): number {
     const writer = rng.pick(writers);
     if (rng.chance(0.02) && !writer.isSent)
       for (const voter of voters) voter.end(writer.self, writer.made);
-    // The client repeats its request.
+    // The client retries its request.
     if (rng.chance(0.02)) {
       writer.agreed.clear();
       writer.isSent = false;
@@ -241,7 +244,7 @@ function compete(seed: number, fault: Fault): number {
   return writers.filter(({ holding }) => wins(holding)).length;
 }
 
-describe('writers that compete for one version', () => {
+describe('writers that compete to replace one version', () => {
   const runs = (fault: Fault): readonly number[] => {
     const won = [0, 0, 0, 0, 0];
     for (let seed = 1; seed <= 5_000; seed++) {
@@ -251,7 +254,7 @@ describe('writers that compete for one version', () => {
     return won;
   };
 
-  it('succeed at most once, whatever is lost or late and whoever restarts', () => {
+  it('succeed at most once despite message loss, delays and restarts', () => {
     const [, one, ...more] = runs('none');
     expect(more).toEqual([0, 0, 0]);
     expect(one).toBeGreaterThan(1_000);

@@ -1,8 +1,8 @@
-/** A host whose operator wants no versions exchanged, and what follows when that ends. */
+/** Tests a host whose operator has turned version replication off. */
 import { expect, it } from 'vitest';
 import { PAGE, putText, TestLan } from './support.ts';
 
-it('sends and takes nothing while closed; then all have everything at once', async () => {
+it('sends and receives nothing while disabled, and converges promptly when enabled', async () => {
   const lan = new TestLan();
   let isEnabled = false;
   const closed = await lan.add('closed', { isEnabled: () => isEnabled });
@@ -20,7 +20,7 @@ it('sends and takes nothing while closed; then all have everything at once', asy
 
   isEnabled = true;
   closed.exchange.resume();
-  // Far less than the minute after which hosts follow each other anyway.
+  // Much shorter than the one-minute anti-entropy interval.
   for (let ms = 0; ms < 2_000; ms += 10) {
     lan.clock.advance(10);
     await new Promise(setImmediate);
@@ -28,7 +28,7 @@ it('sends and takes nothing while closed; then all have everything at once', asy
   expect(ends()).toEqual([4, 4, 4]);
 });
 
-it('tells nobody of addresses that stay here, and others get them later', async () => {
+it('does not push writes at local-only addresses, but peers pull them later', async () => {
   const lan = new TestLan();
   const half = await lan.add('half', { isEnabled: (at) => at === undefined || at === PAGE });
   const other = await lan.add('other');

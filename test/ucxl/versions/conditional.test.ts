@@ -1,4 +1,7 @@
-/** Writes under `shared` on condition that a version is the newest. */
+/**
+ * Tests conditional writes (`ifVersion`) at shared addresses, which are a cluster-wide
+ * compare-and-swap decided by a majority of the voters.
+ */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { pause } from '../../../src/base/pause.ts';
@@ -8,7 +11,7 @@ import type { WriteResult } from '../../../src/ucxl/versions/writing.ts';
 import { createRng } from '../../sim/random.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 
-/** Hosts that have been up for some time. */
+/** Starts hosts that have already caught up. */
 async function start(count: number): Promise<readonly [TestLan, readonly TestHost[]]> {
   const lan = new TestLan();
   const hosts: TestHost[] = [];
@@ -23,32 +26,36 @@ const openAt = async ({ store }: TestHost): Promise<number> =>
 const successes = (results: readonly PromiseSettledResult<WriteResult>[]): readonly WriteResult[] =>
   results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
 
-describe('writes on one version', () => {
-  it.each([1, 2, 3, 4, 5])('by %i hosts at once: one succeeds, each time', async (count) => {
-    const [lan, hosts] = await start(count);
-    // So that each host has given its own vote before it is asked.
-    lan.way = () => pause(lan.clock, 5);
-    for (let ifVersion = 0; ifVersion < 5; ifVersion++) {
-      const writes = hosts.map((host) => putText(host, `by ${host.name}`, { ifVersion }));
-      const results = await lan.pass(Promise.allSettled(writes));
-      expect(successes(results)).toHaveLength(1);
-      for (const result of results) {
-        if (result.status === 'rejected') expect(result.reason).toMatchObject({ code: 'CONFLICT' });
+describe('conditional writes on the same version', () => {
+  it.each([1, 2, 3, 4, 5])(
+    'from %i concurrent hosts have exactly one winner each time',
+    async (count) => {
+      const [lan, hosts] = await start(count);
+      // Add latency, so that each host votes for itself before it is asked by the others.
+      lan.way = () => pause(lan.clock, 5);
+      for (let ifVersion = 0; ifVersion < 5; ifVersion++) {
+        const writes = hosts.map((host) => putText(host, `by ${host.name}`, { ifVersion }));
+        const results = await lan.pass(Promise.allSettled(writes));
+        expect(successes(results)).toHaveLength(1);
+        for (const result of results) {
+          if (result.status === 'rejected')
+            expect(result.reason).toMatchObject({ code: 'CONFLICT' });
+        }
+        for (const host of hosts) {
+          expect(host.store.end).toBe(ifVersion + 1);
+          expect(await openAt(host)).toBe(1);
+        }
       }
-      for (const host of hosts) {
-        expect(host.store.end).toBe(ifVersion + 1);
-        expect(await openAt(host)).toBe(1);
-      }
-    }
-  });
+    },
+  );
 
-  it('by all of a bare majority, on a network that is slow at times: one succeeds', async () => {
+  it('from every host of a bare majority have exactly one winner on a slow network', async () => {
     for (let seed = 1; seed <= 40; seed++) {
       const rng = createRng(seed);
       const [lan, hosts] = await start(5);
       const gone = new Set(hosts.slice(0, 2).map(({ signer }) => signer.peerId));
       lan.cut = (from, to) => gone.has(from) !== gone.has(to);
-      // Each host is as slow as it is, so messages between two stay in order.
+      // Latency is constant per host, so messages between two hosts stay in order.
       const slow = new Map(hosts.map(({ signer }) => [signer.peerId, rng.below(400)]));
       lan.way = (to) => pause(lan.clock, slow.get(to) ?? 0);
       const writes = hosts.slice(2).map((host) => putText(host, host.name, { ifVersion: 0 }));
@@ -57,7 +64,7 @@ describe('writes on one version', () => {
     }
   });
 
-  it('need a majority of the voters, and write nothing without', async () => {
+  it('write nothing without a majority of the voters', async () => {
     const [lan, [a, b, c]] = (await start(3)) as [TestLan, [TestHost, TestHost, TestHost]];
     lan.cut = (from, to) => [from, to].includes(a.signer.peerId);
     await expect(putText(a, 'alone', { ifVersion: 0 })).rejects.toMatchObject({
@@ -73,7 +80,7 @@ describe('writes on one version', () => {
     expect((await putText(a, 'own', { ifVersion: 0, at: own })).version.seq).toBe(1);
   });
 
-  it('need others even where this host exchanges nothing', async () => {
+  it('still need a majority if replication is off on this host', async () => {
     const lan = new TestLan();
     const closed = await lan.add('closed', { isEnabled: () => false });
     await lan.add('b');
@@ -84,7 +91,7 @@ describe('writes on one version', () => {
     expect((await putText(closed, 'text')).version.seq).toBe(1);
   });
 
-  it('need voters with the same roster', async () => {
+  it('need voters that agree on the voter set', async () => {
     const [lan, hosts] = await start(5);
     const [first, ...others] = hosts.map(({ signer }) => signer.peerId) as [PeerId, ...PeerId[]];
     lan.voters = (self) => (self === first ? [first, ...others.slice(0, 2)] : others.slice(1));
@@ -93,7 +100,7 @@ describe('writes on one version', () => {
     expect((await putText(b, 'new', { ifVersion: 0 })).version.seq).toBe(1);
   });
 
-  it('show a host that missed a version what stands there', async () => {
+  it('deliver the current version to a writer that missed it', async () => {
     const [lan, [a, b]] = (await start(3)) as [TestLan, [TestHost, TestHost]];
     lan.cut = (from, to) => [from, to].includes(a.signer.peerId);
     const { version } = await putText(b, 'first', { ifVersion: 0 });
@@ -105,7 +112,7 @@ describe('writes on one version', () => {
     expect((await putText(a, 'second', { ifVersion: 1 })).version.seq).toBe(2);
   });
 
-  it('bring voters what they missed', async () => {
+  it('backfill the history to voters that missed it', async () => {
     const [lan, [a, b]] = (await start(2)) as [TestLan, [TestHost, TestHost]];
     lan.cut = () => true;
     for (const text of ['one', 'two', 'three']) await putText(a, text);
@@ -114,7 +121,7 @@ describe('writes on one version', () => {
     expect(b.store.end).toBe(4);
   });
 
-  it('that failed before they were sent leave the way free', async () => {
+  it('release their reservation if they fail before publishing', async () => {
     const lan = new TestLan();
     const full = await lan.add('full', { maxBytes: 0 });
     const other = await lan.add('other');
@@ -126,8 +133,8 @@ describe('writes on one version', () => {
   });
 });
 
-describe('a version that no majority holds', () => {
-  it('stays, and the same request settles it later, at any host', async () => {
+describe('a published version that no majority confirmed', () => {
+  it('is kept, and a retry of the request on any host confirms it', async () => {
     const [lan, [a, b, c]] = (await start(3)) as [TestLan, [TestHost, TestHost, TestHost]];
     const write = { ifVersion: 0, request: 'ab'.repeat(16) };
     lan.cut = (_from, _to, topic) => topic === 'versions/new';
@@ -144,8 +151,8 @@ describe('a version that no majority holds', () => {
     expect(a.store.end).toBe(2);
   });
 
-  it('counts as written when the same request succeeded elsewhere', async () => {
-    // Which of the two versions is the higher one depends on their ids.
+  it('counts as written if the same request succeeded on another host', async () => {
+    // Repeat, because the ids determine which of the two versions ranks higher.
     for (let n = 0; n < 8; n++) {
       const [lan, [a, b, c]] = (await start(3)) as [TestLan, [TestHost, TestHost, TestHost]];
       const write = { ifVersion: 0, request: 'ab'.repeat(16) };
@@ -162,7 +169,7 @@ describe('a version that no majority holds', () => {
     }
   });
 
-  it('is named when voters restarted meanwhile and others wrote', async () => {
+  it('is reported in a conflict if the voters restarted and another host wrote', async () => {
     const [lan, [a, b, c]] = (await start(3)) as [TestLan, [TestHost, TestHost, TestHost]];
     let isSent = false;
     lan.cut = (from, _to, topic) => {
@@ -180,8 +187,8 @@ describe('a version that no majority holds', () => {
   });
 });
 
-describe('writers on a bad network', () => {
-  it('succeed at most once, also when they repeat their requests elsewhere', async () => {
+describe('writers on an unreliable network', () => {
+  it('succeed at most once, even if they retry on other hosts', async () => {
     let won = 0;
     for (let seed = 1; seed <= 20; seed++) {
       const rng = createRng(seed);

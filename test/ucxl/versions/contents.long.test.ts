@@ -1,4 +1,7 @@
-/** Ten times as many contents as are usual, on a real disk. */
+/**
+ * Scalability tests for the want-list, the content store and retention, on a real disk with ten
+ * times the usual number of contents.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -44,7 +47,7 @@ const versionOf = (n: number): Version => ({
   pin: contentPin(textOf(n)),
   size: textOf(n).length,
 });
-/** A feed of any length that takes no memory. */
+/** A synthetic feed of any length that uses no memory. */
 const feed = {
   end: 0,
   async *feed(from: number) {
@@ -66,14 +69,14 @@ const memory = (): number => {
   const { heapUsed, external } = process.memoryUsage();
   return heapUsed + external;
 };
-/** Time on a processor, in ms, which does not depend on what else the machine does. */
+/** Measures CPU time in ms, which is independent of other load on the machine. */
 const timed = async (work: () => Promise<unknown>): Promise<number> => {
   const { user } = process.cpuUsage();
   await work();
   return Math.round((process.cpuUsage().user - user) / 1_000);
 };
 
-it(`${COUNT} contents are noted as missing, and kept, in flat time and memory`, async () => {
+it(`${COUNT} contents are listed as missing and stored, at constant speed and memory use`, async () => {
   const { contents, wantList } = await open();
   const before = memory();
   const times: { look: number; fetch: number }[] = [];
@@ -107,7 +110,7 @@ it(`${COUNT} contents are noted as missing, and kept, in flat time and memory`, 
   for (const n of [0, COUNT - 1]) expect(await contents.get(contentPin(textOf(n)))).toBeDefined();
 }, 1_800_000);
 
-it(`of ${COUNT} versions of one address all but 100 lose their contents, at an even pace`, async () => {
+it(`all but 100 of ${COUNT} versions of one address are pruned at constant speed`, async () => {
   const { kv, contents } = await open('one address');
   const versionAt = (n: number): Version => ({
     ...versionOf(n),

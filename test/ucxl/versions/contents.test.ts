@@ -1,4 +1,7 @@
-/** Where small contents live: on every host, once, and within a limit. */
+/**
+ * Tests how the contents of versions are replicated, deduplicated and limited by quota. Small
+ * contents are stored on every host, and large ones as blocks. A *pin* is a content's CID.
+ */
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
@@ -19,7 +22,7 @@ const { peerId: AUTHOR } = await testSigner('author');
 const { peerId: OTHER } = await testSigner('other');
 const KIB = 1_024;
 
-describe('a host that comes late', () => {
+describe('a host that joins late', () => {
   const wishes = (lan: TestLan, host: TestHost): string[][] => {
     const asked: string[][] = [];
     lan.lie(host, TOPICS.get, (honest) => (from, body) => {
@@ -30,7 +33,7 @@ describe('a host that comes late', () => {
     return asked;
   };
 
-  it('gets all contents, those of newest versions first', async () => {
+  it('fetches all contents, starting with those of the latest versions', async () => {
     const lan = new TestLan();
     const first = await lan.add('first');
     for (const n of [1, 2, 3]) {
@@ -46,7 +49,7 @@ describe('a host that comes late', () => {
     }
   });
 
-  it('goes on after a restart, and asks for nothing twice', async () => {
+  it('resumes after a restart, and requests nothing twice', async () => {
     const lan = new TestLan();
     const first = await lan.add('first');
     for (const n of [1, 2, 3]) await putText(first, `text ${n}`);
@@ -65,7 +68,7 @@ describe('a host that comes late', () => {
     await lan.pass(again.exchange.stop());
   });
 
-  it('reads one at another host before it has it itself', async () => {
+  it('can read a content from a peer before it has its own replica', async () => {
     const lan = new TestLan();
     const [first, , late] = [await lan.add('a'), await lan.add('b'), await lan.add('late')];
     lan.cut = (_from, to) => to === late.signer.peerId;
@@ -77,7 +80,7 @@ describe('a host that comes late', () => {
   });
 });
 
-/** As a node has them. */
+/** Creates `Versions` and a resolver, wired as in a real node. */
 function reading(lan: TestLan, host: TestHost, blocks?: BlockStorage) {
   const self = host.signer.peerId;
   const versions = versionsOf(lan, host);
@@ -99,7 +102,7 @@ function reading(lan: TestLan, host: TestHost, blocks?: BlockStorage) {
 }
 
 describe('a small content', () => {
-  it('is no record, and a pin leads to it on every host', async () => {
+  it('needs no DHT record, and resolves by pin on every host', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     await lan.settle();
@@ -113,7 +116,7 @@ describe('a small content', () => {
     expect(reader.store.puts).toEqual([]);
   });
 
-  it('is a record as well while most members are of an earlier release', async () => {
+  it('is also stored as a DHT record while most members run a legacy release', async () => {
     const lan = new TestLan();
     const a = await lan.add('a');
     for (const name of ['b', 'c']) lan.old.add((await lan.add(name)).signer.peerId);
@@ -122,7 +125,7 @@ describe('a small content', () => {
     expect(store.puts.map(({ key }) => key)).toEqual([`m/${pinOf('text')}`]);
   });
 
-  it('is read at another host as long as it is not here', async () => {
+  it('is read from a peer if this host lacks it', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b', { room: 0 })];
     await putText(a, 'text');
@@ -158,7 +161,7 @@ describe('a large content', () => {
     return { host, pins, versions, resolver, put };
   }
 
-  it('goes with its versions only if this host did not have it before', async () => {
+  it('may be pruned with its versions only if this host did not already have it', async () => {
     const { host, versions, resolver, put } = await writer();
     const { pin: known } = await resolver.putContent(PAGE, large(1));
     expect((await put(large(1))).pin).toBe(known);
@@ -169,7 +172,7 @@ describe('a large content', () => {
     expect(await host.contents.isForVersions(pin)).toBe(false);
   });
 
-  it('has its version also if too few hosts have its pieces so far', async () => {
+  it('gets its version even if its blocks miss the quorum', async () => {
     const { host, pins, put } = await writer({ ack: 'local' });
     const error = await errorOf(() => put(large(1), { require: 'quorum' }));
     expect([error.code, error.details]).toEqual([
@@ -180,10 +183,10 @@ describe('a large content', () => {
   });
 });
 
-describe('a request that comes again', () => {
+describe('a retried request', () => {
   const request = 'ab'.repeat(16);
 
-  it('brings the content where its version came alone', async () => {
+  it('restores the content if the version arrived without it', async () => {
     const lan = new TestLan();
     const a = await lan.add('a');
     await putText(a, 'text', { request });
@@ -196,7 +199,7 @@ describe('a request that comes again', () => {
     expect([b.store.end, await b.contents.has(pinOf('text'))]).toEqual([1, true]);
   });
 
-  it('with another content is refused before other hosts get copies of that', async () => {
+  it('with different content is refused before that content is replicated', async () => {
     const lan = new TestLan();
     const a = await lan.add('a');
     for (const name of ['b', 'c']) lan.old.add((await lan.add(name)).signer.peerId);
@@ -209,7 +212,7 @@ describe('a request that comes again', () => {
   });
 });
 
-it('what is for all takes the place of what is for some only if that is said', async () => {
+it('plaintext replaces encrypted content only if the writer asks for that explicitly', async () => {
   const lan = new TestLan();
   const host = await lan.add('a');
   const { versions, resolver } = reading(lan, host);
@@ -224,12 +227,12 @@ it('what is for all takes the place of what is for some only if that is said', a
   expect((await put('open', { readers: 'all' })).version).toBe(3);
 });
 
-describe('the room for small contents', () => {
+describe('the quota for small contents', () => {
   const fill = (i: number): Uint8Array => new Uint8Array(2 * KIB).fill(i);
   const by = (author: typeof AUTHOR, contents: readonly Uint8Array[]) =>
     new Map(contents.map((bytes) => [contentPin(bytes), author] as const));
 
-  it('is half of it for one member; nothing goes, and others still have theirs', async () => {
+  it('limits one author to half, evicts nothing, and leaves space for other authors', async () => {
     const contents = await ContentStore.open(memoryKeyValue(), { maxBytes: 20 * KIB });
     const [many, few] = [[1, 2, 3, 4, 5, 6].map(fill), [7, 8].map(fill)];
     const { added, overQuota: left } = await contents.put(many, by(AUTHOR, many));
@@ -239,7 +242,7 @@ describe('the room for small contents', () => {
     expect(contents.usage).toMatchObject({ part: 0.9, largest: { author: AUTHOR } });
   });
 
-  it('refuses new contents when it is full, and takes the versions of others', async () => {
+  it("refuses new contents when full, but still accepts peers' version records", async () => {
     const lan = new TestLan();
     const [full, other] = [await lan.add('full', { room: 0 }), await lan.add('other')];
     const error = await errorOf(() => putText(full, 'text'));
@@ -253,7 +256,7 @@ describe('the room for small contents', () => {
     expect((await full.exchange.fetchContent(pinOf('text')))?.[1]).toEqual(utf8Bytes('text'));
   });
 
-  it('is free again after what came with a version that must not be', async () => {
+  it("is released if the content's version is refused", async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b', { maxBytes: 0 })];
     const { version } = await putText(a, 'text');
@@ -262,7 +265,7 @@ describe('the room for small contents', () => {
     expect([b.contents.usage.bytes, await b.contents.has(pinOf('text'))]).toEqual([0, false]);
   });
 
-  it('is counted alike after a restart', async () => {
+  it('has the same usage after a restart', async () => {
     const kv = memoryKeyValue();
     const contents = await ContentStore.open(kv);
     const some = [1, 2, 3].map(fill);
@@ -273,7 +276,7 @@ describe('the room for small contents', () => {
   });
 });
 
-it('a content stays that another version names, though its own was refused', async () => {
+it('a content is kept if its version is refused but another version references it', async () => {
   const contents = await ContentStore.open(memoryKeyValue());
   const text = utf8Bytes('text');
   const authors = new Map([[contentPin(text), AUTHOR]]);
@@ -288,7 +291,7 @@ it('a content stays that another version names, though its own was refused', asy
   expect(await contents.get(contentPin(text))).toEqual(text);
 });
 
-it('a content that is here for a version that may not come counts as missing', async () => {
+it('a content counts as missing until its version has been accepted', async () => {
   const contents = await ContentStore.open(memoryKeyValue());
   const text = utf8Bytes('text');
   const pin = contentPin(text);
@@ -302,7 +305,7 @@ it('a content that is here for a version that may not come counts as missing', a
   });
   await begun.promise;
   expect(await contents.has(pin)).toBe(false);
-  // Another version names it, and another host sent it for that one.
+  // Another host sends the same content for a different version.
   await contents.put([text], authors);
   expect(await contents.has(pin)).toBe(true);
   refusal.resolve();

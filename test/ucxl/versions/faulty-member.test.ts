@@ -1,4 +1,7 @@
-/** One faulty member sends well-formed messages. The honest hosts keep their memory, data and service. */
+/**
+ * Tests version replication with one Byzantine member that sends well-formed messages. Honest hosts
+ * must keep their data, stay available and use bounded memory.
+ */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
@@ -36,7 +39,7 @@ function signed(signer: Signer, body: Partial<VersionBody>): Version {
   return signVersion(signer, CLUSTER, { ...first, ...body });
 }
 
-/** Two honest hosts with the given limits, and `mallory`, whose host has none. */
+/** Two honest hosts with the given limits, and the faulty host `mallory`, which has none. */
 async function cluster(limits: Parameters<TestLan['add']>[1] = {}) {
   const lan = new TestLan();
   const ann = await lan.add('ann', limits);
@@ -46,7 +49,7 @@ async function cluster(limits: Parameters<TestLan['add']>[1] = {}) {
     const news = { versions: versions.map((one) => one.envelope), contents: texts.map(utf8Bytes) };
     return lan.ask(mallory.signer.peerId, to, TOPICS.push, wire.encodePush(news));
   };
-  /** Has `mallory` answer one topic with a fixed response. */
+  /** Makes `mallory` send a fixed response on one topic. */
   const respond = (topic: string, response: Uint8Array) =>
     lan.lie(mallory, topic, () => async () => response);
   const offline = async (work: () => Promise<unknown>) => {
@@ -68,14 +71,14 @@ describe('P3: responses during replication', () => {
   it.each([
     ['versions', { versions: [new Uint8Array(9), new Uint8Array(9)], contents: [] }],
     ['contents', { versions: [], contents: [new Uint8Array(9)] }],
-  ])('end the run if they have more %s than were requested', async (_, items) => {
+  ])('abort the sync if they contain more %s than were requested', async (_, items) => {
     const { ann, mallory, respond } = await cluster();
     respond(TOPICS.feed, feedOf([inventedId(1), inventedId(2)]));
     respond(TOPICS.get, wire.encodeGetResponse({ done: 1, ...items }));
     await expect(sync(ann, mallory)).rejects.toThrow('sent more than requested');
   });
 
-  it('do not deliver a version in place of the requested one', async () => {
+  it('cannot substitute another version for the requested one', async () => {
     const { ann, mallory, respond } = await cluster();
     respond(TOPICS.feed, feedOf([inventedId(1)]));
     respond(TOPICS.get, givenOf([signed(mallory.signer, {})]));
@@ -97,7 +100,7 @@ describe('P3: responses during replication', () => {
       respond(TOPICS.ids, wire.encodeListResponse({ sums, ids: [...byId.keys()].sort() }));
       let sentBytes = 0;
       lan.lie(mallory, TOPICS.get, () => async (_, body) => {
-        // An invented parent is answered with yet another orphan.
+        // Respond to a request for an invented parent with yet another orphan.
         const [id = inventedId(0)] = wire.decodeGetRequest(body).ids;
         const version =
           byId.get(id) ?? signed(mallory.signer, { seq: 2, parents: [inventedId(sentBytes)] });
@@ -111,12 +114,12 @@ describe('P3: responses during replication', () => {
     },
   );
 
-  it('of an honest member all arrive through its feed if the buffer is too small', async () => {
+  it('from an honest member all arrive through its feed if the buffer is too small', async () => {
     const { ann, ben, offline } = await cluster({ bufferBytes: 1_024 });
     await offline(async () => {
       for (let n = 0; n < 20; n++) await putText(ben, `${n}`);
     });
-    // As after a loss of rows: the cursor is at the end, and the versions are missing.
+    // Simulate lost rows: the cursor is at the end, but the versions are missing.
     await ann.store.saveCursor(ben.signer.peerId, {
       life: ben.store.incarnation,
       n: ben.store.end,
@@ -151,13 +154,13 @@ describe('P3: responses during replication', () => {
   });
 });
 
-describe('a member that lists versions and does not deliver them', () => {
+describe('a member that lists versions but does not deliver them', () => {
   async function listing() {
     const world = await cluster();
     const { lan, ben, respond, offline } = world;
     await offline(() => putText(ben, 'first'));
     respond(TOPICS.ids, listOf([inventedId(1)]));
-    // The faulty member answers first.
+    // Make the faulty member respond first.
     lan.way = (to) => pause(lan.clock, to === ben.signer.peerId ? 50 : 1);
     return world;
   }
@@ -183,17 +186,20 @@ describe('a member that lists versions and does not deliver them', () => {
   it.each([
     ['another member', 'ben', 'BUSY'],
     ['an invented identity', 'nobody', undefined],
-  ])('has proof of a history if %s signed a part of it: %s, %s', async (_, name, code) => {
-    const { lan, ann, respond } = await listing();
-    respond(
-      TOPICS.get,
-      givenOf([signed(await testSigner(name), { seq: 9, parents: [inventedId(2)] })]),
-    );
-    const error = await lan.pass(ann.exchange.caughtUp(PAGE)).catch((thrown) => thrown);
-    expect(error?.code).toBe(code);
-  });
+  ])(
+    'blocks a write only if another member signed part of the history (%s, %s, %s)',
+    async (_, name, code) => {
+      const { lan, ann, respond } = await listing();
+      respond(
+        TOPICS.get,
+        givenOf([signed(await testSigner(name), { seq: 9, parents: [inventedId(2)] })]),
+      );
+      const error = await lan.pass(ann.exchange.caughtUp(PAGE)).catch((thrown) => thrown);
+      expect(error?.code).toBe(code);
+    },
+  );
 
-  it('is waited for during the first five minutes only, if no other member is online', async () => {
+  it('blocks writes only for the first five minutes if no other member is online', async () => {
     const { lan, ann, ben } = await listing();
     lan.cut = (from, to) => [from, to].includes(ben.signer.peerId);
     await expect(lan.pass(ann.exchange.caughtUp(PAGE))).rejects.toMatchObject({ code: 'BUSY' });
@@ -201,7 +207,7 @@ describe('a member that lists versions and does not deliver them', () => {
     await lan.pass(ann.exchange.caughtUp(PAGE));
   });
 
-  it('keeps a host from counting as caught up for five minutes at most', async () => {
+  it('delays catch-up by at most five minutes', async () => {
     const { lan, ann, ben, mallory } = await cluster();
     ann.exchange.start();
     onTestFinished(() => ann.exchange.stop());
@@ -219,7 +225,7 @@ describe('a member that lists versions and does not deliver them', () => {
 
 describe("a claim that a voter's disk was rolled back", () => {
   it.each(['no', 'a malformed', "another host's", 'a genuine earlier'])(
-    'changes nothing with %s checkpoint',
+    'is ignored with %s checkpoint',
     async (kind) => {
       const { lan, ann, ben, mallory } = await cluster();
       await putText(ann, 'first');
@@ -247,7 +253,7 @@ describe('the quota for versions', () => {
   const batch = (author: Signer, name: string, length: number) =>
     Array.from({ length }, (_, n) => signed(author, { at: `${PAGE}/${name}/${n}` }));
 
-  it('lets honest hosts write and converge after an author gave each of them other versions', async () => {
+  it('lets honest hosts write and converge after an author sent each of them different versions', async () => {
     const { lan, ann, ben, mallory, push } = await cluster({ maxBytes });
     const honest = [ann, ben];
     for (const name of ['cat', 'dan', 'eva']) honest.push(await lan.add(name, { maxBytes }));
@@ -277,7 +283,10 @@ describe('the quota for contents', () => {
       rule: () => ({ versions: 1, ageMs: DAY_MS }),
       large: { own: () => new Set(), unpin: async () => {}, isStoring: () => false },
     }).run();
-  /** Writes contents that are charged with 1,000 bytes each. @returns their pins. */
+  /**
+   * Writes contents that are charged 1,000 bytes each.
+   * @returns their CIDs.
+   */
   const fill = async (host: TestHost, count: number): Promise<string[]> => {
     const texts = Array.from({ length: count }, (_, n) => `${host.name} ${n}`.padEnd(744));
     for (const text of texts) await putText(host, text);
@@ -308,7 +317,7 @@ describe('the quota for contents', () => {
     expect(await countKept(ann, pins)).toBe(1);
   });
 
-  it('charges no identity that the sender made up', async () => {
+  it('does not charge an identity that the sender invented', async () => {
     const { lan, ann, mallory, push } = await cluster();
     const invented = await testSigner('invented');
     lan.strangers.add(invented.peerId);
@@ -317,7 +326,7 @@ describe('the quota for contents', () => {
     expect(ann.contents.usage.largest?.author).toBe(mallory.signer.peerId);
   });
 
-  it('does not charge an author again for a dropped content that somebody replays', async () => {
+  it('does not charge an author again for a pruned content that a peer replays', async () => {
     const { lan, ann, ben, push } = await cluster();
     const { version } = await putText(ben, 'old');
     await putText(ben, 'new');
@@ -366,7 +375,7 @@ describe('A9: a request id that another member reuses', () => {
     expect(await putOn(lan, ben)('mine')).toMatchObject({ version: 1, pin: first.pin });
   });
 
-  it('beforehand, at another address, does not block the write', async () => {
+  it('does not block the write if it was used earlier at another address', async () => {
     const { lan, ann, mallory } = await cluster();
     await putText(mallory, 'theirs', { request, at: OTHER });
     expect(await putOn(lan, ann)('mine')).toMatchObject({ version: 1 });

@@ -1,3 +1,7 @@
+/**
+ * Tests how a cursor into a host's feed of versions is resumed across restarts and disk rollbacks.
+ * Each start of the daemon is one *incarnation*.
+ */
 import { describe, expect, it } from 'vitest';
 import {
   decodeIncarnations,
@@ -8,14 +12,14 @@ import {
 } from '../../../src/ucxl/versions/feed-names.ts';
 
 const [a, b, c] = ['a', 'b', 'c'].map((digit) => digit.repeat(32)) as [string, string, string];
-/** Three runs on one disk, which now has 30 versions. */
+/** Three incarnations of a feed that now has 30 versions. */
 const runs: readonly Incarnation[] = [
-  { life: a, from: 0 },
-  { life: b, from: 10 },
-  { life: c, from: 20 },
+  { id: a, from: 0 },
+  { id: b, from: 10 },
+  { id: c, from: 20 },
 ];
 
-describe('a place in a feed', () => {
+describe('the resume offset for a cursor', () => {
   it.each([
     ['of this run', { life: c, n: 25 }, 25],
     ['of an earlier run', { life: a, n: 7 }, 7],
@@ -28,9 +32,9 @@ describe('a place in a feed', () => {
   });
 });
 
-it('the last 1,024 runs stay known, on the disk too', () => {
+it('the last 1,024 incarnations are kept, and survive encoding', () => {
   let known = runs;
-  for (let n = 0; n < 1_100; n++) known = withIncarnation(known, { life: b, from: n });
+  for (let n = 0; n < 1_100; n++) known = withIncarnation(known, { id: b, from: n });
   expect(known).toHaveLength(1_024);
   expect(decodeIncarnations(encodeIncarnations(known))).toEqual(known);
 });

@@ -1,4 +1,4 @@
-/** Finding addresses by pattern, in an index that is larger than one answer. */
+/** Tests the paginated search for addresses by pattern. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -26,7 +26,7 @@ const headOf = (at: string, pin: string | null = 'bafkreia'): LatestEntry => ({
   open: 1,
 });
 
-/** As `VersionStore`, and counts what is read. */
+/** A fake of the store's address index that counts its reads. */
 class Index {
   readonly #rows: readonly (readonly [string, LatestEntry])[];
   rows = 0;
@@ -69,7 +69,7 @@ async function all(index: Index, pattern: string, removed = false): Promise<stri
 }
 
 describe('discover', () => {
-  it('finds what matches, whatever part of the pattern is fixed', async () => {
+  it('finds all matches, whichever parts of the pattern are literal', async () => {
     const name = fc.constantFrom('a', 'b', 'ab', 'a-b');
     const path = (segment: fc.Arbitrary<string>) =>
       fc.array(segment, { maxLength: 3 }).map((segments) => segments.join('/'));
@@ -91,7 +91,7 @@ describe('discover', () => {
     );
   });
 
-  it('reads only what a fixed beginning leaves, and gives the others their turns', async () => {
+  it('scans only the range of a literal prefix, and yields to the event loop', async () => {
     const heads = Array.from({ length: 120_000 }, (_, n) =>
       headOf(`ucxl://shared:notes@${n % 100 === 0 ? 'lab' : 'shed'}:t${n % 7}/p${n}`),
     );
@@ -108,7 +108,7 @@ describe('discover', () => {
     expect(index.turns).toBeGreaterThan(400);
   });
 
-  it('shows what was removed only where that is asked for', async () => {
+  it('includes deleted addresses only on request', async () => {
     const [here, gone] = ['ucxl://a:b@c:d/here', 'ucxl://a:b@c:d/gone'];
     const index = new Index([headOf(here), headOf(gone, null)]);
     for (const pattern of ['ucxl://a:b@c:d/*', here, gone]) {
@@ -118,11 +118,11 @@ describe('discover', () => {
     }
   });
 
-  it('takes no version', () => {
+  it('rejects a pattern with a version selector', () => {
     expect(() => parseSearchPattern('ucxl://any:b@c:d/*~3/x')).toThrow('names a version');
   });
 
-  it('reads the rows of a store on the disk', async () => {
+  it('works on a real database', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'bzzz-finding-'));
     const disk = await openStore(join(folder, 'db'), 'create');
     onTestFinished(async () => {

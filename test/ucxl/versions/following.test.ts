@@ -1,4 +1,4 @@
-/** What a host gets from another one that it follows, and when it knows that it has everything. */
+/** Tests pull replication of versions, and how a host decides that it has caught up. */
 import { describe, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
@@ -12,7 +12,7 @@ import {
 } from '../../../src/ucxl/versions/wire.ts';
 import { CLUSTER, PAGE, putText, type TestHost, TestLan, versionsOf } from './support.ts';
 
-/** Writes as if the others were away. */
+/** Writes while the host is partitioned from the others. */
 async function putAlone(lan: TestLan, host: TestHost, text: string, at = PAGE) {
   lan.cut = () => true;
   const { version } = await putText(host, text, { at });
@@ -23,8 +23,8 @@ async function putAlone(lan: TestLan, host: TestHost, text: string, at = PAGE) {
 const follow = (host: TestHost, other: TestHost): Promise<void> =>
   host.exchange.sync(other.signer.peerId);
 
-describe('a version that cannot be read', () => {
-  /** Changes a byte of the first version on a disk, counted from its end. */
+describe('a corrupt version', () => {
+  /** Flips a byte of the first stored version, at an offset from its end. */
   async function damage(kv: KeyValue, fromEnd: number): Promise<void> {
     const row = (await kv.get(rowKeys.feed(0))) ?? new Uint8Array();
     const bytes = new Uint8Array(row);
@@ -35,7 +35,7 @@ describe('a version that cannot be read', () => {
   it.each([
     ['has another signature', 1],
     ['has no form any more', 65],
-  ])('%s: all others arrive, and it is asked for once', async (_, fromEnd) => {
+  ])('%s: is requested only once, and all other versions arrive', async (_, fromEnd) => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     for (const at of [PAGE, PAGE, `${PAGE}/2`]) await putAlone(lan, a, at, at);
@@ -55,20 +55,20 @@ describe('a version that cannot be read', () => {
     expect(b.exchange.syncedCount).toBe(1);
   });
 
-  it('is asked for again after its host started with another disk', async () => {
+  it('is requested again after its host restarts with a repaired disk', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     await putAlone(lan, a, 'text');
     await damage(a.kv, 1);
     for (let n = 0; n < 2; n++) await follow(b, a);
     expect(b.store.end).toBe(0);
-    // The same byte once more is the right one.
+    // Flipping the same byte again restores it.
     await damage(a.kv, 1);
     await follow(b, await lan.restart(a));
     expect(b.store.end).toBe(1);
   });
 
-  it('comes again to the host that lost it, and keeps nothing else away', async () => {
+  it('is fetched again by the host whose copy is corrupt, and blocks no other version', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     await putText(a, 'text');
@@ -83,7 +83,7 @@ describe('a version that cannot be read', () => {
     expect((await again.store.firstArrived(PAGE, 1))?.seq).toBe(1);
   });
 
-  it('is refused alone, and its sender is named only for a wrong signature of its own', async () => {
+  it('is refused individually, and its sender is reported only if it is also the author', async () => {
     const lan = new TestLan();
     const [a, b, c] = [await lan.add('a'), await lan.add('b'), await lan.add('c')];
     const body = { seq: 1, parents: [], timeMs: 0, pin: null, size: 0, type: 'text/plain' };
@@ -101,7 +101,7 @@ describe('a version that cannot be read', () => {
   });
 });
 
-it('a slow line brings versions too', async () => {
+it('versions replicate over a slow link', async () => {
   const lan = new TestLan();
   const [a, b] = [await lan.add('a'), await lan.add('b')];
   await putAlone(lan, a, 'text');
@@ -111,7 +111,7 @@ it('a slow line brings versions too', async () => {
 });
 
 describe('small contents', () => {
-  it('that did not come with their versions come the next time', async () => {
+  it('that did not arrive with their versions are fetched in the next sync', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     const { pin } = await putAlone(lan, a, 'text');
@@ -127,7 +127,7 @@ describe('small contents', () => {
     expect(await b.contents.get(pin ?? '')).toBeDefined();
   });
 
-  it('are on the disk before their versions', async () => {
+  it('are stored before their versions', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     let found: Promise<Uint8Array | undefined> | undefined;
@@ -146,7 +146,7 @@ describe('a host', () => {
     return () => versions.isStale;
   };
 
-  it('is stale until one of any majority told it everything, and when most went', async () => {
+  it('is stale until it has synced with a quorum, and again when most members disconnect', async () => {
     const lan = new TestLan();
     for (const name of 'abcde') await lan.add(name);
     const [a, b, c, d] = lan.hosts as [TestHost, TestHost, TestHost, TestHost];
@@ -169,7 +169,7 @@ describe('a host', () => {
     await a.exchange.stop();
   });
 
-  it('is not stale for long because a member is off', async () => {
+  it('is only briefly stale if one member is offline', async () => {
     const lan = new TestLan();
     for (const name of 'abc') await lan.add(name);
     const [a, b, c] = lan.hosts as [TestHost, TestHost, TestHost];
@@ -183,13 +183,13 @@ describe('a host', () => {
     await a.exchange.stop();
   });
 
-  it('is not stale among hosts that have no versions', async () => {
+  it('is not stale if its peers run a legacy release', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     lan.old.add(b.signer.peerId);
     const isStale = staleness(lan, a);
     a.exchange.start();
-    // Its tags may still be on their way.
+    // The peer's feature tags may not have arrived yet.
     expect(isStale()).toBe(true);
     lan.clock.advance(5_000);
     expect(isStale()).toBe(false);
@@ -197,8 +197,8 @@ describe('a host', () => {
   });
 });
 
-describe('before its first write a host', () => {
-  it('gets what a member has, once', async () => {
+describe('before its first write, a host', () => {
+  it("fetches a member's versions, but only once", async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     await putAlone(lan, a, 'text');
@@ -210,7 +210,7 @@ describe('before its first write a host', () => {
     expect(b.store.end).toBe(1);
   });
 
-  it('waits 5 s for members that are silent, and not for those that fail', async () => {
+  it('waits 5 s for unresponsive members, but not for those that return an error', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     const answer = (lie: () => Promise<never>): void => {
@@ -232,7 +232,7 @@ describe('before its first write a host', () => {
     await b.exchange.stop();
   });
 
-  it('waits for members that are connecting, right after its start only', async () => {
+  it('waits for members to connect, but only right after it starts', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     await putAlone(lan, a, 'text');
@@ -255,8 +255,8 @@ describe('before its first write a host', () => {
   });
 });
 
-describe('a read of what a majority has', () => {
-  /** The second of five hosts missed a version; the others may be `off`, or hang. */
+describe('a quorum read', () => {
+  /** Five hosts, of which the second missed a version. The named hosts are offline or hang. */
   async function five(off: string, hanging: string) {
     const lan = new TestLan();
     for (const name of 'abcde') await lan.add(name);
@@ -275,14 +275,14 @@ describe('a read of what a majority has', () => {
   it.each([
     ['', ''],
     ['a', 'c'],
-  ])('brings it here with %j off and %j hanging', async (off, hanging) => {
+  ])('fetches the missed version with %j offline and %j hanging', async (off, hanging) => {
     const { lan, b } = await five(off, hanging);
     const before = lan.clock.now();
     await lan.pass(b.exchange.bringNewest(PAGE));
     expect([b.store.end, lan.clock.now() - before < 1_000]).toEqual([1, true]);
   });
 
-  it('fails when too few answer', async () => {
+  it('fails if too few members respond', async () => {
     const { lan, b } = await five('ac', 'd');
     await expect(lan.pass(b.exchange.bringNewest(PAGE))).rejects.toMatchObject({
       code: 'NO_QUORUM',
@@ -290,8 +290,8 @@ describe('a read of what a majority has', () => {
   });
 });
 
-describe('a client that knows a version', () => {
-  it('writes behind it at a host that lacked it', async () => {
+describe('a write by a client that has seen a version', () => {
+  it('follows that version, even on a host that lacked it', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     await putAlone(lan, a, 'one');
@@ -299,7 +299,7 @@ describe('a client that knows a version', () => {
     expect((await putText(b, 'two')).version.seq).toBe(2);
   });
 
-  it('waits for members that are connecting, and 5 s for a version that is lost', async () => {
+  it('waits for members to connect, and for at most 5 s if the version is lost', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     await putAlone(lan, a, 'one');

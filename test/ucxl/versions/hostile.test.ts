@@ -1,4 +1,7 @@
-/** What one member can do to the others with versions at addresses. */
+/**
+ * Tests the quotas, rate limits and validation that protect hosts from an abusive member's
+ * versions.
+ */
 import { describe, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
@@ -27,8 +30,8 @@ const body: VersionBody = {
   type: 'text/plain',
 };
 
-describe('a member that writes without end', () => {
-  it('can take half of the room, and the others go on', async () => {
+describe('a member that writes endlessly', () => {
+  it('is limited to half of the capacity, and the others can still write', async () => {
     const lan = new TestLan();
     const maxBytes = 16_384;
     const greedy = await lan.add('greedy', { maxBytes });
@@ -43,7 +46,7 @@ describe('a member that writes without end', () => {
     expect(other.store.hash).toEqual(greedy.store.hash);
   });
 
-  it('and whose own host does not stop it: the others refuse it, and have equal sets', async () => {
+  it('is refused by the other hosts if its own does not stop it, and they still converge', async () => {
     const lan = new TestLan();
     const greedy = await lan.add('greedy');
     const [b, c] = [
@@ -51,7 +54,7 @@ describe('a member that writes without end', () => {
       await lan.add('c', { maxBytes: 16_384 }),
     ];
     for (let n = 0; n < 40; n++) {
-      // Each of the two hears of other ones, so they would stop at different ones.
+      // Give the two hosts different versions, so that they reach the limit with different sets.
       lan.cut = (from, to) => [from, to].includes((n % 2 === 0 ? b : c).signer.peerId);
       await putText(greedy, `${n}`, { at: `${PAGE}/${n}` });
     }
@@ -62,7 +65,7 @@ describe('a member that writes without end', () => {
     expect(b.store.hash).toEqual(c.store.hash);
   });
 
-  it('is told to wait, and nobody else is', async () => {
+  it('is rate-limited, without affecting other members', async () => {
     const lan = new TestLan();
     const rate = { burst: 20, everyMs: 500 };
     const [greedy, other] = [await lan.add('greedy', { rate }), await lan.add('other', { rate })];
@@ -79,7 +82,7 @@ describe('a member that writes without end', () => {
     expect((await putText(greedy, 'later')).version.seq).toBe(22);
   });
 
-  it('and tells of many at once is refused as soon', async () => {
+  it('cannot evade the rate limit by pushing versions in bulk', async () => {
     const lan = new TestLan();
     const host = await lan.add('a');
     const { peerId } = await testSigner('greedy');
@@ -91,8 +94,8 @@ describe('a member that writes without end', () => {
   });
 });
 
-describe('a host that is asked for everything', () => {
-  it('answers at most 512 KiB, and the rest when asked again', async () => {
+describe('a host that receives a huge request', () => {
+  it('responds with at most 512 KiB, and sends the rest on the next request', async () => {
     const lan = new TestLan();
     const host = await lan.add('a');
     const pins: string[] = [];
@@ -114,8 +117,8 @@ describe('a host that is asked for everything', () => {
   });
 });
 
-describe('a member that claims versions and writes none', () => {
-  it('keeps others from conditional writes there for 10 s, and from no other writes', async () => {
+describe('a member that reserves a version but never writes', () => {
+  it('blocks conditional writes at that address for 10 s, and no other writes', async () => {
     const lan = new TestLan();
     const host = await lan.add('a');
     const idler = (await lan.add('idler')).signer.peerId;
@@ -135,7 +138,7 @@ describe('a member that claims versions and writes none', () => {
     expect((await putText(host, 'mine', { at: other, ifVersion: 0 })).version.seq).toBe(1);
   });
 
-  it('keeps nobody from anything once it has gone', async () => {
+  it('blocks nothing once it has disconnected', async () => {
     const lan = new TestLan();
     const [host] = [await lan.add('a'), await lan.add('b')];
     const idler = (await lan.add('idler')).signer.peerId;
@@ -149,12 +152,12 @@ describe('a member that claims versions and writes none', () => {
   });
 });
 
-describe('a version that must not be', () => {
+describe('an invalid version', () => {
   const cases: readonly (readonly [string, Partial<VersionBody>])[] = [
     ['has a number that does not follow', { seq: 2 }],
     ['stands at an address that is none', { at: 'notes' }],
   ];
-  it.each(cases)('%s: refused, and its sender is named', async (_, change) => {
+  it.each(cases)('%s: is refused, and its sender is reported', async (_, change) => {
     const lan = new TestLan();
     const host = await lan.add('a');
     const liar = await testSigner('liar');
@@ -169,12 +172,12 @@ describe('a version that must not be', () => {
   it.each([
     ['a time that no calendar has', { timeMs: 8.64e15 + 1 }],
     ['a size that no content has', { size: 2 ** 40 }],
-  ] as const)('has %s', async (_, change) => {
+  ] as const)('cannot be signed with %s', async (_, change) => {
     const author = await testSigner('liar');
     expect(() => signVersion(author, CLUSTER, { ...body, ...change })).toThrow('version: ');
   });
 
-  it('by one author beside another of its own: both are kept, and it is told', async () => {
+  it('two versions with the same author and number are both kept, and reported as a fork', async () => {
     const lan = new TestLan();
     const host = await lan.add('a');
     const author = await testSigner('copied');

@@ -1,4 +1,4 @@
-/** Members that hang or lie while they are followed, and hosts that go on all the same. */
+/** Tests that anti-entropy makes progress when a peer hangs or lies during a sync. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import type { DirectHandler } from '../../../src/base/ports.ts';
@@ -16,7 +16,7 @@ const turns = async (count = 50): Promise<void> => {
   for (let n = 0; n < count; n++) await new Promise(setImmediate);
 };
 
-/** Three hosts that are out of touch until each has a version of its own. */
+/** Three hosts, each with one version that the others do not have. */
 async function apart(isEnabled?: () => boolean) {
   const lan = new TestLan();
   lans.push(lan);
@@ -32,7 +32,7 @@ async function apart(isEnabled?: () => boolean) {
 
 const LIFE = 'ab'.repeat(16);
 
-/** Known ids again and again, with the end far away. */
+/** A feed that repeats known ids and never reaches its end. */
 const endless = async ({ store }: TestHost): Promise<() => DirectHandler> => {
   const ids = await store.ids(0, 1);
   return () => async (_, body) => {
@@ -43,12 +43,12 @@ const endless = async ({ store }: TestHost): Promise<() => DirectHandler> => {
 
 const lans: TestLan[] = [];
 afterEach(() => {
-  // So that a run without end does not outlive its test.
+  // Cut the network, so that an endless sync does not outlive its test.
   for (const lan of lans.splice(0)) lan.cut = () => true;
 });
 
-describe('a member whose feed has no end', () => {
-  it('is left after a minute, and the next one has its turn', async () => {
+describe('the sync with a member whose feed never ends', () => {
+  it('is aborted after a minute, and the next member is served', async () => {
     const { lan, host, liar, honest, follow } = await apart();
     lan.lie(liar, TOPICS.feed, await endless(host));
     const lost = follow(liar);
@@ -67,7 +67,7 @@ describe('a member whose feed has no end', () => {
     await stopped;
   });
 
-  it('is left when the operator wants nothing exchanged', async () => {
+  it('is aborted when the operator turns replication off', async () => {
     const isEnabled = vi.fn(() => true);
     const { lan, host, liar, follow } = await apart(isEnabled);
     lan.lie(liar, TOPICS.feed, await endless(host));
@@ -78,7 +78,7 @@ describe('a member whose feed has no end', () => {
   });
 });
 
-it('a member that never answers does not keep a host from stopping', async () => {
+it('a member that never responds does not block shutdown', async () => {
   const { lan, host, liar, follow } = await apart();
   lan.lie(liar, TOPICS.feed, () => () => new Promise(() => {}));
   const lost = expect(follow(liar)).rejects.toMatchObject({ code: 'DRAINING' });
@@ -87,8 +87,8 @@ it('a member that never answers does not keep a host from stopping', async () =>
   await lost;
 });
 
-describe('an answer that leads back ends the run', () => {
-  it('to the begin of the feed', async () => {
+describe('a sync is aborted if a response goes back', () => {
+  it('to the start of the feed', async () => {
     const { lan, host, liar, follow } = await apart();
     const ids = await host.store.ids(0, 1);
     let lives = 0;
@@ -99,7 +99,7 @@ describe('an answer that leads back ends the run', () => {
     await expect(follow(liar)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
   });
 
-  it('to ids that were listed', async () => {
+  it('to ids that were already listed', async () => {
     const { lan, host, liar, follow } = await apart();
     const [id] = await host.store.ids(0, 1);
     const ids = Array.from({ length: MAX_IDS }, () => id as VersionId);

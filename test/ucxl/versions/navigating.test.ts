@@ -1,4 +1,4 @@
-/** Walks along the versions of an address, each of which begins where the client says. */
+/** Tests stepping through the history of an address from a version that the client selects. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parseConcrete } from '../../../src/ucxl/parse.ts';
 import { navigate } from '../../../src/ucxl/versions/navigating.ts';
@@ -21,8 +21,8 @@ const walk = async (from: string, steps: number): Promise<number[] | undefined> 
   return way?.path.map(({ seq }) => seq);
 };
 
-describe('a walk', () => {
-  it('shows all versions on its way, in their order', async () => {
+describe('navigation', () => {
+  it('returns all visited versions in order', async () => {
     expect(await walk('', 0)).toEqual([4]);
     expect(await walk('', -2)).toEqual([4, 3, 2]);
     expect(await walk('/*~1', 3)).toEqual([1, 2, 3, 4]);
@@ -35,16 +35,19 @@ describe('a walk', () => {
     ['/*~2', 3, '^^3'],
     ['/*~2', -2, '~~2'],
     ['/*~5', 0, '*~5'],
-  ])('from %j by %i ends outside, and the error has the bounds', async (from, steps, temporal) => {
-    await expect(walk(from, steps)).rejects.toMatchObject({
-      code: 'TEMPORAL_OUT_OF_RANGE',
-      message: expect.stringContaining(`no version ${temporal} at`),
-      why: 'there are versions 1 to 4',
-      details: { first: 1, last: 4 },
-    });
-  });
+  ])(
+    'from %j by %i is out of range, and the error reports the valid range',
+    async (from, steps, temporal) => {
+      await expect(walk(from, steps)).rejects.toMatchObject({
+        code: 'TEMPORAL_OUT_OF_RANGE',
+        message: expect.stringContaining(`no version ${temporal} at`),
+        why: 'there are versions 1 to 4',
+        details: { first: 1, last: 4 },
+      });
+    },
+  );
 
-  it('has no beginning where nothing stands', async () => {
+  it('returns undefined for an address without versions', async () => {
     const nowhere = parseConcrete('ucxl://shared:notes@lab:handbook/none.md');
     expect(await navigate(host.store, nowhere, 0, async () => {})).toBeUndefined();
   });

@@ -1,4 +1,4 @@
-/** Contents of old versions go where the operator wants it, and no others. */
+/** Tests that retention prunes the contents of old versions as configured, and nothing else. */
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentPin } from '../../../src/base/codec.ts';
@@ -45,7 +45,7 @@ const write = async (host: TestHost, names: readonly string[], at = PAGE): Promi
 };
 
 describe('retention', () => {
-  it('drops what is old enough and not among the newest, and nothing without the setting', async () => {
+  it('prunes old contents outside the newest versions, and nothing if it is not configured', async () => {
     const lan = new TestLan();
     const a = await lan.add('a');
     const names = ['1', '2', '3', '4', '5'];
@@ -63,7 +63,7 @@ describe('retention', () => {
     expect(a.contents.usage.bytes).toBe(2 * 257);
   });
 
-  it('keeps a content that a kept version names, at whatever address', async () => {
+  it('keeps a content that a retained version references at any address', async () => {
     const lan = new TestLan();
     const a = await lan.add('a');
     await write(a, ['same'], OTHER_PAGE);
@@ -78,7 +78,7 @@ describe('retention', () => {
     expect(await texts(a, ['same', 'z', 'new'])).toEqual(['z', 'new']);
   });
 
-  it('keeps an open version until another is built on it', async () => {
+  it('keeps the content of a sibling until it is merged', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     await write(a, ['both']);
@@ -98,7 +98,7 @@ describe('retention', () => {
     expect(await texts(a, names)).toEqual(['merge']);
   });
 
-  it('looks at the age no more while there is too little room', async () => {
+  it('ignores age while the quota is nearly used up', async () => {
     const lan = new TestLan();
     const a = await lan.add('a', { room: 20 * 257 });
     const names = ['1', '2', '3', '4', '5', '6', '7', '8', '9'];
@@ -110,7 +110,7 @@ describe('retention', () => {
     expect(a.contents.usage.part).toBeLessThan(0.8);
   });
 
-  it('begins anew with another number, and after a crash at any time', async () => {
+  it('rebuilds its index when the setting changes, and resumes after a crash', async () => {
     const lan = new TestLan();
     const a = await lan.add('a');
     const names = ['1', '2', '3', '4', '5', '6'];
@@ -125,7 +125,7 @@ describe('retention', () => {
     expect(await texts(again, names)).toEqual(['5', '6']);
   });
 
-  it('gives up large content that this host has stored, and no other', async () => {
+  it('unpins only large contents that this host stored', async () => {
     const lan = new TestLan();
     const a = await lan.add('a');
     const [mine, theirs] = [pinOf('large, mine'), pinOf('large, theirs')];
@@ -140,7 +140,7 @@ describe('retention', () => {
     expect(givenUp).toEqual([mine]);
   });
 
-  it('keeps large content that was here before its versions, or is announced', async () => {
+  it('keeps large content that was stored before its versions or is announced', async () => {
     const lan = new TestLan();
     const a = await lan.add('a');
     const [before, announced] = [pinOf('of the first release'), pinOf('announced')];
@@ -156,7 +156,7 @@ describe('retention', () => {
     expect(givenUp).toEqual([]);
   });
 
-  it('gives up nothing large while somebody stores, which may be the same', async () => {
+  it('unpins nothing during an upload, which may have the same bytes', async () => {
     const lan = new TestLan();
     const a = await lan.add('a');
     const own = ['one', 'two'].map(pinOf);
@@ -175,7 +175,7 @@ describe('retention', () => {
   });
 });
 
-it('reading what was dropped says so; another host may still have it', async () => {
+it('reading a pruned content returns GONE, unless another host still has it', async () => {
   const lan = new TestLan();
   const [a, b] = [await lan.add('a'), await lan.add('b')];
   await write(a, ['old', 'new']);
@@ -200,7 +200,7 @@ it('reading what was dropped says so; another host may still have it', async () 
   expect(await versions.prunedVersion(pinOf('new'))).toBeUndefined();
 });
 
-it('what was dropped and is written again is there again', async () => {
+it('a pruned content is restored when it is written again', async () => {
   const lan = new TestLan();
   const [a, b] = [await lan.add('a'), await lan.add('b')];
   await write(a, ['old', 'new']);

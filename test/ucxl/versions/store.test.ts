@@ -1,15 +1,16 @@
+/** Tests the version store's recovery from a failed write. */
 import { expect, it } from 'vitest';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 import { PAGE, putText, TestLan } from './support.ts';
 
-it('counts again after a write that failed, though its versions are on the disk', async () => {
+it('reloads its counters after a failed write that still reached the disk', async () => {
   const disk = memoryKeyValue();
   let fails = false;
   const kv: KeyValue = {
     ...disk,
-    // As when only the return of the data to stable storage was not confirmed.
+    // Simulate a write that succeeded but whose fsync failed.
     async batch(ops, options) {
       await disk.batch(ops, options);
       if (fails && options?.sync === true) throw new Error('no space left on device');

@@ -1,4 +1,7 @@
-/** Hosts that keep versions in memory, and a network between them that loses nothing. */
+/**
+ * Test helpers: hosts that replicate versions in memory, over a simulated network with a manual
+ * clock.
+ */
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentCid } from '../../../src/base/codec.ts';
@@ -31,7 +34,7 @@ export const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
 
 const nextTurn = (): Promise<void> => new Promise(setImmediate);
 
-/** The disk as a process has it, until it is killed. */
+/** Wraps a store so that all access fails once the process is killed. */
 function mortal(kv: KeyValue, life: { readonly isOver: boolean }): KeyValue {
   const live = (): KeyValue => {
     if (life.isOver) throw new Error('killed');
@@ -55,7 +58,7 @@ function mortal(kv: KeyValue, life: { readonly isOver: boolean }): KeyValue {
 export interface TestHost {
   readonly name: string;
   readonly kv: KeyValue;
-  /** From now on it reads, writes and sends nothing. */
+  /** Simulates a crash: the host no longer reads, writes or sends anything. */
   readonly kill: () => void;
   readonly signer: Signer;
   readonly store: VersionStore;
@@ -65,40 +68,40 @@ export interface TestHost {
   readonly writer: VersionWriter;
   readonly refused: string[];
   readonly forks: (readonly [string, string])[];
-  /** Of whom it noticed that their disks went back. */
+  /** The peers whose disk rollback this host has detected. */
   readonly older: PeerId[];
 }
 
 interface HostOptions {
   readonly kv?: KeyValue;
-  /** Room for versions. */
+  /** The quota for version records. */
   readonly maxBytes?: number;
-  /** Room for contents. */
+  /** The quota for small contents. */
   readonly room?: number;
-  /** As `ExchangeDeps.isEnabled`. */
+  /** See `ExchangeDeps.isEnabled`. */
   readonly isEnabled?: (at?: string) => boolean;
-  /** As `ExchangeDeps.bufferBytes`. */
+  /** See `ExchangeDeps.bufferBytes`. */
   readonly bufferBytes?: number;
-  /** Of its own writes. */
+  /** The rate limit for local writes. */
   readonly rate?: Rate;
-  /** Whether it was restored. */
+  /** Whether the host was restored from a backup. */
   readonly mustAbstain?: () => boolean;
 }
 
-/** Members in one network; `cut` says who does not reach whom, with what. */
+/** A network of test hosts. Requests for which `cut` returns true fail. */
 export class TestLan {
   readonly clock: TestClock = testClock();
   readonly hosts: TestHost[] = [];
-  /** Sent and received, by topic. */
+  /** The bytes sent and received, by topic. */
   readonly bytes = new Map<string, number>();
   cut: (from: PeerId, to: PeerId, topic?: string) => boolean = () => false;
-  /** By the roster of a host. All by default, also one that is just starting again. */
+  /** The voters in a host's roster. By default all members, including one that is restarting. */
   voters: (self?: PeerId) => readonly PeerId[] = () => [...this.#members].sort();
-  /** What a request and its answer wait for on their ways. */
+  /** Delays each request and each response. */
   way: (to: PeerId) => Promise<void> = async () => {};
-  /** Hosts that know nothing of versions. */
+  /** Hosts that run a release without versions. */
   readonly old = new Set<PeerId>();
-  /** Identities that are in no roster. */
+  /** Identities that are not in the roster. */
   readonly strangers = new Set<PeerId>();
   #starts = 0;
   readonly #members = new Set<PeerId>();
@@ -125,7 +128,7 @@ export class TestLan {
     const store = await VersionStore.open({
       kv: disk,
       clusterId: CLUSTER,
-      // Each start has other random numbers.
+      // Use a different seed for each start.
       random: testRandom(`${name} ${this.#starts++}`),
       mayWrite: (author) => (this.strangers.has(author) ? undefined : true),
       memberCount: () => this.#members.size,
@@ -200,24 +203,24 @@ export class TestLan {
     return host;
   }
 
-  /** Tells a host that another one connected, or went. */
+  /** Notifies a host that a peer connected or disconnected. */
   meet(host: TestHost, peer: PeerId, live = true): void {
     this.#listeners.get(host.signer.peerId)?.(peer, live);
   }
 
-  /** Has a host answer otherwise than it should. */
+  /** Replaces a host's handler for one topic with a dishonest one. */
   lie({ signer }: TestHost, topic: string, lie: (honest: DirectHandler) => DirectHandler): void {
     const name = `${signer.peerId}/${topic}`;
     this.#handlers.set(name, lie(this.#handlers.get(name) as DirectHandler));
   }
 
-  /** Asks as the host `from`, which may be no host of this network. */
+  /** Sends a request as `from`, which need not be a host in this network. */
   async ask(from: PeerId, to: TestHost, topic: string, body: Uint8Array): Promise<Uint8Array> {
     const handler = this.#handlers.get(`${to.signer.peerId}/${topic}`);
     return (await handler?.(from, body)) ?? new Uint8Array();
   }
 
-  /** Lets time pass until the work is done, a minute at most. */
+  /** Advances the clock until `work` settles, by at most a minute. */
   async pass<T>(work: Promise<T>): Promise<T> {
     let isDone = false;
     const end = (): void => {
@@ -232,14 +235,14 @@ export class TestLan {
     return work;
   }
 
-  /** Kills a host, and starts it on the same disk. */
+  /** Kills a host and restarts it on the same disk. */
   async restart(host: TestHost): Promise<TestHost> {
     host.kill();
     this.hosts.splice(this.hosts.indexOf(host), 1);
     return this.add(host.name, { kv: host.kv });
   }
 
-  /** All follow all, until nothing changes. */
+  /** Syncs every pair of hosts, repeatedly, so that all converge. */
   async settle(): Promise<void> {
     for (let round = 0; round < 3; round++) {
       for (const host of this.hosts) {
@@ -265,7 +268,7 @@ export function putText(
   return writer.write(parseSeries(at), asked, options);
 }
 
-/** As a node has them. */
+/** Creates `Versions` for a host, wired as in a real node. */
 export function versionsOf(
   lan: TestLan,
   host: TestHost,

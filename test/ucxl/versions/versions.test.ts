@@ -1,3 +1,4 @@
+/** Tests writing, reading and merging the versions of an address across hosts. */
 import { describe, expect, it } from 'vitest';
 import { parseConcrete, parseSeries } from '../../../src/ucxl/parse.ts';
 import { findVersion } from '../../../src/ucxl/versions/reading.ts';
@@ -11,7 +12,7 @@ const textAt = async (host: TestHost, temporal: string): Promise<string> => {
 };
 
 describe('versions of one address', () => {
-  it('are read at every host by number, distance, time and pin', async () => {
+  it('can be read on every host by number, relative offset, time and CID', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     const pins: string[] = [];
@@ -38,7 +39,7 @@ describe('versions of one address', () => {
     }
   });
 
-  it('written on both sides of a partition are all kept, and merged by the next write', async () => {
+  it('from both sides of a partition are all kept, and the next write merges them', async () => {
     const lan = new TestLan();
     const hosts = [await lan.add('a'), await lan.add('b'), await lan.add('c')];
     const [a, b, c] = hosts as [TestHost, TestHost, TestHost];
@@ -60,7 +61,7 @@ describe('versions of one address', () => {
     expect(await textAt(c, '*~2')).toBe('right 1');
   });
 
-  it('a repeated request is one write, also at another host', async () => {
+  it('a retried request creates only one version, even on another host', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     const request = 'cd'.repeat(16);
@@ -77,7 +78,7 @@ describe('versions of one address', () => {
     }
   });
 
-  it('with ifVersion only follow the version that their writer saw', async () => {
+  it('written with ifVersion succeed only on the expected version', async () => {
     const lan = new TestLan();
     const a = await lan.add('a');
     await putText(a, 'one', { ifVersion: 0 });

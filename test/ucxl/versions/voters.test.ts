@@ -1,4 +1,7 @@
-/** Voters on conditional writes that lack versions, were restored, or got an older disk. */
+/**
+ * Tests conditional writes with voters that are behind, were restored from a backup, or had their
+ * disk rolled back.
+ */
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,8 +13,8 @@ import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 
 const OTHER = `${PAGE}/other`;
 
-describe('a voter that is being filled', () => {
-  /** `voter` lacks 30 versions at each of two addresses, and its run through the feed hangs. */
+describe('a voter that is still syncing', () => {
+  /** `voter` lacks 30 versions at each of two addresses, and its regular sync hangs. */
   async function filling() {
     const lan = new TestLan();
     const [writer, voter] = [await lan.add('writer'), await lan.add('voter')];
@@ -25,13 +28,13 @@ describe('a voter that is being filled', () => {
     return { lan, writer, voter };
   }
 
-  it('gets the one address, and says yes at once', async () => {
+  it('backfills only the requested address, and votes yes immediately', async () => {
     const { writer, voter } = await filling();
     expect((await putText(writer, 'next', { ifVersion: 30 })).version.seq).toBe(31);
     expect(voter.store.end).toBe(31);
   });
 
-  it('says within 2 s that it does not have it yet', async () => {
+  it('reports within 2 s that it is behind if the backfill hangs', async () => {
     const { lan, writer } = await filling();
     lan.lie(writer, TOPICS.get, () => () => new Promise(() => {}));
     const before = lan.clock.now();
@@ -43,7 +46,7 @@ describe('a voter that is being filled', () => {
     expect(writer.store.end).toBe(60);
   });
 
-  it('is built upon itself: its first write there follows what the others have', async () => {
+  it("backfills before its own first write, which then follows the others' versions", async () => {
     const { writer, voter } = await filling();
     await voter.exchange.caughtUp(OTHER);
     expect((await putText(voter, 'mine', { at: OTHER })).version.seq).toBe(31);
@@ -51,8 +54,8 @@ describe('a voter that is being filled', () => {
   });
 });
 
-describe('a host without versions', () => {
-  /** One address with a long history, and two hosts that are new. */
+describe('a new host', () => {
+  /** One host with a long history at one address, and two new hosts. */
   async function late(length: number) {
     const lan = new TestLan();
     const old = await lan.add('old');
@@ -61,7 +64,7 @@ describe('a host without versions', () => {
     return { lan, old, hosts };
   }
 
-  it('gets a long history in time on a slow line', async () => {
+  it('backfills a long history in time over a slow link', async () => {
     const { lan, hosts } = await late(1_500);
     lan.way = () => pause(lan.clock, 40);
     const before = lan.clock.now();
@@ -70,14 +73,14 @@ describe('a host without versions', () => {
     expect(hosts[0].store.end).toBe(1_500);
   });
 
-  it('does not take another new one for somebody who knows', async () => {
+  it("does not rely on another new host's empty response", async () => {
     const { lan, old, hosts } = await late(3);
     lan.way = (to) => pause(lan.clock, to === old.signer.peerId ? 400 : 1);
     await lan.pass(hosts[0].exchange.caughtUp(PAGE));
     expect((await lan.pass(putText(hosts[0], 'mine'))).version.seq).toBe(4);
   });
 
-  it('builds on all that stands there, though others have a part of it', async () => {
+  it('uses all heads as parents, even if some peers have only part of them', async () => {
     const { lan, old, hosts } = await late(0);
     const [one, other] = hosts;
     await putText(old, 'both have this');
@@ -91,7 +94,7 @@ describe('a host without versions', () => {
     expect((await lan.pass(putText(again, 'mine'))).version.seq).toBe(21);
   });
 
-  it('writes nothing beside a history that two members list and do not deliver', async () => {
+  it('refuses to write if two members list a history and fail to deliver it', async () => {
     const { lan, old, hosts } = await late(3);
     await hosts[1].exchange.sync(old.signer.peerId);
     for (const slow of [old, hosts[1]])
@@ -101,7 +104,7 @@ describe('a host without versions', () => {
     });
   });
 
-  it('does not agree that nothing stands where others have something', async () => {
+  it('does not vote that an address is empty if other voters have versions of it', async () => {
     const { lan, old, hosts } = await late(3);
     lan.cut = (from, to) => {
       const pair = [from, to];
@@ -113,7 +116,7 @@ describe('a host without versions', () => {
   });
 });
 
-it('voters agree beside others that know nothing of versions', async () => {
+it('voters reach agreement in a cluster with legacy members', async () => {
   const lan = new TestLan();
   for (const name of 'abcde') await lan.add(name);
   const [a, , ...old] = lan.hosts as [TestHost, ...TestHost[]];
@@ -127,7 +130,7 @@ it('voters agree beside others that know nothing of versions', async () => {
   for (const { exchange } of lan.hosts) await exchange.stop();
 });
 
-it('a voter that was restored agrees to nothing, its own writes included', async () => {
+it('a restored voter abstains, even on its own writes', async () => {
   const lan = new TestLan();
   const restored = await lan.add('restored', { mustAbstain: () => true });
   const [b, c] = [await lan.add('b'), await lan.add('c')];
@@ -140,8 +143,8 @@ it('a voter that was restored agrees to nothing, its own writes included', async
   });
 });
 
-describe('a host whose disk is put back', () => {
-  /** Three hosts on real stores. `back` ends one and starts it on the copy that `copy` made. */
+describe('a host whose disk is rolled back', () => {
+  /** Three hosts on real stores. `back` restarts one from the snapshot that `copy` made. */
   async function onDisks() {
     const folder = mkdtempSync(join(tmpdir(), 'bzzz-older-'));
     const lan = new TestLan();
@@ -175,20 +178,20 @@ describe('a host whose disk is put back', () => {
     return { lan, a, b, c, copy, back };
   }
 
-  it('says nothing as a voter until the others have told it what it forgot', async () => {
+  it('abstains from voting until it has recovered the lost versions from the others', async () => {
     const { lan, a, b, c, copy, back } = await onDisks();
     const old = await copy(a);
     const others = (): void => {
       lan.cut = (from, to) => [from, to].includes(c.signer.peerId);
     };
     others();
-    // Held by b and the host whose disk then forgets it.
+    // This version is confirmed by b, and by the host whose disk then loses it.
     await lan.pass(putText(b, 'first', { ifVersion: 0 }));
     await lan.settle();
     const older = await back(old);
     lan.cut = (from, to) => [from, to].includes(b.signer.peerId);
     await older.exchange.sync(c.signer.peerId);
-    // What b asks when it connects. It gets no further.
+    // Send only the first request that b makes when it connects.
     const cursor = await b.store.cursorFor(older.signer.peerId);
     const question = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash: b.store.hash };
     const checkpoint = (await b.store.checkpointOf(older.signer.peerId)) ?? new Uint8Array();
@@ -227,7 +230,7 @@ describe('a host whose disk is put back', () => {
     expect(restarted.older).toEqual([]);
   });
 
-  it('gets back what it lacks, and who followed it further is told and misses nothing', async () => {
+  it('recovers its versions, and peers that were further ahead detect it and miss nothing', async () => {
     const { lan, a, b, c, copy, back } = await onDisks();
     await putText(a, 'before');
     await lan.settle();
@@ -239,7 +242,7 @@ describe('a host whose disk is put back', () => {
     const older = await back(old);
     expect(older.store.end).toBe(1);
     expect(older.store.offsetOf(cursor)).toBeUndefined();
-    // More than it had, so that the number alone shows nothing.
+    // Write more than was lost, so that the feed's length alone reveals nothing.
     for (let n = 0; n < 9; n++) await putText(older, `${n}`, { at: OTHER });
     lan.cut = () => false;
     expect(b.older).toEqual([]);

@@ -1,4 +1,4 @@
-/** Following addresses: each new version once, over lost connections and slow clients. */
+/** Tests that a watch delivers each new version once, despite reconnects and slow clients. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { parseSearchPattern } from '../../../src/ucxl/versions/finding.ts';
@@ -40,17 +40,17 @@ const host = (): Promise<TestHost> => new TestLan().add('a');
 const other = { at: 'ucxl://shared:other@lab:t/1' };
 
 describe('watch', () => {
-  it('gives new versions of what matches, and nothing from before', async () => {
+  it('delivers new versions of matching addresses, and no earlier ones', async () => {
     const a = await host();
     await putText(a, 'old', { at: at(1) });
     const { watch, take } = watchOn(a.store);
     expect(watch.cursor).toBe(`${a.store.incarnation}.1`);
-    // Between its creation and the first read.
+    // Write between creating the watch and its first read.
     await putText(a, 'new', { at: at(1) });
     const first = await take(1);
     expect(shown(first)).toEqual(['1 2 put']);
     expect(first[0]).toMatchObject({ address: at(1), cursor: `${a.store.incarnation}.2` });
-    // It may be on its way, so who is cut off here gets it again.
+    // The event may still be in transit, so a client that disconnects now gets it again.
     expect(watch.cursor).toBe(`${a.store.incarnation}.1`);
     const next = take(2);
     await putText(a, 'elsewhere', other);
@@ -59,7 +59,7 @@ describe('watch', () => {
     expect(shown(await next)).toEqual(['1 3 rm', '2 1 put']);
   });
 
-  it('passes a damaged version, and does not stop there again', async () => {
+  it('skips a corrupt version, and does not get stuck on it when resuming', async () => {
     const kv = memoryKeyValue();
     const a = await new TestLan().add('a', { kv });
     for (let n = 1; n <= 3; n++) await putText(a, 'x', { at: at(n) });
@@ -69,7 +69,7 @@ describe('watch', () => {
     expect(watch.cursor).toBe(`${a.store.incarnation}.2`);
   });
 
-  it('goes on after a cursor, also in the next run: none missing, none twice', async () => {
+  it('resumes from a cursor without gaps or duplicates, even after a restart', async () => {
     const kv = memoryKeyValue();
     const restart = (): Promise<TestHost> => new TestLan().add('a', { kv });
     let a = await restart();
@@ -90,7 +90,7 @@ describe('watch', () => {
     expect(seen).toEqual(right.map((n) => `${n} 1 put`));
   });
 
-  it('under another life begins with the newest of each, and can be cut off there', async () => {
+  it('starts with a snapshot for an unknown incarnation, and restarts it if interrupted', async () => {
     const a = await host();
     for (const n of [1, 1, 2, 3]) await putText(a, `text ${n}`, { at: at(n) });
     await putText(a, 'other', other);
@@ -110,7 +110,7 @@ describe('watch', () => {
     expect(shown(await take(1))).toEqual(['2 2 put']);
   });
 
-  it('loses nothing of a slow client, though its queue is full', async () => {
+  it("loses nothing when a slow client's queue overflows", async () => {
     const a = await host();
     const { take } = watchOn(a.store);
     const first = take(1);
@@ -121,7 +121,7 @@ describe('watch', () => {
     expect(shown(await take(many))).toEqual(Array.from({ length: many }, (_, n) => `${n} 1 put`));
   });
 
-  it('tells a conflict, and that it is over', async () => {
+  it('reports a conflict and its resolution', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     lan.cut = () => true;
@@ -135,7 +135,7 @@ describe('watch', () => {
     expect(shown(await take(1))).toEqual(['1 2 put']);
   });
 
-  it('ends when its client goes, and takes no nonsense for a cursor', async () => {
+  it('ends when the client disconnects, and rejects a malformed cursor', async () => {
     const a = await host();
     const { take, abort } = watchOn(a.store);
     const waiting = take(1);
