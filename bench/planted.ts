@@ -12,8 +12,8 @@ import { datastoreKey, type Rules } from '../src/dht/rules.ts';
 import { KAD_PREFIX } from '../src/dht/storage/guard.ts';
 import { resultAddress } from '../src/mpc/protocols/sign/machine/result.ts';
 import type { Store } from '../src/storage/store.ts';
+import { recordLocation } from '../src/ucxl/locations.ts';
 import { parseConcrete } from '../src/ucxl/parse.ts';
-import { recordLocation } from '../src/ucxl/places.ts';
 import { encodeCandidates, type RecordRules, requireKind } from '../src/ucxl/records.ts';
 
 const GROUP = 2_000;

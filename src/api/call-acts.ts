@@ -5,7 +5,7 @@
  * @module
  */
 
-import { detailsOf } from '../audit/event-acts.ts';
+import { detailsOf } from '../audit/event-mapping.ts';
 import type { AuditEvent, Detail, Outcome } from '../audit/row.ts';
 import { actorOf, type Grant } from '../auth/scope.ts';
 import type { BzzzError } from '../base/errors.ts';

@@ -29,11 +29,11 @@ import { overviewProvider } from '../status/overview-provider.ts';
 import { postureOf } from '../status/posture.ts';
 import { clusterSettings } from '../status/settings-drift.ts';
 import { logWarnings, warningsOf } from '../status/warnings.ts';
-import type { LogLosses } from '../system/log/lines.ts';
+import type { LogLosses } from '../system/log/buffer.ts';
 import { series } from '../ucxl/address.ts';
 import { streamOf } from '../ucxl/content.ts';
-import type { KeyUnwrapper } from '../ucxl/sealed/keys.ts';
-import { parseSearchPattern } from '../ucxl/versions/finding.ts';
+import type { KeyUnwrapper } from '../ucxl/encrypted/keys.ts';
+import { parseSearchPattern } from '../ucxl/versions/search.ts';
 import { tokenServices } from './token-services.ts';
 
 /**

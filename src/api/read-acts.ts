@@ -4,7 +4,7 @@
  * @module
  */
 
-import { detailsOf } from '../audit/event-acts.ts';
+import { detailsOf } from '../audit/event-mapping.ts';
 import type { READ_ACTIONS } from '../audit/recorder.ts';
 import type { AuditEvent } from '../audit/row.ts';
 import { actorOf, type Grant } from '../auth/scope.ts';

@@ -11,7 +11,7 @@ import {
   auditPartRequest,
   auditQuery,
   auditVerified,
-} from '../audit/documents.ts';
+} from '../audit/schemas.ts';
 import { scoreResponse } from '../audit/score.ts';
 import { matchesMember, resolveMember } from '../net/members/reference.ts';
 import type { NodeServices } from '../node/schemas/services.ts';

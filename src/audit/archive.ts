@@ -10,9 +10,9 @@ import type { ClusterId, PeerId } from '../base/brands.ts';
 import { encode } from '../base/codec.ts';
 import { BzzzError } from '../base/errors.ts';
 import { ChainVerifier } from './chain.ts';
-import type { AuditPart, AuditVerified } from './documents.ts';
+import { archiveAfter, type Checkpoint, genesisHead, openCheckpoint } from './checkpoint.ts';
 import { type AuditRow, type Head, head } from './row.ts';
-import { archiveAfter, type Checkpoint, genesisHead, openCheckpoint } from './seal.ts';
+import type { AuditPart, AuditVerified } from './schemas.ts';
 
 const headerSchema = z.object({
   archive: z.literal('bzzz audit'),

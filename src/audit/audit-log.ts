@@ -15,9 +15,9 @@ import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../base/ports.ts';
+import { openCheckpoint, signCheckpoint } from './checkpoint.ts';
+import { checkpointKey, entriesFrom, FLOOR_KEY, floorOf, rowKey } from './layout.ts';
 import { type AuditEvent, encodeRow, type Head, hash, hashOf } from './row.ts';
-import { checkpointKey, entriesFrom, FLOOR_KEY, floorOf, rowKey } from './rows.ts';
-import { openCheckpoint, signCheckpoint } from './seal.ts';
 
 export interface AuditLogOptions {
   /** The maximum total size of all rows. @default 256 MiB */

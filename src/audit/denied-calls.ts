@@ -2,7 +2,7 @@
  * Counts the refused API calls in the audit log, as an input to the security score.
  * @module
  */
-import type { AuditPage, AuditQuery } from './documents.ts';
+import type { AuditPage, AuditQuery } from './schemas.ts';
 
 /** At most this many recent refusals are counted per user. */
 const MAX_PER_USER = 200;

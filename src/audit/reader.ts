@@ -9,12 +9,12 @@ import { openEnvelope, readStoredEnvelope } from '../base/envelope.ts';
 import type { Clock, KeyValue, Signer } from '../base/ports.ts';
 import type { AuditLog } from './audit-log.ts';
 import { ChainVerifier, type Fault, type Proof } from './chain.ts';
-import type { AuditPage, AuditPart, AuditQuery, AuditVerified } from './documents.ts';
+import { archiveAfter, openCheckpoint, signCheckpoint } from './checkpoint.ts';
 import { type AuditFilter, matches, mayMatch } from './filter.ts';
 import { type KeyDirectory, type KeyIdentity, keyFilter } from './key-references.ts';
+import { blocksBefore, entriesFrom, floorOf, type StoredRow } from './layout.ts';
 import { type AuditRow, decodeRow, type Head, hashOf } from './row.ts';
-import { blocksBefore, entriesFrom, floorOf, type StoredRow } from './rows.ts';
-import { archiveAfter, openCheckpoint, signCheckpoint } from './seal.ts';
+import type { AuditPage, AuditPart, AuditQuery, AuditVerified } from './schemas.ts';
 import type { Witness } from './witness.ts';
 
 export interface AuditReaderDeps {

@@ -26,7 +26,7 @@ import { Allowance } from '../system/limits/allowance.ts';
 import { currentSender, OWNER } from '../system/limits/sender.ts';
 import type { EventLog } from '../system/log/events.ts';
 import type { AuditLog } from './audit-log.ts';
-import { detailsOf, type SessionMetadata, toAuditEvent } from './event-acts.ts';
+import { detailsOf, type SessionMetadata, toAuditEvent } from './event-mapping.ts';
 import { type KeyDirectory, withKeyIdentity } from './key-references.ts';
 import type { AuditEvent } from './row.ts';
 import { REPORT_INTERVAL_MS, type ViolationKind, Violations } from './violations.ts';

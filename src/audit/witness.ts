@@ -19,8 +19,8 @@ import { LIMITS } from '../base/limits.ts';
 import type { Clock, Direct, KeyValue, Logger } from '../base/ports.ts';
 import type { TagSupport } from '../base/tags.ts';
 import type { Proof } from './chain.ts';
-import { checkpointsToPrune, MAX_KEPT, type Received } from './kept-seals.ts';
-import { CHECKPOINT_BYTES, openCheckpoint } from './seal.ts';
+import { CHECKPOINT_BYTES, openCheckpoint } from './checkpoint.ts';
+import { checkpointsToPrune, MAX_KEPT, type Received } from './checkpoint-retention.ts';
 
 const FETCH_TOPIC = 'audit/seals';
 const PUSH_TOPIC = 'audit/seal';

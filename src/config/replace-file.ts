@@ -6,7 +6,7 @@ import { realpath, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { utf8Bytes } from '../base/bytes.ts';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
-import { syncDir, writeAtomically } from '../system/whole-file.ts';
+import { syncDir, writeAtomically } from '../system/atomic-write.ts';
 
 /** Mode of a newly created file: accessible to its owner only. */
 const NEW_MODE = 0o600;

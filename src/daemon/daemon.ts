@@ -27,7 +27,7 @@ import { EventLog } from '../system/log/events.ts';
 import { openLog } from '../system/log/log.ts';
 import { systemClock, systemRandom } from '../system/system.ts';
 import { programVersion } from '../system/version.ts';
-import { keyUnwrapper } from '../ucxl/sealed/keys.ts';
+import { keyUnwrapper } from '../ucxl/encrypted/keys.ts';
 import { joinFromFile } from './setup/invitation-file.ts';
 import { hasNewInvitation } from './setup/new-invitation.ts';
 import { WaitingHost, waitingHost } from './setup/waiting-host.ts';

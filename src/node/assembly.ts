@@ -6,7 +6,7 @@
 
 import { type Audit, openAudit } from '../audit/audit.ts';
 import type { Recorder } from '../audit/recorder.ts';
-import { keyDirectory, sessionMetadata } from '../audit/session-facts.ts';
+import { keyDirectory, sessionMetadata } from '../audit/session-metadata.ts';
 import type { NetworkAccess } from '../auth/listener/network-access.ts';
 import { TokenBook } from '../auth/token-book.ts';
 import { createSigner } from '../base/envelope.ts';

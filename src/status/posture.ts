@@ -5,7 +5,7 @@
  */
 
 import { deniedCalls } from '../audit/denied-calls.ts';
-import type { AuditQuery } from '../audit/documents.ts';
+import type { AuditQuery } from '../audit/schemas.ts';
 import type { Posture } from '../audit/score.ts';
 import type { Config } from '../config/config.ts';
 import { validityOf } from '../mpc/keys/key-age.ts';

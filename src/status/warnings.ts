@@ -18,7 +18,7 @@ import { shortNameOf } from '../net/members/reference.ts';
 import { networkWarnings } from '../net/warnings.ts';
 import type { Node } from '../node/node.ts';
 import type { BackendDocument } from '../node/schemas/schemas.ts';
-import type { LogLosses } from '../system/log/lines.ts';
+import type { LogLosses } from '../system/log/buffer.ts';
 import type { VersionStats } from '../ucxl/versions/versions.ts';
 import { riskFacts } from './risk-facts.ts';
 import { risksOf } from './risks.ts';

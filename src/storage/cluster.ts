@@ -12,7 +12,7 @@ import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { createGenesis, decodeGenesis, type Genesis } from '../roster/genesis.ts';
 import { type Invitation, parseInvitation } from '../roster/invitation.ts';
-import { corruptData } from './altered.ts';
+import { corruptData } from './corrupt-data.ts';
 import type { DataDirPaths } from './datadir.ts';
 import { readPrivateFile, removePrivateFile, writePrivateFile } from './datadir.ts';
 

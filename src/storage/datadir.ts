@@ -10,9 +10,9 @@ import { dirname, join } from 'node:path';
 import { BzzzError, systemCode } from '../base/errors.ts';
 import { shellQuote } from '../base/shell-quote.ts';
 import { makeDirs } from '../client/node/make-dirs.ts';
+import { syncDir, writeAtomically } from '../system/atomic-write.ts';
 import { type Denial, denialInDir, deniedAncestor } from '../system/permission.ts';
 import { renameWithoutReplacing } from '../system/rename-without-replacing.ts';
-import { syncDir, writeAtomically } from '../system/whole-file.ts';
 
 const OTHER_PATH_HINT = 'name another path, or move away what is there';
 

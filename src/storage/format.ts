@@ -20,7 +20,7 @@ import { utf8Bytes } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
 import type { KeyValue, KeyValueOp } from '../base/ports.ts';
-import { corruptData } from './altered.ts';
+import { corruptData } from './corrupt-data.ts';
 import { writePrivateFile } from './datadir.ts';
 import { DATA_FORMAT, MIGRATIONS, type Migration } from './migrations.ts';
 

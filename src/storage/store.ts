@@ -12,7 +12,7 @@ import { BzzzError, systemCode, toBzzzError } from '../base/errors.ts';
 import type { KeyValue, KeyValueOp, WriteOptions } from '../base/ports.ts';
 import { formatFile, readFormat } from './format.ts';
 import { commitInGroups } from './group-commit.ts';
-import { iterateInPages } from './pages.ts';
+import { iterateInPages } from './paged-iterator.ts';
 import { type Database, freeBytes, reopenAfterFailure } from './reopen-after-failure.ts';
 import { sweeper } from './sweep.ts';
 

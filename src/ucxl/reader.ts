@@ -10,7 +10,7 @@ import { type BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock, Logger } from '../base/ports.ts';
 import type { Found, GetOptions, PutOptions, PutOutcome, RecordStore } from '../dht/store.ts';
 import { ByteCache } from './cache.ts';
-import { locationKey, type RecordLocation } from './places.ts';
+import { locationKey, type RecordLocation } from './locations.ts';
 import type { VerifiedRecord } from './records.ts';
 
 export interface ReaderOptions {

@@ -32,14 +32,14 @@ import {
   weakerOutcome,
 } from './content.ts';
 import type { RecordKind } from './kinds.ts';
-import { parseConcrete } from './parse.ts';
 import {
   contentLocation,
   pinnedLocation,
   prepareRecord,
   type RecordLocation,
   recordLocation,
-} from './places.ts';
+} from './locations.ts';
+import { parseConcrete } from './parse.ts';
 import {
   type ReadCounters,
   type ReaderDependencies,

@@ -3,7 +3,7 @@
  * within the size limit, and false. Mallory sends both.
  */
 
-import { signCheckpoint } from '../../src/audit/seal.ts';
+import { signCheckpoint } from '../../src/audit/checkpoint.ts';
 import type { Epoch, KeyId, SessionId, Term, VersionId } from '../../src/base/brands.ts';
 import type { Topic } from '../../src/base/budgets.ts';
 import { sha256 } from '../../src/base/bytes.ts';

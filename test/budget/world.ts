@@ -26,7 +26,7 @@ import { EventLog } from '../../src/system/log/events.ts';
 import { createLogger } from '../../src/system/log/log.ts';
 import { rateLimitedLog } from '../../src/system/log/rate-limited-log.ts';
 import { systemRandom } from '../../src/system/system.ts';
-import { keyUnwrapper } from '../../src/ucxl/sealed/keys.ts';
+import { keyUnwrapper } from '../../src/ucxl/encrypted/keys.ts';
 import { until } from '../net/support.ts';
 import { type TestClock, testClock } from '../support/world.ts';
 

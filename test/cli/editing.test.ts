@@ -6,11 +6,11 @@ import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
 import { contentPin } from '../../src/base/codec.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { type Source, streamOf } from '../../src/ucxl/content.ts';
-import type { KeyUnwrapper } from '../../src/ucxl/sealed/keys.ts';
-import { readPreamble } from '../../src/ucxl/sealed/preamble.ts';
-import { ENCRYPTED_TYPE } from '../../src/ucxl/sealed/type.ts';
+import type { KeyUnwrapper } from '../../src/ucxl/encrypted/keys.ts';
+import { readPreamble } from '../../src/ucxl/encrypted/preamble.ts';
+import { ENCRYPTED_TYPE } from '../../src/ucxl/encrypted/type.ts';
 import { Harness } from '../api/harness.ts';
-import { CLUSTER, gathered, member, opened, PAGE, sealedFor } from '../ucxl/sealed/support.ts';
+import { CLUSTER, gathered, member, opened, PAGE, sealedFor } from '../ucxl/encrypted/support.ts';
 import { inProcess, type Ran } from './harness.ts';
 
 interface Stored {

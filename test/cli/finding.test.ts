@@ -2,7 +2,7 @@
 import { chmod, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { WatchedVersion } from '../../src/ucxl/versions/watching.ts';
+import type { WatchedVersion } from '../../src/ucxl/versions/watch.ts';
 import { PEER_A, PEER_B } from '../api/fake-services.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Ran, start } from './harness.ts';

@@ -5,7 +5,7 @@
  */
 import { createPublicKey, verify } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import type { AuditPage } from '../../src/audit/documents.ts';
+import type { AuditPage } from '../../src/audit/schemas.ts';
 import type { KeyDocument } from '../../src/mpc/api/documents.ts';
 import { bzzzPath, Cluster, type TestNode } from '../support/cluster.ts';
 import { consented } from '../support/consents.ts';

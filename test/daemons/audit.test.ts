@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
-import type { AuditPage, AuditVerified } from '../../src/audit/documents.ts';
+import type { AuditPage, AuditVerified } from '../../src/audit/schemas.ts';
 import { type Cluster, type TestNode, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';

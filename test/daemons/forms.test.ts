@@ -2,7 +2,7 @@
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { AuditPage } from '../../src/audit/documents.ts';
+import type { AuditPage } from '../../src/audit/schemas.ts';
 import type { KeyDocument, SessionDocument, SignDocument } from '../../src/mpc/api/documents.ts';
 import { type Cluster, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';

@@ -4,12 +4,12 @@ import { ChunkReader } from '../../src/base/chunk-reader.ts';
 import { contentPin } from '../../src/base/codec.ts';
 import { addressOf } from '../../src/node/records/content.ts';
 import { Sealed } from '../../src/node/records/sealed.ts';
+import type { KeyUnwrapper } from '../../src/ucxl/encrypted/keys.ts';
+import { newEncryptionKey } from '../../src/ucxl/encrypted/keys.ts';
+import { ENCRYPTED_TYPE } from '../../src/ucxl/encrypted/type.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
-import type { KeyUnwrapper } from '../../src/ucxl/sealed/keys.ts';
-import { newEncryptionKey } from '../../src/ucxl/sealed/keys.ts';
-import { ENCRYPTED_TYPE } from '../../src/ucxl/sealed/type.ts';
 import type { Version } from '../../src/ucxl/versions/version.ts';
-import { CLUSTER, inParts, member, PAGE } from '../ucxl/sealed/support.ts';
+import { CLUSTER, inParts, member, PAGE } from '../ucxl/encrypted/support.ts';
 
 const PUBLIC = 'ucxl://shared:web@lab:public/page.md';
 

@@ -10,7 +10,7 @@ import {
   recordStoreWarnings,
   versionWarnings,
 } from '../../src/status/warnings.ts';
-import { quotaUsage } from '../../src/ucxl/versions/room.ts';
+import { quotaUsage } from '../../src/ucxl/versions/quota.ts';
 import { openDisk } from '../dht/support.ts';
 import { guardOver, recordRules, resultOf } from '../support/results.ts';
 import { testClock, testSigner } from '../support/world.ts';

@@ -53,7 +53,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/roster/invitation-book.ts',
     'src/roster/store.ts',
     'src/ucxl/versions/admission.ts',
-    'src/ucxl/versions/contents.ts',
+    'src/ucxl/versions/content-store.ts',
     'src/ucxl/versions/store.ts',
   ],
   'is between a host and its own clients': [
@@ -64,7 +64,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/election/jobs/types.ts jobViewSchema',
     'src/mpc/api/',
     'src/audit/chain.ts',
-    'src/audit/documents.ts',
+    'src/audit/schemas.ts',
     'src/audit/row.ts',
     'src/audit/score.ts',
     'src/audit/violations.ts',

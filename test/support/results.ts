@@ -13,9 +13,9 @@ import {
 } from '../../src/mpc/protocols/sign/machine/result.ts';
 import { requestIdOf } from '../../src/mpc/request-id.ts';
 import type { Store } from '../../src/storage/store.ts';
+import { prepareRecord } from '../../src/ucxl/locations.ts';
 import { recordNamespaces } from '../../src/ucxl/namespaces.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
-import { prepareRecord } from '../../src/ucxl/places.ts';
 import type { RecordRules } from '../../src/ucxl/records.ts';
 import { rosterKind } from '../../src/ucxl/roster-kind.ts';
 import { clusterId } from '../mpc/service/cluster.ts';

@@ -3,7 +3,7 @@
  * that a filter matches nothing and may be misspelled.
  * @module
  */
-import type { AuditPage } from '../../audit/documents.ts';
+import type { AuditPage } from '../../audit/schemas.ts';
 import { nearest } from '../../config/nearest.ts';
 import { matchesMember } from '../../net/members/reference.ts';
 import type { RosterDocument } from '../../node/schemas/schemas.ts';

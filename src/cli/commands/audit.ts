@@ -5,8 +5,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { AuditPage, AuditPart, AuditVerified } from '../../audit/documents.ts';
 import type { AuditRow } from '../../audit/row.ts';
+import type { AuditPage, AuditPart, AuditVerified } from '../../audit/schemas.ts';
 import type { ScoreResponse } from '../../audit/score.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { ControlClient } from '../terminal/client.ts';

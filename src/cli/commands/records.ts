@@ -10,7 +10,7 @@ import type {
   RemovedDocument,
   ResolveDocument,
 } from '../../node/schemas/schemas.ts';
-import { ENCRYPTED_TYPE } from '../../ucxl/sealed/type.ts';
+import { ENCRYPTED_TYPE } from '../../ucxl/encrypted/type.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';

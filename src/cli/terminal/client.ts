@@ -18,7 +18,7 @@ import type { Endpoint } from '../../client/node/endpoints.ts';
 import { checkRecipient } from '../../client/secrets.ts';
 import { noAccess } from '../../node/control-socket/find-socket.ts';
 import type { SocketPlace } from '../../node/control-socket/socket.ts';
-import type { WatchedVersion } from '../../ucxl/versions/watching.ts';
+import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
 
 export interface ClientOptions {
   /** The socket path, or a function that locates the socket before each connection attempt. */

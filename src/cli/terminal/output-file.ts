@@ -6,7 +6,7 @@
 import { access, constants, open, realpath, stat, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import { PUBLIC_MODE, writeAtomically } from '../../system/whole-file.ts';
+import { PUBLIC_MODE, writeAtomically } from '../../system/atomic-write.ts';
 import { confirm, type Prompt, requireName } from './confirm.ts';
 import type { Context } from './context.ts';
 import { visible } from './text.ts';

@@ -6,7 +6,7 @@
 import { z } from 'zod';
 import { address } from '../../node/schemas/schemas.ts';
 import type { WatchServices } from '../../node/schemas/services.ts';
-import type { WatchedVersion } from '../../ucxl/versions/watching.ts';
+import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
 import { sseBody, sseFrame, sseHeartbeat } from './sse-body.ts';
 
 export const watchQuery = z.strictObject({ address, from: z.string().max(64).optional() });

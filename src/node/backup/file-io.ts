@@ -7,12 +7,12 @@
 import { type FileHandle, open, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError, systemCode, toBzzzError } from '../../base/errors.ts';
+import { syncDir } from '../../system/atomic-write.ts';
 import {
   type FileCalls,
   fileCalls,
   renameWithoutReplacing,
 } from '../../system/rename-without-replacing.ts';
-import { syncDir } from '../../system/whole-file.ts';
 import type { BackupSource } from './format-v2.ts';
 
 const READ_BYTES = 262_144;

@@ -10,7 +10,7 @@ import { type LinkQuery, LinkWalks } from '../../ucxl/decisions/follow-links.ts'
 import { LinkIndex } from '../../ucxl/decisions/link-index.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import type { Resolver } from '../../ucxl/resolver.ts';
-import { parseSearchPattern } from '../../ucxl/versions/finding.ts';
+import { parseSearchPattern } from '../../ucxl/versions/search.ts';
 import type { VersionStore } from '../../ucxl/versions/store.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
 import type { LinkedDocument } from '../schemas/operation-schemas.ts';

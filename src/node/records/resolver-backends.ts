@@ -17,7 +17,7 @@ import { parseConcrete } from '../../ucxl/parse.ts';
 import type { ReadOptions } from '../../ucxl/reader.ts';
 import type { Opened, Resolver } from '../../ucxl/resolver.ts';
 import type { Exchange } from '../../ucxl/versions/exchange.ts';
-import type { Navigation } from '../../ucxl/versions/navigating.ts';
+import type { Navigation } from '../../ucxl/versions/navigate.ts';
 import type { HistoryEntry, Versions } from '../../ucxl/versions/versions.ts';
 import type { Announcements } from './announcements.ts';
 import { MemberBackends, type MemberBackendsDeps } from './member-backends.ts';

@@ -10,14 +10,14 @@ import type { Blocks } from '../../dht/blocks/blocks.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { nextTurn } from '../../system/system.ts';
 import { mayWriteAs } from '../../ucxl/agents.ts';
-import { ContentStore } from '../../ucxl/versions/contents.ts';
+import { ContentStore } from '../../ucxl/versions/content-store.ts';
 import { Exchange } from '../../ucxl/versions/exchange.ts';
-import { WantList } from '../../ucxl/versions/owed.ts';
 import { Retention, type RetentionRule } from '../../ucxl/versions/retention.ts';
 import { VersionStore } from '../../ucxl/versions/store.ts';
 import { verifyVersions } from '../../ucxl/versions/version.ts';
 import { Versions } from '../../ucxl/versions/versions.ts';
-import { VersionWriter } from '../../ucxl/versions/writing.ts';
+import { WantList } from '../../ucxl/versions/want-list.ts';
+import { VersionWriter } from '../../ucxl/versions/writer.ts';
 import { MemberBackends } from './member-backends.ts';
 import { OlderDisks } from './older-disks.ts';
 

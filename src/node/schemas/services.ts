@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { AuditPage, AuditPart, AuditQuery, AuditVerified } from '../../audit/documents.ts';
 import type { Head } from '../../audit/row.ts';
+import type { AuditPage, AuditPart, AuditQuery, AuditVerified } from '../../audit/schemas.ts';
 import type { ScoreResponse } from '../../audit/score.ts';
 import type { TokenGrant } from '../../auth/scope.ts';
 import type { BackendMetrics } from '../../base/backend-meter.ts';
@@ -17,7 +17,7 @@ import type { Party } from '../../mpc/service/party.ts';
 import type { SessionBook } from '../../mpc/service/session-book.ts';
 import type { EventLog } from '../../system/log/events.ts';
 import type { LinkQuery } from '../../ucxl/decisions/follow-links.ts';
-import type { WatchedVersion } from '../../ucxl/versions/watching.ts';
+import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
 import type {
   AnnouncedDocument,
   AnnouncersDocument,

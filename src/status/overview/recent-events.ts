@@ -4,8 +4,9 @@
  * rows.
  * @module
  */
-import type { AuditPage, AuditQuery } from '../../audit/documents.ts';
+
 import type { AuditRow } from '../../audit/row.ts';
+import type { AuditPage, AuditQuery } from '../../audit/schemas.ts';
 
 type Actions = readonly string[];
 

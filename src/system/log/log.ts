@@ -10,7 +10,7 @@
 import { type Logger as PinoLogger, pino } from 'pino';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
-import { LogBuffer, type LogLosses } from './lines.ts';
+import { LogBuffer, type LogLosses } from './buffer.ts';
 import { flushAtExit, standardError } from './output.ts';
 import { formatPretty } from './pretty.ts';
 import { rateLimitedLog } from './rate-limited-log.ts';

@@ -5,7 +5,7 @@
 import { closeSync, constants, fstatSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { systemCode } from '../../base/errors.ts';
-import type { LogOutput } from './lines.ts';
+import type { LogOutput } from './buffer.ts';
 
 const STDERR = 2;
 const RETRY_MS = 50;

@@ -17,7 +17,7 @@ import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { openEnvelope } from '../../base/envelope.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Signer } from '../../base/ports.ts';
-import type { Cursor } from './feed-names.ts';
+import type { Cursor } from './incarnations.ts';
 import type { VersionStore } from './store.ts';
 
 export interface FeedCheckpointsDeps {

@@ -26,11 +26,11 @@ import { errorText, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
 import { parseSeries } from '../parse.ts';
-import type { ContentStore } from './contents.ts';
-import type { WantList } from './owed.ts';
+import type { ContentStore } from './content-store.ts';
 import { padded, readNumber } from './rows.ts';
 import { readBatch, type VersionStore } from './store.ts';
 import type { Version } from './version.ts';
+import type { WantList } from './want-list.ts';
 
 export interface RetentionRule {
   /** How many of the newest versions of each address keep their contents. Undefined keeps all. */

@@ -36,14 +36,23 @@ import {
   type Incarnation,
   resumeOffset,
   withIncarnation,
-} from './feed-names.ts';
+} from './incarnations.ts';
 import {
   type Origin,
   type QuotaUsage,
   quotaUsage,
   type RecordLimits,
   recordQuotaError,
-} from './room.ts';
+} from './quota.ts';
+import {
+  addToDigest,
+  decodeDigest,
+  EMPTY_DIGEST,
+  encodeDigest,
+  type RangeDigest,
+  type RangeDigests,
+  rootHash,
+} from './range-digests.ts';
 import {
   type Content,
   decodeFeedRow,
@@ -54,15 +63,6 @@ import {
   rowKeys,
   TOTALS_KEY,
 } from './rows.ts';
-import {
-  addToDigest,
-  decodeDigest,
-  EMPTY_DIGEST,
-  encodeDigest,
-  type RangeDigest,
-  type RangeDigests,
-  rootHash,
-} from './sums.ts';
 import { readStoredVersion, type StoredEnvelope, type Version } from './version.ts';
 
 export interface VersionStoreDeps {

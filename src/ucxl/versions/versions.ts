@@ -14,27 +14,27 @@ import type { PutOutcome } from '../../dht/store.ts';
 import { majority } from '../../roster/entry.ts';
 import { type Address, type ConcreteAddress, format, series } from '../address.ts';
 import { type Source, weakerOutcome } from '../content.ts';
+import { ENCRYPTED_TYPE } from '../encrypted/type.ts';
 import { parseSeries } from '../parse.ts';
 import type { Resolver, StoredContent } from '../resolver.ts';
-import { ENCRYPTED_TYPE } from '../sealed/type.ts';
 import { notFound, notFoundUncertain } from '../select.ts';
 import { LATEST } from '../temporal.ts';
 import type { FoundVersion, VersionMetadata, VersionReader } from '../version-reader.ts';
-import type { ContentStore } from './contents.ts';
+import type { ContentStore } from './content-store.ts';
 import type { Exchange } from './exchange.ts';
-import { type SearchOptions, type SearchPage, searchLatest } from './finding.ts';
-import { type Navigation, navigate } from './navigating.ts';
-import { findVersion, firstParents, latestVersion, Mainline } from './reading.ts';
-import type { QuotaUsage } from './room.ts';
+import { findVersion, firstParents, latestVersion, Mainline } from './mainline.ts';
+import { type Navigation, navigate } from './navigate.ts';
+import type { QuotaUsage } from './quota.ts';
+import { type SearchOptions, type SearchPage, searchLatest } from './search.ts';
 import type { VersionStore } from './store.ts';
 import type { Version } from './version.ts';
-import { Watch } from './watching.ts';
+import { Watch } from './watch.ts';
 import {
   requireConditions,
   type VersionWriter,
   type WriteOptions,
   type WriteResult,
-} from './writing.ts';
+} from './writer.ts';
 
 export interface VersionsDeps {
   readonly self: PeerId;

@@ -17,7 +17,7 @@ import type { PeerId, VersionId } from '../../base/brands.ts';
 import { fromHex, toHex } from '../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { digestFromWire, digestSchema, digestToWire, type RangeDigests } from './sums.ts';
+import { digestFromWire, digestSchema, digestToWire, type RangeDigests } from './range-digests.ts';
 
 export const TOPICS = {
   push: 'versions/new',

@@ -11,6 +11,7 @@ import {
 import { signEvent } from '../../../src/mpc/sessions/events.ts';
 import { encodeEvents, eventsKind } from '../../../src/mpc/sessions/events-kind.ts';
 import { series, seriesId } from '../../../src/ucxl/address.ts';
+import { encodeCovered, readPreamble } from '../../../src/ucxl/encrypted/preamble.ts';
 import { eventsAddress } from '../../../src/ucxl/protocol-addresses.ts';
 import {
   decodeCandidates,
@@ -20,7 +21,6 @@ import {
   encodeRecord,
   openTrace,
 } from '../../../src/ucxl/records.ts';
-import { encodeCovered, readPreamble } from '../../../src/ucxl/sealed/preamble.ts';
 import { openVersion, signVersion } from '../../../src/ucxl/versions/version.ts';
 import * as wire from '../../../src/ucxl/versions/wire.ts';
 import { ada } from '../../roster/support.ts';

@@ -1,6 +1,6 @@
 /** Samples of the transport, of announcements and of the small services of a node. */
 
-import { openCheckpoint, signCheckpoint } from '../../../src/audit/seal.ts';
+import { openCheckpoint, signCheckpoint } from '../../../src/audit/checkpoint.ts';
 import * as witness from '../../../src/audit/witness.ts';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';

@@ -15,8 +15,8 @@ import {
 import { encodeEvents, eventsKind } from '../../../src/mpc/sessions/events-kind.ts';
 import { proposalKind } from '../../../src/mpc/sessions/proposal-kind.ts';
 import { series, seriesId } from '../../../src/ucxl/address.ts';
+import { prepareRecord } from '../../../src/ucxl/locations.ts';
 import { recordNamespaces } from '../../../src/ucxl/namespaces.ts';
-import { prepareRecord } from '../../../src/ucxl/places.ts';
 import { eventsAddress, proposalAddress } from '../../../src/ucxl/protocol-addresses.ts';
 import { testSigner } from '../../support/world.ts';
 

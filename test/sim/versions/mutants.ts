@@ -12,8 +12,8 @@ export interface VersionMutant {
 }
 
 const ADMISSION = 'src/ucxl/versions/admission.ts';
-const FOLLOWING = 'src/ucxl/versions/following.ts';
-const FEED_NAMES = 'src/ucxl/versions/feed-names.ts';
+const FOLLOWING = 'src/ucxl/versions/pull-replicator.ts';
+const FEED_NAMES = 'src/ucxl/versions/incarnations.ts';
 const STORE = 'src/ucxl/versions/store.ts';
 const IS_HIGHER = 'const isHigher = before === undefined || byRank(version, before) < 0;';
 

@@ -5,11 +5,11 @@
 import { millis } from '../../../src/base/brands.ts';
 import type { Clock, Logger } from '../../../src/base/ports.ts';
 import { selfAgent } from '../../../src/ucxl/agents.ts';
-import { ContentStore } from '../../../src/ucxl/versions/contents.ts';
+import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
-import { WantList } from '../../../src/ucxl/versions/owed.ts';
 import { VersionStore } from '../../../src/ucxl/versions/store.ts';
-import { VersionWriter } from '../../../src/ucxl/versions/writing.ts';
+import { WantList } from '../../../src/ucxl/versions/want-list.ts';
+import { VersionWriter } from '../../../src/ucxl/versions/writer.ts';
 import { allOfToday } from '../../support/world.ts';
 import type { DiskUser } from '../disk.ts';
 import type { Endpoint } from '../endpoint.ts';

@@ -1,7 +1,7 @@
 /** Tests the cluster overview and its cache of recent audit events. */
 import { describe, expect, it } from 'vitest';
-import type { AuditPage, AuditQuery } from '../../../src/audit/documents.ts';
 import type { AuditRow } from '../../../src/audit/row.ts';
+import type { AuditPage, AuditQuery } from '../../../src/audit/schemas.ts';
 import type { SessionDocument } from '../../../src/mpc/api/documents.ts';
 import type { KeyGlance } from '../../../src/mpc/service/all-keys.ts';
 import type { PeerDocument, RosterDocument } from '../../../src/node/schemas/schemas.ts';

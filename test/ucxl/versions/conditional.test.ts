@@ -7,7 +7,7 @@ import type { PeerId } from '../../../src/base/brands.ts';
 import { pause } from '../../../src/base/pause.ts';
 import { selfAgent } from '../../../src/ucxl/agents.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import type { WriteResult } from '../../../src/ucxl/versions/writing.ts';
+import type { WriteResult } from '../../../src/ucxl/versions/writer.ts';
 import { createRng } from '../../sim/random.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 

@@ -10,7 +10,7 @@ import { encodeBlockList } from '../../../src/dht/blocks/list.ts';
 import type { PutOutcome } from '../../../src/dht/store.ts';
 import { type BlockStorage, readAll } from '../../../src/ucxl/content.ts';
 import { Resolver } from '../../../src/ucxl/resolver.ts';
-import { ContentStore } from '../../../src/ucxl/versions/contents.ts';
+import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
 import type { VersionPutOptions } from '../../../src/ucxl/versions/versions.ts';
 import { decodeGetRequest, encodePush, TOPICS } from '../../../src/ucxl/versions/wire.ts';
 import { memoryKeyValue, quietLogger, testSigner } from '../../support/world.ts';

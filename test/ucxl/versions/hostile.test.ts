@@ -5,9 +5,9 @@
 import { describe, expect, it } from 'vitest';
 import type { VersionId } from '../../../src/base/brands.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import { PUSH_RATE } from '../../../src/ucxl/versions/rates.ts';
+import { PUSH_RATE } from '../../../src/ucxl/versions/rate-limits.ts';
+import { hashOfVoters } from '../../../src/ucxl/versions/reservation-voter.ts';
 import { signVersion, type VersionBody } from '../../../src/ucxl/versions/version.ts';
-import { hashOfVoters } from '../../../src/ucxl/versions/voting.ts';
 import {
   decodeGetResponse,
   decodePushResponse,

@@ -9,17 +9,17 @@ import { LIMITS } from '../../../src/base/limits.ts';
 import type { DirectHandler, KeyValue, Signer } from '../../../src/base/ports.ts';
 import type { Rate } from '../../../src/base/token-buckets.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
-import { ContentStore } from '../../../src/ucxl/versions/contents.ts';
+import { ContentStore } from '../../../src/ucxl/versions/content-store.ts';
 import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
-import { WantList } from '../../../src/ucxl/versions/owed.ts';
 import { VersionStore } from '../../../src/ucxl/versions/store.ts';
 import { verifyVersions } from '../../../src/ucxl/versions/version.ts';
 import { Versions, type VersionsDeps } from '../../../src/ucxl/versions/versions.ts';
+import { WantList } from '../../../src/ucxl/versions/want-list.ts';
 import {
   VersionWriter,
   type WriteOptions,
   type WriteResult,
-} from '../../../src/ucxl/versions/writing.ts';
+} from '../../../src/ucxl/versions/writer.ts';
 import {
   memoryKeyValue,
   quietLogger,

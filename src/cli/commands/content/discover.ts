@@ -6,7 +6,7 @@
 import type { Command } from 'commander';
 import { BzzzError } from '../../../base/errors.ts';
 import type { DiscoverDocument } from '../../../node/schemas/schemas.ts';
-import type { WatchedVersion } from '../../../ucxl/versions/watching.ts';
+import type { WatchedVersion } from '../../../ucxl/versions/watch.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';

@@ -15,7 +15,7 @@ import type {
   PutDocument,
   ResolveDocument,
 } from '../../../node/schemas/schemas.ts';
-import { ENCRYPTED_TYPE } from '../../../ucxl/sealed/type.ts';
+import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';

@@ -12,10 +12,10 @@ import type { UnsealedDocument } from '../../../node/schemas/sealed-schemas.ts';
 import { series } from '../../../ucxl/address.ts';
 import { expandSelf, selfAgent } from '../../../ucxl/agents.ts';
 import { streamOf } from '../../../ucxl/content.ts';
+import { newEncryptionKey } from '../../../ucxl/encrypted/keys.ts';
+import { peekPreamble, readPreamble } from '../../../ucxl/encrypted/preamble.ts';
+import { decrypt, encrypt, maxPlaintextBytes } from '../../../ucxl/encrypted/stream.ts';
 import { parseConcrete } from '../../../ucxl/parse.ts';
-import { newEncryptionKey } from '../../../ucxl/sealed/keys.ts';
-import { peekPreamble, readPreamble } from '../../../ucxl/sealed/preamble.ts';
-import { decrypt, encrypt, maxPlaintextBytes } from '../../../ucxl/sealed/stream.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { StreamTransform } from '../../terminal/input.ts';
 

@@ -7,7 +7,7 @@ import type { PeerId } from '../../../base/brands.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { TYPE_HEADER } from '../../../frontends/http/body.ts';
 import type { RecordDocument } from '../../../node/schemas/schemas.ts';
-import { ENCRYPTED_TYPE } from '../../../ucxl/sealed/type.ts';
+import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 
 export interface ContentQuery {

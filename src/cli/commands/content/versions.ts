@@ -12,7 +12,7 @@ import type {
   VersionDocument,
   VersionRemovedDocument,
 } from '../../../node/schemas/schemas.ts';
-import { ENCRYPTED_TYPE } from '../../../ucxl/sealed/type.ts';
+import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';

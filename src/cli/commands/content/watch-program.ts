@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { BzzzError, errorText, toBzzzError } from '../../../base/errors.ts';
 import type { DiscoverDocument } from '../../../node/schemas/schemas.ts';
 import { failureOf, Program } from '../../../system/program.ts';
-import type { WatchedVersion } from '../../../ucxl/versions/watching.ts';
+import type { WatchedVersion } from '../../../ucxl/versions/watch.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { visible } from '../../terminal/text.ts';

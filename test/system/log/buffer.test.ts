@@ -1,6 +1,6 @@
 /** Log lines when the output is full, gone or stuck, and when it recovers. */
 import { describe, expect, it } from 'vitest';
-import { LogBuffer, type LogOutput } from '../../../src/system/log/lines.ts';
+import { LogBuffer, type LogOutput } from '../../../src/system/log/buffer.ts';
 
 /** A log with room for `room` bytes, then an error, or no answer when there is none. */
 class FakeLog implements LogOutput {

@@ -15,8 +15,8 @@ import { BoundedQueue } from '../../base/queue.ts';
 import type { Address } from '../address.ts';
 import { parseSeries } from '../parse.ts';
 import { matchesPattern } from '../pattern.ts';
-import type { Cursor } from './feed-names.ts';
-import { searchLatest } from './finding.ts';
+import type { Cursor } from './incarnations.ts';
+import { searchLatest } from './search.ts';
 import { readBatch, type VersionStore } from './store.ts';
 import type { Version } from './version.ts';
 

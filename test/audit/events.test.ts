@@ -3,7 +3,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { isClassified, type SessionMetadata, toAuditEvent } from '../../src/audit/event-acts.ts';
+import { isClassified, type SessionMetadata, toAuditEvent } from '../../src/audit/event-mapping.ts';
 import { AUDIT_ROWS, BULK_ACTIONS, Recorder } from '../../src/audit/recorder.ts';
 import type { AuditEvent } from '../../src/audit/row.ts';
 import { REPORT_INTERVAL_MS } from '../../src/audit/violations.ts';

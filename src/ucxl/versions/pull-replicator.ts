@@ -20,11 +20,11 @@ import { equalBytes, toHex } from '../../base/bytes.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import type { Admission } from './admission.ts';
-import type { ContentFetcher } from './fetching.ts';
-import { SyncClient, type SyncClientDeps } from './partner.ts';
+import type { ContentFetcher } from './content-fetcher.ts';
+import { differingRanges } from './range-digests.ts';
 import type { ReceiveBuffers } from './receive-buffers.ts';
 import type { VersionStore } from './store.ts';
-import { differingRanges } from './sums.ts';
+import { SyncClient, type SyncClientDeps } from './sync-client.ts';
 import type { Version } from './version.ts';
 import { MAX_IDS, MAX_WANTS } from './wire.ts';
 

@@ -11,9 +11,9 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
 import { askPeers } from '../../dht/kad/ask-peers.ts';
-import type { ContentStore } from './contents.ts';
-import type { Want, WantList } from './owed.ts';
-import { SyncClient, type SyncClientDeps } from './partner.ts';
+import type { ContentStore } from './content-store.ts';
+import { SyncClient, type SyncClientDeps } from './sync-client.ts';
+import type { Want, WantList } from './want-list.ts';
 import { MAX_WANTS } from './wire.ts';
 
 export interface ContentFetcherDeps extends SyncClientDeps {

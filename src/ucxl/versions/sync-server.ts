@@ -8,10 +8,10 @@ import type { Topic } from '../../base/budgets.ts';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { errorText, isBadMessage } from '../../base/errors.ts';
 import type { Direct, Logger } from '../../base/ports.ts';
-import type { ContentStore } from './contents.ts';
+import type { ContentStore } from './content-store.ts';
 import type { FeedCheckpoints } from './feed-checkpoints.ts';
-import { syncDisabled } from './partner.ts';
 import { isCorruption, type VersionStore } from './store.ts';
+import { syncDisabled } from './sync-client.ts';
 import {
   decodeFeedRequest,
   decodeGetRequest,

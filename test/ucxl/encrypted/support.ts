@@ -6,9 +6,9 @@ import {
   type KeyUnwrapper,
   keyUnwrapper,
   newEncryptionKey,
-} from '../../../src/ucxl/sealed/keys.ts';
-import { peekPreamble, readPreamble } from '../../../src/ucxl/sealed/preamble.ts';
-import { decrypt, encrypt } from '../../../src/ucxl/sealed/stream.ts';
+} from '../../../src/ucxl/encrypted/keys.ts';
+import { peekPreamble, readPreamble } from '../../../src/ucxl/encrypted/preamble.ts';
+import { decrypt, encrypt } from '../../../src/ucxl/encrypted/stream.ts';
 
 export const CLUSTER = 'c1'.repeat(32) as ClusterId;
 export const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';

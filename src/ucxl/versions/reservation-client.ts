@@ -12,8 +12,8 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Clock, Direct, Logger } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
+import { hashOfVoters, type ReservationVoter } from './reservation-voter.ts';
 import type { Version } from './version.ts';
-import { hashOfVoters, type ReservationVoter } from './voting.ts';
 import {
   decodeReserveResponse,
   encodeReserveRequest,

@@ -18,7 +18,7 @@ import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
 import { parseSeries } from '../parse.ts';
-import { type ContentStore, tombstoneKey } from './contents.ts';
+import { type ContentStore, tombstoneKey } from './content-store.ts';
 import { descending } from './rows.ts';
 import { readBatch, type VersionStore } from './store.ts';
 import type { Version } from './version.ts';

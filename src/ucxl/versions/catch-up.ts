@@ -21,11 +21,11 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
 import { parseSeries } from '../parse.ts';
-import { type BackfillDeps, backfill } from './bringing.ts';
-import { SyncClient, type SyncClientDeps, syncDisabled } from './partner.ts';
+import type { AntiEntropy } from './anti-entropy.ts';
+import { type BackfillDeps, backfill } from './backfill.ts';
 import type { ReceiveBuffers } from './receive-buffers.ts';
-import type { AntiEntropy } from './rounds.ts';
 import type { VersionStore } from './store.ts';
+import { SyncClient, type SyncClientDeps, syncDisabled } from './sync-client.ts';
 import type { Version } from './version.ts';
 
 export interface CatchUpDeps extends SyncClientDeps {

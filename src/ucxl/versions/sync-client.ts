@@ -10,8 +10,8 @@ import type { Topic } from '../../base/budgets.ts';
 import { fromHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Direct } from '../../base/ports.ts';
-import type { Cursor } from './feed-names.ts';
-import type { RangeDigests } from './sums.ts';
+import type { Cursor } from './incarnations.ts';
+import type { RangeDigests } from './range-digests.ts';
 import {
   decodeFeedPage,
   decodeGetResponse,

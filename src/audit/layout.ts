@@ -13,8 +13,8 @@
  */
 import type { ClusterId, PeerId } from '../base/brands.ts';
 import type { KeyValue } from '../base/ports.ts';
+import { genesisHead, openCheckpoint } from './checkpoint.ts';
 import type { Head } from './row.ts';
-import { genesisHead, openCheckpoint } from './seal.ts';
 
 const DIGITS = 12;
 const BLOCK_ROWS = 256;

@@ -10,7 +10,7 @@ import {
   Mainline,
   outOfRange,
   type ReadableVersions,
-} from './reading.ts';
+} from './mainline.ts';
 import type { Version } from './version.ts';
 
 export interface Navigation {

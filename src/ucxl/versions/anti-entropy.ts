@@ -14,7 +14,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
-import { PullReplicator, type PullReplicatorDeps } from './following.ts';
+import { PullReplicator, type PullReplicatorDeps } from './pull-replicator.ts';
 
 export interface AntiEntropyDeps extends PullReplicatorDeps {
   readonly direct: Pick<Direct, 'request' | 'connected' | 'onPeer'>;

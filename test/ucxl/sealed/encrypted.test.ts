@@ -9,11 +9,19 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId } from '../../../src/base/brands.ts';
 import { ChunkReader } from '../../../src/base/chunk-reader.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
-import { type KeyUnwrapper, newEncryptionKey } from '../../../src/ucxl/sealed/keys.ts';
-import { encodeCovered, readPreamble } from '../../../src/ucxl/sealed/preamble.ts';
-import { decrypt, encrypt, maxPlaintextBytes } from '../../../src/ucxl/sealed/stream.ts';
-import { CLUSTER, gathered, inParts, member, opened, PAGE, sealedFor } from './support.ts';
-import { VECTORS } from './vectors.ts';
+import { type KeyUnwrapper, newEncryptionKey } from '../../../src/ucxl/encrypted/keys.ts';
+import { encodeCovered, readPreamble } from '../../../src/ucxl/encrypted/preamble.ts';
+import { decrypt, encrypt, maxPlaintextBytes } from '../../../src/ucxl/encrypted/stream.ts';
+import {
+  CLUSTER,
+  gathered,
+  inParts,
+  member,
+  opened,
+  PAGE,
+  sealedFor,
+} from '../encrypted/support.ts';
+import { VECTORS } from '../encrypted/vectors.ts';
 
 /** The size of a chunk before and after encryption. */
 const CHUNK = 65_536;

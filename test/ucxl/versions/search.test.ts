@@ -10,8 +10,8 @@ import { type Address, series } from '../../../src/ucxl/address.ts';
 import { parseSeries } from '../../../src/ucxl/parse.ts';
 import { matchesPattern } from '../../../src/ucxl/pattern.ts';
 import type { LatestEntry } from '../../../src/ucxl/versions/admission.ts';
-import { parseSearchPattern, searchLatest } from '../../../src/ucxl/versions/finding.ts';
 import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
+import { parseSearchPattern, searchLatest } from '../../../src/ucxl/versions/search.ts';
 import { putText, TestLan } from './support.ts';
 
 const headOf = (at: string, pin: string | null = 'bafkreia'): LatestEntry => ({

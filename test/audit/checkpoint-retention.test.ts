@@ -1,6 +1,6 @@
 /** Which seals of another host's log a member keeps. */
 import { expect, it } from 'vitest';
-import { checkpointsToPrune, MAX_KEPT } from '../../src/audit/kept-seals.ts';
+import { checkpointsToPrune, MAX_KEPT } from '../../src/audit/checkpoint-retention.ts';
 
 const MINUTE = 60_000;
 

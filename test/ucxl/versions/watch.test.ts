@@ -1,10 +1,10 @@
 /** Tests that a watch delivers each new version once, despite reconnects and slow clients. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.ts';
-import { parseSearchPattern } from '../../../src/ucxl/versions/finding.ts';
 import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
+import { parseSearchPattern } from '../../../src/ucxl/versions/search.ts';
 import type { VersionStore } from '../../../src/ucxl/versions/store.ts';
-import { Watch, type WatchedVersion } from '../../../src/ucxl/versions/watching.ts';
+import { Watch, type WatchedVersion } from '../../../src/ucxl/versions/watch.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 import { putText, type TestHost, TestLan } from './support.ts';
 

@@ -5,9 +5,9 @@
  * @module
  */
 import type { VersionId } from '../../base/brands.ts';
-import type { SyncClient } from './partner.ts';
 import type { ReceiveBuffer } from './receive-buffers.ts';
 import type { VersionStore } from './store.ts';
+import type { SyncClient } from './sync-client.ts';
 import type { Version } from './version.ts';
 import { MAX_WANTS } from './wire.ts';
 

@@ -13,7 +13,7 @@ import {
   type Reservation,
   type ReservationInput,
   stepReservation,
-} from '../../../src/ucxl/versions/claims.ts';
+} from '../../../src/ucxl/versions/reservations.ts';
 import { createRng, type Rng } from '../../sim/random.ts';
 
 const [ann, bob] = ['ann', 'bob'] as PeerId[] as [PeerId, PeerId];

@@ -11,7 +11,7 @@ import type { Keyring } from '../mpc/keys/keyring.ts';
 import { keyNameOf, proposalType } from '../mpc/proposal.ts';
 import type { SessionStore } from '../mpc/sessions/store.ts';
 import type { Proposal } from '../mpc/types.ts';
-import type { SessionMetadata } from './event-acts.ts';
+import type { SessionMetadata } from './event-mapping.ts';
 import type { KeyDirectory } from './key-references.ts';
 
 /** Creates a lookup of session metadata, which returns undefined for an unknown session. */

@@ -15,7 +15,7 @@ import {
   type Reservation,
   type ReservationInput,
   stepReservation,
-} from './claims.ts';
+} from './reservations.ts';
 import type { VersionStore } from './store.ts';
 import { areDuplicates, type Version } from './version.ts';
 import { MAX_HEADS, type ReserveRequest, type ReserveResponse } from './wire.ts';

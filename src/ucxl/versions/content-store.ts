@@ -19,7 +19,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
-import { authorsToEvict, fits, type QuotaUsage, quotaUsage } from './room.ts';
+import { authorsToEvict, fits, type QuotaUsage, quotaUsage } from './quota.ts';
 import { readNumber, readUsage } from './rows.ts';
 
 export interface ContentStoreOptions {
