@@ -1,4 +1,6 @@
-/** What the audit log gets of control calls: every change, its outcome, and no secret. */
+/**
+ * Tests what the audit log records about API calls: every change and its outcome, but no secrets.
+ */
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { PEER_B } from '../api/fake-services.ts';
@@ -13,7 +15,7 @@ beforeEach(() => {
   h.acts.length = 0;
 });
 
-it('says who called, what it was about, and how it ended', async () => {
+it('records the caller, the subject and the outcome', async () => {
   const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
   await h.call('POST', '/v1/keys', key);
   await h.call('POST', '/v1/keys/release/retire', { wipe: true }, {}, h.groupPath);
@@ -29,7 +31,7 @@ it('says who called, what it was about, and how it ended', async () => {
   expect(h.acts[1]?.details).toEqual({ code: 'UNAUTHORISED' });
 });
 
-it('has the hash of a message, also if nobody signed it', async () => {
+it('records the message hash even if signing failed', async () => {
   const { sign } = h.node;
   h.node.set('sign', async () => {
     throw new BzzzError('INSUFFICIENT_PARTIES', 'too few');
@@ -43,13 +45,13 @@ it('has the hash of a message, also if nobody signed it', async () => {
   ]);
 });
 
-it('says what a token is for, and not its secret', async () => {
+it("records a token's permissions but not its secret", async () => {
   await h.call('POST', '/v1/tokens', { may: ['read'] });
   expect(h.acts).toMatchObject([{ action: 'token.make', details: { name: 'ci', may: ['read'] } }]);
   expect(JSON.stringify(h.acts)).not.toContain('bzzz-token1');
 });
 
-it('has the name of a setting, and its value unless that was refused', async () => {
+it("records a setting's name, and its value unless the change was refused", async () => {
   const set = (value: string | null) => h.call('POST', '/v1/config', { key: 'log.level', value });
   const { changeSetting } = h.node;
   await set('debug');
@@ -66,7 +68,7 @@ it('has the name of a setting, and its value unless that was refused', async () 
   ]);
 });
 
-it('has a verification only if the signature is false', async () => {
+it('records a verification only if the signature is invalid', async () => {
   const verify = (signature: string) =>
     h.call('POST', '/v1/keys/release/verify', { message: '00', signature });
   await verify('11');
@@ -77,7 +79,7 @@ it('has a verification only if the signature is false', async () => {
   expect(h.acts).toHaveLength(1);
 });
 
-it('has no secret of any request or answer, and nothing of calls that read', async () => {
+it('records no secrets from requests or responses, and no read-only calls', async () => {
   const secret = 'sesame';
   const peers = { participants: [PEER_B] };
   const requests: readonly [path: string, body: object][] = [

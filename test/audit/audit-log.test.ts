@@ -1,4 +1,7 @@
-/** The audit log on its store: crashes, full disks, room, archives, and what others remember. */
+/**
+ * Tests the audit log on a store: crashes, full disks, capacity, queries, witnesses and archives.
+ * The *floor* is the last row that was archived or dropped.
+ */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { verifyArchive, writeArchive } from '../../src/audit/archive.ts';
 import type { AuditRow } from '../../src/audit/row.ts';
@@ -17,7 +20,7 @@ beforeAll(async () => {
 const actionsOf = (rows: readonly AuditRow[]): readonly string[] => rows.map((r) => r.action);
 
 describe('the audit log', () => {
-  it('survives a killed process, and marks what had no seal', async () => {
+  it('survives a killed process, and records how many rows were unsigned', async () => {
     const host = new AuditHost(ann);
     const first = await host.open();
     for (const name of ['key.create', 'key.sign', 'key.stop']) first.append(act(name));
@@ -36,7 +39,7 @@ describe('the audit log', () => {
     expect(last[1]?.details).toEqual({ unsealed: 0 });
   });
 
-  it('goes on when its head or its floor is damaged, and the verification says so', async () => {
+  it('continues if its head or floor is corrupt, and verification reports it', async () => {
     const host = new AuditHost(ann);
     const first = await host.open();
     for (let i = 0; i < 9; i++) first.append(act('key.sign'));
@@ -54,7 +57,7 @@ describe('the audit log', () => {
     expect(faults).toEqual([{ line: 1, to: 10, what: 'missing' }]);
   });
 
-  it('writes signatures together, and every other act at once', async () => {
+  it('batches rows about signatures, and writes all other events immediately', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     const rows = (): number => [...host.map.keys()].filter((key) => key.includes('!r/')).length;
@@ -70,7 +73,7 @@ describe('the audit log', () => {
     expect(rows()).toBe(3);
   });
 
-  it('signs once a minute, not for each act', async () => {
+  it('signs a checkpoint once a minute, not for each event', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     expect(host.seals).toHaveLength(1);
@@ -87,7 +90,7 @@ describe('the audit log', () => {
     expect(host.seals).toHaveLength(2);
   });
 
-  it('lets acts wait for a full disk, counts what it cannot hold, and tells of it', async () => {
+  it('queues events while the disk is full, and reports those that it had to discard', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     host.isFull = true;
@@ -103,7 +106,7 @@ describe('the audit log', () => {
     expect(await host.reader(log).verify()).toMatchObject({ valid: true, rows: 4_098 });
   });
 
-  it('finds lines that were removed as if they had been archived, with any seal there is', async () => {
+  it('detects deleted rows even if an ordinary checkpoint is passed off as the floor', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     for (let i = 0; i < 5; i++) log.append(act('key.sign'));
@@ -120,7 +123,7 @@ describe('the audit log', () => {
     expect(faults).toEqual([{ line: 1, to: 6, what: 'missing' }]);
   });
 
-  it('tells how many lines had no seal, also when their seals were removed', async () => {
+  it('reports the number of unsigned rows even if their checkpoints were removed', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     for (let i = 0; i < 5; i++) log.append(act('key.sign'));
@@ -130,7 +133,7 @@ describe('the audit log', () => {
     expect(rows[0]?.details).toEqual({ unsealed: 7, changed: true });
   });
 
-  it('knows its size after a crash in the middle of a deletion', async () => {
+  it('recovers its size after a crash during a deletion', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     for (let i = 0; i < 400; i++) log.append(act('key.sign'));
@@ -145,7 +148,7 @@ describe('the audit log', () => {
     expect(again.state.floor).toBe(401);
   });
 
-  it('is sealed and verified while lines keep coming', async () => {
+  it('can be checkpointed and verified while rows keep arriving', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     let left = 3_000;
@@ -159,7 +162,7 @@ describe('the audit log', () => {
     expect(left).toBeLessThan(2_000);
   });
 
-  it('gives up its oldest lines when its room is full, and says which', async () => {
+  it('drops its oldest rows when it is full, and records which ones', async () => {
     const host = new AuditHost(ann);
     const log = await host.open({ maxBytes: 64_000 });
     for (let i = 0; i < 20; i++) {
@@ -176,14 +179,14 @@ describe('the audit log', () => {
     expect(await host.reader(log).verify()).toMatchObject({ valid: true, first: floor + 1 });
     const again = await host.open({ maxBytes: 64_000 });
     expect(again.state.used).toBeCloseTo(log.state.used, 1);
-    // The warning about dropped rows asks for an archive, and ends with it.
+    // The warning about dropped rows asks for an archive, so archiving clears it.
     await log.moveFloor((await host.reader(log).part(host.clock.wallMs() + 1)).end);
     expect(log.state.dropped).toBe(0);
   });
 });
 
-describe('reading', () => {
-  it('goes forwards from a line, and backwards from the end, across blocks', async () => {
+describe('a query', () => {
+  it('pages forwards from a row and backwards from the end, across blocks', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     for (let i = 0; i < 700; i++) {
@@ -205,7 +208,7 @@ describe('reading', () => {
     expect(seen).toEqual(Array.from({ length: 700 }, (_, i) => i + 2));
   });
 
-  it('goes on with a line that was not written yet when the newest were read', async () => {
+  it('resumes with a row that was still queued when the newest rows were read', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     const reader = host.reader(log);
@@ -216,7 +219,7 @@ describe('reading', () => {
     expect(actionsOf([...rows, ...later.rows])).toEqual(['node.started', 'key.sign']);
   });
 
-  it('finds lines by time, actor, key, peer, address and outcome', async () => {
+  it('filters rows by time, actor, key, peer, address and outcome', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     const peer = bob.peerId;
@@ -235,7 +238,7 @@ describe('reading', () => {
     expect(await found({ outcome: 'refused' })).toEqual(['roster.remove']);
   });
 
-  it('finds the reads of an address, whichever version or spelling they asked for', async () => {
+  it('finds the reads of an address, regardless of the version or spelling requested', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     const pinned = `ucxl://a:b@c:d/*=bafkrei${'a'.repeat(52)}/pay/May.md`;
@@ -263,7 +266,7 @@ describe('reading', () => {
   });
 });
 
-describe('members that remember seals', () => {
+describe('witnesses', () => {
   async function hosts() {
     const net = new MemoryNet();
     const host = new AuditHost(ann, net);
@@ -278,13 +281,13 @@ describe('members that remember seals', () => {
     return { net, host, other, log };
   }
 
-  it('prove nothing against a log that is whole', async () => {
+  it('find no fault in an intact log', async () => {
     const { host, log } = await hosts();
     const found = await host.reader(log).verify();
     expect(found).toMatchObject({ valid: true, witnesses: [bob.peerId] });
   });
 
-  it('prove that a log was written anew by somebody who has the identity key', async () => {
+  it('prove that an attacker with the identity key rewrote the log', async () => {
     const { host } = await hosts();
     host.map.clear();
     const log = await host.open();
@@ -298,7 +301,7 @@ describe('members that remember seals', () => {
     expect(await host.reader(log).verify(later)).toMatchObject({ valid: true });
   });
 
-  it('prove that its end was cut, with all that this host knows of it', async () => {
+  it('prove that the log was truncated along with its local checkpoints', async () => {
     const { host } = await hosts();
     const before = [...host.map].filter(([key]) => !/r\/0+[34]$|s\/0+[34]$/.test(key));
     host.map.clear();
@@ -309,7 +312,7 @@ describe('members that remember seals', () => {
     expect(found.faults[0]).toMatchObject({ line: 3, to: 3, witness: bob.peerId });
   });
 
-  it('take no seal that its host did not sign, and tell each host only its own', async () => {
+  it('reject checkpoints that the sender did not sign, and return to each host only its own', async () => {
     const { host, other } = await hosts();
     other.witness.broadcast(host.seals[0]!);
     await delivered();
@@ -318,7 +321,7 @@ describe('members that remember seals', () => {
     expect((await other.witness.collect()).proofs).toEqual([]);
   });
 
-  it('are told again when they had no time, or were away', async () => {
+  it('get a checkpoint again if they were busy or offline', async () => {
     const { net, host, other, log } = await hosts();
     const known = async () => (await host.witness.collect()).proofs.map(({ seq }) => seq);
     const next = async (): Promise<void> => {
@@ -370,7 +373,7 @@ describe('an archive', () => {
       })(),
     );
 
-  it('is checked without a store, and the chain goes on from there', async () => {
+  it('verifies without a store, and the chain continues from its end', async () => {
     const { log, reader, part, text } = await archived();
     expect(await check(text)).toMatchObject({ valid: true, rows: 7, first: 1, last: 7 });
     expect(await log.moveFloor(part.end)).toBe(7);
@@ -378,7 +381,7 @@ describe('an archive', () => {
     await expect(log.moveFloor({ seq: 8, hash: part.end.hash })).rejects.toThrow(/line 8/);
   });
 
-  it('is not taken without its first lines', async () => {
+  it('is rejected if its first rows were removed', async () => {
     const { text } = await archived();
     const [first = '', , , ...rest] = text.split('\n');
     const { seq, prev } = JSON.parse(rest[0]!) as AuditRow;
@@ -387,7 +390,7 @@ describe('an archive', () => {
     await expect(check(cut)).rejects.toThrow(/was changed/);
   });
 
-  it('has old lines, though a clock was ahead for a while', async () => {
+  it('includes old rows even if the clock was temporarily ahead', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     log.append(act('key.sign'), Date.parse('2040-01-01'));
@@ -399,7 +402,7 @@ describe('an archive', () => {
     expect(end.seq).toBe(3);
   });
 
-  it('names a line that was changed, removed or moved', async () => {
+  it('reports a row that was changed, removed or moved', async () => {
     const { text } = await archived();
     const lines = text.split('\n');
     const changed = text.replace('k\\u00073', 'k\\u00079');

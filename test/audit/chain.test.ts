@@ -1,4 +1,4 @@
-/** The chain of the audit log: whatever is done to a line is found, and the line is named. */
+/** Tests that verifying the audit log's hash chain detects and locates every kind of tampering. */
 import { describe, expect, it } from 'vitest';
 import { ChainVerifier, type Fault, type Proof } from '../../src/audit/chain.ts';
 import { decodeRow, encodeRow, type Head, hashOf } from '../../src/audit/row.ts';
@@ -34,22 +34,22 @@ function faultsOf(lines: readonly Line[], proofs: readonly Proof[]): readonly Fa
   return check.end().faults;
 }
 
-/** The same line with another outcome. */
+/** Returns the row with some fields changed. */
 const altered = ([at, bytes]: Line, change: object): Line => [
   at,
   encode({ ...decodeRow(bytes), ...change }),
 ];
 
-describe('the chain of the audit log', () => {
+describe('verifying the audit chain', () => {
   const lines = chainOf(9);
   const proofs = [proofOf(lines[4]!), proofOf(lines[8]!)];
 
-  it('has no fault when nothing was changed', () => {
+  it('finds no fault in an intact log', () => {
     expect(faultsOf(lines, proofs)).toEqual([]);
     expect(faultsOf([], [])).toEqual([]);
   });
 
-  it.each([1, 2, 5, 8])('names line %i when any of its fields was changed', (line) => {
+  it.each([1, 2, 5, 8])('reports row %i if any of its fields was changed', (line) => {
     const faultsWith = (change: object) =>
       faultsOf(
         lines.map((one) => (one[0] === line ? altered(one, change) : one)),
@@ -62,7 +62,7 @@ describe('the chain of the audit log', () => {
     expect(faultsWith({ prev: 'ff'.repeat(32) })).toEqual([{ ...before, what: 'changed' }]);
   });
 
-  it('names all of several changed lines', () => {
+  it('reports each of several changed rows', () => {
     const changed = lines.map((one) =>
       [3, 4, 5, 7].includes(one[0]) ? altered(one, { outcome: 'refused' }) : one,
     );
@@ -72,21 +72,21 @@ describe('the chain of the audit log', () => {
     ]);
   });
 
-  it('names the lines since the last seal but one when the last line was changed', () => {
+  it('reports all rows since the previous checkpoint if the last row was changed', () => {
     const changed = lines.with(8, altered(lines[8]!, { outcome: 'refused' }));
     expect(faultsOf(changed, proofs)).toMatchObject([{ line: 6, to: 9, what: 'rewritten' }]);
     const torn = lines.with(8, altered(lines[8]!, { prev: 'ff'.repeat(32) }));
     expect(faultsOf(torn, proofs)).toEqual([{ line: 8, to: 9, what: 'changed' }]);
   });
 
-  it.each([1, 5, 9])('names line %i when it was removed, or cannot be read', (line) => {
+  it.each([1, 5, 9])('reports row %i if it is missing or unreadable', (line) => {
     const without = lines.filter(([at]) => at !== line);
     expect(faultsOf(without, proofs)).toEqual([{ line, to: line, what: 'missing' }]);
     const garbled = lines.map((one): Line => (one[0] === line ? [line, Uint8Array.of(7)] : one));
     expect(faultsOf(garbled, proofs)).toEqual([{ line, what: 'unreadable' }]);
   });
 
-  it('names two lines that changed places', () => {
+  it('reports two swapped rows', () => {
     const [fifth, sixth] = [lines[4]!, lines[5]!];
     const swapped = lines.with(4, [5, sixth[1]]).with(5, [6, fifth[1]]);
     expect(faultsOf(swapped, proofs)).toEqual([
@@ -95,14 +95,14 @@ describe('the chain of the audit log', () => {
     ]);
   });
 
-  it('finds a cut end by a seal, and says who remembers it', () => {
+  it('detects truncation by a checkpoint, and names its witness', () => {
     const known = [...proofs, proofOf(lines[8]!, 'shelf')];
     expect(faultsOf(lines.slice(0, 6), known)).toEqual([
       expect.objectContaining({ line: 7, to: 9, what: 'missing' }),
     ]);
   });
 
-  it('finds lines that were written anew, with all that follow them, by an older seal', () => {
+  it('detects a rewritten tail by an earlier checkpoint', () => {
     const head = { seq: 6, hash: hashOf(lines[5]![1]) };
     const anew = [...lines.slice(0, 6), ...chainOf(5, head, 'key.export')];
     expect(faultsOf(anew, [proofOf(lines[4]!)])).toEqual([]);
@@ -111,12 +111,12 @@ describe('the chain of the audit log', () => {
     ]);
   });
 
-  it('finds that all lines are those of another log', () => {
+  it('detects rows that belong to another log', () => {
     const other = { seq: 0, hash: 'ee'.repeat(32) };
     expect(faultsOf(chainOf(3, other), [])).toEqual([{ line: 1, what: 'changed' }]);
   });
 
-  it('goes on from a line that was archived', () => {
+  it('can start from an archived row', () => {
     const head = { seq: 4, hash: hashOf(lines[3]![1]) };
     const check = new ChainVerifier(head, proofs);
     for (const [at, bytes] of lines.slice(4)) check.row(at, bytes);
@@ -125,15 +125,15 @@ describe('the chain of the audit log', () => {
   });
 });
 
-describe('a line', () => {
-  it('has no invitation, wherever somebody put one', () => {
+describe('an audit row', () => {
+  it('never contains an invitation, in any field', () => {
     const invitation = `bzzz1${'q2f7'.repeat(100)}`;
     const details = { id: invitation, reason: `see ${invitation}`, hosts: [invitation] };
     const { row } = encodeRow(BEGIN, act('invitation.revoke', { key: invitation, details }), TIME);
     expect(JSON.stringify(row)).not.toContain('q2f7');
   });
 
-  it('is bounded, whatever an act says, and keeps characters whole', () => {
+  it('has a bounded size, and truncation does not split characters', () => {
     const long = '\u{1F41D}'.repeat(5_000);
     const details = Object.fromEntries(Array.from({ length: 99 }, (_, i) => [`${i}`, long]));
     const { bytes } = encodeRow(BEGIN, act(long, { key: long, details }), TIME);

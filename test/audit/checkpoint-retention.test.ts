@@ -1,10 +1,10 @@
-/** Which seals of another host's log a member keeps. */
+/** Tests which checkpoints of another host's audit log a witness keeps. */
 import { expect, it } from 'vitest';
 import { checkpointsToPrune, MAX_KEPT } from '../../src/audit/checkpoint-retention.ts';
 
 const MINUTE = 60_000;
 
-/** Hears a seal each minute. */
+/** Receives one checkpoint per step, and prunes after each. */
 function hear(minutes: number, kept: { receivedAtMs: number }[] = [], from = 0, stepMs = MINUTE) {
   for (let i = 0; i < minutes; i++) {
     const receivedAtMs = from + i * stepMs;
@@ -15,7 +15,7 @@ function hear(minutes: number, kept: { receivedAtMs: number }[] = [], from = 0, 
   return kept;
 }
 
-it('keeps few, from every hour of a day and every day of three months', () => {
+it('keeps a bounded set that covers every hour of a day and every day of three months', () => {
   const days = 120;
   const kept = hear(days * 24 * 3, [], 0, 20 * MINUTE);
   expect(kept.length).toBeLessThanOrEqual(MAX_KEPT);
@@ -28,7 +28,7 @@ it('keeps few, from every hour of a day and every day of three months', () => {
   }
 });
 
-it('keeps the first of the hour, however many a thief of the key announces after it', () => {
+it('keeps the first of the hour, however many an attacker with the key sends afterwards', () => {
   const before = hear(30);
   const [first] = before;
   const after = hear(2_000, [...before], 30 * MINUTE, 10);

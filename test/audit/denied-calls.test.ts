@@ -1,3 +1,4 @@
+/** Tests which refused calls count against the security score. */
 import { expect, it } from 'vitest';
 import { actOfCall } from '../../src/api/call-acts.ts';
 import type { Route } from '../../src/api/route.ts';
@@ -5,7 +6,7 @@ import { deniedCalls } from '../../src/audit/denied-calls.ts';
 import type { AuditRow } from '../../src/audit/row.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 
-it("an operator's no costs nothing in the score, other refusals do", async () => {
+it("an operator's denial does not lower the score, but other refusals do", async () => {
   const route = { path: '/v1/sign', act: { action: 'key.sign' } } as Route;
   const rows = ['approval', 'requester', undefined].map((rule) => {
     const details = rule === undefined ? {} : { rule };

@@ -1,4 +1,7 @@
-/** Which events, control calls and violations get into the audit log, and what never does. */
+/**
+ * Tests which node events, API calls and protocol violations are audited, and how the recorder
+ * rate-limits them.
+ */
 
 import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -26,8 +29,8 @@ const SIGNING: SessionMetadata = {
   messageHash: 'ab'.repeat(32),
 };
 
-describe('events', () => {
-  it('are all decided about: each is an act, or stands in the list of those that are none', () => {
+describe('node events', () => {
+  it('are all classified as either audited or not audited', () => {
     const kinds = globSync('src/**/*.ts', { cwd: root }).flatMap((file) =>
       [...readFileSync(join(root, file), 'utf8').matchAll(/emit\(\s*[^'`,)]*['`]([\w.${}-]+)/g)]
         .map(([, kind = '']) => kind)
@@ -37,7 +40,7 @@ describe('events', () => {
     expect(kinds.filter((kind) => !isClassified(kind) && !kind.includes('${'))).toEqual([]);
   });
 
-  it('say at each holder what was signed for whom, once, and nothing about others', () => {
+  it("record once per holder what was signed and for whom, and ignore other hosts' reports", () => {
     const facts = (id: string) => (id === 'aa' ? SIGNING : undefined);
     const what = { form: 'raw', text: '5 bytes', fields: {} };
     expect(toAuditEvent('session.completed', { sessionId: 'aa', what }, facts)).toEqual({
@@ -64,7 +67,7 @@ describe('events', () => {
     expect(toAuditEvent('session.joined', { sessionId: 'aa' }, facts)).toBeUndefined();
   });
 
-  it('with a secret are left out', () => {
+  it('that contain a secret are not audited', () => {
     const data = { name: 'late', token: 'bzzz-join1secret' };
     expect(toAuditEvent('session.gathering', data, () => undefined)).toBeUndefined();
   });
@@ -82,7 +85,7 @@ describe('the recorder', () => {
     return { clock, events, recorder, acts, attach };
   }
 
-  it('writes an act down before anybody hears of the event', () => {
+  it('audits an event before any subscriber sees it', () => {
     const { events, acts, attach } = world();
     attach();
     const queue = events.subscribe();
@@ -91,7 +94,7 @@ describe('the recorder', () => {
     events.release(queue);
   });
 
-  it('bounds what is refused to a token, which costs it nothing', () => {
+  it("limits the rows for a token's refused calls, which are free to cause", () => {
     const { recorder, acts, attach } = world();
     attach();
     const act = { actor: 'token ci', action: 'roster.leave' } as const;
@@ -102,7 +105,7 @@ describe('the recorder', () => {
     expect(acts).toHaveLength(102);
   });
 
-  it('keeps acts from before there is a log, with their times', () => {
+  it('buffers events, with their times, until the log exists', () => {
     const { clock, recorder, acts, attach } = world();
     recorder.record({ actor: 'group', action: 'setup.init', outcome: 'ok' });
     clock.advance(5_000);
@@ -115,7 +118,7 @@ describe('the recorder', () => {
     ]);
   });
 
-  it('keeps the first acts from before there is a log, and counts those it has no room for', () => {
+  it('keeps the earliest events when its buffer overflows, and counts the rest', () => {
     const { recorder, acts, attach } = world();
     recorder.record({ actor: 'group', action: 'setup.join', outcome: 'failed' });
     for (let i = 0; i < 2_000; i++) {
@@ -127,7 +130,7 @@ describe('the recorder', () => {
     expect(acts.at(-1)?.act).toMatchObject({ action: 'audit.lost', details: { count: 977 } });
   });
 
-  it('counts every violation of a peer, and writes down few of a flood', () => {
+  it('counts every violation by a peer, but writes few rows during a flood', () => {
     const { clock, recorder, acts, attach } = world();
     attach();
     for (let i = 0; i < 10_000; i++) recorder.violated(BOB, 'messages', 'forged');
@@ -138,7 +141,7 @@ describe('the recorder', () => {
     expect(acts.map(({ act }) => act.details?.count)).toEqual([1, 10_000]);
   });
 
-  it('counts false shares, double votes and refused requests', () => {
+  it('counts invalid shares, double votes and refused requests as violations', () => {
     const { events, recorder, attach } = world();
     attach();
     events.emit('session.progress', { sessionId: 'aa', event: 'culprit', peerId: BOB });
@@ -150,7 +153,7 @@ describe('the recorder', () => {
     expect(recorder.violations.of(BOB)).toMatchObject({ requests: 1 });
   });
 
-  it('lets no member fill the log with requests that are refused, or with reports', () => {
+  it('keeps a member from filling the log with refused requests or reports', () => {
     const { clock, events, acts, attach } = world();
     attach();
     for (let i = 0; i < 1_000; i++) {
@@ -171,7 +174,7 @@ describe('the recorder', () => {
     ['session.failed', { sessionId: 'aa', code: 'TIMEOUT' }],
     ['key.change', { state: 'open' }],
     ['disk.older', {}],
-  ])('limits the rows of %s, in a request and in the background', (kind, data) => {
+  ])('limits the rows for %s, both in a request and in the background', (kind, data) => {
     const { events, acts, attach } = world();
     attach();
     for (let i = 0; i < 1_000; i++) runAs('mallory', () => events.emit(kind, data));
@@ -180,7 +183,7 @@ describe('the recorder', () => {
     expect(acts).toHaveLength(2 * AUDIT_ROWS.other);
   });
 
-  it('lets a flood hide neither other senders, other actions nor agreed changes', () => {
+  it('does not let a flood hide other senders, other actions or agreed changes', () => {
     const { events, acts, attach } = world();
     attach();
     runAs('mallory', () => {
@@ -193,7 +196,7 @@ describe('the recorder', () => {
     expect(acts).toHaveLength(202);
   });
 
-  it("exempts the owner's requests, but not what outlives them, nor the owner's ssh-agent", async () => {
+  it("exempts the owner's requests, but not work that outlives them or the owner's ssh-agent", async () => {
     const { events, recorder, acts, attach } = world();
     attach();
     const flood = () => {
@@ -218,7 +221,7 @@ describe('the recorder', () => {
     ['token ci', 'token ci'],
     ['group', 'group'],
     ['page of owner', 'owner'],
-  ])('records every administrative act of %s, whatever came before', (sender, actor) => {
+  ])('records every administrative action by %s, even after a flood', (sender, actor) => {
     const { events, recorder, acts, attach } = world();
     attach();
     runAs(sender, () => {
@@ -240,27 +243,30 @@ describe('the recorder', () => {
     expect(acts.length).toBe(200_050);
   });
 
-  it.each([OWNER, 'token ci'])('limits the reads of %s apart from its other rows', (sender) => {
-    const { clock, recorder, acts, attach } = world();
-    attach();
-    const read = { actor: sender, action: 'record.get' };
-    runAs(sender, () => {
-      for (let i = 0; i < 6_000; i++) {
-        recorder.record({ ...read, action: 'record.history', outcome: 'ok' });
-        recorder.record({ ...read, outcome: 'ok' });
-      }
-      expect(acts.length).toBe(AUDIT_ROWS.reads);
-      for (let i = 0; i < 50; i++) {
-        recorder.record({ actor: sender, action: 'key.sign', outcome: 'refused' });
-      }
-    });
-    expect(acts.length).toBe(AUDIT_ROWS.reads + 50);
-    clock.advance(REPORT_INTERVAL_MS);
-    expect(acts.slice(-2).map(({ act }) => act.details?.omitted)).toEqual([999, 999]);
-  });
+  it.each([OWNER, 'token ci'])(
+    'limits the reads of %s separately from its other rows',
+    (sender) => {
+      const { clock, recorder, acts, attach } = world();
+      attach();
+      const read = { actor: sender, action: 'record.get' };
+      runAs(sender, () => {
+        for (let i = 0; i < 6_000; i++) {
+          recorder.record({ ...read, action: 'record.history', outcome: 'ok' });
+          recorder.record({ ...read, outcome: 'ok' });
+        }
+        expect(acts.length).toBe(AUDIT_ROWS.reads);
+        for (let i = 0; i < 50; i++) {
+          recorder.record({ actor: sender, action: 'key.sign', outcome: 'refused' });
+        }
+      });
+      expect(acts.length).toBe(AUDIT_ROWS.reads + 50);
+      clock.advance(REPORT_INTERVAL_MS);
+      expect(acts.slice(-2).map(({ act }) => act.details?.omitted)).toEqual([999, 999]);
+    },
+  );
 
   it.each(['refused', 'failed'] as const)(
-    'lets %s reads neither flood the log nor hide other rows',
+    'does not let %s reads flood the log or hide other rows',
     (outcome) => {
       const { recorder, acts, attach } = world();
       attach();
@@ -298,7 +304,7 @@ describe('the recorder', () => {
     ['returned', (start: () => void) => start()],
     ['resolved', async (start: () => void) => start()],
     ['rejected', (start: () => void) => Promise.reject(start())],
-  ])('does not let a peer mute a loop that began in a handler that %s', async (_how, handler) => {
+  ])('does not let a peer mute a loop that started in a handler that %s', async (_how, handler) => {
     const { events, acts, attach } = world();
     attach();
     const flood = () => {
@@ -326,7 +332,7 @@ describe('the recorder', () => {
 });
 
 describe('routes', () => {
-  it('whose every success is recorded have a shared rate limit', () => {
+  it('whose successes are always audited have a shared rate limit', () => {
     const unbounded = ROUTES.filter(
       ({ name, act }) => act && !BULK_ACTIONS.has(act.action) && !budgetOf(name).shared,
     );
@@ -334,7 +340,7 @@ describe('routes', () => {
     expect(unbounded.map(({ act }) => act?.action)).toEqual(['key.verify', 'key.sign']);
   });
 
-  it('that change something declare their act, and those that read have none', () => {
+  it('declare an audit action if and only if they change something', () => {
     const undeclared = ROUTES.filter(
       ({ method, act }) => (method === 'GET') !== (act === undefined),
     );

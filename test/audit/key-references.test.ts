@@ -1,4 +1,6 @@
-/** `audit --key` finds the rows of a key, however the request and the filter named it. */
+/**
+ * Tests that `bzzz audit --key` finds a key's rows, however the request and the filter refer to it.
+ */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { withKeyIdentity } from '../../src/audit/key-references.ts';
 import type { AuditReader } from '../../src/audit/reader.ts';
@@ -6,7 +8,7 @@ import type { AuditEvent } from '../../src/audit/row.ts';
 import { testSigner } from '../support/world.ts';
 import { AuditHost, directoryOf, settle } from './world.ts';
 
-// The name `ada` is hexadecimal too, and `beef` is both a name and a prefix of an id.
+// The name `ada` is also valid hex, and `beef` is both a name and a prefix of an id.
 const ADA = { name: 'ada', keyId: `beef01${'a'.repeat(52)}123456` };
 const BEEF = { name: 'beef', keyId: `c0ffee${'b'.repeat(58)}` };
 const NEAR = { name: 'ada-2', keyId: `beef02${'c'.repeat(58)}` };
@@ -21,7 +23,7 @@ const row = (action: string, more: Partial<AuditEvent>): AuditEvent => ({
   ...more,
 });
 
-/** As the releases wrote them. */
+/** Rows in the forms that earlier releases wrote. */
 const OF_ADA: readonly AuditEvent[] = [
   row('key.created', { key: 'ada', details: { keyId: ADA.keyId } }),
   row('key.sign', { key: 'ada' }),
@@ -53,8 +55,8 @@ async function readerOf(acts: readonly AuditEvent[]): Promise<AuditReader> {
 }
 
 describe.each([
-  ['written by a release', (act: AuditEvent) => act],
-  ['written today', (act: AuditEvent) => withKeyIdentity(act, keys)],
+  ['written by an earlier release', (act: AuditEvent) => act],
+  ['written by this release', (act: AuditEvent) => withKeyIdentity(act, keys)],
 ])('rows %s', (_, written) => {
   let reader: AuditReader;
   beforeAll(async () => {
@@ -73,7 +75,7 @@ describe.each([
     },
   );
 
-  it('are selected by a name before a prefix', async () => {
+  it('are matched by name in preference to an id prefix', async () => {
     expect(await actions('beef')).toEqual(['key.sign', 'key.sign']);
   });
 
@@ -81,12 +83,12 @@ describe.each([
     expect(await actions(key)).toEqual(['key.sign', 'key.sign', 'key.forgotten']);
   });
 
-  it('of no known key are found by their text', async () => {
+  it('of an unknown key are found by the literal reference', async () => {
     expect(await actions('typo')).toEqual(['key.sign']);
     expect(await actions('abcd')).toEqual([]);
   });
 
-  it('are not selected by a prefix of several ids', async () => {
+  it('cannot be selected by an ambiguous id prefix', async () => {
     await expect(actions('beef0')).rejects.toMatchObject({ code: 'CONFLICT' });
   });
 });
@@ -97,7 +99,7 @@ it('a new row has the name and the id of its key', () => {
   }
 });
 
-it('a name selects both keys that had it, and an id only its own', async () => {
+it('a name selects both keys that had it, but an id selects only one', async () => {
   const earlier = 'e'.repeat(64);
   const reader = await readerOf([
     row('key.forgotten', { key: 'ada', details: { keyId: earlier } }),

@@ -1,4 +1,4 @@
-/** The security score: its range, its order, and the weights on the page. */
+/** Tests the security score's range and monotonicity, and that the docs list its weights. */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -9,13 +9,13 @@ const NAMES = Object.keys(WEIGHTS) as (keyof Posture)[];
 const BEST = Object.fromEntries(NAMES.map((name) => [name, 0])) as unknown as Posture;
 
 describe('the security score', () => {
-  it('is 100 without a weakness, and 0 with all of them', () => {
+  it('is 100 with no weaknesses, and 0 with all of them', () => {
     expect(scoreOf(BEST)).toEqual({ score: 100, findings: [] });
     const worst = Object.fromEntries(NAMES.map((name) => [name, 1e6])) as unknown as Posture;
     expect(scoreOf(worst).score).toBe(0);
   });
 
-  it('never rises when anything gets worse, and tells what each remedy brings', () => {
+  it('never rises when an input gets worse, and reports the points that each remedy gains', () => {
     const random = testRandom('posture');
     for (let i = 0; i < 500; i++) {
       const values = [...random.bytes(NAMES.length)].map((byte) => byte % 7);
@@ -31,7 +31,7 @@ describe('the security score', () => {
     }
   });
 
-  it('has its weights on the page', () => {
+  it('has the weights that docs/audit.md lists', () => {
     const page = readFileSync(join(resolve(import.meta.dirname, '../..'), 'docs/audit.md'), 'utf8');
     const rows = NAMES.map(
       (name) => `| \`${name}\` | ${WEIGHTS[name].each} | ${WEIGHTS[name].max} |`,

@@ -1,4 +1,4 @@
-/** The audit rows of requests with tokens: refusals, and reads while `audit.reads` is on. */
+/** Tests the audit rows for requests with tokens: refusals, and reads while `audit.reads` is on. */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { READ_ROUTES } from '../../src/api/read-acts.ts';
@@ -24,7 +24,7 @@ beforeEach(() => {
   h.auditsReads = false;
 });
 
-describe('a refused request names its key', () => {
+describe('the row for a refused request names its key', () => {
   const body = { key: 'release', message: 'sesame', encoding: 'utf8' };
   const octets = { headers: { 'content-type': 'application/octet-stream' }, body: 'sesame' };
 
@@ -57,7 +57,7 @@ describe('a refused request names its key', () => {
     expect(h.acts).toMatchObject([failure, failure]);
   });
 
-  it('unless its body never comes, and is refused all the same', async () => {
+  it('unless the body never arrives, in which case the request is still refused', async () => {
     const socket = connect(h.port, '127.0.0.1');
     const head = [
       'POST /v1/sign HTTP/1.1',
@@ -74,7 +74,7 @@ describe('a refused request names its key', () => {
   });
 });
 
-it('a refused write names its address', async () => {
+it('the row for a refused write names its address', async () => {
   await h.call(['DELETE', `/v1/records?address=${ADDRESS}`], reader);
   expect(h.acts).toMatchObject([{ action: 'record.delete', address: ADDRESS, outcome: 'refused' }]);
 });
@@ -86,7 +86,7 @@ describe('a read', () => {
   };
 
   it.each(Object.entries(READ_ROUTES))(
-    'of %s has a row %s if the setting is on',
+    'of %s is audited as %s if the setting is on',
     async (route, action) => {
       const path = pathOf(route);
       await h.call(['GET', path], reader);
@@ -104,7 +104,7 @@ describe('a read', () => {
     },
   );
 
-  it('has the version that it returned or its error, and never the content', async () => {
+  it('is audited with the version returned or the error, but never the content', async () => {
     h.auditsReads = true;
     const get = () => h.call(['GET', pathOf('GET /v1/records/get')], reader);
     const { get: original } = h.node;
@@ -125,7 +125,7 @@ describe('a read', () => {
     ]);
   });
 
-  it('is covered on every route of records, and on every route inside a session', () => {
+  it('is audited on every record route and every route within a session', () => {
     const reading = Object.keys(ROUTE_BUDGETS).filter((name) =>
       /^GET \/v1\/(?:records|sessions\/:id\/)/.test(name),
     );

@@ -1,4 +1,4 @@
-/** Audit logs on stores in memory, with members that remember their seals. */
+/** Test helpers: audit logs on in-memory stores, with members that act as witnesses. */
 
 import { AuditLog, type AuditLogOptions } from '../../src/audit/audit-log.ts';
 import type { KeyDirectory, KeyIdentity } from '../../src/audit/key-references.ts';
@@ -21,7 +21,7 @@ export const act = (action: string, more: Partial<AuditEvent> = {}): AuditEvent 
   ...more,
 });
 
-/** @param sessions the key of each session, by its id. */
+/** @param sessions the key of each session, by session id. */
 export const directoryOf = (
   keys: readonly KeyIdentity[] = [],
   sessions: Readonly<Record<string, KeyIdentity>> = {},
@@ -31,7 +31,7 @@ export const directoryOf = (
   ofSession: (id) => Object.entries(sessions).find(([sid]) => sid.startsWith(id))?.[1],
 });
 
-/** The store of one host, and what opens its log again after a crash or a stop. */
+/** One host's store, on which the log can be reopened after a crash or a stop. */
 export class AuditHost {
   readonly map = new Map<string, Uint8Array>();
   readonly clock: TestClock;
@@ -39,7 +39,7 @@ export class AuditHost {
   readonly seals: Uint8Array[] = [];
   readonly witness: Witness;
   isFull = false;
-  /** Called before each write, and whenever rows are looked for. */
+  /** Called before each write and each scan. */
   busy: () => void = () => {};
 
   constructor(signer: Signer, net = new MemoryNet(), clock = testClock()) {
@@ -75,7 +75,7 @@ export class AuditHost {
     return new AuditReader({ kv, clusterId: CLUSTER, signer, clock, log, witness, keys });
   }
 
-  /** Tells another member all seals, a minute apart. */
+  /** Sends all checkpoints to another member, one minute apart. */
   async tell(other: AuditHost): Promise<void> {
     for (const seal of this.seals) {
       this.witness.broadcast(seal);
@@ -103,13 +103,13 @@ export class AuditHost {
   }
 }
 
-/** What has been asked for is written by then. */
+/** Waits until all appended events have been written. */
 export const settle = async ({ clock }: AuditHost): Promise<void> => {
   clock.advance(20);
   for (let i = 0; i < 50; i++) await Promise.resolve();
 };
 
-/** Messages between hosts of the test have arrived, and so have their answers. */
+/** Waits until all requests between the test hosts, and their responses, have arrived. */
 export const delivered = async (): Promise<void> => {
   for (let i = 0; i < 10; i++) await new Promise((done) => setImmediate(done));
 };

@@ -59,8 +59,8 @@ async function duringPartition(writes: () => Promise<unknown>): Promise<void> {
   await node.lan.settle();
 }
 
-const remove = ({ writing }: TestHost) =>
-  writing.write(parseSeries(PAGE), { pin: null, size: 0, type: 'application/octet-stream' });
+const remove = ({ writer }: TestHost) =>
+  writer.write(parseSeries(PAGE), { pin: null, size: 0, type: 'application/octet-stream' });
 
 async function conflict(): Promise<void> {
   await putText(a, page());

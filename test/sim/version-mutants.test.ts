@@ -1,4 +1,4 @@
-/** The simulator of versions finds what it is there for. */
+/** Mutation tests: the version simulator must detect each planted bug. */
 import { describe, expect, it } from 'vitest';
 import { runMutant } from './mutate.ts';
 import { VERSION_MUTANTS } from './versions/mutants.ts';

@@ -1,10 +1,10 @@
-/** Whole clusters that keep versions, under the first 200 seeds of faults; see versions/run.ts. */
+/** Runs the deterministic simulator of version replication on its first 200 seeds. */
 import { expect, it } from 'vitest';
 import { simulate, versionsHold } from './campaigns.ts';
 
-it('keeps A1, A2, A5, A8 and A9 under 200 seeds', () => versionsHold({ from: 1, seeds: 200 }));
+it('upholds A1, A2, A5, A8 and A9 for 200 seeds', () => versionsHold({ from: 1, seeds: 200 }));
 
-it('repeats a seed exactly', async () => {
+it('is deterministic for a given seed', async () => {
   const flags = ['--seeds', '1', '--from', '3', '--trace'];
   const [first, second] = await Promise.all([
     simulate('versions', flags),

@@ -1,4 +1,7 @@
-/** A store is created with a new identity only; a missing one is never replaced by an empty one. */
+/**
+ * Tests that a store is created only with a new identity, and that a missing store is never
+ * replaced with an empty one.
+ */
 import {
   mkdtemp,
   readdir,
@@ -44,7 +47,7 @@ async function files(): Promise<NodeFiles> {
   return { paths, key, genesis, invitation: await loadInvitation(paths) };
 }
 
-/** Opens the store as a start does, and counts the run. */
+/** Opens the store as the daemon does at startup, and returns the run number. */
 async function run(hasPassphrase = false): Promise<number> {
   const store = await openNodeStore(await files(), hasPassphrase);
   try {
@@ -54,7 +57,7 @@ async function run(hasPassphrase = false): Promise<number> {
   }
 }
 
-/** Names, sizes, times and content of everything below a folder. */
+/** Returns the names, sizes, times and contents of all files under a directory. */
 async function snapshot(folder: string): Promise<unknown[]> {
   const found: unknown[] = [];
   for (const name of (await readdir(folder, { recursive: true })).sort()) {
@@ -67,23 +70,26 @@ async function snapshot(folder: string): Promise<unknown[]> {
 }
 
 describe('init and join', () => {
-  it('make the store, and the identity last', async () => {
+  it('create the store first and the identity last', async () => {
     await init();
     expect((await readdir(dir)).sort()).toEqual(['db', 'format', 'genesis.cbor', 'identity.key']);
     expect(await run(true)).toBe(1);
   });
 
-  it.each(['store', 'genesis'])('after a crash behind the %s, init begins anew', async (last) => {
-    const first = await init();
-    await rm(inDir('identity.key'));
-    if (last === 'store') await rm(inDir('genesis.cbor'));
-    const second = await init();
-    expect(second.created).toBe(true);
-    expect(second.clusterId).not.toBe(first.clusterId);
-    expect((await files()).genesis.founder).toBe(second.peerId);
-  });
+  it.each(['store', 'genesis'])(
+    'start over after a crash that followed writing the %s',
+    async (last) => {
+      const first = await init();
+      await rm(inDir('identity.key'));
+      if (last === 'store') await rm(inDir('genesis.cbor'));
+      const second = await init();
+      expect(second.created).toBe(true);
+      expect(second.clusterId).not.toBe(first.clusterId);
+      expect((await files()).genesis.founder).toBe(second.peerId);
+    },
+  );
 
-  it('do not take the store of a node whose identity is missing', async () => {
+  it('refuse to reuse the store of a node whose identity is missing', async () => {
     await init();
     await run();
     await rename(inDir('identity.key'), inDir('elsewhere'));
@@ -94,7 +100,7 @@ describe('init and join', () => {
     expect(await run()).toBe(2);
   });
 
-  it('that fail halfway leave none, also for another cluster', async () => {
+  it('leave no node behind if they fail halfway, so another cluster can be used', async () => {
     const text = await invitationTo('home');
     const broken = createNode(dataDirPaths(dir), async () => {
       await acceptInvitation(dataDirPaths(dir), text);
@@ -105,7 +111,7 @@ describe('init and join', () => {
     expect((await files()).invitation).toBeUndefined();
   });
 
-  it('at the same time leave one whole node', async () => {
+  it('leave exactly one complete node when run concurrently', async () => {
     const text = await invitationTo('home');
     const both = [
       initNode(dir, 'lab', 'host1'),
@@ -119,7 +125,7 @@ describe('init and join', () => {
     else expect(genesis.name).toBe('home');
   });
 
-  it('keep each other out until the identity is written', async () => {
+  it('exclude each other until the identity is written', async () => {
     const paths = dataDirPaths(dir);
     const { peerId } = await createNode(paths, async (founder) => {
       await expect(init()).rejects.toMatchObject({ code: 'STORE_LOCKED' });
@@ -128,7 +134,7 @@ describe('init and join', () => {
     expect((await files()).genesis).toMatchObject({ name: 'den', founder: peerId });
   });
 
-  it('on an existing identity create nothing', async () => {
+  it('change nothing if the identity already exists', async () => {
     await init();
     const before = await snapshot(dir);
     expect((await init()).created).toBe(false);
@@ -136,7 +142,7 @@ describe('init and join', () => {
   });
 });
 
-describe('a start', () => {
+describe('starting the daemon', () => {
   it.each([
     ['without `CURRENT`', () => rm(inDir('db/CURRENT')), 'STORE_MISSING'],
     ['without a store', () => rm(inDir('db'), { recursive: true }), 'STORE_MISSING'],
@@ -145,7 +151,7 @@ describe('a start', () => {
       () => writeFile(inDir('format'), `bzzz-data ${DATA_FORMAT + 1}\n`),
       'SCHEMA_TOO_NEW',
     ],
-  ])('%s is refused, with not one byte touched', async (_, damage, code) => {
+  ])('%s is refused without modifying any file', async (_, damage, code) => {
     await init();
     await run();
     await writeFile(inDir('share.key'), 'the first start made it');
@@ -158,7 +164,7 @@ describe('a start', () => {
     expect(await snapshot(dir)).toEqual(before);
   });
 
-  it('on a damaged store says so, and keeps it', async () => {
+  it('on a corrupt store reports the corruption and keeps the files', async () => {
     await init();
     await run();
     const names = await readdir(inDir('db'));
@@ -170,7 +176,7 @@ describe('a start', () => {
     expect(await readdir(inDir('db'))).toEqual(expect.arrayContaining(names.slice(0, 2)));
   });
 
-  it('of a directory that an earlier version prepared makes its store', async () => {
+  it('in a directory prepared by an earlier release creates the store', async () => {
     const old = async () => {
       for (const name of ['db', 'format']) await rm(inDir(name), { recursive: true });
     };
@@ -183,14 +189,14 @@ describe('a start', () => {
     await expect(run()).rejects.toMatchObject({ code: 'STORE_MISSING' });
   });
 
-  it('of a founder whose store has gone is refused, though its passphrase is unset', async () => {
+  it('is refused for a founder whose store is gone, even with the passphrase unset', async () => {
     await init();
     await run(true);
     await rm(inDir('db'), { recursive: true });
     await expect(run()).rejects.toMatchObject({ code: 'STORE_MISSING' });
   });
 
-  it('of a host that is still to be admitted makes its store too', async () => {
+  it('creates the store for a host that has not been admitted yet', async () => {
     await joinNode(dir, await invitationTo('lab'));
     await rm(inDir('db'), { recursive: true });
     expect(await run(true)).toBe(1);
@@ -200,8 +206,8 @@ describe('a start', () => {
   });
 });
 
-describe('the store itself', () => {
-  it('is not made over rows whose head is missing', async () => {
+describe('the store', () => {
+  it('is not created over data files that lack their CURRENT file', async () => {
     const store = await openStore(inDir('db'), 'create');
     await store.root.put('a', Uint8Array.of(1), { sync: true });
     await store.close();

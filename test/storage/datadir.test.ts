@@ -1,4 +1,7 @@
-/** The data directory: private under any umask, whole after a crash, loose modes refused. */
+/**
+ * Tests that the data directory is private under any umask, that writes are atomic, and that loose
+ * permissions are refused.
+ */
 import {
   chmod,
   mkdir,
@@ -38,21 +41,24 @@ const refusal = (work: Promise<unknown>): Promise<BzzzError> =>
 const modeOf = async (path: string): Promise<number> => (await stat(path)).mode & 0o777;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-describe('the directory', () => {
-  it.each([0o000, 0o077, 0o277])('is 0700 and its files 0600 under umask %o', async (umask) => {
-    const before = process.umask(umask);
-    try {
-      const paths = await prepareDataDir(join(root, 'a'));
-      await writePrivateFile(paths.config, bytes('x'), 'create');
-      expect(await modeOf(paths.dir)).toBe(0o700);
-      expect(await modeOf(paths.config)).toBe(0o600);
-    } finally {
-      process.umask(before);
-    }
-  });
+describe('the data directory', () => {
+  it.each([0o000, 0o077, 0o277])(
+    'has mode 0700, and its files 0600, under umask %o',
+    async (umask) => {
+      const before = process.umask(umask);
+      try {
+        const paths = await prepareDataDir(join(root, 'a'));
+        await writePrivateFile(paths.config, bytes('x'), 'create');
+        expect(await modeOf(paths.dir)).toBe(0o700);
+        expect(await modeOf(paths.config)).toBe(0o600);
+      } finally {
+        process.umask(before);
+      }
+    },
+  );
 
   it.each([0o750, 0o701, 0o770, 0o755])(
-    'with mode %o is refused and left as it is',
+    'with mode %o is refused and left unchanged',
     async (mode) => {
       const dir = join(root, 'loose');
       await mkdir(dir);
@@ -68,7 +74,7 @@ describe('the directory', () => {
     },
   );
 
-  it('may be a link to a private one', async () => {
+  it('may be a symbolic link to a private directory', async () => {
     await mkdir(join(root, 'real'), { mode: 0o700 });
     await symlink('real', join(root, 'link'));
     const paths = await prepareDataDir(join(root, 'link'));
@@ -79,7 +85,7 @@ describe('the directory', () => {
     expect(error).toMatchObject({ code: 'LOOSE_PERMISSIONS' });
   });
 
-  it('that is a file, or a link to none, is refused', async () => {
+  it('is refused if it is a file or a dangling link', async () => {
     await writeFile(join(root, 'file'), '');
     await symlink('nowhere', join(root, 'link'));
     for (const name of ['file', 'link']) {
@@ -89,7 +95,7 @@ describe('the directory', () => {
     }
   });
 
-  it('of another user is refused', async ({ skip }) => {
+  it('is refused if another user owns it', async ({ skip }) => {
     if (process.getuid?.() !== 0) {
       console.warn('skipped: only root can give a directory away');
       skip();
@@ -120,7 +126,7 @@ describe('private files', () => {
     expect(error.message).not.toContain('secret');
   });
 
-  it('that are links, directories or too large are refused; a missing one is none', async () => {
+  it('are refused if they are links, directories or too large, and undefined if missing', async () => {
     await writeFile(join(root, 'f'), 'x'.repeat(11), { mode: 0o600 });
     await symlink(join(root, 'f'), join(root, 'link'));
     await mkdir(join(root, 'd'), { mode: 0o700 });
@@ -132,7 +138,7 @@ describe('private files', () => {
     expect(await readPrivateFile(join(root, 'none'), 10)).toBeUndefined();
   });
 
-  it('are created once, replaced whole, and leave nothing beside them', async () => {
+  it('are created only once, replaced atomically, and leave no temporary files', async () => {
     const path = join(root, 'f');
     await writePrivateFile(path, bytes('one'), 'create');
     expect(await refusal(writePrivateFile(path, bytes('two'), 'create'))).toMatchObject({
@@ -147,7 +153,7 @@ describe('private files', () => {
     expect(await readdir(root)).toEqual([]);
   });
 
-  it('one of many concurrent creators wins, and its content is whole', async () => {
+  it('can be created by only one of many concurrent writers, whose content is complete', async () => {
     const path = join(root, 'f');
     const texts = Array.from({ length: 8 }, (_, i) => String(i).repeat(1_000));
     const done = await Promise.allSettled(
@@ -159,7 +165,7 @@ describe('private files', () => {
     expect(await readdir(root)).toEqual(['f']);
   });
 
-  it('temporary files of a crashed run do not stand in the way', async () => {
+  it('can be written despite temporary files left by a crash', async () => {
     const path = join(root, 'f');
     for (let i = 0; i < 100; i++) await writeFile(`${path}.${process.pid}-${i}.tmp`, 'half');
     await writePrivateFile(path, bytes('whole'), 'create');
@@ -167,8 +173,8 @@ describe('private files', () => {
   });
 });
 
-describe('the cluster of a directory', () => {
-  it('is founded once; the same name again changes nothing, another is refused', async () => {
+describe('the cluster of a data directory', () => {
+  it('is created once: the same name again is a no-op, and another name is refused', async () => {
     const paths = await prepareDataDir(join(root, 'n'));
     const founder = peerIdOf(await newIdentity());
     const founding = { cluster: 'lab', founder, founderName: 'host1' };
@@ -182,7 +188,7 @@ describe('the cluster of a directory', () => {
     expect((await loadGenesis(paths))?.clusterId).toBe(first.genesis.clusterId);
   });
 
-  it('with an altered genesis is refused', async () => {
+  it('is refused if its genesis is corrupt', async () => {
     const paths = await prepareDataDir(join(root, 'n'));
     const founder = peerIdOf(await newIdentity());
     await createCluster(paths, { cluster: 'lab', founder, founderName: 'h' });

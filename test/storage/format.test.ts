@@ -1,4 +1,4 @@
-/** Data formats: a newer one is refused, an older one is migrated. */
+/** Tests data format versions: a newer format is refused, and an older one is migrated. */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(root, { recursive: true, force: true }));
 
-/** Marks every key that it finds, and counts how often. */
+/** A migration that marks every key with the number of times that it has run. */
 const marking: Migration = {
   to: DATA_FORMAT,
   async changes(store) {
@@ -33,12 +33,12 @@ const marking: Migration = {
 };
 const times = async (store: KeyValue) => (await store.sub('marks').get('times'))?.[0] ?? 0;
 
-/** Does the same as version 0.1.0 at its start. */
+/** Simulates the start of release 0.1.0, which only increments the run counter. */
 const runOld = async (store: KeyValue) =>
   store.put('node!boot', encode((await lastRun(store)) + 1));
 
-describe('a run', () => {
-  it('has a number of its own, over restarts of the database', async () => {
+describe('the run counter', () => {
+  it('gives each run a new number across database restarts', async () => {
     for (const run of [1, 2, 3]) {
       const store = await openStore(join(root, 'db'), 'create');
       expect(await beginRun(store.root, file)).toBe(run);
@@ -46,7 +46,7 @@ describe('a run', () => {
     }
   });
 
-  it('is synced, with its migration in the same batch', async () => {
+  it('is fsynced in the same batch as the migration', async () => {
     const store = memoryKeyValue();
     const batches: { keys: string[]; options: unknown }[] = [];
     const spy: KeyValue = {
@@ -62,7 +62,7 @@ describe('a run', () => {
     expect(batches).toEqual([{ keys, options: { sync: true } }]);
   });
 
-  it('is not counted from anew when its number was altered', async () => {
+  it('is not reset if it is corrupt', async () => {
     const store = memoryKeyValue();
     await store.put('node!boot', Uint8Array.of(0x61, 0x61));
     await expect(beginRun(store, file)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
@@ -70,7 +70,7 @@ describe('a run', () => {
 });
 
 describe('a migration', () => {
-  it('runs once, and again after an earlier version ran in between', async () => {
+  it('runs once, and again if an earlier release ran in between', async () => {
     const store = memoryKeyValue();
     await runOld(store);
     await store.put('keys!a', Uint8Array.of(0));
@@ -84,7 +84,7 @@ describe('a migration', () => {
     expect(await store.get('marks!b')).toEqual(Uint8Array.of(1));
   });
 
-  it('that fails changes nothing, and is tried again at the next start', async () => {
+  it('that fails changes nothing, and is retried at the next start', async () => {
     const store = memoryKeyValue();
     const broken: Migration = { to: DATA_FORMAT, changes: () => Promise.reject(new Error('disk')) };
     await expect(beginRun(store, file, [marking, broken])).rejects.toThrow('disk');
@@ -94,14 +94,14 @@ describe('a migration', () => {
   });
 });
 
-it('has a row for the newest format in docs/data.md', async () => {
+it('to the newest format is documented in docs/data.md', async () => {
   const page = await readFile(join(import.meta.dirname, '../../docs/data.md'), 'utf8');
   const formats = [...page.matchAll(/^\| (\d+) \|/gm)].map(([, format]) => Number(format));
   expect(formats.at(-1)).toBe(DATA_FORMAT);
 });
 
 describe('a newer format', () => {
-  it('in the store counts, whatever the file says', async () => {
+  it('in the store is refused, regardless of the format file', async () => {
     const store = memoryKeyValue();
     await store.put('node!format', encode({ v: DATA_FORMAT + 1, boot: 0, more: true }));
     await expect(beginRun(store, file)).rejects.toMatchObject({ code: 'SCHEMA_TOO_NEW' });
@@ -113,7 +113,7 @@ describe('a newer format', () => {
     [`bzzz-data ${DATA_FORMAT + 1} compressed\n`, 'SCHEMA_TOO_NEW'],
     ['', 'DISK_FAILED'],
     ['bzzz-data two\n', 'DISK_FAILED'],
-  ])('in the file, %j, is refused before the store is opened', async (text, code) => {
+  ])('in the format file (%j) is refused before the store is opened', async (text, code) => {
     await writeFile(file, text);
     await expect(openStore(join(root, 'db'), 'create')).rejects.toMatchObject({ code });
   });

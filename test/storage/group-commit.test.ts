@@ -1,4 +1,4 @@
-/** Group commit with a database that can be blocked, and that refuses some keys. */
+/** Tests group commit against a fake database that can block, and that rejects certain keys. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { commitInGroups } from '../../src/storage/group-commit.ts';
 import type { Database } from '../../src/storage/reopen-after-failure.ts';
@@ -8,7 +8,7 @@ interface Change {
   readonly key: string;
 }
 
-/** Records the groups that it receives; each waits for `release`. */
+/** Records each batch, and blocks it until `release` is called. */
 class SlowDatabase {
   readonly groups: { readonly keys: string; readonly sync: boolean | undefined }[] = [];
   readonly #held: (() => void)[] = [];
@@ -39,7 +39,7 @@ const settledBy = async (work: Promise<unknown>): Promise<boolean> =>
   Promise.race([work.then(() => true), Promise.resolve().then(() => false)]);
 
 describe('writes', () => {
-  it('of one turn are one group, and those that come meanwhile the next', async () => {
+  it('in the same tick form one group, and those that arrive during its commit form the next', async () => {
     const first = [db.put('a', bytes), db.put('b', bytes), db.del('c')];
     await Promise.resolve();
     const second = [db.put('d', bytes), db.batch([{ type: 'del', key: 'e' }])];
@@ -53,7 +53,7 @@ describe('writes', () => {
     expect(slow.groups).toHaveLength(2);
   });
 
-  it('reach the disk before they are acknowledged when one of the group asks for it', async () => {
+  it('are all fsynced before they are acknowledged if any write in the group asks for it', async () => {
     const both = [db.put('a', bytes), db.put('b', bytes, { sync: true })];
     await Promise.resolve();
     expect(slow.groups).toEqual([{ keys: 'a b', sync: true }]);
@@ -67,7 +67,7 @@ describe('writes', () => {
     await after;
   });
 
-  it('of one key in one group: the last counts', async () => {
+  it('to the same key in one group keep only the last', async () => {
     const all = [db.put('a', bytes), db.del('a'), db.put('b', bytes), db.put('a', bytes)];
     await Promise.resolve();
     expect(slow.groups[0]?.keys).toBe('a b');
@@ -75,7 +75,7 @@ describe('writes', () => {
     await Promise.all(all);
   });
 
-  it('have a verdict of their own when their group fails', async () => {
+  it('are retried individually if their group fails', async () => {
     const good = [db.put('a', bytes), db.put('c', bytes)];
     const bad = db.put('bad', bytes).catch((error: Error) => error.message);
     await Promise.resolve();
@@ -85,7 +85,7 @@ describe('writes', () => {
     expect(slow.groups.map(({ keys }) => keys)).toEqual(['a c bad', 'a', 'c', 'bad']);
   });
 
-  it('are waited for by who closes the database', async () => {
+  it('can be awaited before the database is closed', async () => {
     const write = db.put('a', bytes);
     const over = idle();
     expect(await settledBy(over)).toBe(false);

@@ -1,4 +1,4 @@
-/** The identity is made once and kept. */
+/** Tests creating and loading the node's identity key. */
 import { chmod, mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ const create = async () => {
 };
 
 describe('the identity', () => {
-  it('is an Ed25519 key of mode 0600, the same on every load', async () => {
+  it('is an Ed25519 key with mode 0600, and is the same on every load', async () => {
     expect(await loadIdentity(paths)).toBeUndefined();
     const made = await create();
     const loaded = await loadIdentity(paths);
@@ -37,7 +37,7 @@ describe('the identity', () => {
     expect((await loadIdentity(paths))?.raw).toEqual(first.raw);
   });
 
-  it('that others may read is refused', async () => {
+  it('is refused if other users can read it', async () => {
     await create();
     await chmod(paths.identityKey, 0o640);
     await expect(loadIdentity(paths)).rejects.toMatchObject({ code: 'LOOSE_PERMISSIONS' });

@@ -1,4 +1,4 @@
-/** The reason of a failed start, which `bzzz doctor` reads. */
+/** Tests the saved reason for a failed start, which `bzzz doctor` reads. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { lastFailure, saveFailure } from '../../src/storage/last-failure.ts';
 
-it('is read back however long it is, and without invitations', async () => {
+it('a saved failure of any length can be read back, with invitations redacted', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'bzzz-failure-'));
   try {
     const settings = Array.from({ length: 200 }, (_, i) => `setting ${i} is bad`).join('; ');

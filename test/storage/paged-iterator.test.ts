@@ -1,4 +1,4 @@
-/** An iteration over the store continues when the database is reopened meanwhile. */
+/** Tests the paged iterators, which survive a reopening of the database. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -23,14 +23,14 @@ afterEach(async () => {
   await rm(root, { recursive: true, force: true });
 });
 
-describe('a pass over the store', () => {
-  it('has every row of its sublevel, in order, and none of another', async () => {
+describe('a scan of the store', () => {
+  it('yields every row of its namespace in order, and no others', async () => {
     const keys: string[] = [];
     for await (const [key] of store.root.sub('many').entries()) keys.push(key);
     expect(keys).toEqual(Array.from({ length: ROWS }, (_, i) => name(i)));
   });
 
-  it('goes on after the database was opened anew', async () => {
+  it('continues after the database was reopened', async () => {
     const keys: string[] = [];
     for await (const [key] of store.root.sub('many').entries()) {
       keys.push(key);
@@ -41,7 +41,7 @@ describe('a pass over the store', () => {
     expect(keys).toHaveLength(ROWS);
   });
 
-  it('takes the limits of a range', async () => {
+  it('respects the bounds and the limit of a range', async () => {
     const keys: string[] = [];
     const range = { gt: `many!${name(3)}`, lt: `many!${name(9_000)}`, limit: 5_000 };
     for await (const [key] of store.db.iterator(range)) keys.push(key);
@@ -49,7 +49,7 @@ describe('a pass over the store', () => {
     expect([keys[0], keys.at(-1)]).toEqual([`many!${name(4)}`, `many!${name(5_003)}`]);
   });
 
-  it('gives keys or values alone as well, forwards and backwards', async () => {
+  it('can yield only keys or only values, in either direction', async () => {
     const range = { gte: `many!${name(0)}`, lte: 'next!a' };
     for (const reverse of [false, true]) {
       const [keys, values]: [string[], number[]] = [[], []];

@@ -1,4 +1,7 @@
-/** `key passphrase`: the shares get another lock, and a kill at any step loses none of them. */
+/**
+ * Tests `bzzz key passphrase`, which changes the secret that protects the shares. A crash at any
+ * step must lose no share.
+ */
 import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -51,7 +54,10 @@ async function owner(dir: DataDirPaths) {
   return { clusterId: genesis.clusterId, self: peerIdOf(key) };
 }
 
-/** Opens the shares as a daemon does. @param file its passphrase file, if it has one. */
+/**
+ * Opens the shares as the daemon does.
+ * @param file the passphrase file, if any.
+ */
 async function start(file: string | undefined, dir = paths): Promise<Started> {
   const store = await openStore(dir.db, 'existing');
   try {
@@ -82,7 +88,7 @@ const run = (args: readonly string[], env: NodeJS.ProcessEnv = {}) =>
   inProcess(['key', 'passphrase', ...args], { home, env: { BZZZ_DATA_DIR: paths.dir, ...env } });
 
 describe('bzzz key passphrase', () => {
-  it('sets one, changes it, and takes it away', async () => {
+  it('sets, changes and removes a passphrase', async () => {
     const [first, second] = [await passphrase('first'), await passphrase('second')];
     const set = await run(['--file', first, '--json']);
     expect(set.code, set.stderr).toBe(0);
@@ -101,7 +107,7 @@ describe('bzzz key passphrase', () => {
     await expectShares(undefined);
   });
 
-  it('changes nothing without the present passphrase, on a running node, or when misused', async () => {
+  it('changes nothing with a wrong passphrase, a running daemon or invalid arguments', async () => {
     const [right, wrong] = [await passphrase('right'), await passphrase('wrong')];
     expect((await run([])).stderr).toContain('BAD_USAGE');
     expect((await run(['--none', '--file', right])).stderr).toContain('BAD_USAGE');
@@ -119,8 +125,8 @@ describe('bzzz key passphrase', () => {
   });
 });
 
-describe('a key that is stopped', () => {
-  /** What `key stop` leaves: the sealed share under another name. */
+describe('a stopped key', () => {
+  /** Simulates `key stop`, which moves the encrypted share to another row. */
   async function move(from: string, to: string, file?: string): Promise<void> {
     await using node = await start(file);
     const shares = node.store.root.sub('shares');
@@ -130,7 +136,7 @@ describe('a key that is stopped', () => {
     await shares.del(`${from}/${keyId}`);
   }
 
-  it('changes its lock with the others', async () => {
+  it('gets the new passphrase along with the other keys', async () => {
     await move('a', 's');
     const file = await passphrase('new');
     expect((await run(['--file', file])).code).toBe(0);
@@ -138,7 +144,7 @@ describe('a key that is stopped', () => {
     await expectShares(file);
   });
 
-  it('binds its host to the lock that it has', async () => {
+  it("still requires the host's current passphrase or key file", async () => {
     await move('a', 's');
     {
       await using node = await start(undefined);
@@ -151,7 +157,7 @@ describe('a key that is stopped', () => {
   });
 });
 
-it('a host without a share takes a passphrase, or goes without, by the setting alone', async () => {
+it('a host without shares adds or removes a passphrase just by changing the setting', async () => {
   {
     await using node = await start(undefined);
     await node.keystore.dropActive(keyId);
@@ -165,8 +171,8 @@ it('a host without a share takes a passphrase, or goes without, by the setting a
   }
 });
 
-describe('a kill', () => {
-  /** Everything that a change of the lock does outside of its own memory, up to the kill. */
+describe('a crash', () => {
+  /** Changes the passphrase, and crashes at the given I/O step. */
   async function changeUntil(step: number, dir: DataDirPaths, file: string): Promise<boolean> {
     const store = await openStore(dir.db, 'existing');
     let steps = 0;
@@ -198,7 +204,7 @@ describe('a kill', () => {
     }
   }
 
-  it('at any step leaves one lock that opens every share, and the next start tidies up', async () => {
+  it('at any step leaves one secret that opens every share, and the next start cleans up', async () => {
     const file = await passphrase('new');
     const oldKey = await readFile(paths.shareKey);
     const locks: string[] = [];
@@ -223,7 +229,7 @@ describe('a kill', () => {
       await using node = await start(file, dir);
       expect(await node.store.root.sub('shares').get('sweep')).toBeUndefined();
     }
-    // Reads both files, writes once, sweeps, forgets the note.
+    // The steps: read both files, write once, compact, and clear the marker.
     expect(locks).toEqual(['old', 'old', 'old', 'new', 'new', 'new']);
   });
 });

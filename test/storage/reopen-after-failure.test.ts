@@ -1,4 +1,7 @@
-/** Reopening after a failure, with a database that behaves as LevelDB does after a failed write. */
+/**
+ * Tests reopening the database after a failed write, against a fake that mimics LevelDB's torn
+ * write-ahead log.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,12 +16,12 @@ import { type TestClock, testClock } from '../support/world.ts';
 const folder = mkdtempSync(join(tmpdir(), 'bzzz-reopen-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Rows after a torn record are readable until the database is reopened, and lost then. */
+/** Rows written after a torn record are readable until the database is reopened, and then lost. */
 class TornDatabase {
   readonly log: string[] = [];
   opened = 1;
   closed = false;
-  /** Results of the next writes, in order; all later ones succeed. */
+  /** The outcomes of the next writes, in order. All later writes succeed. */
   readonly fates: (() => Promise<void>)[] = [];
   #torn = Number.POSITIVE_INFINITY;
 
@@ -60,8 +63,8 @@ beforeEach(() => {
 });
 const put = (key: string) => db.put(key, Uint8Array.of(1));
 
-describe('behind a failed write', () => {
-  it('the next one goes into a new log', async () => {
+describe('after a failed write', () => {
+  it('the next write goes to a new log', async () => {
     await put('a');
     raw.fates.push(full);
     await expect(put('b')).rejects.toMatchObject({ code: 'LEVEL_IO_ERROR' });
@@ -71,7 +74,7 @@ describe('behind a failed write', () => {
     expect(raw.log).toEqual(['a', 'c']);
   });
 
-  it('one that was under way is written once more: it may stand behind the torn record', async () => {
+  it('a concurrent write is repeated, because it may have landed after the torn record', async () => {
     let release = (): void => {};
     const slow = new Promise<void>((resolve) => {
       release = resolve;
@@ -85,7 +88,7 @@ describe('behind a failed write', () => {
     expect(raw.log).toEqual(['slow']);
   });
 
-  it('many at once open it anew once, and none is lost', async () => {
+  it('many concurrent writes reopen the database once, and none is lost', async () => {
     raw.fates.push(full);
     await expect(put('b')).rejects.toThrow('no space left');
     await Promise.all(['c', 'd', 'e', 'f'].map(put));
@@ -94,7 +97,7 @@ describe('behind a failed write', () => {
     expect([...raw.log].sort()).toEqual(['c', 'd', 'e', 'f']);
   });
 
-  it('opening is not tried more than once a second, nor where no room is', async () => {
+  it('reopening is attempted at most once a second, and only if there is free space', async () => {
     raw.fates.push(full, full);
     await expect(put('b')).rejects.toThrow('no space left');
     await expect(put('c')).rejects.toThrow('no space left');
@@ -111,11 +114,11 @@ describe('behind a failed write', () => {
     await expect(other.put('a', Uint8Array.of(1))).rejects.toThrow('no space left');
     await expect(other.put('b', Uint8Array.of(1))).rejects.toMatchObject({ code: 'DISK_FAILED' });
     expect(nowhere.opened).toBe(1);
-    // What was there can be read all the same.
+    // Reads keep working.
     expect(await other.get('a')).toBeUndefined();
   });
 
-  it('names the reason until a write succeeds again', async () => {
+  it('the error is reported until a write succeeds again', async () => {
     expect(guard.writeError()).toBeUndefined();
     raw.fates.push(full);
     await expect(put('b')).rejects.toThrow('no space left');
@@ -124,7 +127,7 @@ describe('behind a failed write', () => {
     expect(guard.writeError()).toBeUndefined();
   });
 
-  it('an error of the caller changes nothing', async () => {
+  it('that was only a usage error, the database is not reopened', async () => {
     raw.closed = true;
     await expect(put('a')).rejects.toMatchObject({ code: 'LEVEL_DATABASE_NOT_OPEN' });
     raw.closed = false;

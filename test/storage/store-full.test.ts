@@ -1,4 +1,7 @@
-/** A full or read-only disk: writes are refused, none is lost, and the store recovers (P5). */
+/**
+ * Tests the store on a full or read-only disk: writes are refused, none is lost, and the store
+ * recovers (P5).
+ */
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmdirSync, statfsSync, unlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -17,7 +20,7 @@ import { quietLogger } from '../support/world.ts';
 
 const reason = whyNoDisk();
 
-describe.skipIf(reason !== undefined)('a disk without room', () => {
+describe.skipIf(reason !== undefined)('a store on a full disk', () => {
   let folder: string;
   let store: Store;
   const ballast = () => join(folder, 'ballast');
@@ -45,7 +48,10 @@ describe.skipIf(reason !== undefined)('a disk without room', () => {
     const deps = { ...shared, self, members, journal, counters, clock: steadyClock };
     return new LocalRecords({ ...deps, guard: NOTHING_HELD });
   };
-  /** `count` records of up to 20 KB by eight writers at once. @returns how many were refused. */
+  /**
+   * Writes `count` records of up to 20 KB from eight concurrent writers.
+   * @returns how many were refused.
+   */
   async function write(
     records: LocalRecords,
     acknowledged: Map<string, Uint8Array>,
@@ -79,7 +85,7 @@ describe.skipIf(reason !== undefined)('a disk without room', () => {
   }
 
   it.each([0, 5_000, 65_536])(
-    'with %i bytes left refuses writes, keeps the reads, and takes writes again with room',
+    'with %i bytes left refuses writes, serves reads, and recovers once space is freed',
     async (leave) => {
       const acknowledged = new Map<string, Uint8Array>();
       let records = recordsOn(store);
@@ -101,7 +107,7 @@ describe.skipIf(reason !== undefined)('a disk without room', () => {
     },
   );
 
-  it('filled by the store itself is well again after something else made room', async () => {
+  it('recovers after filling the disk itself, once other files are removed', async () => {
     const acknowledged = new Map<string, Uint8Array>();
     const records = recordsOn(store);
     fill(12 * 1_048_576);
@@ -114,7 +120,7 @@ describe.skipIf(reason !== undefined)('a disk without room', () => {
     await readAll(records, acknowledged);
   });
 
-  it('that is read-only is refused at the start, and says so', async () => {
+  it('that is read-only fails to open with a clear error', async () => {
     const other = join(folder, 'other');
     mkdirSync(other);
     mountDisk(other, 'ro');

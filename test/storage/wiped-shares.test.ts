@@ -1,4 +1,4 @@
-/** No file of the store contains a destroyed share, whatever else the store contains. */
+/** Tests that no database file contains a share after it was destroyed. */
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,9 @@ import { openStore, type Store } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { quietLogger } from '../support/world.ts';
 
-/** Any run of 24 bytes has one of these pieces, which overlap by half. */
+/**
+ * Files are searched for windows of this size that overlap by half, so any 24-byte run is found.
+ */
 const WINDOW = 16;
 const keyId = '22'.repeat(32) as KeyId;
 const session = (n: number) => n.toString(16).padStart(64, '0') as SessionId;
@@ -23,7 +25,7 @@ const activeRow = `a/${keyId}`;
 let root: string;
 let store: Store;
 let keystore: Keystore;
-/** Every ciphertext in which the share was ever written, and the keys to them. */
+/** Every ciphertext of the share that was ever written, and the keys for them. */
 let written: Uint8Array[];
 
 beforeEach(async () => {
@@ -60,7 +62,7 @@ const note = async (row: string): Promise<void> => {
   written.push(wrappedKey, body);
 };
 
-/** Makes the share of an epoch as a session does. */
+/** Stores the share for an epoch, as a session does. */
 async function make(epoch: number): Promise<void> {
   const share = { index: 1, signingShare: systemRandom.bytes(32) };
   await keystore.putPending(
@@ -73,7 +75,9 @@ async function make(epoch: number): Promise<void> {
   await note(activeRow);
 }
 
-/** Other rows of a node, behind and before the shares, so that the store has several tables. */
+/**
+ * Writes other rows that sort before and after the shares, so that the store has several tables.
+ */
 async function fill(run: number): Promise<void> {
   for (let i = 0; i < 60; i++) {
     const ops = ['keys', 'sessions', 'zeta'].map((owner) => ({
@@ -85,7 +89,7 @@ async function fill(run: number): Promise<void> {
   }
 }
 
-/** Counts the written pieces that a file of the store contains. */
+/** Counts the windows of these ciphertexts that the store's files still contain. */
 async function left(ciphertexts: readonly Uint8Array[] = written): Promise<number> {
   const db = join(root, 'data/db');
   const files = await Promise.all((await readdir(db)).map((name) => readFile(join(db, name))));
@@ -105,14 +109,14 @@ const wipe = async (): Promise<void> => {
 };
 
 describe('a wiped share', () => {
-  it('that was written in this run is gone, its pending copy too', async () => {
+  it('that was written in this run is erased, including its pending copy', async () => {
     await make(0);
     expect(await left()).toBeGreaterThan(10);
     await wipe();
     expect(await left()).toBe(0);
   });
 
-  it('that was written in an earlier run is gone, and others stay', async () => {
+  it('that was written in an earlier run is erased, and other shares remain', async () => {
     await make(0);
     const other = { share: { index: 1, signingShare: new Uint8Array(32).fill(7) }, epoch: 0 };
     const stays = { ...other, attached: new Uint8Array(0) };
@@ -127,7 +131,7 @@ describe('a wiped share', () => {
     expect((await keystore.pending(session(99)))?.share).toEqual(other.share);
   });
 
-  it('is gone while somebody reads all records', async () => {
+  it('is erased even while a full scan is in progress', async () => {
     await make(0);
     await fill(0);
     const reader = store.root.entries()[Symbol.asyncIterator]();
@@ -137,7 +141,7 @@ describe('a wiped share', () => {
     await reader.return?.();
   });
 
-  it('of the epoch before goes when a new one takes its place', async () => {
+  it('of the previous epoch is erased when a new share replaces it', async () => {
     await make(0);
     const old = [...written];
     await restart();
@@ -147,9 +151,9 @@ describe('a wiped share', () => {
     expect((await keystore.share(keyId))?.epoch).toBe(1);
   });
 
-  it('goes at the next start when the daemon was killed before', async () => {
+  it('is erased at the next start if the daemon was killed first', async () => {
     await make(0);
-    // What stands on the disk between the deletion and the sweep.
+    // Simulate the state on disk between the deletion and the compaction.
     await store.root.sub('shares').batch(
       [
         { type: 'put', key: 'sweep', value: Uint8Array.of(1) },
@@ -166,7 +170,7 @@ describe('a wiped share', () => {
     expect(await store.root.sub('shares').get('sweep')).toBeUndefined();
   });
 
-  it('of an earlier version, which left it in the files, goes at the upgrade', async () => {
+  it('that an earlier release left in the files is erased on upgrade', async () => {
     await make(0);
     await store.root.sub('shares').del(activeRow, { sync: true });
     await restart();

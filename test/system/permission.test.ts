@@ -1,4 +1,7 @@
-/** The refusal of a path names the directory, the user and the permission. */
+/**
+ * Tests that a "permission denied" error is explained with the directory, the user and the missing
+ * permission.
+ */
 import { describe, expect, it } from 'vitest';
 import { denialFor } from '../../src/system/permission.ts';
 
@@ -6,7 +9,7 @@ const mine = { uid: 7, gid: 7, mode: 0o40_500 };
 const me = { uid: 7, groups: [7] };
 
 describe('a missing permission', () => {
-  it('is named with the user and the mode', () => {
+  it('is reported with the user and the mode', () => {
     expect(denialFor('/data', mine, 0o7, me)).toMatchObject({
       path: '/data',
       why: 'uid 7 may not write it: its mode is 500',
@@ -15,13 +18,13 @@ describe('a missing permission', () => {
     expect(closed?.why).toBe('uid 7 may not enter it: its mode is 000');
   });
 
-  it('leads to the owner where the directory is that of another user', () => {
+  it('names the owner if the directory belongs to another user', () => {
     const found = denialFor('/data', { ...mine, mode: 0o40_700 }, 0o1, { uid: 8, groups: [8] });
     expect(found?.why).toContain('its owner uid 7');
     expect(found?.hint).toContain('uid 7');
   });
 
-  it('counts the bits of the group, and none for root', () => {
+  it('takes group bits into account, and never applies to root', () => {
     const shared = { ...mine, mode: 0o40_710 };
     expect(denialFor('/data', shared, 0o1, { uid: 8, groups: [7] })).toBeUndefined();
     expect(denialFor('/data', mine, 0o7, { uid: 0, groups: [0] })).toBeUndefined();

@@ -1,3 +1,7 @@
+/**
+ * Tests running the operator's policy program, which approves or refuses signing requests, and the
+ * startup checks on its path.
+ */
 import { chmod, chown, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
@@ -38,7 +42,7 @@ const deps = { clock: steadyClock, log: quietLogger };
 const ask = async (body: string) => policyProgram(await program(body), deps)(question);
 
 describe('an external policy program', () => {
-  it('reads the question as JSON, and says yes with exit code 0', async () => {
+  it('reads the request as JSON, and approves with exit code 0', async () => {
     const heard = join(dir, 'heard');
     expect(await ask(`cat > ${heard}`)).toEqual({ ok: true });
     expect(JSON.parse(await readFile(heard, 'utf8'))).toEqual(question);
@@ -51,7 +55,7 @@ describe('an external policy program', () => {
     });
   });
 
-  it('says no with any other code; the first line of its errors is the reason', async () => {
+  it('refuses with any other exit code, and the first line of stderr is the reason', async () => {
     expect(await ask('echo "over the limit" >&2; echo more >&2; exit 1')).toEqual({
       ok: false,
       reason: 'over the limit',
@@ -60,7 +64,7 @@ describe('an external policy program', () => {
     expect(await ask('kill -9 $$')).toEqual({ ok: false, reason: 'it was ended by SIGKILL' });
   });
 
-  it('has its reason cut to 200 bytes without control characters, however much it says', async () => {
+  it('has its reason truncated to 200 bytes and stripped of control characters', async () => {
     const verdict = await ask(
       'printf "\\033[2Jna\\303\\257ve" >&2; yes é | head -c 100000 | tr -d "\\n" >&2; exit 1',
     );
@@ -69,7 +73,7 @@ describe('an external policy program', () => {
     expect(Buffer.byteLength(verdict.reason)).toBeLessThanOrEqual(200);
   });
 
-  it('runs with an empty environment and takes no part of ours', async () => {
+  it('runs with an empty environment', async () => {
     process.env.BZZZ_SECRET_CANARY = 'canary';
     const heard = join(dir, 'environment');
     expect(await ask(`env > ${heard}; pwd >> ${heard}`)).toEqual({ ok: true });
@@ -79,26 +83,26 @@ describe('an external policy program', () => {
     expect(seen.trim().split('\n').at(-1)).toBe('/');
   });
 
-  it('may decide without reading: a closed pipe ends nothing', async () => {
+  it('may exit without reading its input', async () => {
     expect(await ask('exec 0<&-; exit 0')).toEqual({ ok: true });
   });
 
-  it('is no after 2 s, and leaves no process behind', async () => {
+  it('counts as a refusal after 2 s, and leaves no process behind', async () => {
     const pidFile = join(dir, 'pid');
     const startedAt = steadyClock.now();
     expect(await ask(`sleep 60 & echo $! > ${pidFile}; wait`)).toEqual({
       ok: false,
       reason: 'no answer within 2000 ms',
     });
-    // Far below the minute that its child sleeps.
+    // Far less than the minute that its child sleeps.
     expect(steadyClock.now() - startedAt).toBeLessThan(20_000);
     const pid = Number(await readFile(pidFile, 'utf8'));
     const state = () => readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '(sleep) gone');
-    // A zombie that nobody has waited for is dead all the same.
+    // An unreaped zombie counts as dead.
     await expect.poll(state, { timeout: 10_000 }).toMatch(/\(sleep\) (gone|Z)/);
   });
 
-  /** Some end by themselves, when their last pipe closes. */
+  /** Kills a process group, which may already have exited after its last pipe closed. */
   const end = (group: number): void => {
     try {
       process.kill(group, 'SIGKILL');
@@ -107,7 +111,7 @@ describe('an external policy program', () => {
     }
   };
 
-  it('that became another user and cannot be killed: the verdict stands, the log says it once', async () => {
+  it('that cannot be killed still gives its decision, and this is logged once', async () => {
     const lines: string[] = [];
     const log = { ...quietLogger, warn: (_: object, text: string) => void lines.push(text) };
     const left: number[] = [];
@@ -130,12 +134,12 @@ describe('an external policy program', () => {
     }
   });
 
-  it('that is missing or cannot be run is a no', async () => {
+  it('that is missing or cannot be run counts as a refusal', async () => {
     const missing = await policyProgram(join(dir, 'none'), deps)(question);
     expect(missing).toMatchObject({ ok: false, reason: expect.stringContaining('cannot be run') });
   });
 
-  it('is refused at the start when it is no program, or others can change it', async () => {
+  it('is rejected at startup if it is not executable or other users can modify it', async () => {
     const path = await program('exit 0');
     await expect(checkPolicyProgram(path)).resolves.toBeUndefined();
     await chmod(path, 0o722);
@@ -155,7 +159,7 @@ describe('an external policy program', () => {
     ['#! none\n', /needs none/],
     ['#!/usr/bin/env no-such-program\n', /needs no-such-program/],
   ])(
-    'that begins with %j is refused at the start, as it could never run',
+    'that begins with %j is rejected at startup, because it could never run',
     async (text, message) => {
       const path = await program('');
       await writeFile(path, text);
@@ -178,7 +182,7 @@ describe('an external policy program', () => {
     await expect(checkPolicyProgram(path)).resolves.toBeUndefined();
   });
 
-  describe('in a folder', () => {
+  describe('in a directory', () => {
     let folder: string;
     let path: string;
     beforeEach(async () => {
@@ -190,10 +194,10 @@ describe('an external policy program', () => {
     const refused = { code: 'LOOSE_PERMISSIONS', message: expect.stringContaining('theirs') };
 
     it.each([
-      ['that all may write', 0o777, undefined, false],
-      ['where each may move only what is theirs', 0o1777, undefined, true],
-      ['of a group of people', 0o775, 1_000, false],
-      ['of a group of the system, as /usr/local on Debian', 0o2775, 50, true],
+      ['that is world-writable is refused', 0o777, undefined, false],
+      ['with the sticky bit is accepted', 0o1777, undefined, true],
+      ['that a user group can write to is refused', 0o775, 1_000, false],
+      ['that a system group can write to is accepted', 0o2775, 50, true],
     ])('%s', async (_name, mode, group, accepted) => {
       for (const place of [folder, join(folder, 'bin')]) {
         if (group !== undefined) {
@@ -207,7 +211,7 @@ describe('an external policy program', () => {
       }
     });
 
-    it('that a link leads to, or stands in, is looked at as well', async () => {
+    it('reached through a symbolic link is checked at both ends', async () => {
       const link = join(await mkdtemp(join(dir, 'link-')), 'policy');
       await symlink(`../${basename(folder)}/bin/policy`, link);
       await expect(checkPolicyProgram(link)).resolves.toBeUndefined();
@@ -218,7 +222,7 @@ describe('an external policy program', () => {
       await expect(checkPolicyProgram(link)).rejects.toMatchObject(refused);
     });
 
-    it('of a usual place is accepted', async () => {
+    it('such as /bin is accepted', async () => {
       await expect(checkPolicyProgram('/bin/sh')).resolves.toBeUndefined();
     });
   });

@@ -1,4 +1,4 @@
-/** A parent process for program.test.ts: runs shell scripts one after the other. */
+/** A parent process for program.test.ts, which runs shell scripts in sequence. */
 import { Program } from '../../src/system/program.ts';
 
 const { scripts, inputBytes, ...options } = JSON.parse(process.argv[2] ?? '');

@@ -1,3 +1,6 @@
+/**
+ * Tests spawning child processes: their standard streams, and that they never outlive their parent.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, globSync, readdirSync, readFileSync } from 'node:fs';
@@ -39,7 +42,7 @@ async function parent(plan: object) {
   return { child, dir, said, read, pids, closed: once(child, 'close') };
 }
 
-/** A command that notes its process id and stays for a while. */
+/** A command that records its process id and then sleeps. */
 const STAY = `sh -c 'echo $$ >> pids; exec sleep 60'`;
 
 describe('the standard streams of a program', () => {
@@ -58,7 +61,7 @@ describe('the standard streams of a program', () => {
     expect([exit.code, errors, Buffer.concat(output).equals(input)]).toEqual([0, 'e\n', true]);
   });
 
-  it('can be reopened when those of the parent are sockets', async () => {
+  it("can be reopened if the parent's streams are sockets", async () => {
     const script = 'cat /dev/stdin > /dev/stdout; echo error > /dev/stderr';
     const { child, said, closed } = await parent({ scripts: [script, script], leftovers: 'keep' });
     child.stdin.end('typed\n');
@@ -71,7 +74,7 @@ describe('the standard streams of a program', () => {
     expect(stdout.toString()).toMatch(/^pipe:/);
   });
 
-  it('do not end early when the parent dies before all input is written', async () => {
+  it('do not signal end-of-file if the parent dies before all input is written', async () => {
     const script = `trap '' TERM; echo $$ >> pids; while kill -0 $PPID; do sleep 0.05; done
       cat > part && touch complete`;
     const { child, dir, pids, closed } = await parent({
@@ -87,7 +90,7 @@ describe('the standard streams of a program', () => {
   });
 });
 
-describe.concurrent('a program and its descendants end', () => {
+describe.concurrent('a program and its descendants are terminated', () => {
   const FAMILY = [
     `${STAY} &`,
     `setsid ${STAY} &`,
@@ -119,7 +122,7 @@ describe.concurrent('a program and its descendants end', () => {
   });
 });
 
-it('what an editor leaves running stays, and does not hold up the parent', async () => {
+it("with `leftovers: keep`, descendants keep running without blocking the parent's exit", async () => {
   const { pids, closed } = await parent({ scripts: [`${STAY} &`], leftovers: 'keep' });
   await closed;
   await expect.poll(pids, WAIT).toHaveLength(1);
@@ -144,7 +147,7 @@ it('captured output is limited in size and time', async () => {
   expect(exit.signal).toBe('SIGKILL');
 });
 
-it('no descriptor is left open, also if the program is missing or reads nothing', async () => {
+it('no descriptor is leaked, even if the program is missing or reads nothing', async () => {
   const count = (): number => readdirSync('/proc/self/fd').length;
   const options = { input: Buffer.alloc(1_000_000), leftovers: 'kill' } as const;
   const before = count();

@@ -1,4 +1,4 @@
-/** Timers of any length: Node would fire one of more than 24.8 days at once. */
+/** Tests timers longer than 24.8 days, which Node's `setTimeout` would fire immediately. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { systemClock } from '../../src/system/system.ts';
 
@@ -7,7 +7,7 @@ const DAY_MS = 24 * 3_600_000;
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-it('a timer of 60 days ends after 60 days', () => {
+it('a 60-day timer fires after 60 days', () => {
   const end = vi.fn();
   systemClock.after(60 * DAY_MS, end);
   vi.advanceTimersByTime(59.9 * DAY_MS);
@@ -16,7 +16,7 @@ it('a timer of 60 days ends after 60 days', () => {
   expect(end).toHaveBeenCalledOnce();
 });
 
-it('and can be cancelled in its second half', () => {
+it('a 60-day timer can be cancelled after 40 days', () => {
   const end = vi.fn();
   const cancel = systemClock.after(60 * DAY_MS, end);
   vi.advanceTimersByTime(40 * DAY_MS);

@@ -1,4 +1,4 @@
-/** Which of two versions came out first. */
+/** Tests the comparison of release version numbers. */
 import { expect, it } from 'vitest';
 import { isEarlier } from '../../src/system/version.ts';
 

@@ -39,10 +39,10 @@ describe('a concrete address', () => {
 
   test.each([
     ['no path', base, base],
-    ['a trailing slash goes', `${base}/`, base],
-    ['also after a path', `${base}/x/y/`, `${base}/x/y`],
-    ['also after a temporal', `${base}/*~2/`, `${base}/*~2`],
-    ['scheme and names go lower-case, the path keeps its case', 'UCXL://A:B@C:D/Xy', `${base}/Xy`],
+    ['drops a trailing slash', `${base}/`, base],
+    ['drops a trailing slash after a path', `${base}/x/y/`, `${base}/x/y`],
+    ['drops a trailing slash after a temporal', `${base}/*~2/`, `${base}/*~2`],
+    ['lower-cases the scheme and names, but not the path', 'UCXL://A:B@C:D/Xy', `${base}/Xy`],
     ['latest is omitted', `${base}/*^/x`, `${base}/x`],
     ['latest is omitted without a path', `${base}/*^`, base],
     ['%5E in latest', `${base}/*%5E/x`, `${base}/x`],
@@ -60,10 +60,10 @@ describe('a concrete address', () => {
     ['as of, year 0', `${base}/*@00000101T000000Z`, `${base}/*@00000101T000000Z`],
     ['pin', `${base}/*=${PIN}/x`, `${base}/*=${PIN}/x`],
     ['the query is sorted', `${base}/x?stale&siblings`, `${base}/x?siblings&stale`],
-    ['a flag may say true', `${base}?stale=true`, `${base}?stale`],
+    ['accepts =true on a flag', `${base}?stale=true`, `${base}?stale`],
     ['a query after a slash', `${base}/?stale`, `${base}?stale`],
-    ['the fragment stays', `${base}/x#a/b.c-d_E`, `${base}/x#a/b.c-d_E`],
-    ['an empty fragment goes', `${base}/x#`, `${base}/x`],
+    ['keeps the fragment', `${base}/x#a/b.c-d_E`, `${base}/x#a/b.c-d_E`],
+    ['drops an empty fragment', `${base}/x#`, `${base}/x`],
     ['names of 63 characters', `ucxl://${'a'.repeat(63)}:b@c:d`, `ucxl://${'a'.repeat(63)}:b@c:d`],
     ['names that begin with a digit', 'ucxl://0_:1-@2:3', 'ucxl://0_:1-@2:3'],
     ['segments of 128', `${base}/${'x'.repeat(128)}`, `${base}/${'x'.repeat(128)}`],
@@ -90,7 +90,7 @@ describe('a concrete address', () => {
 
 describe('the error for an invalid address reports the part, the position and what is allowed', () => {
   test.each([
-    ['nothing at all', '', 'scheme', 0],
+    ['an empty string', '', 'scheme', 0],
     ['another scheme', 'http://a:b@c:d', 'scheme', 0],
     ['one slash', 'ucxl:/a:b@c:d', 'scheme', 0],
     ['no task', 'ucxl://a:b@c', 'project', 12],
@@ -137,7 +137,7 @@ describe('the error for an invalid address reports the part, the position and wh
     ],
     ['a pin with padding bits', `${base}/*=${PIN.slice(0, -1)}v`, 'temporal', 15],
     ['a pin in capitals', `${base}/*=${PIN.toUpperCase()}`, 'temporal', 15],
-    ['a temporal behind the path', `${base}/x/~~1`, 'path', 17],
+    ['a temporal after the path', `${base}/x/~~1`, 'path', 17],
     ['two temporals', `${base}/*~1/*~2`, 'path', 19],
     ['..', `${base}/../x`, 'path', 15],
     ['.', `${base}/x/./y`, 'path', 17],
@@ -161,7 +161,7 @@ describe('the error for an invalid address reports the part, the position and wh
     ['a known parameter twice', `${base}?stale&stale`, 'query', 21],
     ['base twice', `${base}?base=*~1&base=*~2`, 'query', 24],
     ['a base that is relative', `${base}/~~1?base=~~1`, 'query', 24],
-    ['a base of nothing', `${base}/~~1?base=`, 'query', 24],
+    ['an empty base', `${base}/~~1?base=`, 'query', 24],
     ['a flag with a value', `${base}?stale=no`, 'query', 15],
     ['a parameter in capitals', `${base}?STALE`, 'query', 15],
     ['__proto__ as a parameter', `${base}?__proto__=1`, 'query', 15],
@@ -170,7 +170,7 @@ describe('the error for an invalid address reports the part, the position and wh
     ['two fragments', `${base}#a#b`, 'fragment', 16],
     ['a query in a pattern', 'ucxl://any:b@c:d?stale', 'query', 16],
     ['a fragment in a pattern', 'ucxl://any:b@c:d/x#y', 'fragment', 18],
-    ['a slash behind a pattern', 'ucxl://any:b@c:d/x/', 'path', 18],
+    ['a trailing slash in a pattern', 'ucxl://any:b@c:d/x/', 'path', 18],
   ])('%s', (_what, text, part, position) => {
     const error = refusal(() => parse(text));
     expect(error.code).toBe('INVALID_ADDRESS');

@@ -87,35 +87,31 @@ describe("the store's validator", () => {
   const certificate = certificateOf();
   test.each<[string, Uint8Array, RegExp]>([
     ['too few votes', around(rawCertificate(votesBy([ada]))), /1 votes, and needs 2/],
+    ['a vote from a non-voter', around(rawCertificate(votesBy([ada, dov]))), /no voter/],
     [
-      'a vote of a member that is no voter',
-      around(rawCertificate(votesBy([ada, dov]))),
-      /no voter/,
-    ],
-    [
-      'votes for another',
+      'votes for another candidate',
       around(rawCertificate(votesBy([ada, ben], { candidate: cyd }))),
       /a vote of \S+ for /,
     ],
     ['votes of an older term', around(rawCertificate(votesBy([ada, ben], { term: 6 }))), /term 6/],
     ["another's certificate under its own seal", headOf(ada, { by: ben }), /signed by/],
-    ['a head of another cluster', headOf(ada, { chain: foreign }), /signature/],
+    ['a signature for another cluster', headOf(ada, { chain: foreign }), /signature/],
     [
       'votes of another cluster',
       around(rawCertificate(votesBy([ada, ben], {}, foreign.genesis.clusterId))),
       /signature/,
     ],
-    ['the certificate alone', certificate, /envelope/],
+    ['a bare certificate and no envelope', certificate, /envelope/],
     ['no certificate', around(utf8Bytes('x')), /not DAG-CBOR/],
     ['seq 0', sealed({ v: 1, certificate, seq: 0, time: NOON }), /seq/],
-    ['a time that has no text', sealed({ v: 1, certificate, seq: 1, time: 8.64e15 }), /time/],
+    ['an out-of-range time', sealed({ v: 1, certificate, seq: 1, time: 8.64e15 }), /time/],
     ['another version', sealed({ v: 2, certificate, seq: 1, time: NOON }), /v:/],
     [
-      'a field that it must know',
+      'an unknown critical field',
       sealed({ v: 1, certificate, seq: 1, time: NOON, x: 1, must: ['x'] }),
       /x/,
     ],
-    ['more bytes than a head may have', new Uint8Array(LIMITS.headBytes + 1), /at most 4096/],
+    ['too many bytes', new Uint8Array(LIMITS.headBytes + 1), /at most 4096/],
   ])('rejects a head with %s', async (_what, body, reason) => {
     const error = await errorOf(() => validate(body));
     expect(error.code).toBe('BAD_MESSAGE');
@@ -161,7 +157,7 @@ describe('merging two heads keeps', () => {
   test.each([
     ['a higher term', headOf(ben, { term: 8 }), headOf(ada, { term: 7, seq: 99, time: late })],
     ['a higher term of an older epoch', headOf(ben, { term: 9, epoch: 2 }), headOf(ada)],
-    ['a later seq of one term', headOf(ada, { seq: 2, time: NOON - HOUR }), headOf(ada)],
+    ['a later seq in the same term', headOf(ada, { seq: 2, time: NOON - HOUR }), headOf(ada)],
   ])('%s, regardless of timestamps', (_what, high, low) => {
     expect(merge(high, low)).toEqual(stored(high));
     expect(merge(low, high)).toEqual(stored(high));

@@ -67,20 +67,20 @@ describe('the validator rejects immutable records that do not match their key (A
   test.each<[string, string, Uint8Array, RegExp]>([
     ["another key's valid record", suffixOf(otherAt), good, /address of another/],
     ["another record under this key's series", at, encodeOne(text, other), /another session/],
-    ['a record that nobody signed', at, encodeOne(text, utf8Bytes('x')), /envelope/],
+    ['an unsigned record', at, encodeOne(text, utf8Bytes('x')), /envelope/],
     ['one flipped bit', at, flipped(good), /./],
-    ['no CBOR', at, utf8Bytes('rubbish'), /not DAG-CBOR/],
+    ['bytes that are not CBOR', at, utf8Bytes('rubbish'), /not DAG-CBOR/],
     ['nothing', at, new Uint8Array(), /not DAG-CBOR/],
-    ['a longer form of the same CBOR', at, indefinite(good), /not DAG-CBOR/],
-    ['bytes behind the value', at, Uint8Array.from([...good, 0]), /not DAG-CBOR/],
+    ['non-canonical CBOR', at, indefinite(good), /not DAG-CBOR/],
+    ['trailing bytes', at, Uint8Array.from([...good, 0]), /not DAG-CBOR/],
     ['an unknown field', at, encode({ v: 1, series: text, body: proposal, x: 1 }), /x/],
     ['another version', at, encode({ v: 2, series: text, body: proposal }), /v:/],
     ['a missing body', at, encode({ v: 1, series: text }), /body/],
     ['a body of text', at, encode({ v: 1, series: text, body: 'x' }), /body/],
     ['a candidate set', at, candidates(resultOf()), /record/],
-    ['more than a stored value may be', at, new Uint8Array(one.maxBytes + 1), /at most/],
+    ['a value above the namespace size limit', at, new Uint8Array(one.maxBytes + 1), /at most/],
     [
-      'more than its kind may be',
+      'a body above the size limit of its kind',
       at,
       encodeOne(text, new Uint8Array(proposalKind.maxBytes + 1)),
       /at most 8192/,
@@ -94,11 +94,11 @@ describe('the validator rejects immutable records that do not match their key (A
     ['a series with a temporal', text.replace('/proposal', '/*~1/proposal')],
     ['a series with latest written out', text.replace('/proposal', '/*^/proposal')],
     ['a series with a query', `${text}?stale`],
-    ['a series with a slash behind it', `${text}/`],
+    ['a series with a trailing slash', `${text}/`],
     ['a pattern', text.replace('mpc', 'any')],
-    ['no address', 'x'],
-    ['an address at which no kind stands', 'ucxl://a:b@c:d/x'],
-    ['an address at which candidates stand', series(resultAt)],
+    ['a malformed address', 'x'],
+    ['an address that matches no kind', 'ucxl://a:b@c:d/x'],
+    ['the address of a candidate set', series(resultAt)],
   ])('%s, even under its own hash', (_what, wrong) => {
     refuses(() => one.validate(seriesId(wrong), encodeOne(wrong, proposal)), /./);
   });
@@ -149,13 +149,13 @@ describe('a candidate set', () => {
 
   test.each<[string, Uint8Array, RegExp]>([
     [
-      'in the name of another',
+      'attributed to another author',
       raw([{ ...resultOf(ada), author: bea.peerId }]),
       /signed by another/,
     ],
-    ['of one who was never a member', candidates(resultOf(stranger)), /never a member/],
+    ['from a non-member', candidates(resultOf(stranger)), /never a member/],
     [
-      'of another request',
+      'for another request',
       raw([{ author: ada.peerId, body: sealBody(ada, 'x') }]),
       /another request/,
     ],
@@ -165,11 +165,19 @@ describe('a candidate set', () => {
       /./,
     ],
     ['not sorted', raw([...inOrder].reverse()), /sorted by author/],
-    ['two of one author', raw([resultOf(ada), resultOf(ada, 'again')]), /sorted by author/],
-    ['none at all', raw([]), /candidates/],
-    ['one too many', candidates(...crowd.slice(0, 17).map((who) => resultOf(who))), /candidates/],
+    [
+      'two candidates from one author',
+      raw([resultOf(ada), resultOf(ada, 'again')]),
+      /sorted by author/,
+    ],
+    ['no candidates', raw([]), /candidates/],
+    [
+      'too many candidates',
+      candidates(...crowd.slice(0, 17).map((who) => resultOf(who))),
+      /candidates/,
+    ],
     ['a body over the limit', candidates(resultOf(ada, 'x'.repeat(4_096))), /4096/],
-    ['a field too many', raw([{ ...resultOf(ada), x: 1 }]), /x/],
+    ['an unknown field', raw([{ ...resultOf(ada), x: 1 }]), /x/],
     ['__proto__ as an author', raw([{ ...resultOf(ada), author: '__proto__' }]), /peer id/],
   ])('is rejected: %s', (_what, value, reason) => {
     refuses(() => perAuthor.validate(at, value), reason);
@@ -210,8 +218,12 @@ describe('a content value', () => {
       contentCid(utf8Bytes('x')).toString().toUpperCase(),
       utf8Bytes('x'),
     ],
-    ['no hash', 'x', utf8Bytes('x')],
-    ['32 KiB and one', contentCid(new Uint8Array(32_769)).toString(), new Uint8Array(32_769)],
+    ['a key that is not a CID', 'x', utf8Bytes('x')],
+    [
+      'one byte more than 32 KiB',
+      contentCid(new Uint8Array(32_769)).toString(),
+      new Uint8Array(32_769),
+    ],
   ])('is rejected: %s', (_what, suffix, value) => {
     refuses(() => content.validate(suffix, value), /./);
   });

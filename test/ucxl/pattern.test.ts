@@ -16,20 +16,35 @@ const matches = (glob: string, text: string): boolean =>
 
 describe('a pattern', () => {
   test.each([
-    ['any stands for every name', 'ucxl://any:any@any:any/x', 'ucxl://a:b@c:d/x', true],
-    ['a name stands for itself', 'ucxl://any:b@c:d/x', 'ucxl://a:bb@c:d/x', false],
-    ['no path: series without a path', 'ucxl://any:b@c:d', 'ucxl://a:b@c:d', true],
-    ['no path: not those with one', 'ucxl://any:b@c:d', 'ucxl://a:b@c:d/x', false],
-    ['* is one segment', 'ucxl://a:b@c:d/*/y', 'ucxl://a:b@c:d/x/y', true],
-    ['* is not two', 'ucxl://a:b@c:d/*', 'ucxl://a:b@c:d/x/y', false],
-    ['* is not none', 'ucxl://a:b@c:d/*', 'ucxl://a:b@c:d', false],
-    ['** is none', 'ucxl://a:b@c:d/**', 'ucxl://a:b@c:d', true],
-    ['** is many', 'ucxl://a:b@c:d/**', 'ucxl://a:b@c:d/x/y/z', true],
+    ['any matches every name', 'ucxl://any:any@any:any/x', 'ucxl://a:b@c:d/x', true],
+    ['a literal name matches only itself', 'ucxl://any:b@c:d/x', 'ucxl://a:bb@c:d/x', false],
+    [
+      'without a path matches an address without a path',
+      'ucxl://any:b@c:d',
+      'ucxl://a:b@c:d',
+      true,
+    ],
+    [
+      'without a path does not match an address with a path',
+      'ucxl://any:b@c:d',
+      'ucxl://a:b@c:d/x',
+      false,
+    ],
+    ['* matches one segment', 'ucxl://a:b@c:d/*/y', 'ucxl://a:b@c:d/x/y', true],
+    ['* does not match two segments', 'ucxl://a:b@c:d/*', 'ucxl://a:b@c:d/x/y', false],
+    ['* does not match zero segments', 'ucxl://a:b@c:d/*', 'ucxl://a:b@c:d', false],
+    ['** matches zero segments', 'ucxl://a:b@c:d/**', 'ucxl://a:b@c:d', true],
+    ['** matches many segments', 'ucxl://a:b@c:d/**', 'ucxl://a:b@c:d/x/y/z', true],
     ['** in the middle', 'ucxl://a:b@c:d/x/**/z', 'ucxl://a:b@c:d/x/z', true],
-    ['** goes back', 'ucxl://a:b@c:d/**/x/y', 'ucxl://a:b@c:d/x/x/x/y', true],
-    ['** needs its end', 'ucxl://a:b@c:d/**/x/y', 'ucxl://a:b@c:d/x/y/x', false],
-    ['a path keeps its case', 'ucxl://any:b@c:d/X', 'ucxl://a:b@c:d/x', false],
-    ['the temporal plays no part', 'ucxl://a:b@c:d/*~3/*', 'ucxl://a:b@c:d/x', true],
+    ['** backtracks', 'ucxl://a:b@c:d/**/x/y', 'ucxl://a:b@c:d/x/x/x/y', true],
+    [
+      'the segments after ** must match at the end',
+      'ucxl://a:b@c:d/**/x/y',
+      'ucxl://a:b@c:d/x/y/x',
+      false,
+    ],
+    ['paths are case-sensitive', 'ucxl://any:b@c:d/X', 'ucxl://a:b@c:d/x', false],
+    ['the version selector is ignored', 'ucxl://a:b@c:d/*~3/*', 'ucxl://a:b@c:d/x', true],
   ])('%s', (_what, glob, text, expected) => {
     expect(matches(glob, text)).toBe(expected);
   });

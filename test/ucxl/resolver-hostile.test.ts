@@ -52,9 +52,9 @@ describe('a malicious store can withhold records but not forge them (A3)', () =>
   });
 
   test.each<[string, Uint8Array]>([
-    ['a candidate in the name of another', setOf({ author: bea.peerId, body: good })],
+    ['a candidate attributed to another author', setOf({ author: bea.peerId, body: good })],
     [
-      'a candidate of a stranger',
+      'a candidate from a non-member',
       setOf({ author: stranger.peerId, body: sealBody(stranger, request) }),
     ],
     [
@@ -62,14 +62,14 @@ describe('a malicious store can withhold records but not forge them (A3)', () =>
       setOf({ author: ada.peerId, body: sealBody(ada, hashOf('other')) }),
     ],
     [
-      'more candidates than there are places',
+      'an oversized candidate set',
       encodeCandidates(
         series(resultAt),
         crowd.map((who) => ({ author: who.peerId, body: sealBody(who, request) })),
       ),
     ],
     ['two candidates of one author', setOf(...twice({ author: ada.peerId, body: good }))],
-    ['a self-proving record', encodeOne(series(resultAt), good)],
+    ['an immutable record', encodeOne(series(resultAt), good)],
   ])('%s is not accepted as a candidate', async (_what, lie) => {
     const { resolver, store } = world();
     store.respond = () => lie;

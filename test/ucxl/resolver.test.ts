@@ -229,7 +229,7 @@ describe('pinned content', () => {
     ['a version', 'ucxl://shared:b@c:d/*~1/x', 'INVALID_ADDRESS'],
     ['a query', 'ucxl://shared:b@c:d/x?siblings', 'INVALID_ADDRESS'],
     ['a pattern', 'ucxl://shared:b@c:d/**', 'INVALID_ADDRESS'],
-    ['the place of a result', series(resultAt), 'REFUSED_BY_POLICY'],
+    ['the address of a result', series(resultAt), 'REFUSED_BY_POLICY'],
   ])('cannot be written to %s', async (_what, address, code) => {
     const { resolver, store } = world();
     expect((await errorOf(() => resolver.putContent(address, readme))).code).toBe(code);

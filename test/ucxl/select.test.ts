@@ -28,12 +28,12 @@ describe('an immutable record has only version 1, and is selected by', () => {
     ['version 1', '*~1', ''],
     ['0 back', '~~0', ''],
     ['0 forward', '^^0', ''],
-    ['0 back of version 1', '~~0', '?base=*~1'],
-    ['0 forward of its pin', '^^0', `?base=*=${record.pin}`],
+    ['0 back from version 1', '~~0', '?base=*~1'],
+    ['0 forward from its pin', '^^0', `?base=*=${record.pin}`],
     ['as of its own instant', '*@20260101T000000Z', ''],
     ['as of later', '*@20270101T000000Z', ''],
     ['its pin', `*=${record.pin}`, ''],
-    ['flags for heads', '', '?siblings&stale'],
+    ['flags that apply only to mutable records', '', '?siblings&stale'],
   ])('%s', (_what, temporal, query) => {
     expect(selectCopy(at(temporal, query), [record], certificateKind)).toEqual({
       copy: record,
@@ -45,13 +45,13 @@ describe('an immutable record has only version 1, and is selected by', () => {
     ['version 2', '*~2', '', 'TEMPORAL_OUT_OF_RANGE'],
     ['1 back', '~~1', '', 'TEMPORAL_OUT_OF_RANGE'],
     ['1 forward', '^^1', '', 'TEMPORAL_OUT_OF_RANGE'],
-    ['1 back of a version that is not there', '~~1', '?base=*~2', 'TEMPORAL_OUT_OF_RANGE'],
-    ['0 back of a version that is not there', '~~0', '?base=*~2', 'TEMPORAL_OUT_OF_RANGE'],
-    ['0 forward of other bytes', '^^0', `?base=*=${second.pin}`, 'TEMPORAL_OUT_OF_RANGE'],
+    ['1 back from a nonexistent version', '~~1', '?base=*~2', 'TEMPORAL_OUT_OF_RANGE'],
+    ['0 back from a nonexistent version', '~~0', '?base=*~2', 'TEMPORAL_OUT_OF_RANGE'],
+    ['0 forward from other bytes', '^^0', `?base=*=${second.pin}`, 'TEMPORAL_OUT_OF_RANGE'],
     ['as of the millisecond before', '*@20251231T235959.999Z', '', 'TEMPORAL_OUT_OF_RANGE'],
     ['the pin of other bytes', `*=${second.pin}`, '', 'NOT_FOUND'],
-    ['a base that nothing counts from', '', '?base=*~1', 'INVALID_ADDRESS'],
-    ['a base beside a version', '*~1', '?base=*~1', 'INVALID_ADDRESS'],
+    ['a base without a relative temporal', '', '?base=*~1', 'INVALID_ADDRESS'],
+    ['a base with a version number', '*~1', '?base=*~1', 'INVALID_ADDRESS'],
   ])('but %s is an error', async (_what, temporal, query, code) => {
     const address = at(temporal, query);
     const error = await errorOf(() => selectCopy(address, [record], certificateKind));
@@ -69,9 +69,9 @@ describe('an immutable record has only version 1, and is selected by', () => {
 
 describe('candidates have no version numbers, and are selected by', () => {
   test.each([
-    ['latest: the first', '', record],
-    ['0 back: the first', '~~0', record],
-    ['a pin: that one', `*=${second.pin}`, second],
+    ['latest, which is the first', '', record],
+    ['0 back, which is the first', '~~0', record],
+    ['a pin', `*=${second.pin}`, second],
   ])('%s', (_what, temporal, copy) => {
     const selected = selectCopy(at(temporal), [record, second], resultKind);
     expect(selected).toEqual({ copy, version: null });

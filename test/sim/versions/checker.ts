@@ -1,6 +1,6 @@
 /**
- * What must hold while a cluster keeps versions, and what must have come of it once all is quiet.
- * docs/invariants.md has the rules.
+ * The version simulator's invariant checker. It checks safety during the run, and convergence after
+ * the faults have stopped. docs/invariants.md defines the invariants.
  */
 import type { VersionId } from '../../../src/base/brands.ts';
 import { toHex } from '../../../src/base/bytes.ts';
@@ -17,13 +17,13 @@ import { numbered, type Wish, writeTo } from './requests.ts';
 import type { World } from './world.ts';
 
 export interface Stats {
-  /** Writes that were answered. */
+  /** Writes that were acknowledged. */
   writes: number;
   /** Writes with `ifVersion` that were refused. */
   conflicts: number;
-  /** Addresses with more than one open version at the end. */
+  /** Addresses with more than one head at the end. */
   forks: number;
-  /** Disks that were lost or went back in time. */
+  /** Disks that were lost or rolled back. */
   disks: number;
   crashes: number;
 }
@@ -31,23 +31,23 @@ export interface Stats {
 interface Promised {
   readonly version: Version;
   readonly holders: readonly Host[];
-  /** When it was asked for; the holders had it at some time after that. */
+  /** When the write was requested. Each holder stored the version at some point after that. */
   readonly since: number;
 }
 
-/** Numbers of an address that each host is asked for. */
+/** How many version numbers per address are looked up on each host. */
 const NUMBERS = 3;
-/** Requests that clients repeat at the end. */
+/** How many requests are retried at the end. */
 const REPEATED = 3;
 
 export class Checker {
   readonly stats: Stats = { writes: 0, conflicts: 0, forks: 0, disks: 0, crashes: 0 };
   readonly #world: World;
-  /** Versions that clients were told of. */
+  /** Versions that were acknowledged to clients. */
   readonly #promised: Promised[] = [];
   /** Writes that succeeded, oldest first. */
   readonly #answers: Wish[] = [];
-  /** Those with `ifVersion`, by number and address. */
+  /** Successful conditional writes, keyed by expected version and address. */
   readonly #successes = new Map<string, Wish>();
 
   constructor(world: World) {
@@ -56,12 +56,12 @@ export class Checker {
 
   fail(invariant: Invariant, message: string): never {
     const violation = new Violation(invariant, message);
-    // Whoever called may catch it.
+    // Report it to the world too, because the caller may swallow the exception.
     this.#world.caught(violation);
     throw violation;
   }
 
-  // -- while it runs
+  // -- checks during the run
 
   async started(process: Process): Promise<void> {
     const { service, host } = process;
@@ -78,36 +78,44 @@ export class Checker {
   #compare(host: Host, at: string, head: LatestEntry | undefined): void {
     const before = host.newest.get(at);
     if (before !== undefined && (head === undefined || byRank(before, head) < 0)) {
-      this.fail('A2', `${host.name} had version ${before.seq} of ${at}, and has ${head?.seq}`);
+      this.fail('A2', `${host.name} regressed from version ${before.seq} to ${head?.seq} at ${at}`);
     }
     if (head !== undefined) host.newest.set(at, head);
   }
 
-  /** An author is said to have written two versions of which none was built on the other. */
+  /**
+   * Handles a fork report, which is legitimate only if the author's disk was lost or rolled back.
+   */
   accused(one: Version, other: Version): void {
     const host = this.#world.hosts.find(({ id }) => id === one.author);
     if (host?.isIntact === false) return;
-    this.fail('A5', `${host?.name} is accused of ${one.seq} and ${other.seq} at ${one.at}`);
+    this.fail(
+      'A5',
+      `${host?.name} was reported for a fork of ${one.seq} and ${other.seq} at ${one.at}`,
+    );
   }
 
   answered(process: Process, wish: Wish, { version, holders }: WriteResult, since: number): void {
     const { host } = process;
     this.stats.writes++;
     if (version.at !== wish.at || version.request !== wish.request) {
-      this.fail('A9', `${host.name} answers a write at ${wish.at} with another one`);
+      this.fail('A9', `${host.name} returned the wrong version for a write at ${wish.at}`);
     }
     this.#conditional(wish, version);
     const named = this.#world.hosts.filter(({ id }) => holders.includes(id));
     for (const { disk, lostAt, name } of named) {
       if (lostAt < since && !disk.isSynced(`i/${version.id}`)) {
-        this.fail('A8', `${name} is said to have version ${version.seq} of ${version.at}`);
+        this.fail(
+          'A8',
+          `${name} acknowledged but has not fsynced version ${version.seq} of ${version.at}`,
+        );
       }
     }
     this.#promised.push({ version, holders: named, since });
     this.#answers.push(wish);
   }
 
-  /** On one version one write at most succeeds, unless a disk forgot the other. */
+  /** At most one conditional write succeeds per version, unless a disk was lost or rolled back. */
   #conditional(wish: Wish, { seq }: Version): void {
     const { at, ifVersion } = wish;
     if (ifVersion === undefined || this.stats.disks > 0) return;
@@ -118,9 +126,12 @@ export class Checker {
     this.#successes.set(key, wish);
   }
 
-  // -- once all is quiet
+  // -- checks after the faults have stopped
 
-  /** Versions that a disk has, or must have. */
+  /**
+   * Returns the ids that must survive: those on any disk, and acknowledged ones with an intact
+   * holder.
+   */
   kept(): ReadonlySet<string> {
     const { hosts } = this.#world;
     const kept = new Set(hosts.flatMap(({ disk }) => disk.keys('i/')).map((key) => key.slice(2)));
@@ -142,7 +153,7 @@ export class Checker {
     });
   }
 
-  /** @param kept when the last fault was over. */
+  /** @param durable the result of `durableIds` when the faults stopped. */
   async agreed(kept: ReadonlySet<string>): Promise<void> {
     const services = this.#services();
     const [first] = services as [Service];
@@ -153,7 +164,7 @@ export class Checker {
     if (lost.length > 0) this.fail('A8', `${lost.length} versions are lost: ${lost[0]}`);
     for (const [i, { store }] of services.entries()) {
       const others = (await store.ids(0, versions.length + 1)).sort();
-      if (others.join() !== ids.join()) this.fail('A5', `h${i + 1} and h1 have other versions`);
+      if (others.join() !== ids.join()) this.fail('A5', `h${i + 1} and h1 have different versions`);
     }
     for (const [at, here] of Map.groupBy(versions, (version) => version.at)) {
       const meaning = meaningOf(here);
@@ -164,7 +175,7 @@ export class Checker {
         await this.#means(`h${i + 1}`, service, meaning);
       const owner = this.#world.hosts.find(({ page }) => page === at);
       if (owner?.isIntact === true && meaning.line.length !== here.length) {
-        this.fail('A1', `${owner.name} wrote beside its own versions at ${at}`);
+        this.fail('A1', `${owner.name} forked its own history at ${at}`);
       }
     }
     await this.#repeated(services, versions);
@@ -177,7 +188,7 @@ export class Checker {
     const openHere: VersionId[] = [];
     for await (const { id } of store.heads(at)) openHere.push(id);
     if (openHere.join() !== open.join() || head.open !== open.length) {
-      this.fail('A1', `${name} has ${openHere.length} of ${open.length} open versions of ${at}`);
+      this.fail('A1', `${name} has ${openHere.length} of ${open.length} heads of ${at}`);
     }
     const { rng } = this.#world;
     for (const { seq, id } of rng.shuffled(line).slice(0, NUMBERS)) {
@@ -196,7 +207,9 @@ export class Checker {
     }
   }
 
-  /** All hosts know all requests, and write none of them again. */
+  /**
+   * Checks that all hosts map each request id to the same version, and that a retry writes nothing.
+   */
   async #repeated(services: readonly Service[], versions: readonly Version[]): Promise<void> {
     const requests = new Map(
       versions.flatMap(({ request, at }) => (request ? [[request, at]] : [])),
@@ -205,10 +218,10 @@ export class Checker {
       const answers = await Promise.all(services.map(({ store }) => store.ofRequest(request, at)));
       if (new Set(answers.map((answer) => answer?.id)).size === 1) continue;
       const numbers = answers.map((answer) => answer?.seq).join();
-      this.fail('A9', `the answers to one request are ${numbers} at ${answers[0]?.at}`);
+      this.fail('A9', `one request id maps to versions ${numbers} at ${answers[0]?.at}`);
     }
     const { rng, pages } = this.#world;
-    // A disk that is lost takes versions along that no other had, and says so to nobody.
+    // A lost disk silently takes with it the versions that no other host had.
     const wishes = this.#answers.filter(({ at, request = '', ifVersion }) => {
       const isKnown = pages.includes(at) && requests.has(request);
       return isKnown && (ifVersion === undefined || this.stats.disks === 0);
@@ -226,7 +239,7 @@ export class Checker {
     const { id } = (await answer).version;
     const before = await store.ofRequest(wish.request ?? '', wish.at);
     if (store.end !== end || before?.id !== id) {
-      this.fail('A9', `a request is written again at ${wish.at}`);
+      this.fail('A9', `a retried request created another version at ${wish.at}`);
     }
   }
 }

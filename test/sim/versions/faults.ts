@@ -1,4 +1,7 @@
-/** What happens to a cluster while its clients write. */
+/**
+ * Injects faults into the version simulator: crashes, partitions, message loss, clock jumps, and
+ * lost or rolled-back disks.
+ */
 import { Disk } from '../disk.ts';
 import { pickWeighted } from '../random.ts';
 import type { Host } from './host.ts';
@@ -6,7 +9,7 @@ import type { Fault } from './plan.ts';
 import { ask } from './requests.ts';
 import type { World } from './world.ts';
 
-/** Puts the plan's faults and requests on the agenda. */
+/** Schedules the plan's faults and client requests. */
 export function unleash(world: World): void {
   const { plan, rng } = world;
   world.peaceful = false;
@@ -58,8 +61,8 @@ function strike(world: World, fault: Fault): void {
 }
 
 /**
- * A host gets the disk back that it has now. Often it is alone for a while then, and what it writes
- * takes the places in its feed that others have already followed.
+ * Snapshots a host's disk and restores it later. The host is often isolated at that point, so its
+ * new writes reuse feed offsets that its peers have already passed.
  */
 function restore(world: World, host: Host): void {
   const { rng } = world;

@@ -1,6 +1,6 @@
 /**
- * Import this before anything else: answers of hosts have few versions here, so that the small
- * histories of the simulator take as many of them as long ones do elsewhere.
+ * A module loader hook that shrinks the response limits of version sync, so that the simulator's
+ * short histories need as many round trips as long ones do in production. Import it first.
  */
 import { registerHooks } from 'node:module';
 
@@ -16,7 +16,7 @@ registerHooks({
     const loaded = next(url, context);
     if (url !== wire || loaded.source == null) return loaded;
     const source = SMALLER.reduce((text, [large, small]) => {
-      if (!text.includes(large)) throw new Error(`${large} is no more in ${wire}`);
+      if (!text.includes(large)) throw new Error(`${large} was not found in ${wire}`);
       return text.replace(large, small);
     }, Buffer.from(loaded.source as Uint8Array).toString());
     return { ...loaded, source };

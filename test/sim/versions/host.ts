@@ -1,4 +1,4 @@
-/** One machine: an identity, a disk, a clock, and the process that runs there, if one does. */
+/** A simulated host: an identity, a disk, a clock, and at most one running process. */
 import type { PeerId } from '../../../src/base/brands.ts';
 import type { Signer } from '../../../src/base/ports.ts';
 import { selfAgent } from '../../../src/ucxl/agents.ts';
@@ -11,16 +11,16 @@ export class Host {
   readonly world: World;
   readonly index: number;
   readonly signer: Signer;
-  /** The address at which nobody else writes. */
+  /** An address that only this host writes to. */
   readonly page: string;
   disk = new Disk();
   process: Process | undefined;
   wallOffset = 0;
-  /** When its disk was last lost or went back in time. */
+  /** When its disk was last lost or rolled back. */
   lostAt = Number.NEGATIVE_INFINITY;
-  /** The newest version of each address that this disk had. */
+  /** The latest version of each address that this disk has had. */
   readonly newest = new Map<string, Rank>();
-  /** When it learns of the other members. */
+  /** The time at which it learns of each other member. */
   readonly #learns = new Map<PeerId, number>();
 
   constructor(world: World, index: number, signer: Signer) {
@@ -39,12 +39,12 @@ export class Host {
     return `h${this.index + 1}`;
   }
 
-  /** Whether its disk has been there from the beginning. */
+  /** Whether its disk was never lost or rolled back. */
   get isIntact(): boolean {
     return this.lostAt < 0;
   }
 
-  /** Clocks differ by up to ten minutes. */
+  /** Sets a random clock offset. Clocks differ by up to ten minutes. */
   setClock(): void {
     this.wallOffset = this.world.rng.between(-300_000, 300_000);
   }
@@ -61,7 +61,7 @@ export class Host {
     process.start().catch((thrown: unknown) => this.world.caught(thrown));
   }
 
-  /** SIGKILL, or the power fails: then writes that were not synced are gone. */
+  /** Simulates SIGKILL, or with `power` a power failure, which also loses unsynced writes. */
   kill(power: boolean): void {
     const { process, world } = this;
     if (process === undefined) return;
@@ -72,7 +72,7 @@ export class Host {
     world.died(this);
   }
 
-  /** Goes on with another disk: an empty one, or what this one had before. */
+  /** Kills the process and swaps in another disk, either empty or an earlier snapshot. */
   replaceDisk(disk: Disk): void {
     const { rng, plan, now, hosts } = this.world;
     this.kill(false);

@@ -1,20 +1,23 @@
-/** What the versions of one address amount to, worked out the slow way from the rules alone. */
+/**
+ * A reference model that computes the expected state of an address directly from its set of
+ * versions. The simulator compares each host's incremental indexes against it.
+ */
 import type { VersionId } from '../../../src/base/brands.ts';
 import { areDuplicates, byRank, type Version } from '../../../src/ucxl/versions/version.ts';
 
 export interface Meaning {
   readonly newest: Version;
-  /** Highest first. */
+  /** The versions without children, plus the latest one, highest first. */
   readonly open: readonly VersionId[];
-  /** Version 1 first. */
+  /** The first-parent history of the latest version, starting with version 1. */
   readonly line: readonly Version[];
 }
 
-/** @param versions all of one address, at least one. */
+/** @param versions all versions of one address. There must be at least one. */
 export function meaningOf(versions: readonly Version[]): Meaning {
   const sorted = [...versions].sort(byRank);
   const [newest] = sorted;
-  if (newest === undefined) throw new Error('no version has no meaning');
+  if (newest === undefined) throw new Error('expected at least one version');
   const named = new Set(sorted.flatMap(({ parents }) => parents));
   const isOpen = (version: Version): boolean => {
     const [highest, ...others] = sorted.filter(

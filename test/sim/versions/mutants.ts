@@ -1,25 +1,28 @@
-/** Ways to break the keeping of versions on purpose, one rule each; see ../mutants.ts. */
+/**
+ * Planted bugs in version replication, which the simulator must detect. Each is a textual edit of
+ * the source that breaks one rule.
+ */
 import type { Edit } from '../mutants.ts';
 import type { Invariant } from '../violation.ts';
 
 export interface VersionMutant {
   readonly name: string;
   readonly edits: readonly Edit[];
-  /** Of these one must be found broken. */
+  /** The simulator must report a violation of one of these. */
   readonly expects: readonly Invariant[];
-  /** The first seed that finds it, where that is not 1; see ../mutate.ts. */
+  /** The first seed that detects the bug, if it is not 1. */
   readonly seed?: number;
 }
 
 const ADMISSION = 'src/ucxl/versions/admission.ts';
-const FOLLOWING = 'src/ucxl/versions/pull-replicator.ts';
-const FEED_NAMES = 'src/ucxl/versions/incarnations.ts';
+const REPLICATOR = 'src/ucxl/versions/pull-replicator.ts';
+const INCARNATIONS = 'src/ucxl/versions/incarnations.ts';
 const STORE = 'src/ucxl/versions/store.ts';
 const IS_HIGHER = 'const isHigher = before === undefined || byRank(version, before) < 0;';
 
 export const VERSION_MUTANTS: readonly VersionMutant[] = [
   {
-    name: 'the clock decides which version is the newest',
+    name: 'timestamps decide which version is the latest',
     edits: [
       {
         file: ADMISSION,
@@ -56,7 +59,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     expects: ['A1', 'A2'],
   },
   {
-    name: 'a version is told of before it is on the disk',
+    name: 'a version is acknowledged before it is fsynced',
     edits: [
       {
         file: STORE,
@@ -67,7 +70,7 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     expects: ['A2', 'A8'],
   },
   {
-    name: 'each host answers a repeated request with the version that it got first',
+    name: 'a retried request returns the version that arrived first',
     edits: [
       {
         file: ADMISSION,
@@ -78,27 +81,27 @@ export const VERSION_MUTANTS: readonly VersionMutant[] = [
     expects: ['A9'],
   },
   {
-    name: 'a cursor survives a missing parent',
-    edits: [{ file: FOLLOWING, snippet: 'n: isComplete ? next : 0', replacement: 'n: next' }],
+    name: 'the cursor advances despite a missing parent',
+    edits: [{ file: REPLICATOR, snippet: 'n: isComplete ? next : 0', replacement: 'n: next' }],
     expects: ['A5'],
     seed: 2,
   },
   {
-    // Otherwise the names of feeds show where followers of an older disk go on.
-    name: 'sums are not compared, and a feed keeps its name on an older disk',
+    // Both mechanisms must be broken, because either one alone recovers from a rollback.
+    name: 'range digests are not compared, and incarnations are ignored',
     edits: [
       {
-        file: FEED_NAMES,
+        file: INCARNATIONS,
         snippet: 'if (at < 0) return undefined;',
         replacement: 'if (at < 0) return n <= end ? n : undefined;',
       },
       {
-        file: FEED_NAMES,
+        file: INCARNATIONS,
         snippet: 'if (next !== undefined) return Math.min(n, next.from);',
         replacement: '',
       },
       {
-        file: FOLLOWING,
+        file: REPLICATOR,
         snippet: 'if (this.#compared.get(feed) === hashes) return true;',
         replacement: 'return true;',
       },

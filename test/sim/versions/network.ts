@@ -1,6 +1,6 @@
 /**
- * Requests between processes. Each may be late, come twice or not at all, and so may its answer;
- * whoever waits gets an error when the time is over, and does not know which of it happened.
+ * The version simulator's network. Requests and responses can be delayed, duplicated or lost. The
+ * caller sees only a timeout, and cannot tell which happened.
  */
 import { BzzzError, toBzzzError } from '../../../src/base/errors.ts';
 import { Endpoint, type Frame } from '../endpoint.ts';
@@ -19,9 +19,9 @@ export class Network extends Lines<Host> {
     this.#world = world;
   }
 
-  // -- streams
+  // -- connections
 
-  /** Cuts the directions for which `is` says so, and mends all others. */
+  /** Cuts the directed links that `isCut` selects, and restores all others. */
   cut(is: (from: Host, to: Host) => boolean, noticed: boolean): void {
     const { hosts } = this.#world;
     for (const a of hosts) {
@@ -34,14 +34,14 @@ export class Network extends Lines<Host> {
     for (const host of hosts) this.joinAll(host);
   }
 
-  /** Both ends learn that the stream between them is gone. */
+  /** Closes a connection, and notifies both ends. */
   part(a: Host, b: Host): void {
     if (!this.isOpen(a, b)) return;
     this.setOpen(a, b, false);
     this.#tell(a, b, false);
   }
 
-  /** A new process has no streams, whatever the one before it had. */
+  /** Drops the connections of the host's previous process, and reconnects. */
   begin(host: Host): void {
     for (const other of this.#world.hosts) this.part(host, other);
     this.joinAll(host);
@@ -68,7 +68,7 @@ export class Network extends Lines<Host> {
 
   // -- requests
 
-  /** What a process reaches the others by; it may die at each call. */
+  /** Creates a process's network endpoint. The process may crash at any call. */
   endpointOf(process: Process): Endpoint {
     const { hosts } = this.#world;
     const { host } = process;

@@ -1,11 +1,11 @@
 /**
- * What one seed is about: how many hosts and addresses there are, what network and disks do, and at
- * which faults it is aimed. Everything is drawn before the run begins.
+ * Derives the parameters of one simulation from its seed: cluster size, workload, network and disk
+ * behaviour, and the mix of faults. All of them are drawn before the run begins.
  */
 import type { Weather } from '../lines.ts';
 import type { Rng } from '../random.ts';
 
-/** Disturbances; their weights are the seed's character. */
+/** The kinds of fault. Each seed picks a few and weights them (swarm testing). */
 export type Fault =
   | 'crash'
   | 'power'
@@ -13,40 +13,40 @@ export type Fault =
   | 'isolate'
   | 'one-way'
   | 'loss'
-  /** A wall clock is set to another time. */
+  /** A wall clock jumps. */
   | 'clock'
-  /** A host gets back the disk that it had some time ago. */
+  /** A disk is rolled back to an earlier snapshot. */
   | 'old-disk'
   | 'new-disk';
 
 export interface Plan extends Weather {
   readonly hosts: number;
-  /** Addresses at which all write; each host has one of its own beside them. */
+  /** The number of shared addresses. Each host also has one private address. */
   readonly pages: number;
-  /** Writes, reads and repeated requests. */
+  /** The number of writes, reads and retries. */
   readonly requests: number;
-  /** The last request comes then. The faults go on: what they break, no later write mends. */
+  /** When requests stop. Faults may continue, so that no later write can mask their damage. */
   readonly requestsMs: number;
   readonly faultsMs: number;
-  /** Until then the network loses messages. */
+  /** When the network stops losing messages. */
   readonly chaosMs: number;
-  /** Mean time between two faults. */
+  /** The mean time between faults. */
   readonly everyMs: number;
   readonly faults: readonly (readonly [Fault, number])[];
-  /** Chance that a process dies at a call of a port. */
+  /** The probability that a process crashes at each I/O call. */
   readonly hazard: number;
-  /** Mean time that a dead process stays dead. */
+  /** The mean time until a crashed process restarts. */
   readonly awayMs: number;
-  /** Share of deaths and cuts that peers notice at once. */
+  /** The fraction of crashes and partitions that peers notice immediately. */
   readonly notice: number;
-  /** Share of writes to the disk that take time, and how long at most. */
+  /** The fraction of disk writes that are slow. `diskMs` is their maximum latency. */
   readonly disk: number;
   readonly diskMs: number;
-  /** How long a host at most takes to learn of the members that its disk does not name. */
+  /** The longest time that a host with a replaced disk takes to learn of the other members. */
   readonly rosterMs: number;
-  /** Share of requests at the address of the host itself. */
+  /** The fraction of requests that go to the host's private address. */
   readonly own: number;
-  /** Share of writes with `ifVersion`. */
+  /** The fraction of writes with `ifVersion`. */
   readonly conditional: number;
 }
 
@@ -62,8 +62,8 @@ const drawFaults = (rng: Rng): Plan['faults'] =>
     .map((fault) => [fault, rng.between(0.2, 1)]);
 
 export function planOf(rng: Rng): Plan {
-  // Seeds about feeds that go on otherwise than their followers know: with two hosts and many
-  // addresses, nobody else and no later version shows what is missing.
+  // Some seeds focus on disk rollbacks. With two hosts and many addresses, neither a third host nor
+  // a later version reveals what is missing.
   const torn = rng.chance(0.3);
   const rough = rng.chance(0.7);
   const faultsMs = rng.between(30_000, 200_000);
@@ -88,7 +88,7 @@ export function planOf(rng: Rng): Plan {
     duplicate: rng.pick([0, 0.05]),
     delay: rng.pick([1, 20, 500]),
     straggle: rough ? rng.pick([0, 0.05]) : 0,
-    // More than the 5 s that a request waits.
+    // Longer than the 5 s request timeout.
     straggleMs: 9_000,
   };
 }

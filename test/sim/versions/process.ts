@@ -1,6 +1,6 @@
 /**
- * One process on one host: the real parts that keep, write and exchange versions, on ports of the
- * simulator. It may die at every call of a port; from then on none of them does or answers anything.
+ * A simulated process that runs the real version store, writer and exchange on simulated I/O. It
+ * may crash at any I/O call, after which none of its calls has an effect or returns.
  */
 import { millis } from '../../../src/base/brands.ts';
 import type { Clock, Logger } from '../../../src/base/ports.ts';
@@ -16,13 +16,13 @@ import type { Endpoint } from '../endpoint.ts';
 import type { Host } from './host.ts';
 import type { World } from './world.ts';
 
-/** A new one each time: who waits for one that stays would stay in memory. */
+/** Use a new promise each time, because a shared one would keep its waiters in memory. */
 const never = (): Promise<never> => new Promise(() => {});
-/** Nothing else waits for the processor here. */
+/** The simulator has no other work to yield to. */
 const nextTurn = async (): Promise<void> => {};
 const WALL = Date.UTC(2026, 0, 1);
 
-/** What a process has once it answers. */
+/** The components of a process that has started. */
 export interface Service {
   readonly store: VersionStore;
   readonly contents: ContentStore;
@@ -43,7 +43,7 @@ export class Process implements DiskUser {
     this.endpoint = host.world.net.endpointOf(this);
   }
 
-  /** Runs `what` after `ms`, if the process lives then. */
+  /** Runs `callback` after `ms`, if the process is still alive. */
   later(ms: number, what: () => void): () => void {
     return this.world.at(ms, () => {
       if (!this.dead) what();
@@ -63,11 +63,11 @@ export class Process implements DiskUser {
     return this.lives();
   }
 
-  /** Whether the process is dead, perhaps since this instant. */
+  /** Randomly crashes the process. Returns whether it is dead. */
   dies(moment: string): boolean {
     const { world, host } = this;
     if (!this.dead && !world.peaceful && world.rng.chance(world.plan.hazard)) {
-      world.say(host, `is struck: ${moment}`);
+      world.say(host, `crashes at: ${moment}`);
       host.kill(world.rng.chance(0.5));
     }
     return this.dead;
@@ -82,7 +82,7 @@ export class Process implements DiskUser {
     };
   }
 
-  /** What the daemon does at its start, on this host's disk. */
+  /** Starts the components on this host's disk, as the daemon does. */
   async start(): Promise<void> {
     const { host, world, clock } = this;
     const { clusterId, checker } = world;
@@ -136,7 +136,7 @@ export class Process implements DiskUser {
     this.service = { store, contents, exchange, writer };
     store.onAdded((version) => {
       checker.watch(this, version.at).catch(() => {
-        // The world has caught the violation, and ends the run.
+        // The world has already recorded the violation, and will end the run.
       });
     });
     await checker.started(this);

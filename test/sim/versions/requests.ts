@@ -1,4 +1,4 @@
-/** What clients ask of the hosts: writes, deletions, reads, and the same request once more. */
+/** The version simulator's client workload: writes, deletions, reads and retries. */
 import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { contentCid } from '../../../src/base/codec.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
@@ -10,13 +10,13 @@ import type { World } from './world.ts';
 
 export interface Wish {
   readonly at: string;
-  /** Null deletes. */
+  /** Null for a deletion. */
   readonly text: string | null;
   readonly request?: string;
   readonly ifVersion?: number;
 }
 
-/** One client does one thing at one host. */
+/** Sends one random request to a random host. */
 export function ask(world: World): void {
   const { rng, hosts, wishes, plan } = world;
   const ready = hosts.flatMap(({ process }) => (process?.service === undefined ? [] : [process]));
@@ -46,7 +46,7 @@ async function newWish(world: World, { store }: Service, at: string): Promise<Wi
   const request = toHex(Uint8Array.from({ length: 16 }, () => rng.below(256)));
   return {
     at,
-    // Some clients write what others wrote.
+    // Use few distinct texts, so that clients sometimes write the same content.
     text: rng.chance(0.15) ? null : `text ${rng.below(200)}`,
     ...(rng.chance(0.7) ? { request } : {}),
     ...(rng.chance(world.plan.conditional)
@@ -87,7 +87,7 @@ export function writeTo({ writer }: Pick<Service, 'writer'>, wish: Wish): Promis
   return writer.write(parseSeries(at), version, ifVersion === undefined ? {} : { ifVersion });
 }
 
-/** Reads the version with that number, if there is one. */
+/** Reads version `n`, if it exists. */
 async function read({ store }: Service, at: string, n: number): Promise<void> {
   const head = await store.latest(parseSeries(at));
   if (head === undefined || head.seq < n) return;
@@ -95,11 +95,11 @@ async function read({ store }: Service, at: string, n: number): Promise<void> {
   if (found?.seq !== n) throw new Error(`number ${n} is ${found?.seq} at ${at}`);
 }
 
-/** Puts a temporal into an address. */
+/** Inserts a version selector into an address. */
 export const numbered = (at: string, temporal: string): string =>
   at.replace(':handbook/', `:handbook/${temporal}/`);
 
-/** What throws here ends the run: nothing but a broken rule does. */
+/** Runs client work. Any exception is a bug, and ends the run. */
 function run(process: Process, work: (service: Service) => Promise<void>): void {
   const { service, world } = process;
   if (service !== undefined) work(service).catch((thrown: unknown) => world.caught(thrown));

@@ -1,20 +1,22 @@
-/** One seed: faults, then peace, and what must have come of it. */
+/**
+ * Runs the version simulator for one seed: a phase with faults, a quiet phase, and the final
+ * convergence checks.
+ */
 import type { SeedResult } from '../seeds.ts';
 import { Violation } from '../violation.ts';
 import type { Stats } from './checker.ts';
 import { unleash } from './faults.ts';
 import { World } from './world.ts';
 
-/** With what the simulator of versions adds. */
 export interface Settled extends SeedResult<Stats> {
-  /** Minutes from the last fault until all had the same. */
+  /** The minutes from the last fault until all hosts converged. */
   readonly settled: number;
 }
 
-/** Each minute every host follows another one. */
+/** The anti-entropy interval. */
 const MINUTE = 60_000;
 
-/** Runs one seed; never rejects for what the code under test does. */
+/** Runs one seed. Failures of the code under test are returned as `violation`, never thrown. */
 export async function runSeed(seed: number, trace: boolean): Promise<Settled> {
   const world = new World(seed, trace);
   const { checker, hosts, plan } = world;
@@ -25,7 +27,7 @@ export async function runSeed(seed: number, trace: boolean): Promise<Settled> {
     await world.run(2_000);
     unleash(world);
     await world.run(plan.chaosMs);
-    world.say(undefined, 'peace');
+    world.say(undefined, 'faults stop');
     const kept = checker.kept();
     world.calm();
     const patience = 6 * hosts.length;

@@ -1,10 +1,10 @@
-/** The command line of the simulator of versions: `runCommand` in ../seeds.ts has its options. */
+/** The command-line entry point of the version simulator. `runCommand` defines its options. */
 import './hooks.ts';
 import { runCommand } from '../seeds.ts';
 
 const { runSeed } = await import('./run-seed.ts');
 
-/** The longest time until all agreed, in minutes. */
+/** The longest time to convergence, in minutes. */
 let settled = 0;
 
 await runCommand({
@@ -16,6 +16,6 @@ await runCommand({
     return result;
   },
   tell: ({ stats: { writes, conflicts, forks, disks, crashes } }) =>
-    `${writes} writes answered, ${conflicts} refused, ${forks} addresses with siblings, ` +
-    `${disks} disks lost, ${crashes} crashes, agreed after ${settled} minutes`,
+    `${writes} writes acknowledged, ${conflicts} refused, ${forks} addresses with siblings, ` +
+    `${disks} disks lost, ${crashes} crashes, converged after ${settled} minutes`,
 });

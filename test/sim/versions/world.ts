@@ -1,4 +1,7 @@
-/** One cluster that keeps versions, under one seed: time, hosts, and what is written down. */
+/**
+ * The state of one deterministic simulation of version replication: virtual time, the hosts, the
+ * network and the trace.
+ */
 import type { ClusterId } from '../../../src/base/brands.ts';
 import type { Cancel, Random, Signer } from '../../../src/base/ports.ts';
 import { testSigner } from '../../support/world.ts';
@@ -10,7 +13,7 @@ import { Network } from './network.ts';
 import { type Plan, planOf } from './plan.ts';
 import type { Wish } from './requests.ts';
 
-/** A run that has more events than this does not end by itself. */
+/** A run with more events than this is assumed to be in an endless loop. */
 const MAX_EVENTS = 100_000;
 
 const SIGNERS: readonly Signer[] = await Promise.all(
@@ -24,20 +27,20 @@ export class World {
   readonly net: Network;
   readonly checker: Checker;
   readonly hosts: readonly Host[];
-  /** The addresses of all hosts together. */
+  /** The shared addresses, which all hosts write to. */
   readonly pages: readonly string[];
-  /** All writes that clients wanted, oldest first. */
+  /** All writes that clients requested, oldest first. */
   readonly wishes: Wish[] = [];
   readonly lines: string[] = [];
   readonly traces: boolean;
-  /** Nothing dies, nothing is lost or late. */
+  /** While true, there are no crashes, losses or delays. */
   peaceful = true;
   crashes = 0;
   readonly #time = new VirtualTime(MAX_EVENTS);
-  /** What a callback threw: the run ends with it. */
+  /** An exception from a callback, which ends the run. */
   #thrown: { readonly what: unknown } | undefined;
 
-  /** @param traces writes down what happens; slow. */
+  /** @param traces whether to record a trace, which is slow. */
   constructor(seed: number, traces: boolean) {
     this.traces = traces;
     this.rng = createRng(seed);
@@ -73,13 +76,13 @@ export class World {
   async run(ms: number): Promise<void> {
     const until = this.now + ms;
     do {
-      // All that hangs on an event runs before the next: nothing here waits for a real clock.
+      // Let all promise callbacks of one event run before the next event. None waits for real time.
       await new Promise((resolve) => void setImmediate(resolve));
       if (this.#thrown !== undefined) throw this.#thrown.what;
     } while (this.#time.step(until));
   }
 
-  /** Ends the run with what somebody threw where nobody could catch it. */
+  /** Ends the run with an exception that no caller could catch. */
   caught(thrown: unknown): void {
     this.#thrown ??= { what: thrown };
   }
@@ -93,7 +96,7 @@ export class World {
     if (!this.peaceful) this.at(this.rng.exponential(this.plan.awayMs), () => host.start());
   }
 
-  /** Ends every fault. */
+  /** Stops all faults and restarts all hosts. */
   calm(): void {
     this.peaceful = true;
     this.net.loss = 0;

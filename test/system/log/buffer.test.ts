@@ -1,8 +1,10 @@
-/** Log lines when the output is full, gone or stuck, and when it recovers. */
+/** Tests the log buffer when its output is full, closed or stalled, and when it recovers. */
 import { describe, expect, it } from 'vitest';
 import { LogBuffer, type LogOutput } from '../../../src/system/log/buffer.ts';
 
-/** A log with room for `room` bytes, then an error, or no answer when there is none. */
+/**
+ * An output that accepts `capacity` bytes. After that it throws `error`, or stalls if none is set.
+ */
 class FakeLog implements LogOutput {
   room = Number.POSITIVE_INFINITY;
   error: Error | undefined;
@@ -21,7 +23,7 @@ class FakeLog implements LogOutput {
     this.timers.push(next);
   }
 
-  /** Room again, and the time of the next attempt. */
+  /** Restores capacity and runs the pending retry. */
   open(room = Number.POSITIVE_INFINITY): void {
     this.room = room;
     for (const next of this.timers.splice(0)) next();
@@ -39,15 +41,15 @@ function setUp(limitBytes = 100) {
   return { log, lines, write };
 }
 
-describe('a log', () => {
-  it('that takes lines has them before the call returns', () => {
+describe('the log buffer', () => {
+  it('writes lines before the call returns if the output is ready', () => {
     const { log, lines, write } = setUp();
     write('a', 'b');
     expect(log.text).toBe('a\nb\n');
     expect(lines.losses).toEqual({ lines: 0 });
   });
 
-  it('that fails loses lines, counts them, and says so once when it works again (P5)', () => {
+  it('drops and counts lines while the output fails, and reports them once it recovers (P5)', () => {
     const { log, lines, write } = setUp();
     log.room = 0;
     log.error = new Error('no space');
@@ -59,7 +61,7 @@ describe('a log', () => {
     expect(lines.losses.lines).toBe(3);
   });
 
-  it('that fails in the middle of a line goes on with a new one', () => {
+  it('starts a new line after a failure in the middle of one', () => {
     const { log, write } = setUp();
     log.room = 2;
     log.error = new Error('no space');
@@ -71,7 +73,7 @@ describe('a log', () => {
     expect(log.text).toBe('ab\n[1\n[2 lost: no space]\nijkl\n');
   });
 
-  it('that is stuck gets everything in order once it is read, in pieces too', () => {
+  it('delivers everything in order after a stall, even with partial writes', () => {
     const { log, lines, write } = setUp();
     log.room = 3;
     write('ab', 'cd', 'ef');
@@ -83,7 +85,7 @@ describe('a log', () => {
     expect(lines.losses).toEqual({ lines: 0 });
   });
 
-  it('that stays stuck costs bounded memory; the gap is told where it is (P3)', () => {
+  it('uses bounded memory during a long stall, and puts the notice where the gap is (P3)', () => {
     const { log, lines, write } = setUp(6);
     log.room = 0;
     write('ab', 'cd', 'ef', 'g');
@@ -93,7 +95,7 @@ describe('a log', () => {
     expect(log.text).toBe('ab\ncd\n[2 lost: its reader is too slow]\nhi\n');
   });
 
-  it('that goes away while lines wait counts those too, and not its own notices', () => {
+  it('counts buffered lines as lost if the output closes, but not its own notices', () => {
     const { log, lines, write } = setUp(6);
     log.room = 0;
     write('ab', 'cd', 'ef');
@@ -103,7 +105,7 @@ describe('a log', () => {
     expect(lines.losses).toEqual({ lines: 5, reason: 'gone' });
   });
 
-  it('is written out at the end, as far as somebody reads', () => {
+  it('flushes as much as the output accepts', () => {
     const { log, lines, write } = setUp();
     log.room = 0;
     write('ab', 'cd');

@@ -1,4 +1,4 @@
-/** The log: JSON lines, levels, and nothing secret in them. */
+/** Tests the logger's output formats, levels and redaction of secrets. */
 import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { createLogger, type LogOptions } from '../../../src/system/log/log.ts';
@@ -17,7 +17,7 @@ function logger(options: Partial<LogOptions> = {}) {
   return { log, lines, documents: () => lines.map((line) => JSON.parse(line)) };
 }
 
-describe('lines', () => {
+describe('log lines', () => {
   it('are one JSON object each, with time, level, component and fields', () => {
     const { log, documents } = logger();
     log.child({ component: 'roster' }).info({ epoch: 3 }, 'admitted');
@@ -38,7 +38,7 @@ describe('lines', () => {
     ['info', 3],
     ['debug', 4],
     ['silent', 0],
-  ] as const)('at level %s only that and above', (level, count) => {
+  ] as const)('at level %s include only that level and above', (level, count) => {
     const { log, lines } = logger({ level });
     log.error({}, 'e');
     log.warn({}, 'w');
@@ -47,7 +47,7 @@ describe('lines', () => {
     expect(lines).toHaveLength(count);
   });
 
-  it('a line break in a message or a name forges no second line', () => {
+  it('cannot be forged with a line break in a message or a field', () => {
     const json = logger();
     json.log.info({ name: 'a\n{"level":"error"}' }, 'x\ny');
     expect(json.lines.join('').trimEnd().split('\n')).toHaveLength(1);
@@ -58,7 +58,7 @@ describe('lines', () => {
     expect(text).not.toContain('\u001b');
   });
 
-  it('for people name time, level, component, message and fields', () => {
+  it('in pretty format show time, level, component, message and fields', () => {
     const line = JSON.stringify({
       level: 'warn',
       time: '2026-01-01T12:34:56.789Z',
@@ -73,7 +73,7 @@ describe('lines', () => {
   });
 });
 
-describe('secrets (K3, N3)', () => {
+describe('redaction of secrets (K3, N3)', () => {
   const CANARY = 'c0ffee'.repeat(8);
   const raw = new Uint8Array(Buffer.from(CANARY, 'hex'));
   const b64 = Buffer.from(raw).toString('base64');
@@ -119,7 +119,7 @@ describe('secrets (K3, N3)', () => {
     }
   });
 
-  it('shows of bytes only how many they are', () => {
+  it('shows only the length of byte arrays', () => {
     const fields = {
       raw,
       buffer: Buffer.from(raw),
@@ -130,7 +130,7 @@ describe('secrets (K3, N3)', () => {
     expect(redact(fields)).toEqual({ raw: shown, buffer: shown, list: [shown], view: shown });
   });
 
-  it('leaves what helps: hashes, ids, codes, messages of errors', () => {
+  it('keeps hashes, ids, codes and error messages', () => {
     const fields = {
       messageHash: 'ab',
       peerId: '12D3KooW',
@@ -151,14 +151,14 @@ describe('secrets (K3, N3)', () => {
     });
   });
 
-  it('leaves the reason of an error also in its form for the wire', () => {
+  it('keeps the message of a serialized error', () => {
     const shape = { code: 'INVITATION_EXPIRED', message: 'the invitation has expired' };
     const fields = { peer: 'ann', ...shape, error: shape };
     expect(redact(fields)).toEqual(fields);
     expect(redact({ code: 'other', message: CANARY })).toMatchObject({ message: '[hidden]' });
   });
 
-  it('shows numbers under any name, and no lists of them', () => {
+  it('keeps numbers under any field name, but not arrays of numbers', () => {
     expect(redact({ shares: 3, share: [1, 2], nonces: 5n })).toEqual({
       shares: 3,
       share: '[hidden]',
@@ -166,7 +166,7 @@ describe('secrets (K3, N3)', () => {
     });
   });
 
-  it('leaves a document whole, but for the same secrets', () => {
+  it('removes the same secrets from a document, without truncating it', () => {
     const deep = (value: string): unknown =>
       Array.from({ length: 9 }).reduce((inner) => ({ inner }), { value, seed: CANARY });
     const many = Array.from({ length: 100 }, (_, i) => deep(`${i}`));
@@ -176,7 +176,7 @@ describe('secrets (K3, N3)', () => {
     expect(text).toContain(`"raw":"[${raw.length} bytes]"`);
   });
 
-  it('is bounded: loops, depth, length, numbers of items', () => {
+  it('bounds cycles, depth, string length and number of items', () => {
     const loop: Record<string, unknown> = {};
     loop.self = loop;
     const long = { text: 'x'.repeat(1_000_000), list: Array.from({ length: 1_000_000 }, () => 1) };

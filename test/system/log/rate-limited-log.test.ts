@@ -1,3 +1,4 @@
+/** Tests the per-sender rate limits of the root logger. */
 import { describe, expect, it } from 'vitest';
 import { OWNER, runAs } from '../../../src/system/limits/sender.ts';
 import { LOG_LINES, rateLimitedLog } from '../../../src/system/log/rate-limited-log.ts';
@@ -31,7 +32,7 @@ describe('the root logger', () => {
     },
   );
 
-  it('limits background work too, by the peer that a line names if it names one', () => {
+  it('limits background work too, charging the peer that a line names', () => {
     const { lines, log } = world();
     for (let i = 0; i < 5_000; i++) log.warn({ from: 'mallory' }, `bad certificate ${i}`);
     expect(lines).toHaveLength(LOG_LINES.warn);
@@ -47,7 +48,7 @@ describe('the root logger', () => {
     expect(lines).toHaveLength(1_000);
   });
 
-  it('writes equal warnings about a peer once a minute, however many ids strangers invent', () => {
+  it('writes identical warnings about a peer once a minute, however many ids are invented', () => {
     const { lines, clock, log, flush } = world();
     for (let i = 0; i < 1_000; i++) log.warn({ peer: 'ben', reason: `${i}` }, 'refused');
     log.warn({ peer: 'cyd' }, 'refused');

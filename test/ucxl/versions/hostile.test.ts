@@ -154,8 +154,8 @@ describe('a member that reserves a version but never writes', () => {
 
 describe('an invalid version', () => {
   const cases: readonly (readonly [string, Partial<VersionBody>])[] = [
-    ['has a number that does not follow', { seq: 2 }],
-    ['stands at an address that is none', { at: 'notes' }],
+    ['with a gap in its sequence number', { seq: 2 }],
+    ['at a malformed address', { at: 'notes' }],
   ];
   it.each(cases)('%s: is refused, and its sender is reported', async (_, change) => {
     const lan = new TestLan();
@@ -170,8 +170,8 @@ describe('an invalid version', () => {
   });
 
   it.each([
-    ['a time that no calendar has', { timeMs: 8.64e15 + 1 }],
-    ['a size that no content has', { size: 2 ** 40 }],
+    ['an out-of-range time', { timeMs: 8.64e15 + 1 }],
+    ['a size above the limit', { size: 2 ** 40 }],
   ] as const)('cannot be signed with %s', async (_, change) => {
     const author = await testSigner('liar');
     expect(() => signVersion(author, CLUSTER, { ...body, ...change })).toThrow('version: ');

@@ -21,12 +21,16 @@ const runs: readonly Incarnation[] = [
 
 describe('the resume offset for a cursor', () => {
   it.each([
-    ['of this run', { life: c, n: 25 }, 25],
-    ['of an earlier run', { life: a, n: 7 }, 7],
-    ['at its begin', { life: b, n: 0 }, 0],
-    ['of a run that was longer, before a copy of its disk was put back', { life: b, n: 28 }, 20],
-    ['of a run after the copy was made', { life: 'd'.repeat(32), n: 5 }, undefined],
-    ['that this run has not reached', { life: c, n: 31 }, undefined],
+    ['is unchanged in the current incarnation', { life: c, n: 25 }, 25],
+    ['is unchanged in an earlier incarnation', { life: a, n: 7 }, 7],
+    ['is unchanged at the start of the feed', { life: b, n: 0 }, 0],
+    ['moves back in an incarnation that was rolled back', { life: b, n: 28 }, 20],
+    [
+      'is undefined for an incarnation lost in a rollback',
+      { life: 'd'.repeat(32), n: 5 },
+      undefined,
+    ],
+    ['is undefined beyond the end of the feed', { life: c, n: 31 }, undefined],
   ])('%s', (_, cursor, place) => {
     expect(resumeOffset(runs, 30, cursor)).toBe(place);
   });

@@ -33,8 +33,8 @@ describe('a corrupt version', () => {
   }
 
   it.each([
-    ['has another signature', 1],
-    ['has no form any more', 65],
+    ['with a bad signature', 1],
+    ['with a malformed payload', 65],
   ])('%s: is requested only once, and all other versions arrive', async (_, fromEnd) => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];

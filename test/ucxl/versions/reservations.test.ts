@@ -40,62 +40,86 @@ describe('a voter', () => {
     Reply,
     Reservation | undefined,
   ])[] = [
-    ['agrees to the first claim', undefined, claim(ann, x, 'old'), 'yes', next(ann, x)],
-    ['refuses while others stand here', undefined, claim(ann, x, 'other'), 'other', undefined],
+    ['grants the first reservation', undefined, claim(ann, x, 'old'), 'yes', next(ann, x)],
+    ['refuses if it has other heads', undefined, claim(ann, x, 'other'), 'other', undefined],
     ['refuses a second host', claimed, claim(bob, y, 'old', 99), 'claimed', claimed],
     [
-      'agrees when the first has had its time',
+      'grants it to a second host after the first expires',
       claimed,
       claim(bob, y, 'old', 100),
       'yes',
       next(bob, y, 100),
     ],
     [
-      'agrees to another version of the same host',
+      'lets the same host reserve another version',
       claimed,
       claim(ann, y, 'old'),
       'yes',
       next(ann, y),
     ],
-    ['agrees again to what came here first', claimed, claim(bob, y, 'new'), 'yes', next(bob, y)],
     [
-      'holds what it agreed to',
+      'always grants it for the version that arrived first',
+      claimed,
+      claim(bob, y, 'new'),
+      'yes',
+      next(bob, y),
+    ],
+    [
+      'confirms the reserved version',
       claimed,
       { type: 'arrived', id: x, isFirst: true },
       'held',
       claimed,
     ],
-    ['holds no second one', claimed, { type: 'arrived', id: x, isFirst: false }, 'no', claimed],
-    ['holds nothing else', claimed, { type: 'arrived', id: y, isFirst: true }, 'no', claimed],
     [
-      'holds nothing after a restart',
+      'does not confirm a version that arrived second',
+      claimed,
+      { type: 'arrived', id: x, isFirst: false },
+      'no',
+      claimed,
+    ],
+    [
+      'does not confirm an unreserved version',
+      claimed,
+      { type: 'arrived', id: y, isFirst: true },
+      'no',
+      claimed,
+    ],
+    [
+      'confirms nothing after a restart',
       undefined,
       { type: 'arrived', id: x, isFirst: true },
       'no',
       undefined,
     ],
     [
-      'lets others write when a write has ended',
+      'releases the reservation of a failed write',
       claimed,
       { type: 'end', by: ann, id: x },
       'no',
       { ...claimed, expiresAt: 0 },
     ],
     [
-      'lets others write when a host has gone',
+      'releases the reservation of a disconnected host',
       claimed,
       { type: 'end', by: ann },
       'no',
       { ...claimed, expiresAt: 0 },
     ],
     [
-      'hears of the end of an earlier write',
+      'ignores the release of an earlier write',
       claimed,
       { type: 'end', by: ann, id: y },
       'no',
       claimed,
     ],
-    ['takes no end from others', claimed, { type: 'end', by: bob, id: x }, 'no', claimed],
+    [
+      'ignores a release from another host',
+      claimed,
+      { type: 'end', by: bob, id: x },
+      'no',
+      claimed,
+    ],
   ];
   it.each(cases)('%s', (_, state, input, reply, after) => {
     expect(stepReservation(state, input)).toEqual({ reply, state: after });
@@ -106,7 +130,7 @@ describe('a voter', () => {
     ['nothing', undefined, [], 'old'],
     ['a sibling of the old version', undefined, [y, 'z' as VersionId], 'other'],
     ['another new version', 'z' as VersionId, ['z' as VersionId], 'other'],
-    ['the new version, and what was built on it', x, ['z' as VersionId], 'new'],
+    ['the new version and a descendant', x, ['z' as VersionId], 'new'],
   ])('classifies its local status with %s', (_, first, open, standing) => {
     expect(localStatusOf({ id: x, old: y }, first, open)).toBe(standing);
   });
@@ -120,7 +144,7 @@ interface Made {
 }
 
 /** A bug to inject into the voters. */
-type Fault = 'none' | 'holds two' | 'forgets the order';
+type Fault = 'none' | 'confirms two versions' | 'forgets the order';
 
 class Voter {
   /** The stored versions, in arrival order. */
@@ -157,7 +181,7 @@ class Voter {
     this.take(made);
     const isFirst = this.#new[0] === made || this.#fault === 'forgets the order';
     const reply = this.#step(made, { type: 'arrived', id: made.id, isFirst });
-    return reply === 'held' || this.#fault === 'holds two';
+    return reply === 'held' || this.#fault === 'confirms two versions';
   }
 
   end(by: PeerId, made: Made): void {
@@ -260,7 +284,7 @@ describe('writers that compete to replace one version', () => {
     expect(one).toBeGreaterThan(1_000);
   });
 
-  it.each<Fault>(['holds two', 'forgets the order'])(
+  it.each<Fault>(['confirms two versions', 'forgets the order'])(
     'would succeed twice if a voter %s',
     (fault) => {
       const [, , ...more] = runs(fault);
