@@ -1,51 +1,51 @@
 /**
- * Counts the events of the record store. The names are labels of metrics and must not change.
+ * Event counters of the record store. The names are metric labels and must not change.
  * @module
  */
 import { EventCounters } from '../base/event-counters.ts';
 import { REFUSALS, type Refusal } from './rules.ts';
 
 const EVENTS = [
-  /** A peer did not answer, or refused a request. */
+  /** A peer did not respond, or rejected a request. */
   'peerError',
-  /** A peer answered with something else than a valid record of the key. */
+  /** A peer responded with something other than a valid record for the key. */
   'rubbish',
   /** A peer acknowledged a write, but did not return the value when it was read back. */
   'falseAck',
-  /** A record could not be checked, because this node's roster is too old. */
+  /** A record could not be validated, because this node's roster is too old. */
   'ahead',
-  /** A record on this node's disk is damaged. */
+  /** A record on this node's disk is corrupt. */
   'localCorrupt',
   'put',
   'putBelowQuorum',
   'get',
   'getMiss',
-  /** The stored value already contained the value of a write. */
+  /** A write changed nothing, because the stored value already contained it. */
   'absorbed',
-  /** A merging read found an outdated or missing copy. */
+  /** A merging read found a stale or missing replica. */
   'readRepair',
   'replicated',
   'replicateFailed',
-  /** The full backlog dropped a record, which the republisher will find again. */
+  /** The backlog overflowed and dropped a record. The republisher will find it again. */
   'replicateDropped',
   'republished',
-  /** A pass over records whose holders left or returned. */
+  /** A repair pass ran over the records whose holders left or returned. */
   'repairPass',
-  /** Records that such a pass checked, and that now have all copies that they can have. */
+  /** A repair pass left a record with as many replicas as the reachable members allow. */
   'repaired',
   'repairFailed',
-  /** A pass was dropped, because too many were waiting. */
+  /** A repair pass was dropped, because too many were queued. */
   'repairDropped',
   'probeFailed',
-  /** A request to a peer was dropped, because too many were waiting. */
+  /** A request to a peer was dropped, because too many were queued. */
   'busy',
-  /** A write was refused, because the store was full, or its writer's quota was used up. */
+  /** A write was rejected, because the store or the writer's quota was full. */
   'quotaTotal',
   'quotaWriter',
-  /** Results that the full store deleted, and deletions that ended with an error. */
+  /** Records evicted from the full store, and evictions that failed. */
   'evicted',
   'evictFailed',
-  /** A provider record was refused. */
+  /** A provider record was rejected. */
   'providerRefused',
 ] as const;
 
@@ -56,7 +56,7 @@ const NAMES: readonly CounterName[] = [
   ...REFUSALS.map((refusal) => `refused.${refusal}` as const),
 ];
 
-/** Shared by the store, its guard and its journal. */
+/** Shared by the store, its datastore and its journal. */
 export class Counters extends EventCounters<CounterName> {
   constructor() {
     super(NAMES);

@@ -1,5 +1,5 @@
 /**
- * The documented health status of a component: its schema, and a function that builds one.
+ * The health status that a component reports through the API: its schema and a constructor.
  * @module
  */
 import { z } from 'zod';
@@ -17,13 +17,12 @@ export const healthStatus = z.strictObject({
 });
 export type HealthStatus = ViewOf<typeof healthStatus>;
 
-/** The result of a check. */
 export interface HealthCheck {
   readonly component: string;
   readonly backend: HealthStatus['backend'];
   readonly status: HealthStatus['status'];
   readonly reason?: string | undefined;
-  /** When it was made, ms since 1970. */
+  /** When the check ran, as Unix time in ms. */
   readonly wallMs: number;
   /** Duration of the check. @default 0 */
   readonly ms?: number | undefined;
@@ -31,7 +30,7 @@ export interface HealthCheck {
   readonly errors?: number;
 }
 
-/** Builds the document, with the latency rounded to 0.1 ms. */
+/** Converts a check to its API form, with the latency rounded to 0.1 ms. */
 export function toHealthStatus(check: HealthCheck): HealthStatus {
   const { component, backend, status, reason, wallMs, ms = 0, errors = 0 } = check;
   return {

@@ -1,22 +1,21 @@
 /**
- * The namespace in which nodes check the record store: each writes a small value, which expires
- * after a minute, and reads it back.
+ * The record namespace for health checks. Each node writes a small value, which expires after a
+ * minute, and reads it back.
  *
- * A value consists of a time (8 bytes, big-endian) and 16 random bytes, and the larger of two
- * values wins. It is unsigned, because its content does not matter: a value that another host wrote
- * also shows that writing and reading work.
+ * A value is a timestamp (8 bytes, big-endian) followed by 16 random bytes, and the larger of two
+ * values wins. Values are unsigned because their content does not matter: a value written by
+ * another host also shows that writes and reads work.
  * @module
  */
 import { compareBytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Namespace } from './store.ts';
 
-/** Life of a value. */
 export const PROBE_LIFE_MS = 60_000;
 const PROBE_BYTES = 24;
 const OWNER = /^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$/;
 
-/** Its keys are `/probe/<peer id>`. */
+/** Keys have the form `/probe/<peer id>`. */
 export const PROBE: Namespace = {
   name: 'probe',
   maxBytes: PROBE_BYTES,
@@ -30,7 +29,10 @@ export const PROBE: Namespace = {
   merge: (_suffix, a, b) => (compareBytes(a, b) >= 0 ? a : b),
 };
 
-/** Makes a value. `wallMs` makes it larger than earlier ones, unless the clock was set back. */
+/**
+ * Creates a probe value. `wallMs` makes it larger than earlier values, unless the clock was set
+ * back.
+ */
 export function probeValue(wallMs: number, random: Uint8Array): Uint8Array {
   const value = new Uint8Array(PROBE_BYTES);
   new DataView(value.buffer).setBigUint64(0, BigInt(Math.max(0, Math.trunc(wallMs))));

@@ -1,9 +1,9 @@
 /**
- * Computes how many copies a record needs, and judges how many were made. Pure.
+ * Quorum arithmetic for replicated records, as in Dynamo. Pure.
  *
- * A record needs r = min(replication, members) copies, and a quorum is floor(r/2)+1. This node's
- * copy counts if it was read back from the store that peers read. So a single node reaches its
- * quorum alone, and among five members two others must have a copy.
+ * A record needs r = min(replication, members) replicas, and the write quorum is floor(r/2)+1. This
+ * node's replica counts if it was read back from the datastore that peers read. A single node is
+ * therefore a quorum by itself, while among five members two others must also have a replica.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -11,24 +11,24 @@ import { BzzzError, type ErrorDetails } from '../base/errors.ts';
 import type { Acknowledgement, PutOptions, PutOutcome } from './store.ts';
 
 export interface Need {
-  /** Wanted copies, r. */
+  /** The target number of replicas, r. */
   readonly copies: number;
   readonly quorum: number;
   /**
-   * The smallest number of holders that overlaps with every quorum. If this many answered a read,
-   * no record that reached its quorum was missed.
+   * The smallest number of holders that intersects every write quorum. A read that reaches this
+   * many cannot miss a record that was written to a quorum.
    */
   readonly blocking: number;
 }
 
-/** @param members number of members; at least one copy is needed even if it is 0. */
+/** @param members the number of members. At least one replica is needed even if it is 0. */
 export function needOf(replication: number, members: number): Need {
   const copies = Math.max(1, Math.min(replication, members));
   const quorum = Math.floor(copies / 2) + 1;
   return { copies, quorum, blocking: copies - quorum + 1 };
 }
 
-/** @param holders all hosts whose copy was read back, this node included. */
+/** @param holders all hosts whose replica was read back, including this node. */
 export function outcomeOf(need: Need, self: PeerId, holders: readonly PeerId[]): PutOutcome {
   const others = holders.some((holder) => holder !== self);
   const ack = holders.length >= need.quorum ? 'quorum' : others ? 'one' : 'local';
@@ -42,11 +42,11 @@ export const meets = (reached: Acknowledgement, required: Acknowledgement): bool
   RANK[reached] >= RANK[required];
 
 /**
- * Returns the outcome of a put if it meets the required level.
- * @param subject what was stored, such as `record X`.
- * @param why the reason of the error, in one line.
- * @param details added to the details of the error.
- * @throws NO_QUORUM; the value stays in the journal.
+ * Returns the outcome of a put if it meets the required acknowledgement level.
+ * @param subject names the stored item in the error, such as `record X`.
+ * @param why a one-line reason for the error.
+ * @param details extra details for the error.
+ * @throws NO_QUORUM. The value stays in the journal.
  */
 export function requireAck(
   subject: string,

@@ -1,9 +1,9 @@
 /**
- * Finds the members that should hold a record, its *replica set*: the r members whose Kademlia
- * identifiers are nearest to its key (Maymounkov and Mazieres, 2002, section 2.1). Pure.
+ * Computes a record's *replica set*: the r members whose Kademlia IDs are nearest to its key by XOR
+ * distance (Maymounkov and Mazieres, 2002, section 2.1). Pure.
  *
- * Members belong to the set even while they cannot be reached. Any two majorities of it then have a
- * member in common, so a read that reaches a majority cannot miss the newest value.
+ * Unreachable members stay in the set. Any two majorities of the set therefore intersect, so a read
+ * that reaches a majority cannot miss the newest value.
  * @module
  */
 import { peerIdFromString } from '@libp2p/peer-id';
@@ -12,7 +12,7 @@ import type { PeerId } from '../base/brands.ts';
 import { compareBytes, sha256 } from '../base/bytes.ts';
 import { type Ranking, rankPeers } from '../base/rendezvous.ts';
 
-/** The `count` of `peers` nearest to `key`, nearest first. */
+/** Returns the `count` peers nearest to `key`, nearest first. */
 export function nearest(
   key: Uint8Array,
   peers: readonly PeerId[],
@@ -28,15 +28,15 @@ export function nearest(
 
 const REPAIRERS: Ranking = { tag: 'bzzz/repair/1', first: 'greatest' };
 
-/** Sorts `peers` by the order in which they try to repair the record. */
+/** Sorts `peers` into the order in which they try to repair the record, by rendezvous hashing. */
 export function byRank(key: Uint8Array, peers: readonly PeerId[]): readonly PeerId[] {
   return rankPeers(REPAIRERS, key, peers);
 }
 
-/** A cache with room for a few rosters of the largest size. */
+/** Caches Kademlia IDs. It is large enough for a few rosters of the maximum size. */
 const identifiers = new BoundedMap<PeerId, Uint8Array>(1_024);
 
-/** The identifier as kad-dht computes it: the hash of the peer id's multihash. */
+/** Returns a peer's ID as kad-dht computes it: the hash of the peer id's multihash. */
 function kadIdOf(peer: PeerId): Uint8Array {
   const known = identifiers.get(peer);
   if (known !== undefined) return known;

@@ -1,9 +1,10 @@
 /**
- * Parses the keys of records, and checks and merges values by the rules of their namespaces. The
- * guard, the validators of kad-dht and every read use it. No other code may accept a record.
+ * Record validation: parses keys, and validates and merges values by the rules of their namespace.
+ * The datastore, kad-dht's validators and every read use these rules. No other code may accept a
+ * record.
  *
  * A key is the text `/ucxl/<namespace>/<suffix>`, or `/probe/<suffix>` for health checks. All other
- * keys are refused, such as `/pk/` and keys without two slashes.
+ * keys are rejected, including `/pk/` keys and keys without two slashes.
  * @module
  */
 import { equalBytes, toBase32, utf8Bytes } from '../base/bytes.ts';
@@ -11,15 +12,15 @@ import { assert, BzzzError } from '../base/errors.ts';
 import { PROBE, PROBE_LIFE_MS } from './probe.ts';
 import type { Namespace } from './store.ts';
 
-/** Why a record was refused. Also the names of counters, which are labels of metrics. */
+/** The reasons for rejecting a record. They are also metric labels. */
 export const REFUSALS = ['key', 'namespace', 'size', 'invalid', 'quota'] as const;
 export type Refusal = (typeof REFUSALS)[number];
 
-/** The rules that hold for one key. */
+/** The rules that apply to one key. */
 export interface Rule {
   readonly namespace: Namespace;
   readonly suffix: string;
-  /** Life of a value; absent if it never expires. */
+  /** The value's TTL. Absent if it never expires. */
   readonly lifeMs?: number;
 }
 
@@ -29,14 +30,19 @@ export interface Rules {
   key(namespace: string, suffix: string): Uint8Array;
   /** Parses a key. @throws BAD_MESSAGE with `details.refusal` `key` or `namespace`. */
   of(key: Uint8Array): Rule;
-  /** Checks a value. @throws BAD_MESSAGE with `details.refusal` if it must not be stored. */
+  /**
+   * Validates a value.
+   * @throws BAD_MESSAGE with `details.refusal` if it must not be stored.
+   */
   check(key: Uint8Array, value: Uint8Array): Rule;
   /**
    * Merges two valid values.
    * @throws BAD_MESSAGE with `details.refusal` `size` if the result is too large.
    */
   merge(rule: Rule, a: Uint8Array, b: Uint8Array): Uint8Array;
-  /** Like `merge`, but returns `a` if the result is too large. For values that others wrote. */
+  /**
+   * Like `merge`, but returns `a` if the result is too large. Use it for values from other hosts.
+   */
   join(rule: Rule, a: Uint8Array, b: Uint8Array): Uint8Array;
   /** Whether `held` contains all of `ours`, so that merging the two would return `held`. */
   covers(rule: Rule, held: Uint8Array, ours: Uint8Array): boolean;
@@ -49,7 +55,7 @@ const PROBE_KEY = new RegExp(`^/probe/(${SUFFIX})$`);
 /** Length of the longest key, rounded up. */
 const MAX_KEY_BYTES = 160;
 
-/** @returns the rules of `namespaces` and of the namespace for health checks. */
+/** Builds the rules for `namespaces` and for the health check namespace. */
 export function createRules(namespaces: readonly Namespace[]): Rules {
   const byName = new Map<string, Namespace>([[PROBE.name, PROBE]]);
   for (const namespace of namespaces) {
@@ -107,10 +113,10 @@ export function createRules(namespaces: readonly Namespace[]): Rules {
   };
 }
 
-/** `<namespace>/<suffix>`, which names a record in logs, in the journal and in queues. */
+/** Returns `<namespace>/<suffix>`, which identifies a record in logs, the journal and queues. */
 export const nameOf = (rule: Rule): string => `${rule.namespace.name}/${rule.suffix}`;
 
-/** An error for a value or key that the rules do not allow. */
+/** Creates the error for a key or value that violates the rules. */
 export function refused(refusal: Refusal, message: string, cause?: unknown): BzzzError {
   return new BzzzError('BAD_MESSAGE', message, {
     details: { refusal },
@@ -118,7 +124,7 @@ export function refused(refusal: Refusal, message: string, cause?: unknown): Bzz
   });
 }
 
-/** @returns undefined if `thrown` is not the refusal of a record. */
+/** Returns why a record was rejected, or undefined if `thrown` is any other error. */
 export function refusalOf(thrown: unknown): Refusal | undefined {
   if (!(thrown instanceof BzzzError)) return undefined;
   return REFUSALS.find((refusal) => refusal === thrown.details.refusal);
@@ -130,7 +136,7 @@ export const datastoreKey = (prefix: string, key: Uint8Array): string =>
 
 function parseKey(key: Uint8Array): readonly [name: string, suffix: string] {
   if (key.length > MAX_KEY_BYTES) throw refused('key', 'the name of a record is too long');
-  // Latin-1 maps each byte to one character, so different keys have different texts.
+  // Latin-1 maps each byte to one character, so distinct keys give distinct strings.
   const text = Buffer.from(key).toString('latin1');
   const [, name, suffix] = UCXL_KEY.exec(text) ?? [];
   if (name !== undefined && suffix !== undefined && name !== PROBE.name) return [name, suffix];

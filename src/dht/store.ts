@@ -1,9 +1,9 @@
 /**
- * The interface of the record store, which keeps bytes under `/<namespace>/<suffix>` and copies
- * them to several members. Its backends are in dht-store.ts, local-records.ts and hybrid-store.ts.
+ * The interface of the record store: a key-value store that replicates each value to several
+ * members. Keys have the form `/<namespace>/<suffix>`. The implementations are in backends/.
  *
- * The store knows neither addresses nor formats of records. A {@link Namespace} decides which
- * values are valid, and which of two values replaces the other.
+ * The store knows nothing about addresses or record formats. A {@link Namespace} decides which
+ * values are valid and how two values are merged.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';
@@ -18,35 +18,33 @@ export interface Namespace {
   readonly name: string;
   readonly maxBytes: number;
   /**
-   * Checks the format and signature of a value, and that it belongs to this key.
+   * Checks a value's format and signature, and that it belongs to this key.
    * @throws BAD_MESSAGE if it must not be stored under `suffix`.
    */
   validate(suffix: string, value: Uint8Array): void;
   /**
-   * Merges two valid values: returns one of them, or their union. Must be commutative, associative
-   * and idempotent, so that all holders arrive at the same value.
+   * Merges two valid values and returns one of them or their union. As in a state-based CRDT, it
+   * must be commutative, associative and idempotent, so that all holders converge.
    */
   merge(suffix: string, a: Uint8Array, b: Uint8Array): Uint8Array;
-  /**
-   * The writers that a valid value names. Its size counts against their quotas. Absent or empty if
-   * the value names none.
-   */
+  /** Returns the writers that a valid value names, if any. Its size counts against their quotas. */
   writers?(suffix: string, value: Uint8Array): readonly PeerId[];
   /**
-   * Whether a valid value belongs to the records that the cluster cannot do without. These have
-   * reserved space. All values of one suffix must give the same answer. Absent if none does.
+   * Whether the cluster needs this value to function. Such records use a reserved quota. The result
+   * must be the same for all values of one suffix. Defaults to false.
    */
   isReserved?(value: Uint8Array): boolean;
   /**
-   * Set for records that can be made again. A full store deletes the oldest ones of the writer that
-   * has most. `writers` is then also called with values that were not validated just before.
+   * Set for records that can be recreated. A full store evicts the oldest ones of the writer that
+   * has the most. `writers` is then also called with stored values that have not been validated
+   * again.
    */
   readonly isEvictable?: true;
-  /** Set if evictable records count against the quotas of their writers all the same. */
+  /** Set if the records count against their writers' quotas even though they are evictable. */
   readonly isCharged?: true;
   /**
-   * The tag that a host must support in order to store a valid value. Other hosts get no copy.
-   * Absent or undefined if every version can store it.
+   * Returns the feature tag that a host must support to store a valid value, or undefined if every
+   * version can store it. Hosts without the tag get no replica.
    */
   needs?(value: Uint8Array): Tag | undefined;
 }
@@ -54,41 +52,43 @@ export interface Namespace {
 export type Acknowledgement = 'local' | 'one' | 'quorum';
 
 export interface PutOptions {
-  /** The put fails with NO_QUORUM below this level. By default every level is a success. */
+  /** The put fails with NO_QUORUM below this level. By default every level succeeds. */
   readonly require?: Acknowledgement;
   readonly timeoutMs?: number;
   /**
-   * Whether the put ends after the write to the journal, and copies are made later. For records
-   * that another host writes as well.
+   * Return after the journal write and replicate later. Use this for records that another host also
+   * writes.
    */
   readonly background?: boolean;
-  /** Whether most holders probably have the record. They are then asked before it is sent. */
+  /**
+   * Set if most holders probably have the record already. They are then queried before it is sent.
+   */
   readonly shared?: boolean;
 }
 
 export interface PutOutcome {
   readonly ack: Acknowledgement;
-  /** Members whose copy was read back. */
+  /** The members whose replica was read back. */
   readonly holders: readonly PeerId[];
-  /** Number of missing copies, which are made in the background. */
+  /** The number of missing replicas, which are created in the background. */
   readonly pending: number;
 }
 
 export interface Found {
   readonly value: Uint8Array;
   readonly source: 'local' | 'dht';
-  /** Members that returned a valid copy in this read. */
+  /** The members that returned a valid replica in this read. */
   readonly holders: readonly PeerId[];
   /**
-   * Whether a majority of the members that should hold the record answered. If not, one of the
-   * others may have a newer value. Set only with `merge`.
+   * Whether a majority of the record's replica set responded. If not, another member may have a
+   * newer value. Set only with `merge`.
    */
   readonly majority?: boolean;
 }
 
 /**
- * The result of a read that found no valid copy, while too few members answered to exclude that a
- * quorum has the record.
+ * The result of a read that found no replica but reached too few members to be sure that the record
+ * does not exist.
  */
 export type Uncertain = { readonly [Field in keyof Found]?: undefined };
 export const UNCERTAIN: Uncertain = {};
@@ -96,11 +96,11 @@ export const UNCERTAIN: Uncertain = {};
 export interface GetOptions {
   readonly timeoutMs?: number;
   /**
-   * Whether to ask other members even if there is a local copy, and merge all values. Outdated
-   * copies are then corrected in the background. By default the first valid copy is the result.
+   * Query other members even if there is a local replica, and merge all values. Stale replicas are
+   * then fixed in the background (read repair). By default the first valid replica is returned.
    */
   readonly merge?: boolean;
-  /** Whether to read from this node's disk only. */
+  /** Read only from this node's disk. */
   readonly localOnly?: boolean;
 }
 
@@ -108,7 +108,7 @@ export interface ProviderOptions {
   readonly timeoutMs?: number;
 }
 
-/** A record whose value on this node's disk changed, written by this node or by a peer. */
+/** Identifies a record that this node or a peer has changed on this node's disk. */
 export interface Stored {
   readonly namespace: string;
   readonly suffix: string;
@@ -117,8 +117,9 @@ export interface Stored {
 /** After `close` every call except `subscribe` fails with DRAINING. */
 export interface RecordStore {
   /**
-   * Writes to this node's journal with fsync, then makes copies at other members and reads them
-   * back. @throws BAD_MESSAGE, NO_QUORUM.
+   * Writes to this node's journal with fsync, then writes replicas to other members and reads them
+   * back.
+   * @throws BAD_MESSAGE, NO_QUORUM.
    */
   put(
     namespace: string,
@@ -126,7 +127,7 @@ export interface RecordStore {
     value: Uint8Array,
     options?: PutOptions,
   ): Promise<PutOutcome>;
-  /** @returns undefined if no quorum of holders has the record. */
+  /** @returns undefined if the record was not found and no quorum can have it. */
   get(
     namespace: string,
     suffix: string,
@@ -138,15 +139,19 @@ export interface RecordStore {
    */
   provide(cid: string, options?: ProviderOptions): Promise<void>;
   /**
-   * Finds members that announced that they have `cid`. Each is returned once, until the time is up.
-   * Announcements are unproven. @throws BAD_MESSAGE as `provide`.
+   * Yields each member that announced `cid` once, until the timeout. Announcements are unproven
+   * claims.
+   * @throws BAD_MESSAGE, like `provide`.
    */
   findProviders(cid: string, options?: ProviderOptions): AsyncIterable<PeerId>;
-  /** Calls back at least once for each changed value on this node's disk. Must be quick. */
+  /**
+   * Calls `listener` at least once for each changed value on this node's disk. The listener must
+   * return quickly.
+   */
   subscribe(listener: (stored: Stored) => void): Cancel;
   /** Checks the store by writing, reading and deleting a value in the namespace `probe`. */
   probe(): Promise<HealthStatus>;
-  /** Ends running calls and background work. Does not close the database. */
+  /** Aborts running calls and stops background work. Does not close the database. */
   close(): Promise<void>;
 }
 

@@ -1,27 +1,29 @@
 /**
- * Makes the copies that a put did not make. This is the only place where records are retried, and
- * the `dht` backend runs it. Its parts:
+ * Anti-entropy for the `dht` backend: creates the replicas that a put could not create in time, and
+ * replaces lost ones. This is the only place where record writes are retried. It runs three jobs:
  *
- * | part        | works on                               | when                                   |
+ * | job         | works on                               | when                                   |
  * | ----------- | -------------------------------------- | -------------------------------------- |
- * | replicator  | the backlog: records that lack copies  | soon after the put, then with back-off |
- * | republisher | all records on this node's disk        | after a start, for new members, after  |
- * |             |                                        | each interval, after a full backlog    |
- * | repairer    | records whose holders left or returned | as soon as it notices                  |
+ * | replicator  | the backlog: under-replicated records  | soon after the put, then with back-off |
+ * | republisher | all records on this node's disk        | at start, when members join, at each   |
+ * |             |                                        | interval, after a backlog overflow     |
+ * | repairer    | records whose holders left or returned | as soon as it detects the change       |
+ *
+ * The jobs wait while the circuit breaker of the `hybrid` backend is open:
  *
  * | state   | event             | next    | effect                                                |
  * | ------- | ----------------- | ------- | ----------------------------------------------------- |
- * | stopped | start             | working | the replicator tries records below their quorum, and  |
- * |         |                   |         | the republisher soon begins a pass over all records   |
- * | working | useNetwork(false) | waiting | running attempts end                                  |
- * | waiting | useNetwork(true)  | working | the replicator tries records below their quorum; an   |
- * |         |                   |         | interrupted pass begins again; if the backlog was     |
- * |         |                   |         | full, another pass follows                            |
- * | any     | stop              | stopped | running attempts end                                  |
+ * | stopped | start             | working | the replicator retries records below quorum, and the  |
+ * |         |                   |         | republisher schedules a pass over all records         |
+ * | working | useNetwork(false) | waiting | running attempts are aborted                          |
+ * | waiting | useNetwork(true)  | working | the replicator retries records below quorum; an       |
+ * |         |                   |         | interrupted pass restarts; if the backlog overflowed, |
+ * |         |                   |         | another pass follows                                  |
+ * | any     | stop              | stopped | running attempts are aborted                          |
  *
- * `add` works in every state. The backlog is bounded and in memory, so records can be missing from
- * it. No acknowledged record may depend on it: every put first writes to the journal with fsync,
- * and each pass reads the journal.
+ * `add` works in every state. The backlog is bounded and in memory, so it can lose entries.
+ * Durability does not depend on it: every put first writes to the journal with fsync, and every
+ * pass reads the journal.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -39,7 +41,7 @@ import { Repairer } from './repair.ts';
 import { type BacklogEvent, Replicator } from './replicate.ts';
 import { Republisher } from './republish.ts';
 
-/** Explained in `DhtOptions`. Times in ms. */
+/** All in ms; see `DhtOptions`. */
 export interface BackgroundOptions {
   readonly timeoutMs: number;
   readonly retryMs: number;
@@ -51,7 +53,6 @@ export interface BackgroundOptions {
 
 export interface BackgroundDeps {
   readonly self: PeerId;
-  /** The roster's members. */
   readonly members: () => readonly PeerId[];
   readonly rules: Rules;
   readonly guard: RecordGuard;
@@ -63,20 +64,19 @@ export interface BackgroundDeps {
   readonly random: Random;
   readonly log: Logger;
   readonly counters: Counters;
-  /** Called when copies are missing because no other host is connected. */
+  /** Called when replication fails because no other host is connected. */
   readonly disconnected: () => void;
 }
 
-/** Pause after each slice of a pass over all records. */
+/** Pause between two batches of a pass over all records. */
 const SLICE_PAUSE_MS = 100;
-/** How often the repairer checks which members can be reached. */
+/** How often the repairer checks which members are reachable. */
 const CHECK_MS = 1_000;
-/** How long members wait for the leader's order to repair. */
+/** How long members wait for the leader to order a repair. */
 const ORDER_MS = 20_000;
-/** How many holders in turn try to repair a record. */
+/** Number of holders that try to repair a record, one after the other. */
 const RANKS = 3;
 
-/** Runs the three parts. */
 export class Background implements Service {
   readonly name = 'copies';
   readonly repairer: Repairer;
@@ -84,7 +84,7 @@ export class Background implements Service {
   readonly #republisher: Republisher;
   readonly #listeners: Listeners<BacklogEvent>;
   #state: 'stopped' | 'working' | 'waiting' = 'stopped';
-  /** Resolves at the end of the state `waiting`; undefined in the other states. */
+  /** Resolves when the state `waiting` ends. Undefined in the other states. */
   #waiting: PromiseWithResolvers<void> | undefined;
 
   constructor(options: BackgroundOptions, deps: BackgroundDeps) {
@@ -109,7 +109,7 @@ export class Background implements Service {
         counters,
         emit: (event) => this.#listeners.emit(event),
         async ensure(key, signal) {
-          // Records in the backlog were written recently, so their age is taken as 0.
+          // The backlog holds only recent writes, so assume an age of 0.
           const made = await upkeep.ensure(key, signal, 0);
           if (made === undefined || isWhole(made)) return true;
           return isShort(made) ? 'short' : false;
@@ -142,7 +142,7 @@ export class Background implements Service {
     this.#waiting = undefined;
   }
 
-  /** Starts or ends the state `waiting`; see the top of this file. */
+  /** Leaves or enters the state `waiting`. */
   useNetwork(isUsed: boolean): void {
     if (isUsed && this.#state === 'waiting') {
       this.#state = 'working';
@@ -156,17 +156,17 @@ export class Background implements Service {
     }
   }
 
-  /** Adds a record to the backlog. @param isShort whether it has fewer copies than a quorum. */
+  /** Queues an under-replicated record for retry. */
   add(name: string, key: Uint8Array, isShort: boolean): void {
     this.#replicator.add(name, key, isShort);
   }
 
-  /** Soon begins a pass over all records, because some that lack copies are not in the backlog. */
+  /** Schedules a pass over all records, to find under-replicated ones that the backlog lacks. */
   passSoon(): void {
     this.#republisher.grown();
   }
 
-  /** Number of records in the backlog, and of those with fewer copies than a quorum. */
+  /** The number of records in the backlog, and how many of them are below quorum. */
   get backlog(): { readonly size: number; readonly short: number } {
     return this.#replicator;
   }
@@ -175,9 +175,7 @@ export class Background implements Service {
     return this.#listeners.add(listener);
   }
 
-  /**
-   * A complete pass also handles the records that the backlog had dropped before the pass began.
-   */
+  /** A complete pass covers the records that the backlog dropped before the pass began. */
   #slicesOf(upkeep: RecordUpkeep) {
     let dropped = 0;
     return async (from: string, signal: AbortSignal): Promise<string | undefined> => {
@@ -202,7 +200,8 @@ function repairerOver(
     { ...pace, pauseMs: SLICE_PAUSE_MS },
     {
       ...deps,
-      // The peering code removes peers that do not answer from the routing table.
+      // The routing table reflects reachability, because the peering code removes unresponsive
+      // peers from it.
       present: () => {
         const inside = new Set(members());
         return requests.peers().filter((peer) => peer !== self && inside.has(peer));

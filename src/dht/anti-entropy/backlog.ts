@@ -1,31 +1,30 @@
 /**
- * The list of records that lack copies, each with the time of the next attempt to make them. The
- * replicator works through it. Pure: times and random numbers are arguments.
+ * The replicator's retry queue: under-replicated records, each with the time of its next attempt.
+ * Retries use exponential back-off with jitter. Pure: times and random numbers are arguments.
  * @module
  */
 
-/** One record. A new write replaces the entry, so that an older attempt cannot remove it. */
+/** A new write replaces the entry object, so that an older attempt cannot remove the new entry. */
 export interface BacklogEntry {
   readonly name: string;
   readonly key: Uint8Array;
-  /** Attempts that failed in a row. */
+  /** Number of consecutive failed attempts. */
   readonly attempts: number;
   readonly dueAt: number;
-  /** Whether it has fewer copies than a quorum. */
   readonly isShort: boolean;
 }
 
 /** Times in ms. */
 export interface BacklogOptions {
-  /** Largest number of records. */
+  /** Maximum number of entries. */
   readonly limit: number;
-  /** Time until the first attempt. */
+  /** Delay before the first attempt. */
   readonly firstMs: number;
-  /** Longest time between two attempts. */
+  /** Maximum delay between attempts. */
   readonly maxMs: number;
 }
 
-/** Drops the oldest entry when it is full. The republisher finds that record again. */
+/** When full, it drops the oldest entry. The republisher's next pass finds that record again. */
 export class Backlog {
   readonly #options: BacklogOptions;
   readonly #entries = new Map<string, BacklogEntry>();
@@ -38,14 +37,14 @@ export class Backlog {
     return this.#entries.size;
   }
 
-  /** Number of records with fewer copies than a quorum. */
+  /** Number of records below quorum. */
   get short(): number {
     return [...this.#entries.values()].filter(({ isShort }) => isShort).length;
   }
 
   /**
-   * Adds a record. If it is listed already, the time of its next attempt stays.
-   * @returns whether the oldest entry was dropped for it.
+   * Adds a record. A record that is already queued keeps the time of its next attempt.
+   * @returns whether the oldest entry was dropped to make space.
    */
   add(name: string, key: Uint8Array, now: number, isShort: boolean): boolean {
     const known = this.#entries.get(name);
@@ -63,7 +62,7 @@ export class Backlog {
     return full;
   }
 
-  /** Up to `max` records whose next attempt is due, the oldest entry first. */
+  /** Returns up to `max` entries that are due, oldest first. */
   due(now: number, max: number): readonly BacklogEntry[] {
     const due: BacklogEntry[] = [];
     for (const entry of this.#entries.values()) {
@@ -73,7 +72,7 @@ export class Backlog {
     return due;
   }
 
-  /** Time of the next attempt; undefined if the list is empty. */
+  /** Returns the time of the next attempt, or undefined if the backlog is empty. */
   nextAt(): number | undefined {
     let next: number | undefined;
     for (const { dueAt } of this.#entries.values()) {
@@ -88,9 +87,9 @@ export class Backlog {
   }
 
   /**
-   * Doubles the time until the next attempt, up to `maxMs`.
-   * @param chance random number from 0 to 1, so that nodes that failed together do not all retry at
-   *   the same time.
+   * Doubles the retry delay, up to `maxMs`.
+   * @param jitter a random number from 0 to 1, so that nodes that failed together do not retry
+   * together.
    */
   postpone(entry: BacklogEntry, now: number, chance: number, isShort: boolean): void {
     const current = this.#entries.get(entry.name);
@@ -99,15 +98,14 @@ export class Backlog {
     const attempts = entry.attempts + 1;
     const wait = Math.min(maxMs, firstMs * 2 ** Math.min(attempts, 30));
     const dueAt = now + wait * (0.5 + chance / 2);
-    // If the record was written again during the attempt, the newer entry's value counts.
+    // If the record was written again during the attempt, the newer entry's flag wins.
     const isStillShort = current === entry ? isShort : current.isShort;
     this.#entries.set(entry.name, { ...entry, attempts, dueAt, isShort: isStillShort });
   }
 
   /**
-   * To be called when the network works again. Records below their quorum are due at once, and
-   * their failed attempts are forgotten. The others stay as they are, so that a network that often
-   * fails is not overloaded.
+   * Call when the network recovers. Records below quorum become due at once, and their back-off is
+   * reset. Other records keep their schedule, to avoid overloading a flapping network.
    */
   renew(now: number): void {
     for (const entry of this.#entries.values()) {

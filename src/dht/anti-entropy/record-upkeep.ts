@@ -1,6 +1,10 @@
 /**
- * Checks stored records in the background: asks the members that should hold a record for it, and
- * copies it to those that do not have it. The parts of background.ts call it.
+ * Synchronizes the replicas of stored records. For each record, it reads from the members that
+ * should hold it and sends the record to those that lack it. The replicator, republisher and
+ * repairer all use this class.
+ *
+ * A node keeps records in two places: the journal has those that it wrote, and the datastore has
+ * those that it serves to peers. A pass over all records covers both.
  * @module
  */
 
@@ -19,31 +23,33 @@ export interface RecordUpkeepDeps {
   readonly copies: Copies;
   readonly rules: Rules;
   readonly counters: Counters;
-  /** Retries records that still lack copies. */
+  /** Receives the records that are still under-replicated after an attempt. */
   readonly replicator: () => Replicator;
-  /** Time limit for one record. */
+  /** Timeout for one record. */
   readonly timeoutMs: number;
-  /** Returns undefined, or while the network is not used, a promise that lasts until it is. */
+  /**
+   * While the network is suspended, returns a promise that resolves when it resumes. Otherwise
+   * returns undefined.
+   */
   readonly networkBack: () => Promise<void> | undefined;
-  /** Called for each record that still lacks copies after an attempt. */
+  /** Called for each record that is still under-replicated after an attempt. */
   readonly missed: () => void;
 }
 
-/** Records of the guard in one slice of a pass. */
+/** Datastore records per batch. */
 const SLICE = 32;
-/** Records of the journal in one slice. Most are in the guard as well, and are then skipped. */
+/** Journal records per batch. Most of them are also in the datastore and are skipped. */
 const JOURNAL_SLICE = 128;
-/** The position of a pass within the journal. Positions in the guard begin with `/`. */
+/** The cursor of a pass that is still reading the journal. Datastore cursors begin with `/`. */
 const JOURNAL = 'journal';
-/** Assumed age of a record that only the journal has. Full stores may refuse such old records. */
+/** Assumed age of a record that is only in the journal. Full stores may reject records this old. */
 const LONG_AGO_MS = 24 * 3_600_000;
 
-/** Works through all records in slices, or checks single ones. */
 export class RecordUpkeep {
   readonly #deps: RecordUpkeepDeps;
-  /** The rest of the journal in the present pass. */
+  /** The journal batches that the current pass has not read yet. */
   #journalRest: AsyncGenerator<readonly Uint8Array[]> | undefined;
-  /** Whether the present pass was interrupted, because the network was no longer used. */
+  /** Whether the network was suspended during the current pass. */
   #isInterrupted = false;
 
   constructor(deps: RecordUpkeepDeps) {
@@ -51,8 +57,8 @@ export class RecordUpkeep {
   }
 
   /**
-   * Completes the copies of a record.
-   * @param journalledMs age that is assumed for a record that only the journal has.
+   * Creates the missing replicas of a record.
+   * @param journalledMs the age to assume if the record is only in the journal.
    * @returns undefined if this node no longer has the record.
    */
   async ensure(
@@ -70,10 +76,10 @@ export class RecordUpkeep {
   }
 
   /**
-   * Completes the copies of the records in one slice of a pass. A pass begins with the records that
-   * only the journal has. If the network was not used for some time, it begins again.
-   * @param from `''` at the beginning of a pass, then the result of the previous slice.
-   * @returns undefined after the last slice.
+   * Processes one batch of a pass. A pass begins with the records that are only in the journal, and
+   * it restarts if the network was suspended in the meantime.
+   * @param from the cursor: `''` for the first batch, then the result of the previous call.
+   * @returns the next cursor, or undefined after the last batch.
    */
   async republish(from: string, signal: AbortSignal): Promise<string | undefined> {
     const back = this.#deps.networkBack();
@@ -109,9 +115,9 @@ export class RecordUpkeep {
   }
 
   /**
-   * Lists the records that are in the journal but not in the guard. In a nearly full store it
-   * leaves out results, because their holders either care for them or have deleted them.
-   * @returns slices, which may be empty. The caller should pause between two.
+   * Yields the keys that are in the journal but not in the datastore. If the store is nearly full,
+   * it skips evictable records, because their holders either maintain them or have evicted them.
+   * @returns batches, which may be empty. The caller should pause between them.
    */
   async *journalled(): AsyncGenerator<readonly Uint8Array[]> {
     const { journal, guard, rules } = this.#deps;
@@ -134,8 +140,8 @@ export class RecordUpkeep {
       this.#isInterrupted ||= networkBack() !== undefined;
       if (signal.aborted || this.#isInterrupted) return;
       const rule = rules.of(key);
-      // A member whose store is full may have deleted it. The next pass is soon enough to ask
-      // again.
+      // A member with a full store may have evicted the record, so leave the retry to the next
+      // pass.
       const isPatient = rule.namespace.isEvictable === true && guard.space.isNearlyFull;
       const made = await this.ensure(key, signal);
       if (made === undefined || isWhole(made)) counters.add('republished');

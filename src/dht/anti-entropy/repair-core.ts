@@ -1,29 +1,29 @@
 /**
- * Decides when this node repairs the copies of records because members left or returned, and which
- * records it repairs. Pure: repair.ts runs it.
+ * A pure state machine that decides when this node re-replicates records after members have left or
+ * returned, and which records it is responsible for. `Repairer` runs it.
  *
- * A member has *changed* once it was away, or back, for `patienceMs`. If there is a leader, it
- * orders one repair for all changed members, and the others wait for the order. Without a leader,
- * or if no order comes within `orderMs`, each node begins by itself.
+ * A member has *changed* once it has been away, or back, for `graceMs`. If there is a leader, it
+ * orders one repair for all changed members, and the other nodes wait for that order. If there is
+ * no leader, or no order arrives within `orderMs`, each node starts the repair itself.
  *
- * A repair consists of passes. Only one holder repairs each record in a pass: the remaining holders
- * are ranked by rendezvous hashing of the record's key, and the passes of successive ranks are
- * `rankMs` apart. Later ranks find work only if an earlier holder failed.
+ * A repair consists of several passes, and in each pass only one holder repairs a given record. The
+ * remaining holders of the record are ranked by rendezvous hashing of its key, and the passes of
+ * successive ranks run `rankMs` apart. Later ranks find work only if an earlier holder failed.
  *
  * | event   | condition                            | effect                                 |
  * | ------- | ------------------------------------ | -------------------------------------- |
  * | tick    | changed, this node leads, no order   | order                                  |
- * |         | yet                                  |                                        |
+ * |         | sent yet                             |                                        |
  * | tick    | changed, there is no leader          | pass of rank 0, later ranks scheduled  |
  * | tick    | changed, no order within `orderMs`   | the same                               |
  * | tick    | a later rank is due                  | pass of that rank                      |
- * | ordered | the members have changed here too    | pass of rank 0, later ranks scheduled  |
+ * | ordered | this node also sees the change       | pass of rank 0, later ranks scheduled  |
  *
- * Any other pair changes nothing. A member that returns within `patienceMs` has not changed. One
- * that came and left again within that time has, because it was given copies.
+ * A member that leaves and returns within `graceMs` has not changed. A member that appears and
+ * leaves again within that time has changed, because it received replicas in between.
  *
- * A pass leaves out records that arrived after the repair began, because they were copied to the
- * present members. While a cluster signs, there are thousands of them between two ranks.
+ * A pass skips records that arrived after the repair began, since they were replicated to the
+ * current members. A cluster that is signing writes thousands of them between two ranks.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -31,7 +31,10 @@ import { byRank, nearest } from '../replica-set.ts';
 
 /** Times in ms. */
 export interface RepairPace {
-  /** How long a member must be away, or back. Longer than a restart, which must move no copies. */
+  /**
+   * How long a member must be away, or back, to count as changed. It must exceed the duration of a
+   * restart, so that restarts move no replicas.
+   */
   readonly patienceMs: number;
   /** How long to wait for the leader's order. */
   readonly orderMs: number;
@@ -41,13 +44,13 @@ export interface RepairPace {
   readonly ranks: number;
 }
 
-/** The repair of all records for which this node has the given rank. */
+/** One pass, which repairs all records for which this node has the given rank. */
 export interface RepairPass {
   readonly rank: number;
-  /** When the repair began. Records that arrived later are left out. */
+  /** When the repair began. Records that arrived later are skipped. */
   readonly since: number;
   readonly changed: ReadonlySet<PeerId>;
-  /** The other members to which records were copied before the change. */
+  /** The other members that were receiving replicas before the change. */
   readonly before: ReadonlySet<PeerId>;
 }
 
@@ -59,9 +62,9 @@ interface Later {
 export interface RepairState {
   /** The other members that were present at the last repair. */
   readonly settled: ReadonlySet<PeerId>;
-  /** Members that left or returned after it, each with the time. */
+  /** Members that have left or returned since the last repair, with the time of the change. */
   readonly since: ReadonlyMap<PeerId, number>;
-  /** Members that came after it and have left again, each with the time when they left. */
+  /** Members that appeared after the last repair and have left again, with the time they left. */
   readonly leftAgain: ReadonlyMap<PeerId, number>;
   /** Members for which this node, as the leader, has ordered a repair. */
   readonly ordered: ReadonlySet<PeerId>;
@@ -72,11 +75,11 @@ export type RepairEvent =
   | {
       readonly type: 'tick';
       readonly now: number;
-      /** Members that can be reached. */
+      /** The reachable members. */
       readonly present: ReadonlySet<PeerId>;
       readonly leader: 'self' | 'other' | 'none';
     }
-  /** The leader orders a repair because of these members. */
+  /** The leader has ordered a repair for these members. */
   | { readonly type: 'ordered'; readonly now: number; readonly changed: readonly PeerId[] };
 
 export type RepairEffect =
@@ -88,10 +91,13 @@ export interface RepairStep {
   readonly effects: readonly RepairEffect[];
 }
 
-/** Most scheduled passes of later ranks. Further ones are dropped. */
+/** Maximum number of scheduled passes of later ranks. Any more are dropped. */
 const MAX_LATER = 64;
 
-/** @param members the other members, who count as present at first. */
+/**
+ * Returns the initial state.
+ * @param members the other members, which are assumed to be present.
+ */
 export const repairStart = (members: readonly PeerId[]): RepairState => ({
   settled: new Set(members),
   since: new Map(),
@@ -148,7 +154,7 @@ function leftAgainOf(
   );
 }
 
-/** Begins a repair because of `changed`. */
+/** Starts a repair for the members in `changed`. */
 function begin(
   pace: RepairPace,
   state: RepairState,
@@ -180,18 +186,18 @@ function begin(
 
 export interface Surroundings {
   readonly self: PeerId;
-  /** Other members that can be reached. */
+  /** The other reachable members. */
   readonly present: ReadonlySet<PeerId>;
-  /** Wanted copies of a record. */
+  /** The target number of replicas per record. */
   readonly copies: number;
 }
 
 /**
- * This node's rank for the repair of a record that it has. The members of the record's previous
- * replica set that are present have the ranks from 0 on. Any of them may lack a copy, so there are
- * several ranks. If none is present, every other node that has a copy gets rank 0.
- * @returns undefined if the change does not affect the record's replica set, or this node has no
- *   rank.
+ * Returns this node's rank in the repair of a record that it stores. The reachable members of the
+ * record's previous replica set are ranked from 0. There are several ranks because any of them may
+ * lack a replica. If none is reachable, every other node that has a replica gets rank 0.
+ * @returns undefined if the change does not affect the record's replica set, or if this node has no
+ * rank.
  */
 export function turnAt(
   key: Uint8Array,

@@ -1,7 +1,8 @@
 /**
- * Repairs the copies of records after members left or returned: watches which members are present,
- * and runs the passes that repair-core.ts decides on. To keep the load low, it runs one pass at a
- * time, pauses between slices, and asks members for a record before it sends them one.
+ * Re-replicates records after members have left or returned. It polls which members are reachable,
+ * feeds that to the state machine in repair-core.ts, and runs the resulting passes over the stored
+ * records. To keep the load low, it runs one pass at a time, pauses between batches, and checks
+ * whether a member has a record before sending it.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -24,25 +25,28 @@ import {
 /** The topic on which the leader orders repairs. */
 export const REPAIR_TOPIC = 'records/repair';
 
-/** The connection to the leader. */
+/** The repairer's interface to leader election. */
 export interface RepairOrders {
   leader(): 'self' | 'other' | 'none';
-  /** Orders a repair from all members; called on the leader only. Must not throw. */
+  /** Tells all members to repair. Called only on the leader. Must not throw. */
   order(changed: readonly PeerId[]): void;
 }
 
 /** The result of a pass on this node. */
 export interface RepairReport {
-  /** Number of checked records. */
+  /** Number of records checked. */
   readonly checked: number;
-  /** Number of those that now have a copy at each present member that should have one. */
+  /**
+   * Number of checked records that are now fully replicated among the reachable members. `whole` is
+   * the name in logs and job results.
+   */
   readonly whole: number;
 }
 
 export interface RepairOptions extends RepairPace {
-  /** Time between two checks of the present members. */
+  /** Polling interval for reachable members. */
   readonly tickMs: number;
-  /** Pause between two slices of a pass. */
+  /** Pause between two batches of a pass. */
   readonly pauseMs: number;
 }
 
@@ -50,37 +54,37 @@ export interface RepairerDeps {
   readonly self: PeerId;
   /** The roster's members, this node included. */
   readonly members: () => readonly PeerId[];
-  /** Other members that can be reached now. */
+  /** The other members that are currently reachable. */
   readonly present: () => readonly PeerId[];
-  /** Number of copies that a record should have. */
+  /** The target number of replicas per record. */
   readonly copies: () => number;
   readonly clock: Clock;
   readonly log: Logger;
   readonly counters: Counters;
-  /** Lists the records in the guard. */
+  /** Lists the keys in the datastore. */
   page(after: string): Promise<Page>;
-  /** Lists the records that only the journal has. */
+  /** Lists the keys that are only in the journal. */
   journalled(): AsyncIterable<readonly Uint8Array[]>;
-  /** When a record arrived, by the monotonic clock; undefined if that is long ago. */
+  /** Returns when a record arrived, by the monotonic clock, or undefined if that was long ago. */
   arrivedAt(key: Uint8Array): number | undefined;
-  /** Completes the copies of a record. @returns their number. */
+  /**
+   * Creates the missing replicas of a record.
+   * @returns the number of replicas.
+   */
   ensure(key: Uint8Array, signal: AbortSignal): Promise<number>;
 }
 
-/** Records that are checked at the same time. Few, so that requests of clients are not delayed. */
+/** Number of records checked concurrently. It is low so that client requests are not delayed. */
 const PARALLEL = 2;
-/** Attempts to complete records after the first failure. */
+/** Number of retries for records that could not be repaired. */
 const RETRIES = 4;
-/** Pause before the first of these attempts. Doubles each time. */
+/** Delay before the first retry. It doubles each time. */
 const RETRY_MS = 2_000;
-/**
- * Most passes that wait for their turn. Others are dropped, and the republisher does their work.
- */
+/** Maximum number of queued passes. Any more are dropped, and the republisher does their work. */
 const MAX_WAITING = 16;
 
 const NO_LEADER: RepairOrders = { leader: () => 'none', order: () => {} };
 
-/** Watches and repairs between `start` and `stop`. */
 export class Repairer {
   readonly #options: RepairOptions;
   readonly #deps: RepairerDeps;
@@ -98,13 +102,14 @@ export class Repairer {
     this.#begun = new Listeners(deps.log);
   }
 
-  /** Connects the repairer to the leader. Before this call, each node begins repairs by itself. */
+  /** Connects the repairer to leader election. Until then, each node starts repairs itself. */
   useOrders(orders: RepairOrders): void {
     this.#orders = orders;
   }
 
   /**
-   * Calls back once when a repair begins, so that other data than records can be repaired as well.
+   * Calls `listener` once per repair, at its start, so that other kinds of data can be repaired
+   * too.
    */
   onBegun(listener: (changed: ReadonlySet<PeerId>) => void): Cancel {
     return this.#begun.add(listener);
@@ -123,7 +128,7 @@ export class Repairer {
     await this.#tail;
   }
 
-  /** Carries out the leader's order, for those members that this node finds changed as well. */
+  /** Runs the leader's order for those members that this node also sees as changed. */
   async ordered(changed: readonly PeerId[]): Promise<RepairReport> {
     const reports = this.#feed({ type: 'ordered', now: this.#deps.clock.now(), changed });
     const [report = { checked: 0, whole: 0 }] = await Promise.all(reports);
@@ -141,7 +146,10 @@ export class Repairer {
     });
   }
 
-  /** @returns the passes that the event starts. They never reject. */
+  /**
+   * Steps the state machine.
+   * @returns the passes that the event started. They never reject.
+   */
   #feed(event: RepairEvent): readonly Promise<RepairReport>[] {
     const { state, effects } = repairStep(this.#options, this.#state, event);
     this.#state = state;
@@ -178,7 +186,7 @@ export class Repairer {
     const add = async (keys: readonly Uint8Array[]): Promise<number> => {
       const mine = this.#mine(keys, pass);
       checked += mine.length;
-      // Copying the whole list for each page would take quadratic time.
+      // Append in place: copying the list for each page would take quadratic time.
       for (const key of await this.#look(mine, signal)) failed.push(key);
       return mine.length;
     };
@@ -189,13 +197,13 @@ export class Repairer {
       const looked = await add(keys);
       if (next !== undefined && looked > 0) await pause(clock, this.#options.pauseMs, signal);
     }
-    // The records of the journal come last, because there are many and few lack copies.
+    // Check the journal last, because it has many records and few of them are under-replicated.
     for await (const keys of journalled()) {
       if (signal.aborted) break;
       await add(keys);
       await pause(clock, this.#options.pauseMs, signal);
     }
-    // Members that do not answer in time are probably busy, above all after others were lost.
+    // Members that timed out are probably busy, especially just after others were lost.
     for (let n = 0; n < RETRIES && failed.length > 0 && !signal.aborted; n++) {
       await pause(clock, RETRY_MS * 2 ** n, signal);
       failed = await this.#look(failed, signal);
@@ -208,7 +216,7 @@ export class Repairer {
     return report;
   }
 
-  /** Those of `keys` that this node repairs in this pass. */
+  /** Returns the keys that this node is responsible for in this pass. */
   #mine(keys: readonly Uint8Array[], pass: RepairPass): readonly Uint8Array[] {
     const { self, present, copies, arrivedAt } = this.#deps;
     const around = { self, present: new Set(present()), copies: copies() };
@@ -218,7 +226,10 @@ export class Repairer {
     });
   }
 
-  /** Completes the copies of records. @returns the keys of those that still lack some. */
+  /**
+   * Creates missing replicas.
+   * @returns the keys that are still under-replicated.
+   */
   async #look(keys: readonly Uint8Array[], signal: AbortSignal): Promise<Uint8Array[]> {
     const { present, copies, counters, ensure } = this.#deps;
     const failed: Uint8Array[] = [];

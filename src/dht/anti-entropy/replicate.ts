@@ -1,6 +1,7 @@
 /**
- * Retries records that lack copies, a few at a time and with increasing pauses, from a bounded
- * backlog in memory. Records that a restart or a full backlog loses are found by the republisher.
+ * Retries under-replicated records from a bounded in-memory backlog, a few at a time and with
+ * exponential back-off. If a restart or an overflow loses backlog entries, the republisher's next
+ * pass over all records finds them.
  * @module
  */
 import type { Millis } from '../../base/brands.ts';
@@ -10,11 +11,11 @@ import { Backlog, type BacklogEntry } from './backlog.ts';
 import { chanceOf } from './republish.ts';
 
 export type BacklogEvent =
-  /** The full backlog dropped its oldest entry. */
+  /** The backlog overflowed and dropped its oldest entry. */
   | { readonly type: 'dropped' }
-  /** All records have a quorum of copies again. */
+  /** No record is below quorum any more. */
   | { readonly type: 'caughtUp' }
-  /** A record is still below its quorum after `REFUSED_AFTER` successive attempts. */
+  /** A record is still below quorum after `REFUSED_AFTER` consecutive attempts. */
   | { readonly type: 'refused'; readonly name: string; readonly attempts: number };
 
 export interface ReplicatorDeps {
@@ -22,39 +23,43 @@ export interface ReplicatorDeps {
   readonly random: Random;
   readonly log: Logger;
   readonly counters: Counters;
-  /** Completes copies. @returns true if all exist now, `short` if they are fewer than a quorum. */
+  /**
+   * Creates missing replicas.
+   * @returns whether the record is now fully replicated, or `belowQuorum` if it does not even have
+   * a quorum.
+   */
   ensure(key: Uint8Array, signal: AbortSignal): Promise<boolean | 'short'>;
   emit?(event: BacklogEvent): void;
 }
 
-/** Most records in the backlog. */
+/** Maximum size of the backlog. */
 const LIMIT = 1_024;
-/** Records that are tried at the same time. */
+/** Number of records retried concurrently. */
 const PARALLEL = 4;
-/** The longest pause between attempts, as a multiple of the first. */
+/** The maximum retry delay, as a multiple of the first. */
 const MAX_FACTOR = 60;
 /**
- * Pause after a round, as a multiple of its duration. Longer if copies failed, because members that
- * do not answer in time are busy, and this work must not add to their load.
+ * Cooldown after a batch, as a multiple of the batch's duration. It is longer after a failure,
+ * because members that time out are busy and retries must not add to their load.
  */
 const REST = { done: 1, failed: 4 } as const;
 /**
- * Number of successive attempts, which take two minutes or more, after which a record below its
- * quorum counts as refused.
+ * A record that is still below quorum after this many attempts counts as refused. The attempts take
+ * at least two minutes.
  */
 export const REFUSED_AFTER = 8;
 
-/** Works between `start` and `stop`. Records can be added before. */
+/** Records can be added before `start`, but are retried only between `start` and `stop`. */
 export class Replicator {
   readonly #deps: ReplicatorDeps;
   readonly #backlog: Backlog;
   #cancel: Cancel | undefined;
   #stop: AbortController | undefined;
   #round: Promise<void> | undefined;
-  /** The next round begins no earlier. */
+  /** The earliest time for the next batch. */
   #restsUntil: Millis = 0 as Millis;
   #dropped = 0;
-  /** Number of dropped entries whose records a later pass has handled. */
+  /** Number of dropped entries that a later pass has covered. */
   #covered = 0;
 
   constructor(options: { readonly retryMs: number }, deps: ReplicatorDeps) {
@@ -67,28 +72,31 @@ export class Replicator {
     return this.#backlog.size;
   }
 
-  /** Number of records with fewer copies than a quorum. */
+  /** Number of records below quorum. */
   get short(): number {
     return this.#backlog.short;
   }
 
-  /** Number of entries that the full backlog has dropped since the start. */
+  /** Number of entries that the backlog has dropped since the start. */
   get dropped(): number {
     return this.#dropped;
   }
 
-  /** Whether records that are not in the backlog may lack copies. */
+  /** Whether some under-replicated records may be missing from the backlog. */
   get isIncomplete(): boolean {
     return this.#dropped > this.#covered;
   }
 
-  /** To be called after a pass over all records. @param dropped its value when the pass began. */
+  /**
+   * Call after a complete pass over all records.
+   * @param dropped the value of `dropped` when the pass began.
+   */
   passed(dropped: number): void {
     this.#covered = dropped;
     this.#checkCaughtUp();
   }
 
-  /** Begins with the records below their quorum. */
+  /** Starts retrying, beginning with the records below quorum. */
   start(): void {
     this.#stop = new AbortController();
     this.#restsUntil = 0 as Millis;
@@ -103,7 +111,7 @@ export class Replicator {
     await this.#round;
   }
 
-  /** Adds a record to the backlog. @param isShort whether it has fewer copies than a quorum. */
+  /** Queues an under-replicated record. */
   add(name: string, key: Uint8Array, isShort = false): void {
     const { clock, counters } = this.#deps;
     if (this.#backlog.add(name, key, clock.now(), isShort)) {
@@ -114,7 +122,7 @@ export class Replicator {
     this.#arm();
   }
 
-  /** Sets the timer for the next round. While a round runs, its end does so. */
+  /** Schedules the next batch. A running batch does this itself when it ends. */
   #arm(): void {
     if (this.#stop === undefined || this.#round !== undefined) return;
     const at = this.#backlog.nextAt();
@@ -137,14 +145,17 @@ export class Replicator {
     const since = clock.now();
     const due = this.#backlog.due(since, PARALLEL);
     const done = await Promise.all(due.map((entry) => this.#one(entry, signal)));
-    // The duration of an interrupted round does not show how busy the members are.
+    // The duration of an aborted batch says nothing about the members' load.
     if (signal.aborted) return;
     const { done: short, failed: long } = REST;
     const lengths = done.every((one) => one) ? short : long;
     this.#restsUntil = (clock.now() + lengths * (clock.now() - since)) as Millis;
   }
 
-  /** @returns whether the record has all copies now. */
+  /**
+   * Retries one record.
+   * @returns whether it is now fully replicated.
+   */
   async #one(entry: BacklogEntry, signal: AbortSignal): Promise<boolean> {
     const { clock, counters, log, random, ensure } = this.#deps;
     const { name, key } = entry;

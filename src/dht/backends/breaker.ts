@@ -1,25 +1,27 @@
 /**
- * The circuit breaker of the `hybrid` backend as a pure state machine. While it is closed, calls
- * use the network; while it is open, they use the disk only. network-watch.ts runs it.
+ * The circuit breaker of the `hybrid` backend, as a pure state machine. While the breaker is
+ * closed, calls use the network. While it is open, they use only the disk. `NetworkMonitor` runs
+ * it.
  *
- * | state    | event                      | next         | effects                      |
- * | -------- | -------------------------- | ------------ | ---------------------------- |
- * | closed   | start                      | closed, 0    | timer interval               |
- * | closed   | ok                         | closed, 0    | -                            |
- * | closed   | failed, below threshold    | closed, +1   | -                            |
- * | closed   | failed, at the threshold   | open         | opened, timer backoff        |
- * | closed   | timer                      | closed       | probe                        |
- * | closed   | probed ok                  | closed, 0    | timer interval               |
- * | closed   | probed not, below          | closed, +1   | timer backoff                |
- * | closed   | probed not, at             | open         | opened, timer backoff        |
- * | open     | timer                      | half-open    | probe                        |
- * | half-open| probed ok                  | closed, 0    | closed, timer interval       |
- * | half-open| probed not                 | open         | timer, twice as long, capped |
- * | open, half-open | start               | open         | timer backoff                |
+ * | state           | event                      | next       | effects                       |
+ * | --------------- | -------------------------- | ---------- | ----------------------------- |
+ * | closed          | start                      | closed, 0  | timer (interval)              |
+ * | closed          | ok                         | closed, 0  | -                             |
+ * | closed          | failed, below threshold    | closed, +1 | -                             |
+ * | closed          | failed, at threshold       | open       | opened, timer (back-off)      |
+ * | closed          | timer                      | closed     | probe                         |
+ * | closed          | probe succeeded            | closed, 0  | timer (interval)              |
+ * | closed          | probe failed, below        | closed, +1 | timer (back-off)              |
+ * | closed          | probe failed, at threshold | open       | opened, timer (back-off)      |
+ * | open            | timer                      | half-open  | probe                         |
+ * | half-open       | probe succeeded            | closed, 0  | closed, timer (interval)      |
+ * | half-open       | probe failed               | open       | timer (doubled, with a cap)   |
+ * | open, half-open | start                      | open       | timer (back-off)              |
  *
- * Any other pair changes nothing. In particular, results of calls that began before the breaker
- * opened say nothing about the present. Only successive errors count. A new timer replaces the
- * previous one. `start` also comes after a stop, which discards the result of a running probe.
+ * The number after `closed` is the count of consecutive errors. All other events are ignored; in
+ * particular, an open breaker ignores the stale results of calls that began before it opened. A new
+ * timer replaces the previous one. `start` is also sent after a stop, which discards the result of
+ * any running probe.
  * @module
  */
 
@@ -29,7 +31,6 @@ export type BreakerState =
 
 export type BreakerEvent =
   | { readonly type: 'start' | 'timer' | 'ok' | 'failed' }
-  /** Result of the probe. */
   | { readonly type: 'probed'; readonly ok: boolean };
 
 type BreakerEffect =
@@ -42,13 +43,13 @@ type BreakerEffect =
 
 /** Times in ms. */
 export interface BreakerPace {
-  /** Number of successive failures that open it; at least 1. */
+  /** Number of consecutive failures that open the breaker. At least 1. */
   readonly thresholdErrors: number;
-  /** Time from opening to the first probe. */
+  /** Delay between opening and the first probe. */
   readonly backoffMs: number;
-  /** Longest time between two probes while it is open. */
+  /** Maximum probe interval while the breaker is open. */
   readonly maxBackoffMs: number;
-  /** Time between two probes while it is closed. */
+  /** Probe interval while the breaker is closed. */
   readonly intervalMs: number;
 }
 
@@ -93,7 +94,7 @@ function stepClosed(
       return fail(pace, state.errors + 1, []);
     case 'probed':
       if (event.ok) return { state: BREAKER_START, effects: [healthy] };
-      // An idle node makes no calls that would show a failing network, so it soon probes again.
+      // An idle node makes no calls that would reveal a failing network, so probe again soon.
       return fail(pace, state.errors + 1, [{ type: 'timer', ms: pace.backoffMs }]);
   }
 }

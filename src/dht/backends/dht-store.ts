@@ -1,11 +1,12 @@
 /**
- * The `dht` backend, which writes records to this node's journal and copies them to the members
- * nearest to the key. No copy counts before it was read back and checked, not even on this node's
- * own disk.
+ * The `dht` backend of the record store: Dynamo-style quorum replication over Kademlia. A put
+ * writes the record to this node's journal and then replicates it to the members nearest to its
+ * key. A replica counts only after it has been read back and validated, even on this node's own
+ * disk.
  *
- * A put ends when r = min(replication, members) copies were read back; or `graceMs` after a quorum
- * was; or when the time is up. Missing copies are then made in the background. A get returns the
- * first valid copy.
+ * A put returns when r = min(replication, members) replicas are confirmed, `graceMs` after a quorum
+ * is confirmed, or at the timeout, whichever comes first. Anti-entropy creates the missing replicas
+ * later. By default a get returns the first valid replica.
  * @module
  */
 
@@ -49,47 +50,50 @@ import { closedError, UNCERTAIN } from '../store.ts';
 
 /** Times in ms. */
 export interface DhtOptions {
-  /** Wanted copies. @default LIMITS.replication */
+  /** The replication factor. @default LIMITS.replication */
   readonly replication?: number;
-  /** Time limit of a put or get that states none. @default 3000 */
+  /** Default timeout of a put or get. @default 3000 */
   readonly timeoutMs?: number;
-  /** Time limit of a request to one peer. @default 1000 */
+  /** Timeout of a request to one peer. @default 1000 */
   readonly requestMs?: number;
-  /** How long to wait for further members after a quorum has answered. @default 200 */
+  /** How long to wait for more members after a quorum has responded. @default 200 */
   readonly graceMs?: number;
   /**
-   * How long a read waits for further members if most have answered that they have no copy. A new
-   * record may exist at its author only. @default 1000
+   * How long a read waits for more members after most have reported that they lack the record. A
+   * new record may exist only on its author's node. @default 1000
    */
   readonly missMs?: number;
-  /** Time between two passes over all records. @default 3600000 */
+  /** Interval between passes over all records. @default 3600000 */
   readonly republishMs?: number;
-  /** Time from the start, or from the arrival of new members, to a pass. @default 5000 */
+  /** Delay before a pass after the start or after members have joined. @default 5000 */
   readonly republishSoonMs?: number;
-  /** Time until the first retry of missing copies. Doubles up to 60 times this. @default 1000 */
+  /**
+   * Delay before the first retry of an under-replicated record. It doubles up to 60 times this
+   * value. @default 1000
+   */
   readonly retryMs?: number;
-  /** How long a member must be away, or back, before copies are moved. @default 10000 */
+  /** How long a member must be away, or back, before replicas are moved. @default 10000 */
   readonly repairAfterMs?: number;
-  /** Time between the repair by one holder and the check by the next. @default 20000 */
+  /** Delay between one holder's repair and the next holder's check. @default 20000 */
   readonly repairRankMs?: number;
 }
 
 export interface DhtDeps {
   readonly self: PeerId;
-  /** The roster's members, this node included once it is admitted. */
+  /** The roster's members, including this node once it is admitted. */
   readonly members: () => readonly PeerId[];
-  /** Whether a member supports a tag. Records are sent only to members that can read them. */
+  /** Whether a member supports a feature tag. Records go only to members that can read them. */
   readonly understands: TagSupport['supports'];
   readonly rules: Rules;
   readonly guard: RecordGuard;
   /** Shared with the other backends. */
   readonly journal: Journal;
-  /** Made with `kadInit` over the guard's datastore. */
+  /** Created from `kadInit`, on top of `datastore`. */
   readonly kad: KadDHT;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
-  /** Shared with the guard. */
+  /** Shared with the datastore. */
   readonly counters: Counters;
   /** Called for each invalid record that a peer sends. */
   readonly refused?: (by: PeerId, why: string) => void;
@@ -97,17 +101,17 @@ export interface DhtDeps {
 
 /** The result of a call that needed the network. */
 export interface NetworkEvent {
-  /** Whether any other member answered, even if it had no copy or refused the record. */
+  /** Whether any other member responded, even if it lacked or rejected the record. */
   readonly ok: boolean;
   readonly ms: number;
   readonly reason?: string;
 }
 
-/** Further options of a call, for the `hybrid` backend. */
+/** Extra call options for the `hybrid` backend. */
 export interface NetworkUse {
   /**
-   * Aborted while the breaker is open. The call then ends with the copies or answers that it has.
-   * Missing copies are made in the background.
+   * Aborted while the circuit breaker is open. The call then returns with the replicas or responses
+   * that it has so far, and anti-entropy creates the missing replicas.
    */
   readonly givenUp?: AbortSignal;
 }
@@ -125,11 +129,11 @@ const DEFAULTS: Required<DhtOptions> = {
   repairRankMs: 20_000,
 };
 
-/** Most requests that run at one peer, and most that wait for it. */
+/** Maximum numbers of running and of queued requests per peer. */
 const PARALLEL = 6;
 const WAITING = 1_024;
 
-/** `start` begins the background work only. Calls work before it. */
+/** `start` only starts anti-entropy. Puts and gets work before it. */
 export class DhtStore implements RecordStore, Service {
   readonly name = 'dht';
   readonly counters: Counters;
@@ -138,7 +142,7 @@ export class DhtStore implements RecordStore, Service {
   readonly #own: OwnCopies;
   readonly #requests: PeerRequests;
   readonly #copies: Copies;
-  /** Announcements of all contents, also of those that are no records. */
+  /** Provider records, both for records and for large content. */
   readonly providers: Providers;
   readonly #background: Background;
   readonly #network: Listeners<NetworkEvent>;
@@ -148,7 +152,7 @@ export class DhtStore implements RecordStore, Service {
   #known: ReadonlySet<PeerId> = new Set();
   #health: HealthStatus;
 
-  /** @throws INTERNAL if `deps.kad` is of another version than this code was written for. */
+  /** @throws INTERNAL if `deps.kad` is an unsupported version of kad-dht. */
   constructor(options: DhtOptions, deps: DhtDeps) {
     const { clock, counters, log } = deps;
     this.#options = { ...DEFAULTS, ...options };
@@ -187,13 +191,13 @@ export class DhtStore implements RecordStore, Service {
     await this.#background.start();
   }
 
-  /** Ends the background work and all running calls. */
+  /** Stops anti-entropy and aborts all running calls. */
   async stop(): Promise<void> {
     this.#stop.abort();
     await this.#background.stop();
   }
 
-  /** To be called after each change of the roster, so that new members soon get their copies. */
+  /** Call after each roster change, so that new members receive their replicas soon. */
   membersChanged(): void {
     const now = new Set(this.#deps.members());
     const grown = [...now].some((member) => !this.#known.has(member));
@@ -201,40 +205,41 @@ export class DhtStore implements RecordStore, Service {
     if (grown) this.#background.passSoon();
   }
 
-  /** Soon begins a pass over all records, because some were written through another backend. */
+  /** Schedules a pass over all records, to replicate those written through another backend. */
   republishSoon(): void {
     this.#background.passSoon();
   }
 
   /**
-   * Calls back after each put, get and probe that needed the network, unless this node is the only
-   * member or `stop` ended the call.
+   * Calls `listener` after each put, get and probe that needed the network, unless this node is the
+   * only member or `stop` aborted the call.
    */
   onNetwork(listener: (event: NetworkEvent) => void): Cancel {
     return this.#network.add(listener);
   }
 
-  /** Pauses the background work, or continues it. */
+  /** Suspends or resumes anti-entropy. */
   useNetwork(isUsed: boolean): void {
     this.#background.useNetwork(isUsed);
   }
 
-  /** Calls back for each {@link BacklogEvent}. */
   onBacklog(listener: (event: BacklogEvent) => void): Cancel {
     return this.#background.onBacklog(listener);
   }
 
-  /** Number of records that lack copies and are retried in the background. */
+  /** Number of under-replicated records that are queued for retry. */
   get backlog(): number {
     return this.#background.backlog.size;
   }
 
-  /** Number of those that have fewer copies than a quorum. */
+  /** Number of queued records that are below quorum. */
   get short(): number {
     return this.#background.backlog.short;
   }
 
-  /** @throws BAD_MESSAGE, DISK_FAILED; NO_QUORUM, after which the value stays in the journal. */
+  /**
+   * @throws BAD_MESSAGE, DISK_FAILED, or NO_QUORUM. After NO_QUORUM the value stays in the journal.
+   */
   async put(
     namespace: string,
     suffix: string,
@@ -251,7 +256,7 @@ export class DhtStore implements RecordStore, Service {
       this.#background.add(name, key, true);
       return outcomeOf(this.#copies.needFor(key, value), self, [self]);
     }
-    // Includes the value that this node held for others, so that all members get the union.
+    // Merge in this node's existing replica, so that all members receive the union.
     const whole = (await this.#own.read(key)) ?? value;
     const timeoutMs = options.timeoutMs ?? this.#options.timeoutMs;
     const started = clock.now();
@@ -261,7 +266,8 @@ export class DhtStore implements RecordStore, Service {
     const { need } = made;
     let { holders } = made;
     if (options.givenUp?.aborted === true) {
-      // In a nearly full store, a pass after a restart finds results only in the guard.
+      // Also store it in the datastore: if the store is nearly full, a pass after a restart looks
+      // for evictable records only there.
       const isServed = await this.#copies.storeOwn(key, whole);
       if (isServed || holders.length === 0) holders = [...new Set([self, ...holders])];
     } else if (!made.isAlone) this.#reportNetwork(started, unanswered(holders, self));
@@ -322,8 +328,8 @@ export class DhtStore implements RecordStore, Service {
   }
 
   /**
-   * Writes, reads and deletes a value, on the disk with fsync and at other members. `degraded` if
-   * fewer than a quorum of members have it, `failed` if the disk fails.
+   * Writes, reads and deletes a value, both on the disk (with fsync) and on other members. The
+   * status is `degraded` if the value reaches less than a quorum, and `failed` if the disk fails.
    */
   async probe(): Promise<HealthStatus> {
     this.#requireOpen();
@@ -345,7 +351,7 @@ export class DhtStore implements RecordStore, Service {
   }
 
   /**
-   * Succeeds even if no other member can be reached.
+   * Succeeds even if no other member is reachable.
    * @throws BAD_MESSAGE, DISK_FAILED, DRAINING.
    */
   async provide(cid: string, options: ProviderOptions & NetworkUse = {}): Promise<void> {
@@ -415,7 +421,7 @@ export class DhtStore implements RecordStore, Service {
     return ownTaken ? reason : 'this node cannot store records for others';
   }
 
-  /** @param reason why the call failed; undefined if it succeeded. */
+  /** @param reason why the call failed, or undefined if it succeeded. */
   #reportNetwork(started: number, reason: string | undefined): void {
     const { clock, members, self } = this.#deps;
     if (this.#stop.signal.aborted || !members().some((member) => member !== self)) return;
@@ -441,13 +447,14 @@ export class DhtStore implements RecordStore, Service {
 }
 
 /**
- * The failure of a write that no other member answered. If any did, the network counts as working:
- * the background work then completes the copies, and without the network it could not.
+ * Returns a failure reason if no other member confirmed a write. One confirmation is enough for the
+ * network to count as working, because anti-entropy needs a closed breaker to create the remaining
+ * replicas.
  */
 const unanswered = (holders: readonly PeerId[], self: PeerId): string | undefined =>
   holders.some((holder) => holder !== self) ? undefined : 'nobody answered a write';
 
-/** @returns undefined if the holders are a quorum. */
+/** Returns a failure reason unless the holders form a quorum. */
 function tooFew({ copies, quorum }: Need, holders: readonly PeerId[]): string | undefined {
   if (holders.length >= quorum) return undefined;
   return `${holders.length} of ${copies} copies reached, ${quorum} needed`;

@@ -1,24 +1,24 @@
 /**
- * Options and events of the `hybrid` backend.
+ * Options and events of the record store's `hybrid` backend, which guards the network with a
+ * circuit breaker and falls back to the local disk.
  * @module
  */
 import type { BreakerPace } from './breaker.ts';
 
 /** Times in ms. */
 export interface HybridOptions {
-  /** Number of successive failures that open the breaker. @default 3 */
+  /** Number of consecutive failures that open the breaker. @default 3 */
   readonly thresholdErrors?: number;
-  /** Time from opening to the first probe. Doubles up to `openIntervalMs`. @default 1000 */
+  /** Delay between opening and the first probe. It doubles up to `openIntervalMs`. @default 1000 */
   readonly backoffMs?: number;
-  /** Longest time between two probes while the breaker is open. @default 2000 */
+  /** Maximum probe interval while the breaker is open. @default 2000 */
   readonly openIntervalMs?: number;
-  /** Time between two probes while it is closed. @default 30000 */
+  /** Probe interval while the breaker is closed. @default 30000 */
   readonly intervalMs?: number;
-  /** Time limit of a probe. @default 2000 */
+  /** Timeout of a probe. @default 2000 */
   readonly probeMs?: number;
 }
 
-/** Times and thresholds of the breaker and its probes. */
 export type WatchPace = BreakerPace & { readonly probeMs: number };
 
 /** Fills in the defaults. */
@@ -29,37 +29,38 @@ export function paceOf(options: HybridOptions): WatchPace {
   return { thresholdErrors, backoffMs, maxBackoffMs, intervalMs, probeMs };
 }
 
-/** A record that the other members refuse although they answer. It stays in the journal. */
+/**
+ * A record that the other members keep rejecting although they are reachable. It stays in the
+ * journal.
+ */
 interface DeadLetter {
-  /** Always the same for a record. */
+  /** Stable for a given record. */
   readonly id: string;
   readonly kind: 'put';
   /** `<namespace>/<suffix>`. */
   readonly name: string;
   readonly code: 'NO_QUORUM';
   readonly reason: string;
-  /** Number of successive failed attempts. */
+  /** Number of consecutive failed attempts. */
   readonly attempts: number;
-  /** Milliseconds since 1970 by this node's clock. */
+  /** Unix time in ms, by this node's clock. */
   readonly wallMs: number;
 }
 
 /** Times in ms. */
 export type HybridEvent =
-  /**
-   * @property ms from the opening of the breaker to the end of the last call that it interrupted.
-   */
+  /** The breaker opened. `ms` is the time until the last interrupted call returned. */
   | { readonly type: 'fallback'; readonly ms: number; readonly reason: string }
   /**
-   * @property ms from the start of the successful probe until calls use the network again.
-   * @property downMs time for which the breaker was open.
+   * The breaker closed. `ms` is the time since the successful probe started, and `downMs` is how
+   * long the breaker was open.
    */
   | { readonly type: 'recovery'; readonly ms: number; readonly downMs: number }
-  /** All records that were written while the breaker was open have a quorum of copies. */
+  /** All records written while the breaker was open have reached a quorum. */
   | { readonly type: 'replayed'; readonly ms: number }
   | { readonly type: 'dead_letter'; readonly letter: DeadLetter }
   /**
-   * The backlog was full and dropped records, which a pass will find again. Emitted once for each
-   * time that the breaker opens. @property dropped number of records since the start of the node.
+   * The backlog overflowed; a later pass will find the dropped records. Emitted at most once each
+   * time the breaker opens. `dropped` counts all records dropped since the node started.
    */
   | { readonly type: 'queue_full'; readonly dropped: number };

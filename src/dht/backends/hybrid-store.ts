@@ -1,20 +1,20 @@
 /**
- * The `hybrid` backend, which nodes use by default. It passes calls to the `dht` backend, and a
- * circuit breaker decides whether they use the network. It neither stores nor retries anything.
+ * The `hybrid` backend of the record store, which is the default. It wraps the `dht` backend in a
+ * circuit breaker that decides whether calls use the network. It stores and retries nothing itself.
  *
- * | breaker           | put                               | get                                 |
- * | ----------------- | --------------------------------- | ----------------------------------- |
- * | closed            | journal, then copies at others    | own disk first, then the network    |
- * | opens during call | ends with the copies made so far  | ends with the answers so far        |
- * | open              | journal only, `ack` is `local`    | own disk; for a record that is not  |
- * |                   |                                   | there, the network for 1 s at most  |
+ * | breaker           | put                                | get                                 |
+ * | ----------------- | ---------------------------------- | ----------------------------------- |
+ * | closed            | journal, then replicas on peers    | local disk first, then the network  |
+ * | opens during call | returns with the replicas so far   | returns with the responses so far   |
+ * | open              | journal only; `ack` is `local`     | local disk; on a miss, the network  |
+ * |                   |                                    | for at most 1 s                     |
  *
- * While the breaker is open, the background work (background.ts) waits. When it closes, that work
- * begins with the records below their quorum. No acknowledgement may count a copy that was not read
- * back.
+ * Anti-entropy is suspended while the breaker is open. When the breaker closes, anti-entropy
+ * resumes with the records that are below quorum. An acknowledgement never counts a replica that
+ * was not read back.
  *
- * Version 0.1 stored a queue and dead letters in the namespace `hybrid` of the database. This
- * version ignores them, because all their records are in the journal.
+ * Version 0.1 stored a queue and dead letters in the database namespace `hybrid`. They are ignored,
+ * because the journal contains all of their records.
  * @module
  */
 import { type HybridCounts, RequestCounts } from '../../base/backend-meter.ts';
@@ -42,22 +42,22 @@ import { NetworkWatch } from './network-watch.ts';
 
 export interface HybridDeps {
   readonly dht: DhtStore;
-  /** Checks the disk without the network. */
+  /** Checks the disk without using the network. */
   readonly local: Pick<RecordStore, 'probe'>;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-/** Time limit of reads from the network while the breaker is open. */
+/** Timeout of network reads while the breaker is open. */
 const OPEN_READ_MS = 1_000;
 
-/** `start` and `stop` apply to the breaker only. The `dht` backend is not closed here. */
+/** `start` and `stop` affect only the breaker. The caller must close the `dht` backend. */
 export class HybridStore implements RecordStore, Service {
   readonly name = 'hybrid';
   readonly #deps: HybridDeps;
   readonly #watch: NetworkWatch;
   readonly #listeners: Listeners<HybridEvent>;
-  /** Calls that the disk answered count as `mock`, calls that needed the network as `real`. */
+  /** Calls served from the disk count as `mock`, and calls that needed the network as `real`. */
   readonly #arms = new RequestCounts();
   /** Running calls. */
   readonly #calls = new Set<Promise<unknown>>();
@@ -66,7 +66,7 @@ export class HybridStore implements RecordStore, Service {
   #recoveries = 0;
   #dropped = 0;
   #isFullReported = false;
-  /** When the breaker closed; undefined if no record written before that lacks a quorum. */
+  /** When the breaker closed. Undefined once all earlier writes have reached a quorum. */
   #catchingUpSince: Millis | undefined;
   #closed = false;
   #errors = 0;
@@ -86,7 +86,7 @@ export class HybridStore implements RecordStore, Service {
     this.#health = this.#status('degraded', 0, 'not probed yet');
   }
 
-  /** Changes thresholds and times of the breaker. */
+  /** Changes the breaker's thresholds and timing. */
   configure(options: HybridOptions): void {
     this.#watch.configure(paceOf(options));
   }
@@ -98,7 +98,7 @@ export class HybridStore implements RecordStore, Service {
     dht.useNetwork(!this.#watch.isOpen);
   }
 
-  /** Afterwards the background work uses the network, whatever the state of the breaker was. */
+  /** Stops the breaker and lets anti-entropy use the network, even if the breaker was open. */
   async stop(): Promise<void> {
     this.#unsubscribe?.();
     this.#unsubscribe = undefined;
@@ -111,7 +111,9 @@ export class HybridStore implements RecordStore, Service {
     await this.stop();
   }
 
-  /** @throws BAD_MESSAGE, DISK_FAILED, BUSY, NO_QUORUM (the value stays journalled), DRAINING. */
+  /**
+   * @throws BAD_MESSAGE, DISK_FAILED, BUSY, NO_QUORUM (the value stays in the journal), DRAINING.
+   */
   put(
     namespace: string,
     suffix: string,
@@ -123,7 +125,10 @@ export class HybridStore implements RecordStore, Service {
     );
   }
 
-  /** Reads from this node's disk, from the network, or from both. @throws as `put`. */
+  /**
+   * Reads from this node's disk, the network, or both.
+   * @throws the same errors as `put`.
+   */
   async get(
     namespace: string,
     suffix: string,
@@ -137,12 +142,12 @@ export class HybridStore implements RecordStore, Service {
       (answer) => !localOnly && (merge || answer?.source !== 'local'),
     );
     if (found?.value !== undefined || localOnly || !givenUp.aborted) return found;
-    // The breaker is open. Other members may have the record even so.
+    // The breaker is open, but other members may still be reachable and have the record.
     return dht.get(namespace, suffix, { ...options, timeoutMs: Math.min(timeoutMs, OPEN_READ_MS) });
   }
 
   /**
-   * Members that cannot be reached get the announcement from kad-dht about a day later.
+   * Unreachable members receive the provider record when kad-dht republishes it, about a day later.
    * @throws BAD_MESSAGE, DRAINING.
    */
   provide(cid: string, options: ProviderOptions = {}): Promise<void> {
@@ -159,12 +164,15 @@ export class HybridStore implements RecordStore, Service {
     return this.#deps.dht.subscribe(listener);
   }
 
-  /** Calls back for each event, in order. */
+  /** Calls `listener` for each event, in order. */
   onChange(listener: (event: HybridEvent) => void): Cancel {
     return this.#listeners.add(listener);
   }
 
-  /** Checks disk and network: `failed` if the disk fails, `degraded` while the breaker is open. */
+  /**
+   * Checks the disk and the network. The status is `failed` if the disk fails, and `degraded` while
+   * the breaker is open.
+   */
   async probe(): Promise<HealthStatus> {
     this.#requireOpen();
     const { clock, local } = this.#deps;
@@ -179,7 +187,7 @@ export class HybridStore implements RecordStore, Service {
     return this.#health;
   }
 
-  /** The result of the last probe, changed to `degraded` if the breaker is open now. */
+  /** The result of the last probe, downgraded to `degraded` while the breaker is open. */
   get health(): HealthStatus {
     if (!this.#watch.isOpen || this.#health.status === 'failed') return this.#health;
     return { ...this.#health, status: 'degraded', reason: this.#reason() };
@@ -190,12 +198,15 @@ export class HybridStore implements RecordStore, Service {
     return this.#watch.isOpen;
   }
 
-  /** Counts since the start. */
+  /** Returns the counts since the start. */
   counts(): HybridCounts {
     return { byBackend: this.#arms, fallbacks: this.#fallbacks, recoveries: this.#recoveries };
   }
 
-  /** Runs and counts a call. @param needsNetwork whether the answer came from the network. */
+  /**
+   * Runs a call and records it in the metrics.
+   * @param needsNetwork tells whether a result came from the network.
+   */
   async #call<T>(
     work: (givenUp: AbortSignal) => Promise<T>,
     needsNetwork: (answer: T) => boolean = () => true,
@@ -219,7 +230,8 @@ export class HybridStore implements RecordStore, Service {
       const { code } = toBzzzError(thrown);
       if (code === 'NO_QUORUM') count(true);
       else if (code !== 'BAD_MESSAGE') {
-        // All other errors come from the disk. A refused value is the caller's mistake.
+        // Any other error comes from the disk. An invalid value is the caller's mistake and is not
+        // counted.
         this.#errors++;
         this.#arms.add('mock', clock.now() - started, false);
       }
@@ -236,7 +248,8 @@ export class HybridStore implements RecordStore, Service {
     this.#errors++;
     this.#isFullReported = false;
     dht.useNetwork(false);
-    // The running calls are about to end. The event reports how long the slowest of them takes.
+    // The running calls are about to be aborted. The event reports how long the slowest one takes
+    // to return.
     void Promise.allSettled([...this.#calls]).then(() => {
       this.#listeners.emit({ type: 'fallback', ms: clock.now() - started, reason });
     });
@@ -264,7 +277,7 @@ export class HybridStore implements RecordStore, Service {
     }
   }
 
-  /** Reports a record as refused if a probe reaches a quorum while the record does not. */
+  /** Reports a record as a dead letter if a probe reaches a quorum but the record does not. */
   async #checkRefused(name: string, attempts: number): Promise<void> {
     const { dht, clock, log } = this.#deps;
     try {

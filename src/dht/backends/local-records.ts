@@ -1,7 +1,7 @@
 /**
- * The `local` backend, which uses only this node's disk. A put reaches the level `local`, or
- * `quorum` if this node is the only member. A get also finds records that this node holds for the
- * cluster, and peers can still read those.
+ * The local backend of the record store (`mock` in the settings), which uses only this node's disk.
+ * A put is acknowledged as `local`, or as `quorum` if this node is the only member. A get also
+ * finds the replicas that this node holds for the cluster, and peers can still read those.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
@@ -27,19 +27,17 @@ import { closedError, UNCERTAIN } from '../store.ts';
 
 export interface LocalDeps extends OwnCopiesDeps {
   readonly self: PeerId;
-  /** The roster's members. */
   readonly members: () => readonly PeerId[];
   readonly clock: Clock;
 }
 
-/** Most announced contents. The one that was announced longest ago is dropped first. */
+/** Maximum number of provided CIDs. The oldest is evicted first. */
 const MAX_PROVIDED = 4_096;
 
-/** Records on this node's disk only. */
 export class LocalRecords implements RecordStore {
   readonly #deps: LocalDeps;
   readonly #own: OwnCopies;
-  /** By their hashes, because a content has several CIDs. */
+  /** Keyed by multihash, because the same content can have several CIDs. */
   readonly #provided = new BoundedMap<string, true>(MAX_PROVIDED);
   #errors = 0;
   #closed = false;
@@ -65,7 +63,7 @@ export class LocalRecords implements RecordStore {
     return requireAck(`record ${namespace}/${suffix}`, outcome, options.require, why);
   }
 
-  /** @throws BAD_MESSAGE (the key), DISK_FAILED, DRAINING. */
+  /** @throws BAD_MESSAGE for an invalid key, DISK_FAILED, DRAINING. */
   async get(
     namespace: string,
     suffix: string,
@@ -96,7 +94,7 @@ export class LocalRecords implements RecordStore {
     return this.#own.subscribe(listener);
   }
 
-  /** `failed` if the disk fails. */
+  /** The status is `failed` if the disk fails. */
   async probe(): Promise<HealthStatus> {
     this.#requireOpen();
     const { clock, journal } = this.#deps;
@@ -123,7 +121,7 @@ export class LocalRecords implements RecordStore {
     this.#closed = true;
   }
 
-  /** Whether this node is the only member, and so its own majority, as in the `dht` backend. */
+  /** A sole member is its own majority, as in the `dht` backend. */
   #isOnlyMember(): boolean {
     const { members, self } = this.#deps;
     return members().every((member) => member === self);

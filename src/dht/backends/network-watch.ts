@@ -1,9 +1,9 @@
 /**
- * Runs the circuit breaker of the `hybrid` backend: passes the results of calls and probes to it,
- * and publishes its state as an abort signal.
+ * Runs the circuit breaker of the `hybrid` backend. It feeds the results of calls and probes to the
+ * state machine in breaker.ts, and exposes the open state as an abort signal.
  *
- * A failure is a call that no other member answered. A record that does not exist is no failure,
- * and neither is a put below its quorum, which the `dht` backend completes later.
+ * A call fails only if no other member responds. A missing record is not a failure, and neither is
+ * a put below quorum, which anti-entropy completes later.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -16,17 +16,17 @@ export interface WatchDeps {
   readonly network: Pick<DhtStore, 'onNetwork' | 'probe'>;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Called when the breaker opens, just before the running calls are ended. */
+  /** Called when the breaker opens, just before the running calls are aborted. */
   opened(reason: string): void;
   /**
    * Called when the breaker closes.
-   * @param ms time since the start of the successful probe.
-   * @param downMs time for which the breaker was open.
+   * @param ms the time since the successful probe started.
+   * @param downMs how long the breaker was open.
    */
   closed(ms: number, downMs: number): void;
 }
 
-/** After `stop` the breaker keeps its state. */
+/** The breaker keeps its state across `stop` and `start`. */
 export class NetworkWatch {
   #pace: WatchPace;
   readonly #deps: WatchDeps;
@@ -39,7 +39,7 @@ export class NetworkWatch {
   #cancel: Cancel | undefined;
   #unsubscribe: Cancel | undefined;
   #probes = 0;
-  /** Result of the last call or probe that used the network; undefined since a probe began. */
+  /** Result of the last network call or probe. Reset to undefined when a probe starts. */
   #lastOk: boolean | undefined;
 
   constructor(pace: WatchPace, deps: WatchDeps) {
@@ -47,7 +47,7 @@ export class NetworkWatch {
     this.#deps = deps;
   }
 
-  /** Does not change a running timer. */
+  /** Applies new options. A running timer keeps its delay. */
   configure(pace: WatchPace): void {
     this.#pace = pace;
   }
@@ -56,7 +56,7 @@ export class NetworkWatch {
     return this.#state.at !== 'closed';
   }
 
-  /** Aborts when the breaker opens. After it closed, this returns a new signal. */
+  /** A signal that aborts when the breaker opens. It is replaced when the breaker closes. */
   get givenUp(): AbortSignal {
     return this.#givenUp.signal;
   }
@@ -78,14 +78,17 @@ export class NetworkWatch {
     this.#unsubscribe?.();
     this.#unsubscribe = undefined;
     this.#cancel?.();
-    // Discards the result of a running probe.
+    // Discard the result of a running probe.
     this.#probes++;
   }
 
-  /** Probes the network now. @returns whether it answered. */
+  /**
+   * Probes the network now.
+   * @returns whether it responded.
+   */
   async check(): Promise<boolean> {
     const ok = await this.#probe();
-    // An open breaker takes only the results of its own probes.
+    // An open breaker accepts only the results of its own probes.
     if (!this.isOpen) this.#feed({ type: 'probed', ok }, 'a probe failed');
     return ok;
   }
@@ -130,8 +133,8 @@ export class NetworkWatch {
   }
 
   /**
-   * Whether the network answers. If this node's disk is full, the probe's status is not healthy
-   * although other members answered. `#lastOk` then decides.
+   * Returns whether the network responds. A full local disk makes the probe unhealthy even though
+   * other members responded, so `#lastOk` is checked too.
    */
   async #probe(): Promise<boolean> {
     const { network, clock, log } = this.#deps;

@@ -1,11 +1,12 @@
 /**
- * The record store that the node uses. It passes each call to the backend that the switch chooses
- * for the record.
+ * The record store that the rest of the node uses. It routes each call to the backend that the
+ * backend switch selects for the record: `mock` (local disk), `real` (the DHT) or `hybrid` (the DHT
+ * behind a circuit breaker).
  *
- * No switch may fail a call or lose a write. Therefore all backends stay open and share one
- * journal, and a call ends on the backend on which it began. After a switch to the network, a pass
- * copies the records that were written locally. Another pass follows when the last local write that
- * was still running at the switch has ended.
+ * Switching backends must not fail a call or lose a write. All backends therefore stay open and
+ * share one journal, and a call finishes on the backend on which it started. After a switch to the
+ * network, an anti-entropy pass replicates the records that were written locally. A second pass
+ * follows once the local writes that were in flight during the switch have finished.
  * @module
  */
 import type { BackendMeter } from '../../base/backend-meter.ts';
@@ -26,32 +27,32 @@ import type {
 } from '../store.ts';
 
 export interface SwitchedDeps {
-  /** They must share the disk and the journal. */
+  /** All backends must share the same disk and journal. */
   readonly backends: Readonly<Record<Backend, RecordStore>>;
   readonly choice: Switch;
   /** Counts the calls on `mock` and `real`. The `hybrid` backend counts its own. */
   readonly meter: BackendMeter;
   readonly clock: Clock;
   /**
-   * Called when calls begin or cease to use the network. Called again with `true` when local
-   * records must be copied to it.
+   * Called when calls start or stop using the network. Called again with `true` whenever local
+   * records need to be replicated.
    */
   readonly network: (inUse: boolean) => void;
 }
 
-/** Errors that are no failures of a backend: mistakes of callers, and the end of the node. */
+/** Errors that are not the backend's fault: the caller's mistakes, and shutdown. */
 const NO_FAULT: ReadonlySet<ErrorCode> = new Set(['BAD_MESSAGE', 'DRAINING', 'TOO_LARGE']);
 
-/** Counts running calls, so that the network stays in use until the last one has ended. */
+/** Counts in-flight calls, so that the network stays in use until the last one has finished. */
 export class SwitchedStore implements RecordStore {
   readonly #deps: SwitchedDeps;
-  /** Running calls on `real` and `hybrid`. */
+  /** In-flight calls on `real` and `hybrid`. */
   #networkCalls = 0;
-  /** Running writes on `mock`. */
+  /** In-flight writes on `mock`. */
   #localWrites = 0;
-  /** Running writes on `mock` that began before the last switch to the network. */
+  /** In-flight writes on `mock` that started before the last switch to the network. */
   #lateWrites = 0;
-  /** Generation of the switch's state since then. */
+  /** The switch's generation after the last switch to the network. */
   #lateBefore = 0;
   #inUse: boolean;
   readonly #unsubscribe: Cancel;
@@ -62,12 +63,12 @@ export class SwitchedStore implements RecordStore {
     this.#unsubscribe = deps.choice.onChange(({ before, after }) => this.#switched(before, after));
   }
 
-  /** Whether the network is chosen, or a call that began while it was still runs. */
+  /** Whether a network backend is selected, or a call on one is still in flight. */
   get usesNetwork(): boolean {
     return this.#inUse;
   }
 
-  /** @throws what the backend of this record throws. */
+  /** @throws the errors of the selected backend. */
   put(
     namespace: string,
     suffix: string,
@@ -100,17 +101,17 @@ export class SwitchedStore implements RecordStore {
       end.done(isNoFault(thrown));
       throw thrown;
     } finally {
-      // A reader that stops early is no failure.
+      // A consumer that stops iterating early is not a failure.
       end.done(true);
     }
   }
 
   subscribe(listener: (stored: Stored) => void): Cancel {
-    // Because the backends share the disk, each of them reports all changes.
+    // The backends share the disk, so any one of them reports all changes.
     return this.#deps.backends.mock.subscribe(listener);
   }
 
-  /** Probes the chosen backend. */
+  /** Probes the selected backend. */
   async probe(): Promise<HealthStatus> {
     const backend = mainBackend(this.#deps.choice.state);
     const end = this.#begin(backend, false);
@@ -144,9 +145,7 @@ export class SwitchedStore implements RecordStore {
     }
   }
 
-  /**
-   * Counts a call as running until its `done` is called. Further calls of `done` have no effect.
-   */
+  /** Counts a call as in flight until `done` is called. `done` is idempotent. */
   #begin(backend: Backend, writes: boolean) {
     const { clock, meter, choice } = this.#deps;
     const local = backend === 'mock';
@@ -192,7 +191,7 @@ export class SwitchedStore implements RecordStore {
 
 const wantsNetwork = (state: SwitchState): boolean => mainBackend(state) !== 'mock';
 
-/** Whether some records that were local before use the network now. */
+/** Whether the switch moves any records from the local backend to the network. */
 const movesToNetwork = (before: SwitchState, after: SwitchState): boolean =>
   wantsNetwork(after) && (!wantsNetwork(before) || after.chosen.percent > before.chosen.percent);
 

@@ -1,10 +1,11 @@
 /**
- * Storage for content that is too large for a record. It is split into blocks (docs and messages
- * call them pieces), which several members hold. The list of its blocks is a normal record in the
- * DHT. The resolver (ucxl/resolver.ts) stores and reads content through this service.
+ * Content-addressed storage for content that is too large for a record, modelled on IPFS. Content
+ * is split into blocks ("pieces" in user-facing text), and several members, its *holders*, pin all
+ * of them. The block list is stored as an ordinary DHT record, and its CID is the content's *root*.
+ * The UCXL resolver stores and reads content through this service.
  *
- * A pinned content must stay on this node until it is dropped. In the background, its holders fetch
- * the blocks that they lack from each other and look for new holders when some are missing.
+ * Pinned content stays on this node until it is dropped. In the background, holders fetch missing
+ * blocks from each other and recruit new holders when there are too few.
  * @module
  */
 import { setMaxListeners } from 'node:events';
@@ -40,17 +41,20 @@ import type { BlockNet, BlockRequest, BlockStream } from './wire.ts';
 export interface BlocksOptions {
   /** Number of members that should hold a content. @default LIMITS.replication */
   readonly replication?: number;
-  /** Limits for the disk. */
+  /** Disk quotas. */
   readonly store?: BlockStoreOptions;
   readonly ask?: Partial<BlockClientOptions>;
   readonly serve?: Partial<ServerOptions>;
-  /** Extra time for slow holders after a quorum has the content. @default 1000 */
+  /** How long to wait for slow holders after a quorum has the content. @default 1000 */
   readonly graceMs?: number;
-  /** Interval between two checks of all contents. @default 3600000 */
+  /** Interval between passes over all pinned content. @default 3600000 */
   readonly republishMs?: number;
-  /** Time from the start, or a change of the members, to a check. @default 5000 */
+  /** Delay before a pass after the start or a membership change. @default 5000 */
   readonly republishSoonMs?: number;
-  /** Time to the first retry for missing holders; doubles up to 60 times that. @default 5000 */
+  /**
+   * Delay before retrying under-replicated content. It doubles up to 60 times this value. @default
+   * 5000
+   */
   readonly retryMs?: number;
 }
 
@@ -60,28 +64,28 @@ export interface BlocksDeps {
   readonly signer: Signer;
   readonly supports: TagSupport['supports'];
   readonly wasStoredHere: OwnContentsDeps['wasStoredHere'];
-  /** The members of the cluster. Only this node while it must not contact others. */
+  /** The cluster's members, or only this node while it must not contact others. */
   readonly members: () => readonly PeerId[];
   readonly standing: RetentionDeps['standing'];
   readonly net: BlockNet;
-  /** A namespace of the embedded store that nothing else uses. */
+  /** A namespace of the embedded database that nothing else uses. */
   readonly disk: KeyValue;
-  /** `Providers` of the same DHT. */
+  /** The DHT's provider records. */
   readonly providers: {
     provide(cid: string, signal?: AbortSignal): Promise<void>;
     find(cid: string, signal?: AbortSignal): AsyncIterable<PeerId>;
     withdraw(cid: string): Promise<void>;
   };
-  /** Pieces of messages that are being signed; see spool.ts. */
+  /** Loads blocks of large messages that are being signed; see spool.ts. */
   readonly loadFor: ServerDeps['loadFor'];
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
 }
 
-/** A content that was just stored. */
+/** Newly stored content. */
 export interface Added {
-  /** The pin of the content: the CID of its list. */
+  /** The CID of the block list, which users see as the content's pin. */
   readonly root: string;
   readonly list: Uint8Array;
   readonly size: number;
@@ -91,29 +95,29 @@ export interface Added {
 export interface BlocksStatus {
   readonly usedBytes: number;
   readonly contents: number;
-  /** Contents with missing blocks. */
+  /** Number of pins with missing blocks. */
   readonly incomplete: number;
-  /** Contents that wait for more holders. */
+  /** Number of pins queued because they need more holders. */
   readonly backlog: number;
-  /** Contents dropped from that queue because it was full; the next check adds them again. */
+  /** Number of pins dropped from the full queue. The next pass adds them again. */
   readonly dropped: number;
-  /** Blocks that were damaged on disk. */
+  /** Number of blocks found corrupt on disk. */
   readonly damaged: number;
 }
 
 const ASK: BlockClientOptions = { requestMs: 30_000, parallel: 4, holds: 2, waiting: 256 };
 const SERVE: ServerOptions = { perPeer: 8, total: 64, serveMs: 60_000 };
-/** Contents checked before a pause of `SLICE_PAUSE_MS`. */
+/** Number of pins checked between two pauses. */
 const CONTENTS_PER_SLICE = 16;
 const SLICE_PAUSE_MS = 100;
 
-/** Call `start` first, and `accept` for every stream of the block protocol. */
+/** Call `start` first, then `accept` for every inbound stream of the block protocol. */
 export class Blocks implements Service {
   readonly name = 'blocks';
   readonly counters = new BlockCounters();
-  /** The contents that an operator stored on this node. */
+  /** The content that an operator stored through this node. */
   readonly own: OwnContents;
-  /** Uses `replicated`, `replicateFailed` and `replicateDropped`, for the search for holders. */
+  /** The replicator's counters: `replicated`, `replicateFailed` and `replicateDropped`. */
   readonly #background = new Counters();
   readonly #options: BlocksOptions;
   readonly #deps: BlocksDeps;
@@ -127,7 +131,7 @@ export class Blocks implements Service {
   readonly #statements: StatementStore;
   readonly #localRemovals: LocalRemovals;
   readonly #retention: Retention;
-  /** Number of missing blocks of each incomplete content at the last check. */
+  /** The number of missing blocks of each incomplete pin at the last pass. */
   readonly #stalled = new Map<string, number>();
   #stop = createStopController();
 
@@ -216,7 +220,10 @@ export class Blocks implements Service {
     );
   }
 
-  /** Reads the stored state. @throws DISK_FAILED. */
+  /**
+   * Loads the stored state and starts the background jobs.
+   * @throws DISK_FAILED.
+   */
   async start(): Promise<void> {
     this.#stop = createStopController();
     await this.#store.open();
@@ -228,7 +235,7 @@ export class Blocks implements Service {
     this.#republisher.start();
   }
 
-  /** Ends all running transfers. */
+  /** Aborts all running transfers. */
   async stop(): Promise<void> {
     this.#stop.abort(new BzzzError('DRAINING', 'this node is stopping'));
     this.#server.stop();
@@ -241,9 +248,7 @@ export class Blocks implements Service {
     return this.#server.accept(peer, stream);
   }
 
-  /**
-   * To be called when members joined, left or became unreachable. Starts a check of all contents.
-   */
+  /** Call when members have joined, left or become unreachable. Schedules a pass over all pins. */
   membersChanged(): void {
     this.#republisher.grown();
   }
@@ -261,10 +266,11 @@ export class Blocks implements Service {
   }
 
   /**
-   * Stores and pins a content on this node. `ensure` then finds other holders for it.
-   * @param accept called with the pin before the content is pinned; it may refuse it by throwing.
-   * @throws TOO_LARGE above `LIMITS.chunkedBytes` or without room; DISK_FAILED; BAD_REQUEST for
-   * empty content; what `source` or `accept` throw. Nothing is stored then.
+   * Stores and pins content on this node. Call `ensure` afterwards to replicate it.
+   * @param accept called with the root before the content is pinned. It can throw to reject the
+   * content.
+   * @throws TOO_LARGE above `LIMITS.chunkedBytes` or if the store is full; DISK_FAILED; BAD_REQUEST
+   * for empty content; any error of `source` or `accept`. Nothing is stored after an error.
    */
   async add(
     source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
@@ -293,11 +299,11 @@ export class Blocks implements Service {
   }
 
   /**
-   * Makes sure that enough members hold a content: `replication` of them, or all in a smaller
-   * cluster. If some are missing, the search continues in the background.
-   * @param list the block list; required if this node has not pinned the content.
-   * @returns the members that hold all of it. If this node has the content, they proved that for
-   * every byte, otherwise by samples.
+   * Replicates content to `replication` members, or to all members of a smaller cluster. If there
+   * are too few holders, the search continues in the background.
+   * @param list the block list. Required if this node has not pinned the content.
+   * @returns the members that hold all blocks. They are verified with a proof over every byte if
+   * this node has the content, and by sampling otherwise.
    * @throws NOT_FOUND if the content is not pinned here and `list` is missing; BAD_MESSAGE.
    */
   async ensure(root: string, list?: Uint8Array): Promise<PutOutcome> {
@@ -312,7 +318,8 @@ export class Blocks implements Service {
   }
 
   /**
-   * The verified bytes of a content in order. Blocks that this node lacks are fetched from others.
+   * Yields the content's verified blocks in order, fetching from other members those that this node
+   * lacks.
    * @throws NOT_FOUND if no member provides a block; BAD_MESSAGE.
    */
   async *read(list: Uint8Array, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
@@ -344,22 +351,22 @@ export class Blocks implements Service {
     }
   }
 
-  /** Whether this node has all of a content. */
+  /** Whether this node has all blocks of the content. */
   has(root: string): boolean {
     return this.#store.complete(root);
   }
 
-  /** How much of the space for large content is used. */
+  /** How full the block store is. */
   get room(): BlockRoom {
     return this.#store.room;
   }
 
-  /** @throws as `OwnContents.giveUp`. */
+  /** Unpins content across the cluster; see `OwnContents.unpin`. */
   giveUp(root: string): Promise<GivenUp> {
     return this.own.giveUp(root, this.#stop.signal);
   }
 
-  /** Deletes a content from this node, with all blocks that no other content uses. */
+  /** Deletes content from this node, including all blocks that no other pin uses. */
   async drop(root: string): Promise<void> {
     await this.#deps.providers.withdraw(root);
     await this.#store.unpin(root);
@@ -368,9 +375,9 @@ export class Blocks implements Service {
   }
 
   /**
-   * Handles the request of a member to hold a content.
-   * @returns undefined if this node holds it now; the statements that gave it up if it was removed.
-   * @throws the reason if this node does not hold it.
+   * Handles a member's request to hold content.
+   * @returns undefined if this node now holds the content, or the statements that unpinned it.
+   * @throws the reason if this node cannot hold it.
    */
   async #hold(
     peer: PeerId,
@@ -423,11 +430,11 @@ export class Blocks implements Service {
       check: during === 'pass' ? 'ends' : own.length > 0 ? 'all' : 'samples',
       own: (cid) => this.#store.get(cid),
     });
-    // The answers may have contained statements that give the content up.
+    // The responses may have included statements that unpin the content.
     await this.#retention.dropIfUnwanted(root, signal);
     const holders = [...own, ...held];
     this.own.setHolders(root, holders);
-    // Members that removed an orphaned content are not counted as missing holders.
+    // Members that deleted orphaned content do not count as missing holders.
     const isLeft = pin !== undefined && this.#retention.orphanedBy(pin) !== undefined;
     return outcomeOf(isLeft ? needWithout(gone) : need, self, holders);
   }
@@ -439,14 +446,17 @@ export class Blocks implements Service {
     return pending === 0 || this.#store.pinned(root) === undefined;
   }
 
-  /** Publishes that this node has the content. In the background: readers find it without that. */
+  /**
+   * Publishes a provider record. This is not awaited, because readers can find the content without
+   * it.
+   */
   #announce(root: string): void {
     this.#deps.providers.provide(root, this.#stop.signal).catch((err) => {
       this.#deps.log.debug({ err, root }, 'a provider record was not written');
     });
   }
 
-  /** Checks the next contents after `from`, in the order of their pins. */
+  /** Checks the next batch of pins, in the order of their roots, starting after `from`. */
   async #pass(from: string, signal: AbortSignal): Promise<string | undefined> {
     const roots = this.#store.pins().map(({ root }) => root);
     const slice = roots
@@ -461,7 +471,10 @@ export class Blocks implements Service {
     return slice.length < CONTENTS_PER_SLICE ? undefined : slice.at(-1);
   }
 
-  /** Drops a content held only for others if no missing block arrived between two checks. */
+  /**
+   * Drops incomplete content that this node holds only for others if no block has arrived since the
+   * previous pass.
+   */
   async #giveUp(root: string): Promise<void> {
     const pin = this.#store.pinned(root);
     const missing = pin === undefined ? 0 : this.#store.missing(pin).length;
@@ -479,7 +492,7 @@ export class Blocks implements Service {
   }
 }
 
-/** All transfers listen to its signal, so the warning about many listeners is disabled. */
+/** Every transfer listens to the signal, so Node's listener leak warning is disabled. */
 function createStopController(): AbortController {
   const controller = new AbortController();
   setMaxListeners(0, controller.signal);
@@ -496,5 +509,5 @@ const givenUp = (root: string, cause: unknown): BzzzError =>
 
 const textOf = (key: Uint8Array): string => new TextDecoder().decode(key);
 
-/** For errors that the caller notices by the state of the content. */
+/** Swallows an error that the caller detects from the state of the content. */
 const ignored = (): void => {};

@@ -1,7 +1,7 @@
 /**
- * Sends requests of the block protocol (wire.ts) to other members. Each block is verified against
- * its CID before a caller gets it. Requests to one member wait only for each other, so that a slow
- * member does not delay requests to others.
+ * The client side of the block protocol (wire.ts), with which members exchange the blocks of large
+ * content. It verifies each block against its CID before handing it to the caller. Each member has
+ * its own request queue, so a slow member does not delay requests to others.
  * @module
  */
 import { CID } from 'multiformats/cid';
@@ -22,12 +22,15 @@ import {
   encodeBlockFrame,
 } from './wire.ts';
 
-/** A block that is being received. Another peer can send the rest if the first one fails. */
+/** A partly received block. If a peer fails, another peer can send the rest. */
 export interface PartialBlock {
   readonly cid: string;
   readonly bytes: Uint8Array;
   filled: number;
-  /** The peers that sent parts. If a block turns out wrong, a single sender is to blame. */
+  /**
+   * The peers that sent parts. A corrupt block can be blamed on a peer only if it was the sole
+   * sender.
+   */
   readonly from: Set<PeerId>;
 }
 
@@ -38,30 +41,32 @@ export const partialBlock = (cid: string, size: number): PartialBlock => ({
   from: new Set(),
 });
 
-/** The outcome of a request for blocks. Blocks that arrived completely before are valid anyway. */
+/** The outcome of a request for blocks. Blocks that arrived before a failure are still valid. */
 export type FetchResult =
   | 'done'
   | 'busy'
   /** The peer does not have the next block. */
   | 'missing'
-  /** The peer did not answer in time, or the stream failed. */
+  /** The request timed out, or the stream failed. */
   | 'silent'
-  /** The peer sent wrong bytes. */
+  /** The peer sent corrupt data. */
   | 'wrong'
-  /** A block with parts of several peers is wrong, so one peer has to send all of it again. */
+  /**
+   * A block assembled from several peers is corrupt and must be fetched again from a single peer.
+   */
   | 'mixed';
 
-/** The answer to a request to hold a content. `gone`: the member knows that it was removed. */
+/** The response to a request to hold content. `gone` means that the content has been unpinned. */
 export type HoldAnswer = 'held' | 'refused' | 'gone';
 
 export interface BlockClientOptions {
-  /** Time-out of one request for blocks, in ms. */
+  /** Timeout of one request for blocks, in ms. */
   readonly requestMs: number;
-  /** Concurrent requests for blocks to one member. Must be below `ServerOptions.perPeer`. */
+  /** Concurrent block requests per member. Must be less than `ServerOptions.perPeer`. */
   readonly parallel: number;
-  /** Concurrent requests to one member to hold a content. */
+  /** Concurrent hold requests per member. */
   readonly holds: number;
-  /** Requests to one member that may wait; further ones fail. */
+  /** Maximum number of queued requests per member. Further requests fail. */
   readonly waiting: number;
 }
 
@@ -69,16 +74,18 @@ export interface BlockClientDeps {
   readonly net: BlockNet;
   readonly clock: Clock;
   readonly counters: BlockCounters;
-  /** The known statements about a content; undefined if the member does not support them. */
+  /**
+   * Returns the known keep statements for the content, or undefined if the peer does not support
+   * them.
+   */
   statementsFor(peer: PeerId, root: string): readonly Uint8Array[] | undefined;
-  /** Called with the statements that a member returned for a removed content. */
+  /** Called with the statements that a member returned for unpinned content. */
   onStatements(root: string, statements: readonly Uint8Array[]): Promise<void>;
 }
 
 const misfit = (peer: PeerId, asked: BlockRequest['t'], { t }: BlockResponse): BzzzError =>
   new BzzzError('BAD_MESSAGE', `${peer} answered "${t}" to "${asked}", which does not fit`);
 
-/** See the head of this file. */
 export class BlockClient {
   readonly #options: BlockClientOptions;
   readonly #deps: BlockClientDeps;
@@ -91,9 +98,9 @@ export class BlockClient {
   }
 
   /**
-   * Fetches `pieces` in order. Each is verified and then passed to `take`. Does not throw for
-   * errors of the peer.
-   * @throws the reason of `outer` if it aborts; DISK_FAILED from `take`.
+   * Fetches `blocks` in order, verifies each and passes it to `onBlock`. A peer's failure is
+   * reported in the result and is not thrown.
+   * @throws the reason of `outer` if it aborts; DISK_FAILED from `onBlock`.
    */
   async fetchBlocks(
     peer: PeerId,
@@ -130,7 +137,7 @@ export class BlockClient {
   }
 
   /**
-   * Asks a member to hold a content, and waits as long as it reports progress.
+   * Asks a member to hold content, and waits for as long as the member reports progress.
    * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE.
    */
   async hold(peer: PeerId, list: Uint8Array, signal: AbortSignal): Promise<HoldAnswer> {
@@ -157,7 +164,7 @@ export class BlockClient {
   }
 
   /**
-   * Sends this node's statement about a content.
+   * Sends a keep statement to a member.
    * @returns whether the member still has the content afterwards.
    * @throws PEER_UNREACHABLE, TIMEOUT, BUSY, BAD_MESSAGE.
    */
@@ -175,8 +182,9 @@ export class BlockClient {
   }
 
   /**
-   * Asks for a proof that a member has all of a content; see storage-proof.ts.
-   * @returns undefined if it does not have all. @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE.
+   * Requests a proof of storage; see storage-proof.ts.
+   * @returns undefined if the member lacks a block.
+   * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE.
    */
   async prove(
     peer: PeerId,
@@ -208,7 +216,7 @@ export class BlockClient {
       signal.throwIfAborted();
       await stream.write(encodeBlockFrame(request));
       const done = await work(() => this.#read(stream));
-      // The answer is complete. Do not wait for a peer that keeps the stream open.
+      // The response is complete, so do not wait for the peer to close the stream.
       stream.close().catch(abort);
       return done;
     } catch (thrown) {

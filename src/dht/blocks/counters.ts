@@ -1,5 +1,6 @@
 /**
- * Counters of the block protocol, for metrics.
+ * Event counters of the block protocol, which transfers large content. They are exported as
+ * metrics.
  * @module
  */
 import { EventCounters } from '../../base/event-counters.ts';
@@ -7,26 +8,25 @@ import { EventCounters } from '../../base/event-counters.ts';
 const EVENTS = [
   'sentBytes',
   'receivedBytes',
-  /** Requests answered, and requests refused because there were too many. */
+  /** Requests served, and requests rejected because of overload. */
   'served',
   'busy',
-  /** Malformed requests or answers, after which the stream was reset. */
+  /** Malformed requests or responses. Each one resets its stream. */
   'garbage',
   /** Blocks that did not match their CID. The peer is not asked again for that content. */
   'wrong',
-  /** Requests without an answer in time, or with a broken stream. */
+  /** Requests that timed out or whose stream failed. */
   'silent',
   /** Requests for blocks that the peer did not have. */
   'missing',
-  /** Requests to hold a content that this node refused. */
+  /** Hold requests that this node refused. */
   'refused',
-  /** Members that claimed to hold a content and failed the check. */
+  /** Members that claimed to hold content but failed verification. */
   'falseHold',
 ] as const;
 
 export type BlockCounterName = (typeof EVENTS)[number];
 
-/** The counters of this node. */
 export class BlockCounters extends EventCounters<BlockCounterName> {
   constructor() {
     super(EVENTS);

@@ -1,6 +1,7 @@
 /**
- * Fetches the missing blocks of contents that this node holds, either at the request of another
- * member or to complete them. Chooses the members to ask, and runs one transfer per content.
+ * Fetches the missing blocks of pinned content, either when another member asks this node to hold
+ * the content or during a background pass. It chooses the providers and runs at most one transfer
+ * per root CID.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -14,7 +15,10 @@ import type { BlockStore, Pin } from './store.ts';
 import { Transfer } from './transfer.ts';
 
 export interface FetcherOptions {
-  /** Number of members that should hold a content. They are asked before those that announce it. */
+  /**
+   * The replication factor. This many expected holders are tried before looking up provider
+   * records.
+   */
   readonly homeSize: number;
 }
 
@@ -27,26 +31,25 @@ export interface FetcherDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly counters: BlockCounters;
-  /** Called when all blocks of a content have arrived. */
+  /** Called when all blocks have arrived. */
   readonly onComplete: (root: string) => void;
-  /** Called when only a part of a content could be fetched. */
+  /** Called when some blocks could not be fetched. */
   readonly onIncomplete: (root: string) => void;
 }
 
-/** Contents that are fetched at the same time for others, and that may wait for it. */
+/** Maximum numbers of running and of queued hold requests. */
 const PARALLEL_CONTENTS = 4;
 const WAITING_CONTENTS = 64;
-/** Most members asked for a block, if those that should have it do not answer. */
+/** Maximum number of members to try if the expected holders do not respond. */
 const MAX_PEERS_ASKED = 20;
-/** Interval of progress messages to the member that asked this node to hold a content. */
+/** Interval between progress messages to the member that sent the hold request. */
 const PROGRESS_MS = 1_000;
 
-/** See the head of this file. */
 export class ContentFetcher {
   readonly #options: FetcherOptions;
   readonly #deps: FetcherDeps;
   readonly #slots: RequestSlots;
-  /** Running transfers, one per content. */
+  /** Running transfers by root CID. */
   readonly #running = new Map<string, Promise<void>>();
 
   constructor(options: FetcherOptions, deps: FetcherDeps) {
@@ -63,10 +66,10 @@ export class ContentFetcher {
   }
 
   /**
-   * Holds a content at the request of another member.
+   * Pins and fetches content at another member's request.
    * @param list a valid block list.
-   * @param owner the member that stored the content, which may be another than `peer`.
-   * @throws the reason if this node does not hold it.
+   * @param owner the member that stored the content, which may differ from `peer`.
+   * @throws the reason if this node cannot hold it.
    */
   async hold(
     peer: PeerId,
@@ -86,8 +89,8 @@ export class ContentFetcher {
       await this.#slots.run(signal, () => this.pull(pin, peer, signal));
       onComplete(pin.root);
     } catch (thrown) {
-      // Forget a new content if no block of it arrived. If this node had parts of it before, these
-      // may be the only copies.
+      // Undo a new pin if no block arrived. Keep an older pin, because its blocks may be the only
+      // replicas.
       if (isNew && missing() === before) await store.unpin(pin.root);
       else onIncomplete(pin.root);
       throw thrown;
@@ -96,7 +99,7 @@ export class ContentFetcher {
     }
   }
 
-  /** Fetches the missing blocks of a pinned content. Concurrent calls share one transfer. */
+  /** Fetches the missing blocks of a pin. Concurrent calls share one transfer. */
   pull(pin: Pin, first: PeerId | undefined, signal: AbortSignal): Promise<void> {
     const running = this.#running.get(pin.root);
     if (running !== undefined) return running;
@@ -105,7 +108,7 @@ export class ContentFetcher {
     return pull;
   }
 
-  /** Creates a transfer for blocks of a content. The caller must call its `end`. */
+  /** Creates a transfer. The caller must call its `end`. */
   transfer(root: string, list: Uint8Array, signal: AbortSignal, first?: PeerId): Transfer {
     const { client, clock, random } = this.#deps;
     const sources = this.#sources(root, signal, first);
@@ -128,8 +131,8 @@ export class ContentFetcher {
   }
 
   /**
-   * The members to ask, best first: the one that asked this node, those that should hold the
-   * content, those that announce it, then others.
+   * Yields the members to try, in this order: the requester, the expected holders, the members with
+   * provider records, and then the rest.
    */
   async *#sources(
     root: string,
@@ -145,14 +148,14 @@ export class ContentFetcher {
     yield* order.slice(homeSize, MAX_PEERS_ASKED);
   }
 
-  /** Calls `tell` every `PROGRESS_MS` until the returned function is called. */
+  /** Calls `report` every `PROGRESS_MS` until the returned function is called. */
   #beat(tell: () => Promise<void>): () => void {
     let over = false;
     let cancel = (): void => {};
     const next = (): void => {
       if (over) return;
       cancel = this.#deps.clock.after(PROGRESS_MS, () => {
-        // If it fails, the peer has closed the stream, which ends the request.
+        // A failure means that the peer closed the stream, which ends the request.
         tell().then(next, () => {});
       });
     };

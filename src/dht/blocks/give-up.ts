@@ -1,6 +1,6 @@
 /**
- * The network part of `bzzz rm`: tells every member that this node gave up a content, and collects
- * which of them have deleted it.
+ * The network part of `bzzz rm`. It sends this node's unpin statement to every member and reports
+ * which members have deleted the content.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -9,7 +9,7 @@ import type { Clock } from '../../base/ports.ts';
 import { type BlockClient, partialBlock } from './client.ts';
 import { chunkSize, decodeBlockList } from './list.ts';
 
-/** The result of giving up a content, by member. */
+/** The members, grouped by what they did with the unpinned content. */
 export interface GivenUp {
   /** Members that deleted it, possibly including this node. */
   readonly gone: readonly PeerId[];
@@ -17,11 +17,11 @@ export interface GivenUp {
   readonly kept: readonly PeerId[];
   /** Members that keep it because their version does not support removal. */
   readonly old: readonly PeerId[];
-  /** Holders that cannot be reached; they delete it when they are back. */
+  /** Unreachable holders. They delete it when they return. */
   readonly away: readonly PeerId[];
   /**
-   * For an orphaned content (retention.ts): members that keep it until their operators give it up
-   * as well, including those that cannot be reached.
+   * Only for orphaned content, whose authors have all left the cluster: members that keep it until
+   * their own operators unpin it, including unreachable members.
    */
   readonly held: readonly PeerId[];
 }
@@ -30,17 +30,20 @@ export interface NotifyDeps {
   readonly client: Pick<BlockClient, 'sendStatement' | 'fetchBlocks'>;
   readonly clock: Clock;
   readonly supportsRemoval: (peer: PeerId) => boolean;
-  /** Reads a block of this node. */
+  /** Reads a block from this node's disk. */
   readonly own: (cid: string) => Promise<Uint8Array | undefined>;
 }
 
-/** Time for one member to answer. A slower one learns of the removal at its next hourly check. */
+/**
+ * Timeout per member. A member that misses it learns of the removal during its next hourly pass.
+ */
 const NOTIFY_MS = 10_000;
 
 /**
- * Never rejects.
- * @param request without a statement, members are only asked whether they have the content.
- * @param peers `members` are all other members, `holders` those that probably have the content.
+ * Notifies all members concurrently. Never rejects.
+ * @param request if it has no statement, members are only asked whether they have the content.
+ * @param peers `members` are all other members, and `holders` are those that probably have the
+ * content.
  */
 export async function notifyMembers(
   request: { readonly statement: Uint8Array | undefined; readonly list: Uint8Array | undefined },
@@ -76,7 +79,10 @@ export async function notifyMembers(
   return out;
 }
 
-/** Requests the last byte of a content. @returns undefined if the member does not answer. */
+/**
+ * Checks whether a member has the content by requesting its last byte.
+ * @returns undefined if the member does not respond.
+ */
 async function holds(
   peer: PeerId,
   bytes: Uint8Array,

@@ -1,6 +1,6 @@
 /**
- * Asks members to hold a content until enough of them do, and checks that they really have it.
- * Called when a content is stored, and every hour to replace holders that are gone.
+ * Recruits holders for large content: asks members to hold it until enough of them do, and verifies
+ * that they have it. This runs when content is stored, and hourly to replace lost holders.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -13,7 +13,7 @@ import { chunkSize, decodeBlockList } from './list.ts';
 import { NONCE_BYTES, storageProof } from './storage-proof.ts';
 
 export interface HoldersOptions {
-  /** Extra time for slow members after enough hold the content, in ms. */
+  /** How long to wait for slow members after a quorum holds the content, in ms. */
   readonly graceMs: number;
 }
 
@@ -24,45 +24,43 @@ export interface HoldersDeps {
   readonly counters: BlockCounters;
 }
 
-/** The parameters of one search. */
 export interface HoldersWanted {
-  /** The list of the content. */
+  /** The content's encoded block list. */
   readonly list: Uint8Array;
-  /** Members to ask, best first; those that refuse or fail are skipped. */
+  /** The candidates in order of preference. Those that refuse or fail are skipped. */
   readonly peers: readonly PeerId[];
-  /** Number of holders wanted, and number that is a quorum; both without this node. */
+  /** The target number of holders and the number needed for a quorum, both excluding this node. */
   readonly wanted: number;
   readonly enough: number;
   readonly signal: AbortSignal;
   /**
-   * How a holder is checked. `all`: by a proof over every byte, which needs the content on this
-   * node; used when it is stored. `ends`: by the last bytes of two random blocks, cheap enough for
-   * every hour. `samples`: by two random blocks, if this node does not have the content.
+   * How to verify a holder.
+   * - `all`: a proof over every byte, which needs a local replica. Used when content is stored.
+   * - `ends`: the last bytes of two random blocks, which is cheap enough for the hourly pass.
+   * - `samples`: two whole random blocks, for when this node does not have the content.
    */
   readonly check: 'all' | 'ends' | 'samples';
   readonly own: (cid: string) => Promise<Uint8Array | undefined>;
 }
 
-/** The members that were asked, by their answer. */
 export interface HoldersFound {
-  /** Members that hold all of it and passed the check. */
+  /** Members that hold all blocks and passed verification. */
   readonly held: readonly PeerId[];
-  /** Members that removed it on purpose, and do not count as missing. */
+  /** Members that deleted the content on purpose. They do not count as missing holders. */
   readonly gone: readonly PeerId[];
 }
 
-/** Number of blocks that a holder has to send back. */
+/** Number of blocks to sample from a holder. */
 const SAMPLES = 2;
-/** Number of bytes requested of a block that this node has. */
+/** Number of bytes to request of a block that this node also has. */
 const TAIL_BYTES = 1_024;
-/** Slowest acceptable speed of a holder that fetches a content, and the time for it to begin. */
+/** The slowest acceptable fetch rate of a holder, and the time that it gets to start. */
 const MIN_FETCH_BYTES_PER_MS = 1_024;
 const FETCH_START_MS = 15_000;
 
-/** Checks whether a member that claims to hold a content has it. */
+/** Verifies a member's claim to hold the content. */
 type HolderCheck = (peer: PeerId, signal: AbortSignal) => Promise<boolean>;
 
-/** See the head of this file. */
 export class Holders {
   readonly #options: HoldersOptions;
   readonly #deps: HoldersDeps;

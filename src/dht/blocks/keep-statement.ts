@@ -1,20 +1,20 @@
 /**
- * Signed statements on whether a member wants a large content kept. A member makes one when it
- * stores a content, and another one when it gives the content up. Members pass statements on to
- * holders; the newest of each member counts. Pure.
+ * Keep statements: signed, last-writer-wins statements of whether a member wants large content
+ * kept. A member signs one when it stores content and another when it unpins it. Members forward
+ * statements to the holders, and each member's newest statement counts. Pure.
  *
  * The *owner* is the member that first asked this node to hold the content.
  *
- * | statements about a content   | it is held for                                | new holders |
- * | ---------------------------- | --------------------------------------------- | ----------- |
- * | none                         | its owner                                     | accept it   |
- * | some members want it         | these, and the owner if it made no statement  | accept it   |
- * | some gave it up, none wants  | the owner if it made no statement, else nobody | refuse it  |
+ * | known statements          | the content is held for                       | new holders |
+ * | ------------------------- | --------------------------------------------- | ----------- |
+ * | none                      | the owner                                     | accept it   |
+ * | at least one says keep    | those members, and the owner if it has none   | accept it   |
+ * | all say unpin             | the owner if it has none, otherwise nobody    | refuse it   |
  *
- * So no member can give up a content for another. A reference count would not work: holders that
- * ask each other would never bring it to zero. Hosts of the first release make no statements, so
- * the content that they store is kept. Statements of removed hosts stay valid, but each operator
- * may delete their content from the own host (retention.ts).
+ * No member can therefore unpin content on behalf of another. Reference counting would not work,
+ * because holders ask each other to hold content and the count would never reach zero. Hosts of the
+ * first release sign no statements, so their content is always kept. The statements of removed
+ * hosts stay valid, but each operator may delete such content from their own host (retention.ts).
  * @module
  */
 import { CID } from 'multiformats/cid';
@@ -26,20 +26,19 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Signer } from '../../base/ports.ts';
 import { blockLink } from './list.ts';
 
-/** The statement of one member about one content. */
 export interface KeepStatement {
-  /** Pin of the content. */
+  /** The CID of the content's block list. */
   readonly root: string;
   readonly by: PeerId;
-  /** True if the member wants the content kept, false if it gave it up. */
+  /** True if the member wants the content kept, false if it has unpinned it. */
   readonly keep: boolean;
-  /** Wall clock of the member in ms, always higher than in its previous statement. */
+  /** The member's wall clock in ms. Always greater than in its previous statement. */
   readonly at: number;
-  /** The signed form. */
+  /** The signed envelope. */
   readonly bytes: Uint8Array;
 }
 
-// Strict, because all versions have to read a signed statement alike.
+// The schema is strict, because all versions must interpret a signed statement in the same way.
 const schema = z.strictObject({
   v: z.literal(1),
   root: blockLink,
@@ -67,9 +66,9 @@ export function openStatement(clusterId: ClusterId, bytes: Uint8Array): KeepStat
 }
 
 /**
- * The members for which a content is held; see the table above.
- * @param statements the newest one of each member.
- * @param owner the member that first asked this node to hold it, if this node has it.
+ * Returns the members for which content is held; see the table above.
+ * @param statements each member's newest statement.
+ * @param owner the member that first asked this node to hold the content, if this node has it.
  */
 export function heldFor(statements: readonly KeepStatement[], owner?: PeerId): readonly PeerId[] {
   const keepers = statements.filter(({ keep }) => keep).map(({ by }) => by);
@@ -78,6 +77,6 @@ export function heldFor(statements: readonly KeepStatement[], owner?: PeerId): r
     : [...keepers, owner];
 }
 
-/** Whether there are statements about a content, and all of them give it up. */
+/** Whether there is at least one statement and all statements unpin the content. */
 export const isGivenUp = (statements: readonly KeepStatement[]): boolean =>
   statements.length > 0 && statements.every(({ keep }) => !keep);

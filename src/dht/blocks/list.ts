@@ -1,13 +1,13 @@
 /**
- * The list of the blocks of a large content. Its CID is the pin of the content, and each CID in it
- * verifies one block.
+ * The block list of large content: a one-level Merkle DAG, as in IPFS. The list's own CID is the
+ * content's *root*, which users see as its pin. Each CID in the list verifies one block.
  *
  * ```
  * {v: 1, list: "bzzz/blocks", size, chunks: [CID]}      DAG-CBOR, links are CIDv1 raw sha2-256
  * ```
  *
- * Every block except the last has exactly `LIMITS.chunkBytes`, so that equal content always has the
- * same list.
+ * Every block except the last has exactly `LIMITS.chunkBytes`, so equal content always has the same
+ * list.
  * @module
  */
 import { CID } from 'multiformats/cid';
@@ -57,7 +57,7 @@ const contentSchema = schemaUpTo(LIMITS.chunkedBytes);
 const messageSchema = schemaUpTo(LIMITS.largeMessageBytes);
 
 /**
- * @param list of blocks as {@link splitIntoBlocks} returns them.
+ * @param list describes blocks that {@link splitIntoBlocks} produced.
  * @throws BAD_REQUEST for empty content, which has no blocks.
  */
 export function encodeBlockList({ size, chunks }: BlockList): Uint8Array {
@@ -70,7 +70,7 @@ export function encodeBlockList({ size, chunks }: BlockList): Uint8Array {
 /** @throws BAD_MESSAGE. */
 export const decodeBlockList = (bytes: Uint8Array): BlockList => read(contentSchema, bytes);
 
-/** Decodes the list of a message to sign, which may be longer than stored content. */
+/** Decodes the block list of a message to sign, which may be larger than stored content. */
 export const decodeMessageList = (bytes: Uint8Array): BlockList => read(messageSchema, bytes);
 
 function read(schema: typeof contentSchema, bytes: Uint8Array): BlockList {
@@ -78,7 +78,7 @@ function read(schema: typeof contentSchema, bytes: Uint8Array): BlockList {
   return { size, chunks: chunks.map((cid) => cid.toString()) };
 }
 
-/** Decodes `bytes` if they are a block list; undefined for any other content. */
+/** Decodes `bytes` as a block list, or returns undefined if they are anything else. */
 export function asBlockList(bytes: Uint8Array): BlockList | undefined {
   // The first byte is enough to rule out most content.
   if (bytes[0] !== MAP_OF_FOUR) return undefined;
@@ -90,8 +90,8 @@ export function asBlockList(bytes: Uint8Array): BlockList | undefined {
 }
 
 /**
- * @param list the list of the content with the pin `root`, as far as this node knows it.
- * @throws NOT_FOUND without a list; BAD_MESSAGE if it is another one.
+ * Checks that `list` is the block list with the CID `root`, and returns it.
+ * @throws NOT_FOUND if `list` is undefined; BAD_MESSAGE if it does not match.
  */
 export function requireList(root: string, list: Uint8Array | undefined): Uint8Array {
   if (list === undefined) {
@@ -107,10 +107,10 @@ export function requireList(root: string, list: Uint8Array | undefined): Uint8Ar
 export const chunkSize = ({ size }: BlockList, index: number): number =>
   Math.min(LIMITS.chunkBytes, size - index * LIMITS.chunkBytes);
 
-/** The pin of the content with this list. */
+/** Returns the CID of an encoded block list. */
 export const rootOf = (list: Uint8Array): string => contentPin(list);
 
-/** Splits a stream into the blocks of a list. Each block has a buffer of its own. */
+/** Splits a stream into fixed-size blocks. Each block has its own buffer. */
 export async function* splitIntoBlocks(
   source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {

@@ -1,12 +1,13 @@
 /**
- * Orphaned contents (retention.ts) that the operator gave up on this host, so that the host does
- * not accept them again. Each operator decides for the own disk: the list is never sent to other
- * hosts. A signed statement would also delete copies that others hold because this host asked them.
+ * Tombstones for orphaned content (content whose authors have all left the cluster) that the
+ * operator unpinned on this host. They stop the host from accepting the content again. They are
+ * never sent to other hosts, because each operator decides only for their own disk. A signed keep
+ * statement would not do: it would also delete the replicas that others hold at this host's
+ * request.
  *
  * ```
  * n/<root>   wall clock of the removal in ms, 64-bit big-endian
  * ```
- *
  * @module
  */
 import { LIMITS } from '../../base/limits.ts';
@@ -28,7 +29,10 @@ export class LocalRemovals {
     this.#deps = deps;
   }
 
-  /** Reads the stored list. @throws DISK_FAILED. */
+  /**
+   * Loads the stored tombstones.
+   * @throws DISK_FAILED.
+   */
   async open(): Promise<void> {
     const found: [string, Uint8Array][] = [];
     for await (const [key, at] of this.#deps.disk.entries('n/')) found.push([key.slice(2), at]);

@@ -1,6 +1,7 @@
 /**
- * The contents that `bzzz rm` lists and gives up on this node: those that were stored here, and
- * orphaned ones (retention.ts). Only the host that stored a content may give it up everywhere.
+ * The large content that `bzzz rm` can list and unpin on this node: content that was stored through
+ * this node, and orphaned content, whose authors have all left the cluster. Only the host that
+ * stored content may unpin it across the cluster.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -13,19 +14,19 @@ import type { Retention } from './retention.ts';
 import type { StatementStore } from './statement-store.ts';
 import type { BlockStore, Pin, Share } from './store.ts';
 
-/** A content that this node may give up. */
+/** Content that this node may unpin. */
 export interface OwnContent {
-  /** The pin. */
+  /** The CID of the block list. */
   readonly root: string;
   readonly size: number;
   /**
-   * Wall clock in ms when it was stored. For content stored by an earlier version, the time of the
-   * upgrade. Undefined if unknown.
+   * When it was stored, as wall clock in ms, or undefined if unknown. For content stored by an
+   * earlier version, this is the time of the upgrade.
    */
   readonly at: number | undefined;
-  /** Members that had it at the last check, including this node. */
+  /** The members that had it at the last check, including this node. */
   readonly holders: readonly PeerId[];
-  /** Members that stored it, as far as known. */
+  /** The members that are known to have stored it. */
   readonly storedBy: readonly PeerId[];
 }
 
@@ -39,8 +40,8 @@ export interface OwnContentsDeps {
   readonly clock: Clock;
   readonly supportsRemoval: (peer: PeerId) => boolean;
   /**
-   * Whether this node stored a content for which it has no statement. Needed for content from the
-   * first release, which did not record that.
+   * Whether this node stored content for which it has no keep statement. The first release signed
+   * no statements.
    */
   readonly wasStoredHere: (root: string) => Promise<boolean>;
 }
@@ -57,7 +58,10 @@ export class OwnContents {
     this.#deps = deps;
   }
 
-  /** Adds the missing statements for contents stored by the first release. @throws DISK_FAILED. */
+  /**
+   * Signs the missing keep statements for content stored by the first release.
+   * @throws DISK_FAILED.
+   */
   async claimOlder(): Promise<void> {
     const { self, store, statements, wasStoredHere } = this.#deps;
     for (const { root, owner } of store.pins()) {
@@ -68,7 +72,7 @@ export class OwnContents {
     }
   }
 
-  /** Remembers the members that were found to hold a content. */
+  /** Records the members that were found to hold the content. */
   setHolders(root: string, holders: readonly PeerId[]): void {
     const pin = this.#deps.store.pinned(root);
     if (pin === undefined) return;
@@ -78,12 +82,12 @@ export class OwnContents {
     if (isListed) this.#holders.set(root, holders);
   }
 
-  /** To be called when a content was deleted here. */
+  /** Call after the content was deleted from this node. */
   forget(root: string): void {
     this.#holders.delete(root);
   }
 
-  /** The contents that this node stored, largest first. */
+  /** Lists the content that this node stored, largest first. */
   list(): readonly OwnContent[] {
     const { self, retention } = this.#deps;
     return this.#listed((pin) => {
@@ -92,12 +96,12 @@ export class OwnContents {
     });
   }
 
-  /** The orphaned contents on this node, largest first. */
+  /** Lists the orphaned content on this node, largest first. */
   listOrphaned(): readonly OwnContent[] {
     return this.#listed((pin) => this.#deps.retention.orphanedBy(pin));
   }
 
-  /** The other member that holds the most bytes for this node, with its share. */
+  /** Returns the other member that holds the most bytes for this node, and how much it holds. */
   largestShare(): (Share & { readonly at: PeerId }) | undefined {
     const shares = new Map<PeerId, Share>();
     for (const { size, holders } of this.list()) {
@@ -112,10 +116,10 @@ export class OwnContents {
   }
 
   /**
-   * Gives up a content on all members. Those that cannot be reached learn of it at their next
-   * check. May be repeated. An orphaned content is only deleted from this node.
-   * @throws REFUSED_BY_POLICY: other members stored it; NOT_FOUND: this node did not store it and
-   * does not have it; DISK_FAILED.
+   * Unpins content on all members. Unreachable members learn of it during their next pass. Orphaned
+   * content is deleted only from this node. Idempotent.
+   * @throws REFUSED_BY_POLICY if other members stored it; NOT_FOUND if this node neither stored it
+   * nor has it; DISK_FAILED.
    */
   async giveUp(root: string, signal: AbortSignal): Promise<GivenUp> {
     const { self, members, store, statements, retention } = this.#deps;
@@ -142,7 +146,9 @@ export class OwnContents {
     return { ...all, kept: [], old: [], away: [], held: [...all.kept, ...all.old, ...all.away] };
   }
 
-  /** @param by the members that stored a content; undefined to leave it out of the list. */
+  /**
+   * @param by returns the members that stored the content, or undefined to omit it from the list.
+   */
   #listed(by: (pin: Pin) => readonly PeerId[] | undefined): readonly OwnContent[] {
     const { self, store, statements } = this.#deps;
     const out: OwnContent[] = [];
@@ -157,7 +163,10 @@ export class OwnContents {
     return out.sort((a, b) => b.size - a.size);
   }
 
-  /** True if this node stored the content, false if it is orphaned here. @throws as `giveUp`. */
+  /**
+   * Returns true if this node stored the content and false if it is orphaned.
+   * @throws the same errors as `unpin`.
+   */
   #isOwn(root: string): boolean {
     const { self, store, statements, retention } = this.#deps;
     if (statements.about(root).some(({ by }) => by === self)) return true;

@@ -1,15 +1,16 @@
 /**
- * Decides which contents this node keeps and which it deletes, from the statements of members
- * (keep-statement.ts). A content that a member still wants must never be deleted.
+ * The retention policy for large content. It decides what this node keeps and deletes, based on the
+ * members' signed keep statements (keep-statement.ts). Content that a member still wants must never
+ * be deleted.
  *
- * A content is *orphaned* if all members that stored it have left the cluster. It is kept, and
- * copied to new holders, until the operator of each host gives it up there:
+ * A pin's *owner* is the member that first asked this node to hold the content. Content is
+ * *orphaned* if all members that stored it have left the cluster. Orphaned content is kept and
+ * replicated until each host's operator unpins it there:
  *
- * | an orphaned content            | on this host | when another member offers it again   |
- * | ------------------------------ | ------------ | ------------------------------------- |
- * | not given up on this host      | kept         | accepted                              |
- * | given up by the operator here  | deleted      | refused, unless a member wants it now |
- *
+ * | orphaned content            | on this host | when another member offers it again   |
+ * | --------------------------- | ------------ | ------------------------------------- |
+ * | not unpinned on this host   | kept         | accepted                              |
+ * | unpinned by the operator    | deleted      | refused, unless a member wants it now |
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -25,17 +26,16 @@ import type { BlockStore, Pin } from './store.ts';
 export interface RetentionDeps extends Pick<StatementStoreDeps, 'clusterId'> {
   readonly self: PeerId;
   readonly standing: (peer: PeerId) => MemberStatus;
-  /** Whether a member has the tag `rm/1`, and so sends and accepts statements. */
+  /** Whether a member supports the feature tag `rm/1`, that is, sends and accepts statements. */
   readonly supportsRemoval: (peer: PeerId) => boolean;
   readonly store: BlockStore;
   readonly statements: StatementStore;
   readonly localRemovals: LocalRemovals;
   readonly client: () => Pick<BlockClient, 'sendStatement'>;
-  /** Deletes a content from this node. */
+  /** Deletes content from this node. */
   readonly drop: (root: string) => Promise<void>;
 }
 
-/** See the head of this file. */
 export class Retention {
   readonly #deps: RetentionDeps;
 
@@ -43,14 +43,14 @@ export class Retention {
     this.#deps = deps;
   }
 
-  /** The members for which this node holds a content. */
+  /** Returns the members for which this node holds the content. */
   heldFor({ root, owner }: Pick<Pin, 'root' | 'owner'>): readonly PeerId[] {
     return heldFor(this.#deps.statements.about(root), owner);
   }
 
   /**
-   * Whether the owner of a content only passed it on: its release signs a statement for everything
-   * that it stores itself, and there is none.
+   * Whether the owner only relayed the content. That is the case if there is no statement from the
+   * owner although its release signs one for everything that it stores.
    */
   isRelayed({ root, owner }: Pick<Pin, 'root' | 'owner'>): boolean {
     const { self, supportsRemoval, statements } = this.#deps;
@@ -59,8 +59,8 @@ export class Retention {
   }
 
   /**
-   * The members that want a content kept. A member without a statement counts only if its version
-   * cannot send any: all others make a statement when they store a content.
+   * Returns the members that want the content kept. A member without a statement counts only if its
+   * version cannot sign statements.
    */
   keepers(pin: Pick<Pin, 'root' | 'owner'>): readonly PeerId[] {
     const { self, supportsRemoval, statements } = this.#deps;
@@ -73,28 +73,32 @@ export class Retention {
     });
   }
 
-  /** The former members that stored an orphaned content; undefined if it is not orphaned. */
+  /**
+   * Returns the former members that stored orphaned content, or undefined if it is not orphaned.
+   */
   orphanedBy(pin: Pick<Pin, 'root' | 'owner'>): readonly PeerId[] | undefined {
     const all = this.heldFor(pin);
     if (all.length === 0 || this.keepers(pin).length > 0) return undefined;
     return all.filter((peer) => !this.#isMember(peer));
   }
 
-  /** The statements about a content to send to a member; undefined if it does not support them. */
+  /**
+   * Returns the statements to send to a member, or undefined if the member does not support them.
+   */
   statementsFor(peer: PeerId, root: string): readonly Uint8Array[] | undefined {
     return this.#deps.supportsRemoval(peer) ? this.signedStatements(root) : undefined;
   }
 
-  /** The signed statements about a content, newest first. */
+  /** Returns the signed statements about the content, newest first. */
   signedStatements(root: string): readonly Uint8Array[] {
     const known = [...this.#deps.statements.about(root)].sort((a, b) => b.at - a.at);
     return known.slice(0, LIMITS.statementsPerContent).map(({ bytes }) => bytes);
   }
 
   /**
-   * Verifies and stores statements that came with a request or an answer.
-   * @param size size of the content in bytes, if this node has it or is offered it.
-   * @throws BAD_MESSAGE: not a valid statement about this content; DISK_FAILED.
+   * Verifies and stores the statements from a request or response.
+   * @param size the content's size in bytes, if this node has it or is being offered it.
+   * @throws BAD_MESSAGE if a statement is invalid or about other content; DISK_FAILED.
    */
   async addStatements(
     root: string,
@@ -108,30 +112,34 @@ export class Retention {
         throw new BzzzError('BAD_MESSAGE', `a statement on ${root} is about another content`);
       if (!statements.isNew(statement)) continue;
       const isWanted = statements.about(root).some(({ by, keep }) => keep && by === self);
-      // An old statement of this node, made before it lost its disk: its current one counts.
+      // This node signed that statement before it lost its disk. Supersede it with the current one.
       if (statement.by === self && isWanted) await statements.add(root, true, statement.at);
       else if (this.#counts(statement, size)) await statements.addForeign(statement);
     }
   }
 
-  /** Handles a statement that a member sent on its own. @returns as {@link dropIfUnwanted}. */
+  /**
+   * Handles a statement that a member sent on its own.
+   * @returns whether this node still has the content.
+   */
   async onStatement(from: PeerId, bytes: Uint8Array, signal: AbortSignal): Promise<boolean> {
     const { root } = openStatement(this.#deps.clusterId, bytes);
     await this.addStatements(root, [bytes]);
     const isHere = await this.dropIfUnwanted(root, signal, from);
-    // Do not keep statements about contents that this node never had: anybody could invent them.
+    // Discard keep statements about content that this node does not have, since anyone could invent
+    // them.
     if (!isHere) await this.#deps.statements.dropKeeping(root);
     return isHere;
   }
 
-  /** Whether every member that stored a content has given it up. */
+  /** Whether every member that stored the content has unpinned it. */
   isGone(root: string): boolean {
     return (
       this.#deps.store.pinned(root) === undefined && isGivenUp(this.#deps.statements.about(root))
     );
   }
 
-  /** Whether this node must not accept a content that another member offers. */
+  /** Whether this node must refuse the content when another member offers it. */
   refuses(root: string): boolean {
     const { store, statements, localRemovals } = this.#deps;
     if (this.isGone(root)) return true;
@@ -140,8 +148,8 @@ export class Retention {
   }
 
   /**
-   * Deletes an orphaned content from this node.
-   * @returns whether the node still has the content.
+   * Deletes orphaned content from this node.
+   * @returns whether this node still has the content.
    */
   async dropOrphaned(root: string): Promise<boolean> {
     const { store, localRemovals, drop } = this.#deps;
@@ -154,8 +162,8 @@ export class Retention {
   }
 
   /**
-   * Deletes a content that no member wants any more.
-   * @param without a member that does not want it, even if it made no statement.
+   * Deletes the content if no member wants it any more.
+   * @param without a member that is known not to want it, even if it has signed no statement.
    * @returns whether this node still has the content.
    */
   async dropIfUnwanted(root: string, signal: AbortSignal, without?: PeerId): Promise<boolean> {
@@ -173,8 +181,8 @@ export class Retention {
   }
 
   /**
-   * Whether the member that first asked this node to hold a content still wants it. If it never
-   * made a statement, it may have asked on behalf of a member that has given the content up since.
+   * Asks the owner whether it still wants the content. An owner without a statement may have been
+   * relaying for a member that has since unpinned it.
    */
   async #wants(
     owner: PeerId,
@@ -183,17 +191,16 @@ export class Retention {
   ): Promise<boolean> {
     const { self, supportsRemoval, client } = this.#deps;
     if (owner === self || statement === undefined || !supportsRemoval(owner)) return true;
-    // If it does not answer, the next check asks it again.
+    // If the owner does not respond, keep the content and ask again in the next pass.
     return client()
       .sendStatement(owner, statement.bytes, signal)
       .catch(() => true);
   }
 
   /**
-   * Whether a statement is accepted. Statements of former members are limited, or somebody could
-   * admit and remove any number of hosts to fill the disks: all former members together get the
-   * room and the number of statements of one member. Content beyond that counts as relayed for an
-   * unknown author.
+   * Whether to accept a statement. All former members together get one member's quota of bytes and
+   * of statements; otherwise someone could fill the disks by admitting and removing many hosts.
+   * Content beyond that quota counts as relayed for an unknown author.
    */
   #counts({ root, by, keep }: KeepStatement, size: number): boolean {
     const { standing, store, statements } = this.#deps;
@@ -203,7 +210,7 @@ export class Retention {
       if (keep) return standing(by) === 'removed' && store.hasShareForAll(isOther, size);
       return pin !== undefined && statements.countRemovals(isOther) < LIMITS.removalStatements;
     }
-    // A content that several members store counts towards the share of each of them.
+    // Content that several members store counts against each of their quotas.
     return !keep || pin === undefined || store.hasShareFor(by, size);
   }
 

@@ -1,7 +1,7 @@
 /**
- * Answers requests of the block protocol (wire.ts) from other members. The number of concurrent
- * requests is limited, each holds one block in memory and has a time-out, so no member can exhaust
- * the memory of this node.
+ * The server side of the block protocol (wire.ts), with which members exchange the blocks of large
+ * content. Concurrent requests are limited, and each has a timeout and holds one block in memory,
+ * so no member can exhaust this node's memory.
  * @module
  */
 import { setMaxListeners } from 'node:events';
@@ -22,10 +22,10 @@ import {
 } from './wire.ts';
 
 export interface ServerOptions {
-  /** Concurrent requests of one member, and of all. Each holds one block in memory. */
+  /** Maximum numbers of concurrent requests per member and in total. */
   readonly perPeer: number;
   readonly total: number;
-  /** Time-out for a request for blocks, in ms. */
+  /** Timeout of a request for blocks, in ms. */
   readonly serveMs: number;
 }
 
@@ -35,12 +35,15 @@ export interface ServerDeps {
   readonly counters: BlockCounters;
   /** Reads a block by its CID. */
   load(cid: string): Promise<Uint8Array | undefined>;
-  /** Reads one that only some members may have, and that counts as held by nobody. */
+  /**
+   * Reads a block of a large message that is being signed. Only certain members may read it, and it
+   * is not pinned.
+   */
   loadFor(peer: PeerId, cid: string): Promise<Uint8Array | undefined>;
   /**
-   * Fetches and holds a content at the request of `peer`.
-   * @returns undefined if it is held; the statements that gave it up if it was removed.
-   * @throws the reason if it is refused.
+   * Fetches and pins content at the request of `peer`.
+   * @returns undefined if the content is now held, or the statements that unpinned it.
+   * @throws the reason if the request is refused.
    */
   hold(
     peer: PeerId,
@@ -48,11 +51,13 @@ export interface ServerDeps {
     progress: (have: number) => Promise<void>,
     signal: AbortSignal,
   ): Promise<readonly Uint8Array[] | undefined>;
-  /** Handles a statement about a content. @returns whether this node still has the content. */
+  /**
+   * Handles a keep statement.
+   * @returns whether this node still has the content.
+   */
   onStatement(peer: PeerId, word: Uint8Array): Promise<boolean>;
 }
 
-/** See the head of this file. */
 export class BlockServer {
   readonly #options: ServerOptions;
   readonly #deps: ServerDeps;
@@ -73,14 +78,14 @@ export class BlockServer {
     this.#stop.abort();
   }
 
-  /** Serves until the request is answered. Never throws. */
+  /** Serves the request on one stream. Never throws. */
   async accept(peer: PeerId, stream: BlockStream): Promise<void> {
     const { perPeer, total } = this.#options;
     const mine = this.#perPeer.get(peer) ?? 0;
     const signal = this.#stop.signal;
     if (signal.aborted) return stream.abort(new BzzzError('DRAINING', 'this node is stopping'));
     const room = mine < perPeer && this.#total < total;
-    // A `busy` answer takes time as well. If there are too many of them, close the stream instead.
+    // Sending `busy` also takes resources, so reset the stream when too many are in progress.
     if (!room && this.#total >= total * 2) return this.#cutOff(stream);
     this.#perPeer.set(peer, mine + 1);
     this.#total++;
@@ -119,7 +124,7 @@ export class BlockServer {
       const hash = await storageProof(request.nonce, chunks, this.#deps.load);
       return write(hash === undefined ? { t: 'missing', i: 0 } : { t: 'proof', hash });
     }
-    // No overall time-out: fetching a large content takes long, and has time-outs of its own.
+    // Cancel the overall timeout. Fetching large content is slow and has its own timeouts.
     unlimited();
     const stop = this.#stop.signal;
     const abort = (): void => stream.abort(new BzzzError('DRAINING', 'this node is stopping'));
@@ -180,7 +185,7 @@ export class BlockServer {
   }
 }
 
-/** All requests listen to its signal, so the warning about many listeners is disabled. */
+/** Every request listens to the signal, so Node's listener leak warning is disabled. */
 function createStopController(): AbortController {
   const controller = new AbortController();
   setMaxListeners(0, controller.signal);

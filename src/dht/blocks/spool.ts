@@ -1,8 +1,8 @@
 /**
- * Room for messages that are being signed and are too long to be in memory. They travel in the same
- * pieces as stored content (list.ts), and over the same protocol. But they are files of their own:
- * nobody holds them for later, only some members get them, and nothing of them stays on the disk.
- * LevelDB keeps deleted rows in its files for a while.
+ * Temporary disk storage for messages that are being signed and are too large for memory. They are
+ * split into blocks and transferred with the same protocol as stored content, but they are never
+ * pinned and only certain members may read them. Each message has its own anonymous file, so that
+ * nothing remains on disk afterwards. LevelDB would keep deleted rows in its files for a while.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -16,17 +16,20 @@ import { type BlockList, decodeMessageList, encodeBlockList, splitIntoBlocks } f
 import { Transfer } from './transfer.ts';
 import type { BlockNet } from './wire.ts';
 
-/** A file without a name, which is gone when it is closed, or the process ends. */
+/** An anonymous file, which disappears when it is closed or the process exits. */
 export interface SpoolFile {
   /** @throws DISK_FAILED. */
   write(bytes: Uint8Array, at: number): Promise<void>;
-  /** @param into is used again, in place of new memory. @throws DISK_FAILED. */
+  /**
+   * @param into a buffer to reuse instead of allocating one.
+   * @throws DISK_FAILED.
+   */
   read(at: number, length: number, into?: Uint8Array): Promise<Uint8Array>;
   close(): Promise<void>;
 }
 
 /**
- * The pieces of a list, in order and verified. The memory of each belongs to the receiver.
+ * Yields the verified blocks of a list in order. The consumer owns each block's buffer.
  * @throws NOT_FOUND, TIMEOUT.
  */
 export type FetchPieces = (
@@ -43,16 +46,19 @@ export interface SpoolDeps {
 
 /** A message on this host's disk. */
 export interface Spooled {
-  /** Of its pieces, encoded. */
+  /** The encoded block list. */
   readonly list: Uint8Array;
   readonly size: number;
-  /** All of it, in parts. Each is overwritten by the next one. @throws DISK_FAILED. */
+  /**
+   * Yields the message in chunks. Each chunk is overwritten by the next.
+   * @throws DISK_FAILED.
+   */
   read(): AsyncIterable<Uint8Array>;
-  /** Nobody may read it any more. Can be repeated. */
+  /** Deletes the message. Idempotent. */
   release(): Promise<void>;
 }
 
-/** Gets each part of a message as it is stored. */
+/** Receives each chunk of a message as it is stored. */
 export type Take = (part: Uint8Array) => void;
 
 interface Place {
@@ -60,23 +66,22 @@ interface Place {
   readonly length: number;
 }
 
-/** One message, perhaps not complete yet. */
+/** A message, which may still be incomplete. */
 interface Entry {
   readonly file: SpoolFile;
   readonly mayRead: (peer: PeerId) => boolean;
-  /** Pieces that are on the disk, by CID. */
+  /** The blocks that are on disk, by CID. */
   readonly pieces: Map<string, Place>;
-  /** Bytes that count as used. */
+  /** Bytes reserved against the spool's limit. */
   claimed: number;
 }
 
-/** See the head of this file. */
 export class Spool {
   readonly #maxBytes: number;
   readonly #deps: SpoolDeps;
   readonly #entries = new Set<Entry>();
 
-  /** @param maxBytes of all messages together. */
+  /** @param maxBytes the limit for all messages together. */
   constructor(deps: SpoolDeps, maxBytes: number = LIMITS.spoolBytes) {
     this.#maxBytes = maxBytes;
     this.#deps = deps;
@@ -87,10 +92,10 @@ export class Spool {
   }
 
   /**
-   * Stores a message that a client sends.
-   * @param mayRead the members that get its pieces.
-   * @throws TOO_LARGE; BUSY without room; BAD_REQUEST for an empty one; DISK_FAILED; what `source`
-   * throws. Nothing is stored then.
+   * Stores a message from a client.
+   * @param mayRead selects the members that may read its blocks.
+   * @throws TOO_LARGE; BUSY if the spool is full; BAD_REQUEST for an empty message; DISK_FAILED;
+   * any error of `source`. Nothing is stored after an error.
    */
   add(
     source: AsyncIterable<Uint8Array>,
@@ -115,10 +120,10 @@ export class Spool {
   }
 
   /**
-   * Fetches a message from members that have it.
-   * @param from in the order in which they are asked.
-   * @throws BAD_MESSAGE; BUSY without room; NOT_FOUND if nobody has a piece; DISK_FAILED; the
-   * reason of `signal`.
+   * Fetches a message from other members.
+   * @param from the members to try, in order.
+   * @throws BAD_MESSAGE; BUSY if the spool is full; NOT_FOUND if no member has a block;
+   * DISK_FAILED; the reason of `signal`.
    */
   fetch(
     list: Uint8Array,
@@ -142,7 +147,7 @@ export class Spool {
     });
   }
 
-  /** A piece that a member may have. */
+  /** Returns a block if `peer` may read it. */
   async load(peer: PeerId, cid: string): Promise<Uint8Array | undefined> {
     for (const { file, pieces, mayRead } of this.#entries) {
       const place = pieces.get(cid);
@@ -198,7 +203,9 @@ async function* parts(file: SpoolFile, size: number): AsyncGenerator<Uint8Array>
   }
 }
 
-/** Each piece has memory of its own. V8 lets some 64 MB of that pile up before it frees any. */
+/**
+ * Frees a block's buffer now by detaching it. V8 would let about 64 MB of them accumulate first.
+ */
 function free({ buffer }: Uint8Array): void {
   structuredClone(buffer, { transfer: [buffer as ArrayBuffer] });
 }
@@ -215,16 +222,19 @@ export interface PieceFetchDeps {
   readonly counters: BlockCounters;
 }
 
-/** Fewer requests at a time than beside those for stored content a member answers. */
+/**
+ * Concurrency is low, so that these requests and those for stored content together stay within a
+ * member's limit.
+ */
 const ASK = { requestMs: 30_000, parallel: 2, holds: 1, waiting: 64 };
 
-/** Fetches pieces over the block protocol. */
+/** Returns a function that fetches blocks over the block protocol. */
 export function pieceFetcher({ net, clock, random, counters }: PieceFetchDeps): FetchPieces {
   const client = new BlockClient(ASK, {
     net,
     clock,
     counters,
-    // Only stored content has statements.
+    // Only stored content has keep statements.
     statementsFor: () => undefined,
     onStatements: async () => {},
   });

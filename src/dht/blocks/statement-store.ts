@@ -1,13 +1,14 @@
 /**
- * The statements about large contents (keep-statement.ts) that this node knows, in memory and on
- * disk.
+ * Stores keep statements, in which members sign whether they want large content kept or unpinned
+ * (keep-statement.ts). They are held in memory and on disk.
  *
  * ```
- * w/<root>/<peer>   the newest signed statement of a member about a content
+ * w/<root>/<peer>   the member's newest signed statement about the content
  * ```
  *
- * Statements that want a content kept are deleted with the content. Statements that give it up must
- * stay: a host that was away at the time still has the content and would otherwise spread it again.
+ * Statements that keep content are deleted with the content. Statements that unpin it remain as
+ * tombstones, because a host that was offline still has the content and would otherwise spread it
+ * again.
  * @module
  */
 
@@ -32,7 +33,7 @@ const keyOf = ({ root, by }: Pick<KeepStatement, 'root' | 'by'>): string => `w/$
 export class StatementStore {
   readonly #deps: StatementStoreDeps;
   readonly #about = new Map<string, Map<PeerId, KeepStatement>>();
-  /** Contents that each member gave up, in the order in which this node learnt of it. */
+  /** The roots that each member has unpinned, in the order in which this node learned of them. */
   readonly #removals = new Map<PeerId, Set<string>>();
 
   constructor(deps: StatementStoreDeps) {
@@ -47,7 +48,7 @@ export class StatementStore {
       try {
         found.push(openStatement(clusterId, new Uint8Array(bytes)));
       } catch (err) {
-        // It arrives again with the next request about the content.
+        // The statement will arrive again with the next request about the content.
         log.warn(
           { err, key, hint: CHECK_DISK },
           'a note about large content was damaged on the disk, and is dropped',
@@ -58,12 +59,12 @@ export class StatementStore {
     for (const statement of found.sort((a, b) => a.at - b.at)) this.#adopt(statement);
   }
 
-  /** The newest statement of each member about a content. */
+  /** Returns each member's newest statement about the content. */
   about(root: string): readonly KeepStatement[] {
     return [...(this.#about.get(root)?.values() ?? [])];
   }
 
-  /** Number of stored statements in which the selected peers gave up a content. */
+  /** Counts the stored unpin statements of the peers that match. */
   countRemovals(isOne: (peer: PeerId) => boolean): number {
     let count = 0;
     for (const [by, roots] of this.#removals) if (isOne(by)) count += roots.size;
@@ -71,8 +72,9 @@ export class StatementStore {
   }
 
   /**
-   * Makes a statement of this node.
-   * @param above time of an earlier statement of this node that only other members still have.
+   * Signs and stores a statement of this node.
+   * @param above a timestamp to exceed: that of an earlier statement of this node that only other
+   * members still have.
    * @throws DISK_FAILED.
    */
   async add(root: string, keep: boolean, above = 0): Promise<KeepStatement> {
@@ -90,12 +92,18 @@ export class StatementStore {
     return at > (this.#about.get(root)?.get(by)?.at ?? -1);
   }
 
-  /** Stores a statement of another member if it is newer. @throws DISK_FAILED. */
+  /**
+   * Stores another member's statement if it is newer than the stored one.
+   * @throws DISK_FAILED.
+   */
   async addForeign(statement: KeepStatement): Promise<void> {
     if (this.isNew(statement)) await this.#write(statement, false);
   }
 
-  /** Deletes the statements that want a content kept, after the content. @throws DISK_FAILED. */
+  /**
+   * Deletes the statements that keep the content. Call after deleting the content.
+   * @throws DISK_FAILED.
+   */
   async dropKeeping(root: string): Promise<void> {
     for (const statement of this.about(root)) if (statement.keep) await this.#forget(statement);
   }
@@ -103,7 +111,8 @@ export class StatementStore {
   async #write(statement: KeepStatement, sync: boolean): Promise<void> {
     const { root, by } = statement;
     const last = this.#about.get(root)?.get(by);
-    // In memory first, so that a concurrent call cannot write an older statement after it.
+    // Update memory first, so that a concurrent call cannot overwrite this statement with an older
+    // one.
     this.#adopt(statement);
     try {
       await this.#deps.disk.put(keyOf(statement), statement.bytes, { sync });

@@ -1,16 +1,17 @@
 /**
- * Proof that a member has all of a content: a hash over a random number and every byte. The member
- * cannot compute it in advance, so it has to read the whole content, but sends only 32 bytes.
+ * Challenge-response proof of storage: a hash over a fresh nonce and every byte of the content. A
+ * holder cannot compute it in advance, so it must read all of the content, but it sends only 32
+ * bytes.
  * @module
  */
 import { createHash } from 'node:crypto';
 
-/** Size of the random number. */
 export const NONCE_BYTES = 16;
 
 /**
  * @param load reads a block from disk by its CID.
- * @returns SHA-256 over the number and the blocks in order; undefined if a block is missing.
+ * @returns the SHA-256 hash of the nonce and the blocks in order, or undefined if a block is
+ * missing.
  */
 export async function storageProof(
   nonce: Uint8Array,

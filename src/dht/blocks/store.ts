@@ -1,16 +1,16 @@
 /**
- * The blocks of large contents on this node's disk. A content that this node holds is *pinned*. A
- * block is kept as long as a pinned content, or one that is being written, refers to it. The limits
- * for the disk and for each member are enforced here.
+ * The on-disk block store for large content, with pins and reference counts as in IPFS. A block is
+ * kept while a pin, or a write in progress, refers to it. The store enforces a total quota and a
+ * quota (*share*) per member.
  *
  * ```
  * b/<cid>      the bytes of a block
- * h/<cid>      its size, 32-bit big-endian; together these rows are the index
- * p/<root>     {owner, list}: a pinned content
+ * h/<cid>      its size, 32-bit big-endian; these rows form the index
+ * p/<root>     {owner, list}: a pin
  * ```
  *
- * A block and its index row are written in one synced batch. A start reads only index and pins, and
- * deletes blocks without a reference, which a crash during a write leaves behind.
+ * A block and its index row are written in one synced batch. On startup the store reads only the
+ * index and the pins, and deletes unreferenced blocks left by a crash during a write.
  * @module
  */
 
@@ -26,11 +26,11 @@ import { type BlockList, chunkSize, decodeBlockList, rootOf } from './list.ts';
 export interface BlockStoreOptions {
   /** @default LIMITS.blockStoreBytes */
   readonly maxBytes?: number;
-  /** Limit for each other member. @default LIMITS.blockShareBytes */
+  /** The quota of each other member. @default LIMITS.blockShareBytes */
   readonly shareBytes?: number;
   /**
-   * Number of contents. Another member gets at most half of the free places.
-   * @default LIMITS.blockPins
+   * Maximum number of pins. Another member can take at most half of the free slots. @default
+   * LIMITS.blockPins
    */
   readonly maxPins?: number;
 }
@@ -41,13 +41,13 @@ export interface BlockStoreDeps {
   readonly disk: KeyValue;
   readonly log: Logger;
   /**
-   * The members for which a content is held. It counts fully for each of them.
-   * @default its owner
+   * Returns the members for which content is held. Its full size counts against each one's quota.
+   * @default the owner
    */
   readonly heldFor?: (pin: Pick<Pin, 'root' | 'owner'>) => readonly PeerId[];
   /**
-   * Whether the owner only passed on a content whose author is unknown. All such contents have one
-   * share together, so that a member cannot use up the shares of those who relay its content.
+   * Whether the owner only relayed content whose author is unknown. All such content shares one
+   * quota, so that a member cannot use up the quotas of those that relay its content.
    */
   readonly isRelayed?: (pin: Pick<Pin, 'root' | 'owner'>) => boolean;
 }
@@ -58,15 +58,15 @@ export interface Share {
   readonly contents: number;
 }
 
-/** How much of the space for blocks is used. */
+/** How full the block store is. */
 export interface BlockRoom {
-  /** Used part, 0 to 1, of the bytes or of the contents, whichever is higher. */
+  /** The used fraction (0 to 1) of the bytes or of the pins, whichever is higher. */
   readonly part: number;
   /** The member that uses the most bytes. */
   readonly largest: (Share & { readonly owner: PeerId }) | undefined;
 }
 
-/** A content that this node holds, or is fetching. */
+/** Content that this node holds or is fetching. */
 export interface Pin extends BlockList {
   readonly root: string;
   readonly list: Uint8Array;
@@ -77,9 +77,9 @@ export interface Pin extends BlockList {
 interface Entry {
   /** 0 while this node does not have the block. */
   size: number;
-  /** Number of contents that refer to it. */
+  /** Number of pins and reservations that refer to the block. */
   refs: number;
-  /** Set while the block is being written. Its size counts already, but it cannot be read yet. */
+  /** Set while the block is being written. Its size already counts, but it cannot be read yet. */
   writing?: Promise<void>;
 }
 
@@ -112,7 +112,7 @@ export class BlockStore {
     return this.#usedBytes;
   }
 
-  /** Number of blocks found damaged since the start. They are fetched again. */
+  /** Number of blocks found corrupt since the start. They are fetched again. */
   get damaged(): number {
     return this.#damaged;
   }
@@ -126,14 +126,17 @@ export class BlockStore {
     return { part, largest };
   }
 
-  /** Reads index and pins. @throws DISK_FAILED. */
+  /**
+   * Loads the index and the pins.
+   * @throws DISK_FAILED.
+   */
   async open(): Promise<void> {
     const { disk, log } = this.#deps;
     for await (const [key, value] of disk.entries('p/')) {
       try {
         this.#adopt(pinOf(key.slice(2), value));
       } catch (err) {
-        // Other members still hold the content, and will ask this node again to hold it.
+        // Other members still have the content and will ask this node to hold it again.
         log.warn(
           { err, key, hint: CHECK_DISK },
           'a note about large content was damaged on the disk, and is dropped',
@@ -152,7 +155,7 @@ export class BlockStore {
     }
   }
 
-  /** All pinned contents, including incomplete ones. */
+  /** Returns all pins, including incomplete ones. */
   pins(): readonly Pin[] {
     return [...this.#pins.values()];
   }
@@ -166,7 +169,9 @@ export class BlockStore {
     return entry !== undefined && entry.size > 0 && entry.writing === undefined;
   }
 
-  /** Indexes of the missing blocks of a content, ascending. Of equal blocks only the first. */
+  /**
+   * Returns the indexes of the missing blocks in ascending order. A repeated block is listed once.
+   */
   missing({ chunks }: BlockList): readonly number[] {
     const first = new Map<string, number>();
     for (const [i, cid] of chunks.entries()) {
@@ -182,8 +187,8 @@ export class BlockStore {
   }
 
   /**
-   * Pins a content; `put` adds its blocks. Does nothing if it is already pinned.
-   * @throws BAD_MESSAGE; TOO_LARGE: no room, or the owner's share is used up; DISK_FAILED.
+   * Pins content, unless it is already pinned. Add its blocks with `put`.
+   * @throws BAD_MESSAGE; TOO_LARGE if the store or the owner's quota is full; DISK_FAILED.
    */
   async pin(list: Uint8Array, owner: PeerId): Promise<Pin> {
     const root = rootOf(list);
@@ -201,7 +206,10 @@ export class BlockStore {
     return pin;
   }
 
-  /** Removes a content, with all blocks that no other one refers to. @throws DISK_FAILED. */
+  /**
+   * Removes a pin and all blocks that nothing else refers to.
+   * @throws DISK_FAILED.
+   */
   async unpin(root: string): Promise<void> {
     const pin = this.#pins.get(root);
     if (pin === undefined) return;
@@ -211,8 +219,9 @@ export class BlockStore {
   }
 
   /**
-   * Stores a block to which a pin or a `claim` refers, and syncs it.
-   * @throws BAD_MESSAGE: the bytes do not match `cid`; INTERNAL: nothing refers to it; DISK_FAILED.
+   * Stores and syncs a block that a pin or a reservation refers to.
+   * @throws BAD_MESSAGE if the bytes do not match `cid`; INTERNAL if nothing refers to the block;
+   * DISK_FAILED.
    */
   async put(cid: string, bytes: Uint8Array): Promise<void> {
     if (contentPin(bytes) !== cid) {
@@ -235,7 +244,7 @@ export class BlockStore {
     }
   }
 
-  /** Reads and verifies a block. A damaged one is deleted and counts as missing. */
+  /** Reads and verifies a block. A corrupt block is deleted and reported as missing. */
   async get(cid: string): Promise<Uint8Array | undefined> {
     const entry = this.#entries.get(cid);
     await entry?.writing;
@@ -253,9 +262,9 @@ export class BlockStore {
   }
 
   /**
-   * Refers to a block of a content that is still being written, so that the block is kept. Call
-   * `release` afterwards, also if the content was pinned.
-   * @throws TOO_LARGE if there is no room for it.
+   * Adds a temporary reference to a block of content that is not pinned yet. Always call `release`
+   * afterwards, even if the content was pinned.
+   * @throws TOO_LARGE if the store is full.
    */
   claim(cid: string, size: number): void {
     if (!this.has(cid) && this.#usedBytes + size > this.#maxBytes)
@@ -263,7 +272,10 @@ export class BlockStore {
     this.#entry(cid).refs++;
   }
 
-  /** Ends claims, and deletes blocks that nothing refers to any more. @throws DISK_FAILED. */
+  /**
+   * Drops one reference to each block, and deletes unreferenced blocks.
+   * @throws DISK_FAILED.
+   */
   async release(cids: readonly string[]): Promise<void> {
     for (const cid of cids) {
       const entry = this.#entries.get(cid);
@@ -298,12 +310,12 @@ export class BlockStore {
     });
   }
 
-  /** Whether this node may hold another content of `size` bytes for a member. */
+  /** Whether another `size` bytes fit into a member's quota. */
   hasShareFor(peer: PeerId, size: number): boolean {
     return peer === this.#deps.self || this.hasShareForAll((other) => other === peer, size);
   }
 
-  /** As {@link hasShareFor}, for several peers that have one share together. */
+  /** Like {@link hasShareFor}, for several peers that share one quota. */
   hasShareForAll(isOne: (peer: PeerId) => boolean, size: number): boolean {
     let [bytes, contents] = [0, 0];
     for (const [peer, share] of this.#shares()) {
@@ -315,7 +327,8 @@ export class BlockStore {
   }
 
   #fits({ bytes, contents }: Share, size: number): boolean {
-    // At most as many contents as places are free, so one member can fill only half of them.
+    // A member's pins must be fewer than the free slots, so one member can fill only half of the
+    // store.
     return bytes + size <= this.#shareBytes && contents < this.#maxPins - this.#pins.size;
   }
 

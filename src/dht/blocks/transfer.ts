@@ -1,9 +1,9 @@
 /**
- * Fetches blocks of one content for one reader, in order, from any provider that has them.
+ * Downloads the blocks of large content in order, with failover between providers.
  *
- * If a provider fails in the middle of a block, the next one continues at the same byte. A provider
- * that sent wrong bytes is not asked again for this content. One that does not answer or lacks a
- * block gets one more chance after all others.
+ * If a provider fails in the middle of a block, the next one resumes at the same offset. A provider
+ * that sends corrupt data is not used again in this transfer. One that times out or lacks a block
+ * is retried once, after all the others.
  * @module
  */
 
@@ -23,26 +23,25 @@ export interface TransferDeps {
   readonly random: Random;
 }
 
-/** A provider that failed this often is not asked any more. */
+/** A provider is dropped after this many failures. */
 const MAX_STRIKES = 2;
-/** A busy provider is asked again after 25 to 50 ms, at most this many times in a row. */
+/** A busy provider is retried after 25 to 50 ms, up to `MAX_BUSY_RESPONSES` times in a row. */
 const BUSY_MS = 50;
 const MAX_BUSY_ANSWERS = 100;
 
 const isBegun = ({ filled, bytes }: PartialBlock): boolean => filled > 0 && filled < bytes.length;
 
-/** See the head of this file. */
 export class Transfer {
   readonly #deps: TransferDeps;
   readonly #list: BlockList;
   readonly #more: AsyncIterator<PeerId>;
-  /** Providers in the order in which they are asked. */
+  /** The providers, in the order in which they are tried. */
   readonly #peers: PeerId[] = [];
   readonly #strikes = new Map<PeerId, number>();
   #exhausted = false;
   #unfinished: PartialBlock | undefined;
 
-  /** @param providers best first; consumed only as far as needed. */
+  /** @param providers in order of preference. They are consumed lazily. */
   constructor(list: BlockList, providers: AsyncIterable<PeerId>, deps: TransferDeps) {
     this.#list = list;
     this.#more = providers[Symbol.asyncIterator]();
@@ -68,7 +67,7 @@ export class Transfer {
     await this.#more.return?.();
   }
 
-  /** Asks one provider after the other until at least one block has arrived. */
+  /** Tries one provider after another until at least one block has arrived. */
   async #round(indexes: readonly number[], came: Uint8Array[], signal: AbortSignal): Promise<void> {
     const { client, clock, random } = this.#deps;
     for (let busy = 0; came.length === 0; ) {
@@ -78,7 +77,7 @@ export class Transfer {
       const pieces = this.#pieces(indexes);
       const take = async (piece: PartialBlock): Promise<void> => void came.push(piece.bytes);
       const ending = await client.fetchBlocks(peer, pieces, take, signal);
-      // Keep a partial block for the next provider, unless this one sent wrong bytes.
+      // Keep a partial block for the next provider, unless this provider sent corrupt data.
       this.#unfinished = ending === 'wrong' ? undefined : pieces.find(isBegun);
       if (ending === 'busy' && ++busy < MAX_BUSY_ANSWERS) {
         await pause(clock, BUSY_MS * (0.5 + chanceOf(random) / 2), signal);
@@ -88,7 +87,10 @@ export class Transfer {
     }
   }
 
-  /** The first with the bytes of the unfinished one goes on with it. Others may be equal. */
+  /**
+   * Creates the buffers for a request. The unfinished block is resumed only once, even if its CID
+   * occurs several times.
+   */
   #pieces(indexes: readonly number[]): readonly PartialBlock[] {
     let unfinished = this.#unfinished;
     return indexes.map((index) => {
@@ -100,13 +102,13 @@ export class Transfer {
     });
   }
 
-  /** Moves a failed provider behind all others, or removes it. */
+  /** Moves a failed provider to the end of the list, or drops it. */
   async #strike(peer: PeerId, ending: FetchResult): Promise<void> {
     this.#peers.shift();
     const strikes = (this.#strikes.get(peer) ?? 0) + (ending === 'wrong' ? MAX_STRIKES : 1);
     this.#strikes.set(peer, strikes);
     if (strikes < MAX_STRIKES) this.#peers.push(peer);
-    // A provider that was not asked yet goes before those that failed.
+    // Prefer an untried provider to those that have failed.
     const fresh = await this.#next();
     if (fresh !== undefined && this.#peers[0] !== fresh) {
       this.#peers.splice(this.#peers.indexOf(fresh), 1);
@@ -114,7 +116,9 @@ export class Transfer {
     }
   }
 
-  /** Another provider; undefined when there is none. */
+  /**
+   * Adds the next provider to the list and returns it, or returns undefined if there are no more.
+   */
   async #next(): Promise<PeerId | undefined> {
     while (!this.#exhausted) {
       const { value, done } = await this.#more.next();

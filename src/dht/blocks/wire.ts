@@ -1,27 +1,29 @@
 /**
- * Messages of the block protocol between two members. Each stream carries one request. Frames are
- * DAG-CBOR of at most 64 KiB, which limits the memory that a request takes on both sides.
+ * Messages of the block protocol, with which two members exchange the blocks of large content. Each
+ * stream carries one request. Frames are DAG-CBOR of at most 64 KiB, which bounds the memory that a
+ * request needs on both sides.
  *
  * ```
- * -> {t: "want", blocks: [{cid, from}]}         requests up to 4 blocks, each from an offset on
+ * -> {t: "want", blocks: [{cid, from}]}         requests up to 4 blocks, each from an offset
  * <- {t: "data", i, from, bytes}                part of the i-th block, in order, without gaps
  * <- {t: "missing", i}                          the sender lacks this block; the next one follows
  *
- * -> {t: "hold", list, words?}                  asks the receiver to fetch and hold a content
- * <- {t: "progress", have}                      blocks that it has so far
+ * -> {t: "hold", list, words?}                  asks the receiver to fetch and pin content
+ * <- {t: "progress", have}                      the number of blocks that it has so far
  * <- {t: "held"}  or  {t: "refused", code}
- * <- {t: "gone", words}                         the content was removed; only if `words` was sent
+ * <- {t: "gone", words}                         the content was unpinned; only if `words` was sent
  *
- * -> {t: "wish", word}                          a statement of a member (keep-statement.ts)
+ * -> {t: "wish", word}                          delivers one keep statement
  * <- {t: "held"}  or  {t: "gone", words: []}    whether the receiver still has the content
  *
- * -> {t: "prove", list, nonce}                  asks for a proof of storage (storage-proof.ts)
+ * -> {t: "prove", list, nonce}                  requests a proof of storage (storage-proof.ts)
  * <- {t: "proof", hash}  or  {t: "missing", i: 0}
  *
- * <- {t: "busy"}                                answer to any request: try again, or another member
+ * <- {t: "busy"}                                to any request: retry, or try another member
  * ```
  *
- * `words` are signed statements on whether members want the content kept (keep-statement.ts).
+ * `wish`, `word` and `words` are the wire names for keep statements, in which members sign whether
+ * they want the content kept (keep-statement.ts).
  * @module
  */
 import type { CID } from 'multiformats/cid';
@@ -32,7 +34,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { blockLink } from './list.ts';
 import { NONCE_BYTES } from './storage-proof.ts';
 
-/** Bytes of a block in one frame; the rest of the frame is for the CBOR around them. */
+/** Maximum block data per frame. The rest of the frame is reserved for CBOR overhead. */
 export const DATA_BYTES = LIMITS.blockFrameBytes - 256;
 
 const index = z
@@ -87,7 +89,7 @@ export type BlockRequest =
   | {
       readonly t: 'hold';
       readonly list: Uint8Array;
-      /** Only for hosts with the tag `rm/1`. */
+      /** Keep statements. Sent only to hosts that support the feature tag `rm/1`. */
       readonly words?: readonly Uint8Array[];
     }
   | { readonly t: 'wish'; readonly word: Uint8Array }
@@ -118,13 +120,16 @@ export const decodeBlockRequest = (bytes: Uint8Array): BlockRequest =>
 export const decodeBlockResponse = (bytes: Uint8Array): BlockResponse =>
   decode('block response', responseSchema, bytes, LIMITS.blockFrameBytes);
 
-/** A stream of frames to one member. Each read and write has a time-out. */
+/** A stream of frames to one member. Each read and write has a timeout. */
 export interface BlockStream {
   /** @throws PEER_UNREACHABLE, TIMEOUT, TOO_LARGE. */
   read(): Promise<Uint8Array>;
-  /** Resolves when the stream takes more. @throws PEER_UNREACHABLE, TIMEOUT. */
+  /**
+   * Resolves when the stream can accept more data.
+   * @throws PEER_UNREACHABLE, TIMEOUT.
+   */
   write(frame: Uint8Array): Promise<void>;
-  /** Resolves when the other side has closed as well, or after a time-out. Never throws. */
+  /** Resolves when the other side has closed too, or after a timeout. Never throws. */
   close(): Promise<void>;
   abort(reason: Error): void;
 }
@@ -135,7 +140,7 @@ export interface BlockNet {
   open(peer: PeerId, signal: AbortSignal): Promise<BlockStream>;
 }
 
-/** Never empty, or a peer could keep a request open without sending anything. */
+/** Data frames must not be empty, or a peer could keep a request open without making progress. */
 function dataBytes() {
   return field.bytesUpTo(DATA_BYTES).refine((bytes) => bytes.length > 0, {
     message: 'expected some bytes',

@@ -1,6 +1,7 @@
 /**
- * Sends a request to several peers at once, and returns as soon as enough of them have answered.
- * Every write, read and repair of the record store uses it, so that no slow peer delays a call.
+ * Scatter-gather: sends a request to several peers concurrently and returns as soon as enough of
+ * them have responded. Every write, read and repair of the record store uses it, so that one slow
+ * peer cannot delay a call.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -8,35 +9,36 @@ import { deadline } from '../../base/deadline.ts';
 import type { Cancel, Clock } from '../../base/ports.ts';
 
 /**
- * `done`: return now. `enough`: wait for further answers, but for `graceMs` at most. `more`: wait
- * until all peers have answered or the time is up.
+ * What to do after a response. `done`: return now. `enough`: wait at most `graceMs` for more
+ * responses. `more`: wait until all peers have responded or the timeout expires.
  */
 export type Verdict = 'done' | 'enough' | 'more';
 
 export interface Question<T> {
-  /** In the order in which they are asked. */
+  /** The candidates, in order of preference. */
   readonly peers: readonly PeerId[];
   /**
-   * Number of wanted answers, and of peers asked at once. Others are asked if one does not count.
+   * The number of responses wanted, which is also the concurrency. If a request fails or its
+   * response does not count, the next peer is tried.
    */
   readonly width: number;
   readonly timeoutMs: number;
   readonly graceMs: number;
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** What happens to requests that still run when `askPeers` returns. */
+  /** What happens to requests that are still running when `fanOut` returns. */
   readonly rest: 'abort' | 'finish';
-  /** Rejects if the peer does not answer. */
+  /** Rejects if the peer does not respond. */
   ask(peer: PeerId, signal: AbortSignal): Promise<T>;
-  /** Whether an answer counts towards `width`. */
+  /** Whether a response counts towards `width`. */
   counts(answer: T): boolean;
-  /** Called after each answer with all answers so far. */
+  /** Called after each response, with all responses so far. */
   judge(answers: ReadonlyMap<PeerId, T>): Verdict;
-  /** Called for each peer that did not answer, unless its request was aborted by the end. */
+  /** Called for each failed request, except those that `fanOut` aborted when it returned. */
   failed(peer: PeerId, thrown: unknown): void;
 }
 
-/** @returns the answers that came in time, in the order of their arrival. Never rejects. */
+/** @returns the responses that arrived in time, in order of arrival. Never rejects. */
 export function askPeers<T>(question: Question<T>): Promise<ReadonlyMap<PeerId, T>> {
   const { peers, width, clock } = question;
   return new Promise((resolve) => {
@@ -76,7 +78,7 @@ export function askPeers<T>(question: Question<T>): Promise<ReadonlyMap<PeerId, 
         if (verdict === 'done') finish();
         else if (verdict === 'enough') grace ??= clock.after(question.graceMs, finish);
       } catch (thrown) {
-        // An aborted request is no failure of its peer.
+        // An aborted request is not the peer's fault.
         if (!over || question.rest === 'finish') question.failed(peer, thrown);
       } finally {
         running--;

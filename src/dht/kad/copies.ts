@@ -1,6 +1,7 @@
 /**
- * Makes copies of a record at other members, and reads them back. A member counts as a holder only
- * if it returned a valid value that contains this node's value. An acknowledgement is no proof.
+ * Writes and reads the replicas of a record on the members nearest to its key. Every write is read
+ * back: a member counts as a holder only if it returns a valid value that contains the written one.
+ * An acknowledgement alone proves nothing.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -16,15 +17,15 @@ import type { PeerRequests, Sent } from './peer-requests.ts';
 
 export interface CopiesOptions {
   readonly replication: number;
-  /** How long to wait for further members after a quorum has answered, ms. */
+  /** How long to wait for more members after a quorum has responded, in ms. */
   readonly graceMs: number;
 }
 
 export interface CopiesDeps {
   readonly self: PeerId;
-  /** The roster's members, this node included once it is admitted. */
+  /** The roster's members, including this node once it is admitted. */
   readonly members: () => readonly PeerId[];
-  /** Whether a member supports a tag. Records are sent only to members that can read them. */
+  /** Whether a member supports a feature tag. Records go only to members that can read them. */
   readonly understands: TagSupport['supports'];
   readonly rules: Rules;
   readonly guard: RecordGuard;
@@ -33,36 +34,39 @@ export interface CopiesDeps {
   readonly counters: Counters;
 }
 
-/** A peer's copy of a record. A `valid` one passed every check of its namespace. */
+/** A peer's replica of a record. A `valid` one has passed all checks of its namespace. */
 export type PeerCopy =
   | { readonly kind: 'none' | 'rubbish' }
   | { readonly kind: 'valid'; readonly value: Uint8Array };
 
-/** The result of making copies. */
 export interface CopiesMade {
   readonly holders: readonly PeerId[];
   readonly need: Need;
-  /** Whether no other member can store the record. Missing copies are then no sign of a fault. */
+  /**
+   * Whether no other member can store the record. Missing replicas then do not indicate a fault.
+   */
   readonly isAlone: boolean;
 }
 
-/** Whether all hosts that should have a copy do. */
 export const isWhole = ({ holders, need }: CopiesMade): boolean => holders.length >= need.copies;
 
-/** Whether the holders are fewer than a quorum. */
 export const isShort = ({ holders, need }: CopiesMade): boolean => holders.length < need.quorum;
 
 export interface MakeOptions {
-  /** `write` for a new value; `ask` if most holders probably have it already. */
+  /**
+   * `write` sends the value right away. `ask` reads first, for when most holders probably have it.
+   */
   readonly first: 'write' | 'ask';
-  /** Age of this node's value. Copies get the same age, so that all holders drop it together. */
+  /**
+   * The age of this node's value. Replicas inherit it, so that all holders evict the record
+   * together.
+   */
   readonly ageMs: number;
 }
 
-/** Most peers that are considered for a record: the bucket size of Kademlia. */
+/** Maximum number of candidates for a record: Kademlia's bucket size k. */
 const REACH = 20;
 
-/** Makes and reads copies. */
 export class Copies {
   readonly #options: CopiesOptions;
   readonly #deps: CopiesDeps;
@@ -76,7 +80,7 @@ export class Copies {
     return needOf(this.#options.replication, this.#deps.members().length);
   }
 
-  /** Does not count hosts of earlier versions that cannot store this record. */
+  /** Like `sizes`, but ignores hosts of earlier versions that cannot store this record. */
   needFor(key: Uint8Array, value: Uint8Array): Need {
     const able = this.#deps.members().filter(this.#canHold(key, value));
     return needOf(this.#options.replication, able.length);
@@ -88,14 +92,14 @@ export class Copies {
     return (peer) => tag === undefined || understands(peer, tag);
   }
 
-  /** The other members in the routing table, those nearest to `key` first. */
+  /** Returns the other members in the routing table, nearest to `key` first. */
   candidates(key: Uint8Array): readonly PeerId[] {
     const { members, self, requests } = this.#deps;
     const inside = new Set(members());
     return requests.closest(key, REACH).filter((peer) => peer !== self && inside.has(peer));
   }
 
-  /** The members that should hold `key`, whether they can be reached or not. */
+  /** Returns the members that should hold `key`, whether or not they are reachable. */
   replicaSet(key: Uint8Array): readonly PeerId[] {
     const { members, self } = this.#deps;
     const roster = members();
@@ -103,8 +107,8 @@ export class Copies {
   }
 
   /**
-   * Makes copies at the nearest members that accept the record. This node is one of them if it is
-   * near enough to the key, or too few others can be reached.
+   * Writes replicas to the nearest members that accept the record. This node is among them if it is
+   * near enough to the key, or if too few others are reachable.
    */
   async make(
     key: Uint8Array,
@@ -122,7 +126,7 @@ export class Copies {
       peers: nearest(key, [self, ...this.candidates(key).filter(canHold)]),
       width: need.copies,
       timeoutMs,
-      // `ask` runs in the background, where no caller waits, and all copies are wanted.
+      // `ask` runs in the background, where no caller is waiting, so wait for all replicas.
       graceMs: first === 'ask' ? timeoutMs : this.#options.graceMs,
       clock,
       signal,
@@ -142,7 +146,10 @@ export class Copies {
     return { holders, need, isAlone };
   }
 
-  /** Reads and checks a peer's copy. @throws PEER_UNREACHABLE, TIMEOUT. */
+  /**
+   * Reads and validates a peer's replica.
+   * @throws PEER_UNREACHABLE, TIMEOUT.
+   */
   async fetch(peer: PeerId, key: Uint8Array, signal: AbortSignal): Promise<PeerCopy> {
     const { requests, rules, counters } = this.#deps;
     const answer = await requests.fetch(peer, key, signal);
@@ -153,13 +160,16 @@ export class Copies {
         return { kind: 'valid', value: answer.value };
       }
     } catch {
-      // An invalid value is counted below, as a record of another key is.
+      // Fall through: an invalid value is counted like a record with the wrong key.
     }
     counters.add('rubbish');
     return { kind: 'rubbish' };
   }
 
-  /** Makes the copy that peers read from this node. @returns false if the guard refuses it. */
+  /**
+   * Writes the replica that this node serves to peers.
+   * @returns false if the datastore rejects it.
+   */
   async storeOwn(key: Uint8Array, value: Uint8Array): Promise<boolean> {
     const { guard, rules } = this.#deps;
     try {
@@ -168,19 +178,19 @@ export class Copies {
       const back = await guard.load(key);
       return back !== undefined && rules.covers(rule, back, value);
     } catch {
-      // The guard has counted the refusal. The value is in the journal all the same.
+      // The datastore has counted the rejection, and the value is still in the journal.
       return false;
     }
   }
 
   /**
-   * Stores a peer's value that contains more than this node's. The next attempt copies the union.
+   * Merges in a peer's value that has data this node lacks. The next attempt replicates the union.
    */
   async #storeReceived(key: Uint8Array, value: Uint8Array): Promise<void> {
     try {
       await this.#deps.guard.store(key, value);
     } catch {
-      // The guard has counted the refusal. This node's value is copied to the peer all the same.
+      // The datastore has counted the rejection. This node's value is still sent to the peer.
     }
   }
 

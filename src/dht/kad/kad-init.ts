@@ -1,6 +1,6 @@
 /**
- * Settings of kad-dht for a local network. Its defaults do not work there: it would answer no
- * requests, ignore private addresses, and wait up to 60 s for an answer.
+ * Configures kad-dht for a local network. With its defaults it would serve no requests, ignore
+ * private addresses, and wait up to 60 s for a response.
  * @module
  */
 import { type KadDHTInit, passthroughMapper } from '@libp2p/kad-dht';
@@ -9,16 +9,20 @@ import { createRules, type Rules, refusalOf, refused } from '../rules.ts';
 import { KAD_PREFIX } from '../storage/guard.ts';
 import type { Namespace } from '../store.ts';
 
-/** Most streams on one connection in each direction. The record store needs far fewer. */
+/** Maximum streams per connection and direction. The record store needs far fewer. */
 const MAX_STREAMS = 256;
-/** Most peers from answers that wait for a check. A hostile answer could name thousands. */
+/**
+ * Maximum number of peers from responses that are queued for a routing table update. A hostile
+ * response could name thousands.
+ */
 const MAX_TABLE_UPDATES = 512;
 
 /**
- * The argument of `kadDHT(...)`.
- * @param tag tag of the cluster in the protocol's name, which keeps clusters on one LAN apart.
- * @param namespaces must be the same as for the guard and the store.
- * @param counters count the records that are refused before they reach the guard.
+ * Returns the argument for `kadDHT(...)`.
+ * @param tag the cluster's tag. It is part of the protocol name, which separates clusters on one
+ * LAN.
+ * @param namespaces must be the same as those of the datastore and the record store.
+ * @param counters counts the records that are rejected before they reach the datastore.
  */
 export function kadInit(
   tag: string,
@@ -39,7 +43,7 @@ export function kadInit(
     }
   };
   const refuse = (): never => {
-    // Without this, kad-dht would accept records below `/pk/`, which nothing here uses.
+    // Without this, kad-dht would accept records under `/pk/`, which bzzz does not use.
     throw counted(refused('namespace', 'public key records are not kept'));
   };
   const select = (key: Uint8Array, records: readonly Uint8Array[]): number =>
@@ -63,9 +67,8 @@ export function kadInit(
 }
 
 /**
- * Finds the record that contains most. kad-dht needs one of the given records and cannot merge
- * them. The guard and merging reads do that.
- * @returns its index.
+ * Returns the index of the most complete record. kad-dht can only select one record; merging
+ * happens in the datastore and in merging reads.
  */
 function selectBest(rules: Rules, key: Uint8Array, records: readonly Uint8Array[]): number {
   const rule = rules.of(key);

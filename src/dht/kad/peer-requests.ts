@@ -1,10 +1,10 @@
 /**
- * Sends requests of the kad-dht protocol to individual peers, each with its own time limit. The
- * record store chooses the peers and checks their answers.
+ * Sends kad-dht RPCs to individual peers, each with its own timeout. The record store chooses the
+ * peers and validates their responses.
  *
- * The library's `put` and `get` are not usable: they wait for every peer, hang while the routing
- * table is empty, and do not report what was refused or stored. Only `walk`, the last resort of a
- * read, uses a query of the library.
+ * The library's `put` and `get` are unsuitable: they wait for every peer, hang while the routing
+ * table is empty, and do not report who stored or rejected a record. Only `walk`, the last resort
+ * of a read, uses the library's iterative query.
  * @module
  */
 import type { PeerId as Libp2pPeerId } from '@libp2p/interface';
@@ -19,7 +19,10 @@ import type { Clock } from '../../base/ports.ts';
 import { viewStored } from '../storage/stored-record.ts';
 import { RequestSlots } from './request-slots.ts';
 
-/** A peer's answer to a read. The value is unchecked. `rubbish` is a record of another key. */
+/**
+ * A peer's response to a read. The value is not validated yet. `invalid` means a record with the
+ * wrong key.
+ */
 type Answer =
   | { readonly kind: 'none' }
   | { readonly kind: 'rubbish' }
@@ -30,15 +33,15 @@ interface FoundCopy {
   readonly value: Uint8Array;
 }
 
-/** A record to be sent to a peer. */
+/** A record to send to a peer. */
 export interface Sent {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** How long this node has had it, in ms. A full store deletes the oldest records. */
+  /** How long this node has had the record, in ms. A full store evicts the oldest records. */
   readonly ageMs: number;
 }
 
-/** All answers are untrusted. */
+/** All responses are untrusted. */
 export interface PeerRequests {
   /** Number of peers in the routing table. */
   size(): number;
@@ -50,19 +53,19 @@ export interface PeerRequests {
   store(peer: PeerId, record: Sent, signal: AbortSignal): Promise<void>;
   fetch(peer: PeerId, key: Uint8Array, signal: AbortSignal): Promise<Answer>;
   /**
-   * Searches for copies at peers that other peers name, until none is left or `signal` aborts.
-   * Never throws. As in every Kademlia query, each peer must be nearer to the key than the one that
-   * named it. The search can therefore miss copies that lie farther away.
+   * Looks for replicas with an iterative Kademlia query, until no peers are left or `signal`
+   * aborts. Each hop must get nearer to the key, so the query can miss replicas that are farther
+   * away. Never throws.
    */
   walk(key: Uint8Array, signal: AbortSignal): AsyncIterable<FoundCopy>;
 }
 
 export interface PeerRequestOptions {
-  /** Time limit of one request. */
+  /** Timeout of one request. */
   readonly requestMs: number;
-  /** Most requests that run at one peer. More would only slow each other down. */
+  /** Maximum concurrent requests per peer. More would only slow each other down. */
   readonly parallel: number;
-  /** Most requests that wait for one peer. Further ones fail. */
+  /** Maximum queued requests per peer. Further requests fail. */
   readonly waiting: number;
 }
 
@@ -71,15 +74,15 @@ interface Handler {
 }
 
 interface Writes {
-  /** Runs a write, whose sender and age the guard then knows. */
+  /** Runs a write in a context that tells the datastore its sender and age. */
   sentBy<T>(peer: PeerId, work: () => T, ageMs: number): T;
-  /** Called with the error of each write that failed. */
+  /** Called with the error of each failed write. */
   refused(peer: PeerId, thrown: unknown): void;
 }
 
 /**
- * Makes kad-dht attribute each write to the peer that sent it.
- * @throws INTERNAL if `dht` is of another version than this code was written for.
+ * Patches kad-dht to attribute each write to the peer that sent it.
+ * @throws INTERNAL if `dht` is an unsupported version of kad-dht.
  */
 export function attributeWrites(dht: KadDHT, { sentBy, refused }: Writes): void {
   const { handlers } = insideOf(dht).rpc;
@@ -99,8 +102,8 @@ export function attributeWrites(dht: KadDHT, { sentBy, refused }: Writes): void 
 }
 
 /**
- * The age that the sender states, or 0 if the field contains something else. A peer gains nothing
- * by a false age: at best, its record counts as new.
+ * Returns the age that the sender states, or 0 if the field holds something else. A peer gains
+ * nothing by lying: at best, its record counts as new.
  */
 function ageIn(message: unknown): number {
   const { record } = message as { readonly record?: Uint8Array };
@@ -109,8 +112,8 @@ function ageIn(message: unknown): number {
 }
 
 /**
- * Members of the class behind the `KadDHT` interface that the interface does not have. The version
- * of the library is pinned, and a test checks that they exist.
+ * Private members of the class that implements `KadDHT`. The library's version is pinned, and a
+ * test checks that they exist.
  */
 interface KadInside {
   readonly routingTable: {
@@ -129,21 +132,21 @@ interface KadInside {
   };
 }
 
-/** Ten years. Larger numbers are dates in ms since 1970. */
+/** Ten years. Larger values are Unix timestamps, not ages. */
 const MAX_AGE_MS = 10 * 365 * 24 * 3_600_000;
-/** Any identifier: the library lists peers only by their distance from one. */
+/** An arbitrary ID. The library can only list peers by their distance from some ID. */
 const NOWHERE = new Uint8Array(32);
-/** The library wants the path of a query, and these requests belong to none. */
+/** The library requires a query path, but these requests are not part of a query. */
 const NO_PATH = { index: -1, queued: 0, running: 0, total: 0 } as const;
 
-/** @throws INTERNAL if `dht` is of another version than this code was written for. */
+/** @throws INTERNAL if `dht` is an unsupported version of kad-dht. */
 export function createPeerRequests(
   dht: KadDHT,
   options: PeerRequestOptions,
   deps: { readonly clock: Clock; readonly onBusy: () => void },
 ): PeerRequests {
   const inside = insideOf(dht);
-  // Each peer has its own slots, so that a slow one does not delay requests to others.
+  // Each peer has its own limiter, so that a slow peer does not delay requests to others.
   const slotsByPeer = new Map<PeerId, RequestSlots>();
   const slotsOf = (peer: PeerId): RequestSlots => {
     const slots =
@@ -187,7 +190,8 @@ export function createPeerRequests(
       return [...peers].map((peer) => peer.toString() as PeerId);
     },
     async store(peer, { key, value, ageMs }, signal) {
-      // Contains an age instead of a date, so that clocks may differ. Older versions ignore it.
+      // The time field holds an age instead of a date, so clock skew does not matter. Older
+      // versions ignore it.
       const record = new Libp2pRecord(key, value, new Date(ageMs)).serialize();
       const echo = await send(peer, { type: MessageType.PUT_VALUE, key, record }, signal);
       if (echo !== undefined && equalBytes(echo.value, value)) return;
@@ -209,8 +213,8 @@ export function createPeerRequests(
           yield { from, value: new Uint8Array(event.record.value) };
         }
       } catch {
-        // The query ended early: the time is up, or the library failed to correct a peer's copy.
-        // The copies that were found are valid all the same.
+        // The query timed out, or the library failed to correct a peer's replica. The replicas
+        // found so far are still usable.
       }
     },
   };

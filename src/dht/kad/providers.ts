@@ -1,17 +1,19 @@
 /**
- * Announces and finds the members that have a content, with provider records of kad-dht. An
- * announcement is unproven: whoever uses it must check the content.
+ * Content routing with kad-dht provider records: announces content and finds the members that have
+ * it. A provider record is an unproven claim, so callers must verify the content that they fetch.
  *
- * The library's functions are not usable for this:
- * - `provide` counts every peer as informed. But ADD_PROVIDER has no answer, and peers silently
- *   ignore hashes other than SHA-256, providers without an address, and what their guard refuses.
- *   Here each record is read back.
- * - `findProviders` hangs while the routing table is empty. Here each request has a time limit.
- * - The answer to GET_PROVIDERS fails if one of the providers has left the peer store
- *   (rpc/handlers/get-providers.ts), and contains records that expired up to an hour ago. Here the
- *   answer is replaced by one that names only known members with valid records.
+ * The library's own functions are unsuitable:
  *
- * A record is valid for 48 h. kad-dht renews those of this node until `withdraw`.
+ * - `provide` assumes that every peer stored the record. But ADD_PROVIDER has no response, and
+ *   peers
+ *   silently ignore hashes other than SHA-256, providers without an address, and records that their
+ *   datastore rejects. This module reads each record back.
+ * - `findProviders` hangs while the routing table is empty. Here each request has a timeout.
+ * - The GET_PROVIDERS handler fails if a provider has left the peer store, and it returns records
+ *   that expired up to an hour ago (rpc/handlers/get-providers.ts in kad-dht). This module makes it
+ *   return only known members with valid records.
+ *
+ * A record is valid for 48 h. kad-dht renews this node's records until `withdraw` is called.
  * @module
  */
 import type { PeerId as Libp2pPeerId } from '@libp2p/interface';
@@ -33,9 +35,9 @@ import { askPeers } from './ask-peers.ts';
 
 export interface ProvidersDeps {
   readonly self: PeerId;
-  /** The roster's members, this node included once it is admitted. */
+  /** The roster's members, including this node once it is admitted. */
   readonly members: () => readonly PeerId[];
-  /** Made with `kadInit`. */
+  /** Created from `kadInit`. */
   readonly kad: KadDHT;
   readonly clock: Clock;
   readonly counters: Counters;
@@ -44,18 +46,16 @@ export interface ProvidersDeps {
 /** Times in ms. */
 export interface ProvidersOptions {
   /**
-   * Wanted number of hosts that have the record, this node included. @default LIMITS.replication
+   * The replication factor of provider records, including this node. @default LIMITS.replication
    */
   readonly replication?: number;
-  /** Time limit of a request to one peer. @default 1000 */
+  /** Timeout of a request to one peer. @default 1000 */
   readonly requestMs?: number;
-  /** Time limit of a whole `provide` or `find`. @default 3000 */
+  /** Timeout of a whole `provide` or `find`. @default 3000 */
   readonly timeoutMs?: number;
 }
 
-/**
- * Members of the library's class that its interface does not have. A test checks that they exist.
- */
+/** Private members of the class that implements `KadDHT`. A test checks that they exist. */
 interface KadInside {
   readonly routingTable: {
     closestPeers(kadId: Uint8Array, options: { count: number }): Iterable<Libp2pPeerId>;
@@ -64,7 +64,7 @@ interface KadInside {
     addProvider(cid: CID, provider: Libp2pPeerId): Promise<void>;
     removeProvider(cid: CID, provider: Libp2pPeerId): Promise<void>;
     getProviders(cid: CID): Promise<Libp2pPeerId[]>;
-    /** Providers, each with the time at which the record was written. */
+    /** Returns each provider with the time at which its record was written. */
     loadProviders(cid: CID): Promise<Iterable<[Libp2pPeerId, Date]>>;
   };
   readonly network: { sendRequest: Send; sendMessage: Send };
@@ -82,20 +82,20 @@ type Send = (
 ) => AsyncIterable<QueryEvent>;
 
 const NO_PATH = { index: -1, queued: 0, running: 0, total: 0 } as const;
-/** Most peers that are asked: the bucket size of Kademlia. */
+/** Maximum number of peers to contact: Kademlia's bucket size k. */
 const REACH = 20;
-/** Life of a provider record (libp2p kad-dht specification, "Content provider records"). */
+/** TTL of a provider record (libp2p kad-dht specification, "Content provider records"). */
 const LIFE_MS = 48 * 3_600_000;
-/** Pauses before the attempts to read a record back, because the peer may still be writing it. */
+/** Delays before each attempt to read a record back. The peer may still be writing it. */
 const READ_BACK_MS = [0, 30, 150, 500];
 
-/** Writes provider records to the members nearest to the content, and reads them there. */
+/** Provider records are stored on the members nearest to the content's hash. */
 export class Providers {
   readonly #options: Required<ProvidersOptions>;
   readonly #deps: ProvidersDeps;
   readonly #kad: KadInside;
 
-  /** @throws INTERNAL if `deps.kad` is of another version than this code was written for. */
+  /** @throws INTERNAL if `deps.kad` is an unsupported version of kad-dht. */
   constructor(deps: ProvidersDeps, options: ProvidersOptions = {}) {
     const { replication = LIMITS.replication, requestMs = 1_000, timeoutMs = 3_000 } = options;
     this.#options = { replication, requestMs, timeoutMs };
@@ -105,14 +105,18 @@ export class Providers {
   }
 
   /**
-   * Announces that this node has `cid`. Succeeds even if no other member can be reached.
-   * @throws BAD_MESSAGE if `cid` is no CID with a SHA-256 hash, or there are too many; DISK_FAILED.
+   * Announces that this node has `cid`. Succeeds even if no other member is reachable.
+   * @throws BAD_MESSAGE if `cid` is not a CID with a SHA-256 hash or there are too many provider
+   * records; DISK_FAILED.
    */
   async provide(cid: string, signal?: AbortSignal): Promise<void> {
     await this.announce(cid, signal);
   }
 
-  /** The same as `provide`. @returns the members that have the record, this node included. */
+  /**
+   * Like `provide`.
+   * @returns the members that store the provider record, including this node.
+   */
   async announce(cid: string, signal?: AbortSignal): Promise<readonly PeerId[]> {
     const target = providableCid(cid);
     const { self, members, clock, counters } = this.#deps;
@@ -141,14 +145,15 @@ export class Providers {
     }
   }
 
-  /** Stops announcing a content. The records at other members expire. */
+  /** Stops announcing content. The records on other members are left to expire. */
   async withdraw(cid: string): Promise<void> {
     await this.#kad.providers.removeProvider(providableCid(cid), this.#kad.components.peerId);
   }
 
   /**
-   * Finds members that announced `cid`, and returns each once, until the time is up or all peers
-   * have answered. @throws BAD_MESSAGE if `cid` is no CID with a SHA-256 hash.
+   * Yields each member that announced `cid` once, until all peers have responded or the timeout
+   * expires.
+   * @throws BAD_MESSAGE if `cid` is not a CID with a SHA-256 hash.
    */
   async *find(cid: string, signal?: AbortSignal): AsyncIterable<PeerId> {
     const target = providableCid(cid);
@@ -198,7 +203,7 @@ export class Providers {
     return [...peers].map((peer) => peer.toString() as PeerId).filter((peer) => inside.has(peer));
   }
 
-  /** The providers that this node knows, for its own searches and for peers that ask. */
+  /** Returns the locally known providers, both for this node's lookups and for peers' requests. */
   async #knownProviders(cid: CID): Promise<Libp2pPeerId[]> {
     const { members, clock, self } = this.#deps;
     const inside = new Set<string>(members());

@@ -1,9 +1,10 @@
 /**
- * Reads a record from other members, for the `dht` backend.
+ * Quorum reads for the `dht` backend of the record store.
  *
- * For a record that never changes, the first valid copy is the result. For others, the copies of
- * the nearest members are merged. The result then says whether a majority of the record's replica
- * set answered: only in that case is it certain that no newer value was missed.
+ * For an immutable record, the first valid replica is the result. For a mutable record, the
+ * replicas of the nearest members are merged. The result then says whether a majority of the
+ * record's replica set responded, because only a majority guarantees that no newer value was
+ * missed.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -19,16 +20,19 @@ import type { PeerRequests } from './peer-requests.ts';
 export interface Reading {
   readonly key: Uint8Array;
   readonly rule: Rule;
-  /** This node's own valid copy. */
+  /** This node's own validated replica. */
   readonly local: Uint8Array | undefined;
-  /** Whether to merge the copies of several members. By default the first valid copy is enough. */
+  /**
+   * Whether to merge the replicas of several members. If false, the first valid replica is
+   * returned.
+   */
   readonly merge: boolean;
   readonly signal: AbortSignal;
 }
 
 export interface ReadTimes {
   readonly timeoutMs: number;
-  /** How long to wait for further members after enough have answered. */
+  /** How long to wait for more members after enough have responded. */
   readonly graceMs: number;
 }
 
@@ -42,24 +46,29 @@ export interface ReadDeps {
 }
 
 export interface ReadResult {
-  /** undefined if no member that answered has a copy. */
+  /** Undefined if no member that responded has a replica. */
   readonly value: Uint8Array | undefined;
-  /** Other members that returned a valid copy. */
+  /** The other members that returned a valid replica. */
   readonly holders: readonly PeerId[];
-  /** Whether a member, or this node, lacks part of `value`. Always false without `merge`. */
+  /**
+   * Whether read repair is needed: this node or another member lacks part of `value`. Always false
+   * without `merge`.
+   */
   readonly repair: boolean;
-  /** Whether a majority of the replica set answered. This node counts if it belongs to the set. */
+  /** Whether a majority of the replica set responded. This node counts if it belongs to the set. */
   readonly majority: boolean;
-  /** Whether so many of the replica set answered that a record with a quorum was not missed. */
+  /**
+   * Whether a read quorum responded, so that any record written to a quorum would have been found.
+   */
   readonly certain: boolean;
-  /** Whether any other member answered. */
+  /** Whether any other member responded. */
   readonly hasAnswer: boolean;
 }
 
-/** Time limit of the search at peers of peers. */
+/** Timeout of the iterative Kademlia query. */
 const WALK_MS = 1_500;
 
-/** Never throws. If no member answers, the result has no value. */
+/** Never throws. If no member responds, the result has no value. */
 export async function readNetwork(
   reading: Reading,
   times: ReadTimes,
@@ -79,7 +88,7 @@ export async function readNetwork(
   };
   const answers = await askPeers<PeerCopy>({
     peers: copies.candidates(key),
-    // As many as the replica set has members: if only one of them is alive, it is among these.
+    // Query as many members as the replica set has, so that a sole survivor is among them.
     width: need.copies,
     timeoutMs: times.timeoutMs,
     graceMs: times.graceMs,
@@ -87,7 +96,7 @@ export async function readNetwork(
     signal,
     rest: 'abort',
     ask: (peer, limit) => copies.fetch(peer, key, limit),
-    // Without `merge`, farther members are asked until one has a copy.
+    // Without `merge`, no response counts, so farther members are tried until one has a replica.
     counts: (copy) => merge && hasAnswered(copy),
     judge(all): Verdict {
       const { answered, inSet } = countAnswers(all);
@@ -135,7 +144,7 @@ function union(reading: Reading, answers: ReadonlyMap<PeerId, PeerCopy>, rules: 
   return { value, holders, repair: selfLacks || [...answers.values()].some(lacks) };
 }
 
-/** Asks peers of peers for a valid copy, because this node knows too few members itself. */
+/** Falls back to an iterative query, for when this node's routing table has too few members. */
 async function walk(reading: Reading, ms: number, deps: ReadDeps): Promise<Union | undefined> {
   if (ms <= 0 || deps.requests.size() === 0) return undefined;
   const limit = deadline(deps.clock, ms, reading.signal);

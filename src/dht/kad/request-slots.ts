@@ -1,23 +1,22 @@
 /**
- * Limits how many requests run at the same time. A request that waits too long for its turn fails
- * like one that gets no answer, with TIMEOUT.
+ * Limits concurrent requests with a FIFO semaphore. A request that cannot get a slot fails with
+ * TIMEOUT, so callers handle it like a request that got no response.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
 import { Semaphore } from '../../base/semaphore.ts';
 
-/** Runs requests in the order in which they come. */
 export class RequestSlots {
   readonly #slots: Semaphore;
   readonly #onBusy: () => void;
 
-  /** @param onBusy called for each request that is refused because too many are waiting. */
+  /** @param onBusy called for each request that is rejected because the queue is full. */
   constructor(parallel: number, maxWaiting: number, onBusy: () => void) {
     this.#slots = new Semaphore(parallel, maxWaiting);
     this.#onBusy = onBusy;
   }
 
-  /** @throws TIMEOUT if `signal` aborts before the request's turn, or too many are waiting. */
+  /** @throws TIMEOUT if `signal` aborts while the request is queued, or if the queue is full. */
   async run<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     const entry = await this.#slots.acquire(signal);
     if (entry === 'aborted') throw new BzzzError('TIMEOUT', 'it was not done in time');

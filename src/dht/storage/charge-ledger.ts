@@ -1,7 +1,8 @@
 /**
- * What each writer has been charged for records that are never deleted, on disk. Without it, a
- * writer that floods the store would get half of the remaining space again after each restart. The
- * records cannot tell: some name no writer, and the others would have to be verified at each start.
+ * Persists each writer's quota usage for records that are never evicted. Without it, a writer that
+ * floods the store would get half of the remaining space again after every restart. The usage
+ * cannot be recomputed from the records, because some name no writer and the rest would have to be
+ * verified at every start.
  *
  * ```
  * /charges/<quota>/<writer>     {bytes, records}
@@ -38,7 +39,7 @@ export class ChargeLedger {
     this.#log = log;
   }
 
-  /** Reads the sums of earlier runs. */
+  /** Loads the totals from earlier runs. */
   async load(): Promise<readonly LedgerEntry[]> {
     for await (const [key, row] of this.#db.iterator({ gt: PREFIX, lt: `${PREFIX}\xff` })) {
       const [name, writer = ''] = key.slice(PREFIX.length).split('/');
@@ -53,7 +54,10 @@ export class ChargeLedger {
     return [...this.#sums.values()];
   }
 
-  /** Adds a charge. It is not synced, so a crash may forget the last few. @throws DISK_FAILED. */
+  /**
+   * Adds a charge. The write is not synced, so a crash may lose the last few charges.
+   * @throws DISK_FAILED.
+   */
   async add(charge: LedgerEntry): Promise<void> {
     const key = `${PREFIX}${charge.quota}/${charge.writer}`;
     const before = this.#sums.get(key);

@@ -1,22 +1,26 @@
 /**
- * Counts, for each writer, the records that may be deleted when the store is full. Pure. Its memory
- * depends on the number of writers, not of records.
+ * Counts each writer's evictable records, which are the records that a full store may delete. Pure.
+ * Its memory use grows with the number of writers, not the number of records.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
 
 export interface WriterTotal {
-  /** Results do not displace records of another namespace, of which there are far fewer. */
+  /**
+   * Totals are kept per namespace, so that the many signing results do not displace rarer records.
+   */
   readonly namespace: string;
   readonly writer: PeerId;
   readonly records: number;
-  /** Arrival of the oldest record, wall clock in ms. It may have been deleted since. */
+  /**
+   * When the oldest record arrived, as wall clock in ms. That record may have been deleted since.
+   */
   readonly oldestMs: number;
 }
 
 export interface EvictableRecord {
   readonly namespace: string;
-  /** A record with values of several writers counts for each of them. */
+  /** A record with values from several writers counts for each of them. */
   readonly writers: readonly PeerId[];
   readonly bytes: number;
   readonly arrivedMs: number;
@@ -27,17 +31,16 @@ interface Size {
   readonly bytes: number;
 }
 
-/** The totals of all writers. */
 export class EvictableTotals {
   readonly #writers = new Map<string, WriterTotal>();
   readonly #sizes = new Map<string, Size>();
 
-  /** The sum of all records, each counted once. */
+  /** The total size of all records, each counted once. */
   get total(): Size {
     return this.totalWithout('');
   }
 
-  /** As `total`, without the records of one namespace. */
+  /** Like `total`, but excluding one namespace. */
   totalWithout(namespace: string): Size {
     let [records, bytes] = [0, 0];
     for (const [name, size] of this.#sizes) {
@@ -66,7 +69,7 @@ export class EvictableTotals {
     }
   }
 
-  /** To be called after all records of a writer that arrived before `oldestMs` were deleted. */
+  /** Call after evicting all of a writer's records that arrived before `oldestMs`. */
   setOldest(of: Pick<WriterTotal, 'namespace' | 'writer'>, oldestMs: number): void {
     const held = this.#writers.get(keyOf(of));
     if (held !== undefined) this.#set({ ...held, oldestMs });
@@ -87,7 +90,7 @@ export class EvictableTotals {
     this.#writers.set(keyOf(total), total);
   }
 
-  /** The writer with most records; undefined if there are none. */
+  /** Returns the writer with the most records, or undefined if there are none. */
   largest(): WriterTotal | undefined {
     let most: WriterTotal | undefined;
     for (const held of this.#writers.values()) {

@@ -1,7 +1,7 @@
 /**
- * Makes space in a full record store: deletes the oldest tenth of the results, or of the traces,
- * of the writer that has most. The guard runs it. It finds them by a scan of all records instead of
- * an index, which costs a few dozen reads for each new result on average.
+ * Eviction for a full record store. It picks the writer and namespace with the most evictable
+ * records, such as signing results, and deletes the oldest tenth of them. It scans all records
+ * instead of keeping an index, which costs a few dozen reads per new result on average.
  * @module
  */
 import type { Logger } from '../../base/ports.ts';
@@ -9,17 +9,21 @@ import type { Counters } from '../counters.ts';
 import type { EvictableRecord, EvictableTotals, WriterTotal } from './evictable.ts';
 import { EVICTED_PART } from './store-space.ts';
 
-/** Records that are deleted at the same time. Other writes go between two groups. */
+/** Number of records deleted concurrently. Other writes can run between two groups. */
 const GROUP = 64;
 
 export interface EvictorDeps {
   readonly totals: EvictableTotals;
   readonly counters: Counters;
   readonly log: Logger;
-  /** All stored records by their keys in the datastore; undefined for those that must stay. */
+  /**
+   * Yields all stored records with their datastore keys. The record is undefined if it is not
+   * evictable.
+   */
   records(): AsyncIterable<readonly [at: string, EvictableRecord | undefined]>;
   /**
-   * Deletes records, and before them their copies in the journal. Keeps those with a newer value.
+   * Deletes records from the journal and then from the datastore, except those that have a newer
+   * value.
    * @returns the number of deleted records.
    */
   remove(group: readonly Aged[]): Promise<number>;
@@ -31,7 +35,7 @@ export interface Aged {
   readonly arrivedMs: number;
 }
 
-/** Runs one round at a time. */
+/** Runs one eviction at a time. */
 export class Evictor {
   readonly #deps: EvictorDeps;
   #running: Promise<number> | undefined;
@@ -41,8 +45,9 @@ export class Evictor {
   }
 
   /**
-   * Runs a round, or waits for the one that is running.
-   * @returns the number of deleted records; 0 if there are no results. @throws DISK_FAILED.
+   * Runs an eviction, or joins the one in progress.
+   * @returns the number of deleted records, which is 0 if none are evictable.
+   * @throws DISK_FAILED.
    */
   run(): Promise<number> {
     this.#running ??= this.#round().finally(() => {
@@ -69,7 +74,8 @@ export class Evictor {
   }
 
   /**
-   * The `count` oldest records of a writer, oldest first. Keeps twice as many in memory at most.
+   * Returns a writer's `count` oldest records, oldest first. Holds at most twice that many in
+   * memory.
    */
   async #oldest({ namespace, writer }: WriterTotal, count: number): Promise<readonly Aged[]> {
     const found: Aged[] = [];

@@ -1,13 +1,15 @@
 /**
- * The datastore that libp2p uses, with checks for each record that kad-dht writes or reads. No
- * value may be replaced by one that does not contain it.
+ * A libp2p datastore that validates every record that kad-dht writes. Its invariant is that a value
+ * is only ever replaced by a value that contains it.
  *
- * kad-dht 16 stores every value that its validator accepts: an older value over a newer one, under
- * any key that the record names, and without a limit. It ignores values that arrived more than 48 h
- * ago (rpc/handlers/put-value.ts and get-value.ts there). This datastore checks key, size, value
- * and quota of every write below `<prefix>/record/`, and merges it with the stored value, one write
- * at a time for each key. Reads return records with the present time, so that kad-dht does not
- * ignore them. Other keys, such as those of the peer store, are passed on unchanged.
+ * kad-dht 16 stores any value that its validator accepts: an older value over a newer one, under
+ * any key that the record names, and without a quota. It also ignores values that arrived more than
+ * 48 h ago (see rpc/handlers/put-value.ts and get-value.ts in kad-dht).
+ *
+ * This datastore checks the key, size, value and quota of every write under `<prefix>/record/`, and
+ * merges the value with the stored one. Writes to the same key are serialized. Reads stamp records
+ * with the current time, so that kad-dht does not ignore them. Other keys, such as those of the
+ * peer store, pass through unchanged.
  * @module
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -32,28 +34,31 @@ import { ProviderLimit } from './provider-records.ts';
 import { isStoreFull, isWriterLimit, type RoomLimits, StoreSpace } from './store-space.ts';
 import { readStored, type StoredRecord, viewStored } from './stored-record.ts';
 
-/** Below this prefix kad-dht keeps records and providers in the datastore. */
+/** The datastore prefix under which kad-dht keeps records and provider records. */
 export const KAD_PREFIX = '/dht';
 const RECORDS = `${KAD_PREFIX}/record/`;
 const PROVIDERS = `${KAD_PREFIX}/provider/`;
-/** New records whose time of arrival is in memory: some minutes of many signatures. */
+/** Number of arrival times kept in memory. This covers several minutes of heavy signing. */
 const MAX_ARRIVALS = 16_384;
-/** Bytes read at a time in scans of all records: about 250 records, which take a few ms. */
+/** Read size for full scans: about 250 records, which take a few ms. */
 const SCAN_BYTES = 262_144;
 const DAY_MS = 24 * 3_600_000;
-/** The account for replicas of records that name no writer. */
+/** The quota account for repaired replicas of records that name no writer. */
 const UNSIGNED_REPLICAS = 'unsigned replicas' as PeerId;
 
 export interface GuardOptions {
-  /** Total size of the stored records. @default LIMITS.recordStoreBytes */
+  /** Maximum total size of the stored records. @default LIMITS.recordStoreBytes */
   readonly maxBytes?: number;
-  /** Number of stored records. @default LIMITS.recordStoreRecords */
+  /** Maximum number of stored records. @default LIMITS.recordStoreRecords */
   readonly maxRecords?: number;
-  /** Limits of reserved records, in addition to those above. @default LIMITS.reservedStore... */
+  /** Additional capacity for reserved records. @default LIMITS.reservedStore... */
   readonly reserved?: RoomLimits['reserved'];
-  /** Records of health checks, which expire. Each node has one. @default LIMITS.rosterMembers */
+  /**
+   * Maximum number of health check records, of which each node has one. @default
+   * LIMITS.rosterMembers
+   */
   readonly maxExpiring?: number;
-  /** Provider records. @default 4096 */
+  /** Maximum number of provider records. @default 4096 */
   readonly maxProviders?: number;
 }
 
@@ -63,29 +68,29 @@ export interface GuardDeps {
   readonly log: Logger;
   readonly counters: Counters;
   /**
-   * Finds a valid value that this node has made but not published yet. Peers can read it like a
-   * stored one, so that a record can be read as soon as it exists.
+   * Looks up a valid value that this node has created but not yet published. Peers can read it like
+   * a stored value, so a record is readable as soon as it exists.
    */
   readonly unpublished?: (rule: Rule) => Uint8Array | undefined;
-  /** Finds a valid value that this node keeps in another place. Peers can read it, too. */
+  /** Looks up a valid value that this node keeps in another store. Peers can read it too. */
   readonly elsewhere?: (rule: Rule) => Promise<Uint8Array | undefined>;
 }
 
-/** Keys of some of the stored records, in the order of the datastore. */
+/** One page of record keys, in datastore order. */
 export interface Page {
   readonly keys: readonly Uint8Array[];
-  /** The argument for the next page; undefined after the last one. */
+  /** The cursor of the next page, or undefined after the last page. */
   readonly next: string | undefined;
 }
 
-/** To be passed to libp2p as `datastore`. Does not close the database. */
+/** Pass this to libp2p as `datastore`. It does not close the database. */
 export class RecordGuard extends LevelDatastore {
   readonly #options: Required<GuardOptions>;
   readonly #deps: GuardDeps;
   readonly #turns = new KeyQueue();
-  /** Arrival of each record that expires, by the monotonic clock. */
+  /** The arrival time of each expiring record, by the monotonic clock. */
   readonly #expiring = new Map<string, number>();
-  /** Arrival of the newest other records, by the monotonic clock. A new value does not count. */
+  /** The first arrival time of the most recent other records, by the monotonic clock. */
   readonly #arrivals = new BoundedMap<string, Millis>(MAX_ARRIVALS);
   readonly #providers: ProviderLimit;
   readonly #measured: Promise<void>;
@@ -93,7 +98,7 @@ export class RecordGuard extends LevelDatastore {
   readonly #space: StoreSpace;
   readonly #ledger: ChargeLedger;
   readonly #evictor: Evictor;
-  /** The peer that sent the value which is being written, and how long the peer has had it. */
+  /** The peer that sent the value being written, and how long that peer has had it. */
   readonly #sender = new AsyncLocalStorage<{ readonly peer: PeerId; readonly ageMs: number }>();
   #beforeEviction: ((dropped: readonly Stored[]) => Promise<void>) | undefined;
 
@@ -122,16 +127,19 @@ export class RecordGuard extends LevelDatastore {
     });
     this.#listeners = new Listeners(deps.log);
     this.#measured = this.#measure();
-    // Each write awaits it and reports its error. Without writes it would be unhandled.
+    // Every write awaits the scan and reports its error. This avoids an unhandled rejection if
+    // there are no writes.
     this.#measured.catch(() => {});
   }
 
-  /** Calls back after each change of a record by any host, except for health checks. */
+  /** Calls `listener` whenever any host changes a record, except for health checks. */
   onStored(listener: (stored: Stored) => void): Cancel {
     return this.#listeners.add(listener);
   }
 
-  /** When a record first arrived, by the monotonic clock; undefined if that is long ago. */
+  /**
+   * Returns when a record first arrived, by the monotonic clock, or undefined if that was long ago.
+   */
   arrivedAt(key: Uint8Array): Millis | undefined {
     return this.#arrivals.get(datastoreKey(KAD_PREFIX, key));
   }
@@ -148,29 +156,32 @@ export class RecordGuard extends LevelDatastore {
     return this.#space.records;
   }
 
-  /** How full the store is. Too low for some time after a start, until all records are counted. */
+  /** How full the store is. The numbers are too low until the startup scan has finished. */
   get space(): Pick<StoreSpace, 'bytes' | 'records' | 'fullness' | 'hasRoom' | 'isNearlyFull'> {
     return this.#space;
   }
 
   /**
-   * Sets a function that is awaited before results are deleted from a full store. It deletes their
-   * copies in the journal, which would otherwise be published again.
+   * Sets a hook that is awaited before records are evicted. It must delete them from the journal,
+   * which would otherwise republish them.
    */
   beforeEviction(work: (dropped: readonly Stored[]) => Promise<void>): void {
     this.#beforeEviction = work;
   }
 
   /**
-   * Runs `work`, and treats its writes as sent by `peer`. A new record that names no writer counts
-   * against the quota of the peer.
+   * Runs `work` and attributes its writes to `peer`. A new record that names no writer counts
+   * against the peer's quota.
    * @param ageMs how long the peer has had the record.
    */
   sentBy<T>(peer: PeerId, work: () => T, ageMs = 0): T {
     return this.#sender.run({ peer, ageMs }, work);
   }
 
-  /** Age of a stored record in ms; undefined if there is none. @throws DISK_FAILED. */
+  /**
+   * Returns a record's age in ms, or undefined if it is not stored.
+   * @throws DISK_FAILED.
+   */
   async ageOf(key: Uint8Array): Promise<number | undefined> {
     const raw = await this.#raw(datastoreKey(KAD_PREFIX, key));
     const { arrivedMs } = (raw && viewStored(raw)) ?? {};
@@ -178,37 +189,46 @@ export class RecordGuard extends LevelDatastore {
   }
 
   /**
-   * Merges `value` with the stored one.
-   * @returns the value that is stored now.
-   * @throws BAD_MESSAGE if it is refused, DISK_FAILED.
+   * Merges `value` into the stored value.
+   * @returns the merged value.
+   * @throws BAD_MESSAGE if the value is rejected; DISK_FAILED.
    */
   async store(key: Uint8Array, value: Uint8Array): Promise<Uint8Array> {
     return this.#write(datastoreKey(KAD_PREFIX, key), key, value);
   }
 
-  /** The value that peers can read, stored or unpublished, without a check. @throws DISK_FAILED. */
+  /**
+   * Returns the value that peers can read, whether stored or unpublished, without validating it.
+   * @throws DISK_FAILED.
+   */
   async load(key: Uint8Array): Promise<Uint8Array | undefined> {
     return this.#withOthers(key, await this.stored(key));
   }
 
-  /** The stored value, without a check. @throws DISK_FAILED. */
+  /**
+   * Returns the stored value without validating it.
+   * @throws DISK_FAILED.
+   */
   async stored(key: Uint8Array): Promise<Uint8Array | undefined> {
     return (await this.#read(datastoreKey(KAD_PREFIX, key)))?.value;
   }
 
-  /** Whether a value is stored. Unpublished values are not. @throws DISK_FAILED. */
+  /**
+   * Whether a value is stored. Unpublished values do not count.
+   * @throws DISK_FAILED.
+   */
   async isStored(key: Uint8Array): Promise<boolean> {
     return (await this.stored(key)) !== undefined;
   }
 
-  /** Deletes a record. To be used for health checks only. */
+  /** Deletes a record. Use this only for health checks. */
   async drop(key: Uint8Array): Promise<void> {
     await this.#remove(datastoreKey(KAD_PREFIX, key));
   }
 
   /**
-   * Lists up to `limit` records that need copies. Leaves out health checks and, in a nearly full
-   * store, results older than a day, because they will soon be deleted.
+   * Lists the records to replicate among the next `limit`. It skips health checks. In a nearly full
+   * store it also skips records that are over a day old and about to be evicted.
    * @param after `next` of the previous page, or `''`.
    */
   async page(after: string, limit: number): Promise<Page> {
@@ -241,7 +261,7 @@ export class RecordGuard extends LevelDatastore {
     return super.put(key, value);
   }
 
-  /** Returns records with the present time, because kad-dht ignores those older than 48 h. */
+  /** Stamps records with the current time, because kad-dht ignores those older than 48 h. */
   override async get(
     key: Key,
     options?: Parameters<LevelDatastore['get']>[1],
@@ -251,7 +271,7 @@ export class RecordGuard extends LevelDatastore {
     const record = await this.#read(at);
     const asked = record?.key ?? fromBase32(at.slice(RECORDS.length));
     const value = await this.#withOthers(asked, record?.value);
-    // The record is expired, damaged or missing. super.get throws the error that callers expect.
+    // The record is expired, corrupt or missing. `super.get` throws the error that callers expect.
     if (value === undefined) {
       await this.#remove(at);
       return super.get(key, options);
@@ -267,7 +287,7 @@ export class RecordGuard extends LevelDatastore {
     await super.delete(key);
   }
 
-  /** Refuses records, because a batch would bypass the checks. kad-dht does not use batches. */
+  /** Rejects records, because a batch would bypass validation. kad-dht does not use batches. */
   override batch(): Batch {
     const inner = super.batch();
     const closed = (key: Key): void => {
@@ -302,7 +322,10 @@ export class RecordGuard extends LevelDatastore {
     }
   }
 
-  /** Repeats a write after results were deleted for it. Must not run inside the key's turn. */
+  /**
+   * If the store is full, evicts records and retries the write. Must not be called while holding
+   * the key's queue.
+   */
   async #withEviction<T>(write: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
@@ -335,7 +358,8 @@ export class RecordGuard extends LevelDatastore {
     }
     const time = new Date(Math.max(arrivedMs, (raw && viewStored(raw)?.arrivedMs) ?? 0));
     const after = new Libp2pRecord(key, merged, time).serialize();
-    // Reserved before the next await, so that two writes cannot both take the last free bytes.
+    // Reserve the space before the next await, so that two writes cannot both take the last free
+    // bytes.
     const write = { rule, writers, before: raw, after };
     const undo = this.#space.take(write);
     try {
@@ -362,24 +386,24 @@ export class RecordGuard extends LevelDatastore {
     if (named.length > 0) return named;
     const sender = this.#sender.getStore();
     if (sender === undefined) return [];
-    // A peer that repairs replicas must not pay for what a third member gave it.
+    // Do not charge a peer that is only repairing a replica that it got from a third member.
     return [sender.ageMs > 0 ? UNSIGNED_REPLICAS : sender.peer];
   }
 
-  /** @returns the stored value if it is still valid. A damaged value must not replace a new one. */
+  /** Returns the stored value if it is still valid. A corrupt value must not win a merge. */
   #checked(key: Uint8Array, value: Uint8Array | undefined): Uint8Array | undefined {
     if (value === undefined) return undefined;
     try {
       this.#deps.rules.check(key, value);
       return value;
     } catch {
-      // The new value replaces the damaged one.
+      // The new value replaces the corrupt one.
       this.#deps.counters.add('localCorrupt');
       return undefined;
     }
   }
 
-  /** Limits the number of health checks, because a peer could write them in any peer's name. */
+  /** Limits the number of health check records, because a peer can write them under any peer id. */
   #admitExpiring(at: string, rule: Rule): void {
     if (rule.lifeMs === undefined || this.#expiring.has(at)) return;
     if (this.#expiring.size < this.#options.maxExpiring) return;
@@ -407,7 +431,7 @@ export class RecordGuard extends LevelDatastore {
     return this.#isExpired(since, this.#deps.rules.of(record.key)) ? undefined : record;
   }
 
-  /** Adds what this node has outside the store. */
+  /** Combines the stored value with any value that this node has outside the datastore. */
   async #withOthers(key: Uint8Array, stored?: Uint8Array): Promise<Uint8Array | undefined> {
     const { unpublished, elsewhere, rules } = this.#deps;
     const rule = this.#ruleOf(key);
@@ -416,7 +440,7 @@ export class RecordGuard extends LevelDatastore {
     return stored === undefined ? more : rules.join(rule, stored, more);
   }
 
-  /** @returns undefined for a key of an unknown namespace, which any peer may ask for. */
+  /** Returns undefined for an unknown namespace, which any peer can request. */
   #ruleOf(key: Uint8Array): Rule | undefined {
     try {
       return this.#deps.rules.of(key);
@@ -462,7 +486,10 @@ export class RecordGuard extends LevelDatastore {
     for await (const [at, raw] of this.db.iterator(range)) yield [at, this.#space.evictableOf(raw)];
   }
 
-  /** Whether it will soon be deleted from a nearly full store, and is therefore not copied. */
+  /**
+   * Whether the store is nearly full and will soon evict this record, which is then not worth
+   * replicating.
+   */
   #isOld(raw: Uint8Array): boolean {
     if (!this.#space.isNearlyFull) return false;
     const record = this.#space.evictableOf(raw);
@@ -489,7 +516,7 @@ export class RecordGuard extends LevelDatastore {
     return thrown;
   }
 
-  /** Counts the records of an earlier run, and deletes its health checks. */
+  /** The startup scan: counts the stored records and deletes old health checks. */
   async #measure(): Promise<void> {
     for (const entry of await this.#ledger.load()) this.#space.restore(entry);
     const range = {

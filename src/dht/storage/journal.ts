@@ -1,9 +1,10 @@
 /**
- * The journal of the records that this node wrote. Each put of each backend first writes here, with
- * fsync, so that no acknowledged record is lost if the network fails.
+ * The journal: durable storage for the records that this node wrote. Every put on every backend
+ * first writes here with fsync, so that a network failure cannot lose an acknowledged record.
+ * Evictable records, such as signing results, can be limited to a maximum number.
  *
- * A database must have one journal only, because the journal runs the merges of a key one after the
- * other.
+ * There must be only one `Journal` per database, because it serializes the merges of each key in
+ * memory.
  * @module
  */
 
@@ -25,25 +26,28 @@ export interface JournalDeps {
   readonly random: Random;
   readonly log: Logger;
   readonly counters: Counters;
-  /** Where the order of results is stored, and how many are kept. By default all are kept. */
+  /**
+   * The store for the eviction order of evictable records, and how many to keep. By default all are
+   * kept.
+   */
   readonly results?: { readonly order: KeyValue; readonly limit: number };
-  /** Whether the record store has space for new content. By default it always has. */
+  /** Whether the record store can take new content. Defaults to always. */
   readonly hasRoom?: () => boolean;
 }
 
-/** Key of the disk check. It cannot be the name of a record. */
+/** The key that the disk check uses. It is not a valid record name. */
 const CHECK_KEY = '~check';
-/** Most bytes that wait to be written. Further writes are refused. */
+/** Maximum number of bytes queued for writing. Further writes are rejected. */
 const MAX_WAITING_BYTES = 64 * 1_048_576;
-/** Results of an earlier version that are added to the order at the same time. */
+/** Batch size for adding an earlier version's records to the eviction order. */
 const GROUP = 256;
 
-/** Runs writes of the same key one after the other, and others at the same time. */
+/** Writes to the same key are serialized. Writes to different keys run concurrently. */
 export class Journal {
   readonly #deps: JournalDeps;
   readonly #turns = new KeyQueue();
   readonly #listeners: Listeners<Stored>;
-  /** The results in the order in which they were written. */
+  /** The evictable records, in the order in which they were written. */
   readonly #order: Promise<EvictionOrder> | undefined;
   #waitingBytes = 0;
 
@@ -51,15 +55,15 @@ export class Journal {
     this.#deps = deps;
     this.#listeners = new Listeners(deps.log);
     this.#order = deps.results && this.#openOrder(deps.results);
-    // Each write of a result awaits it and logs its error.
+    // Every write of an evictable record awaits this promise and logs its error.
     this.#order?.catch(() => {});
   }
 
   /**
-   * Merges `value` with the stored one, writes the result with fsync, and reads it back.
-   * @returns the value that is stored now.
-   * @throws BAD_MESSAGE; DISK_FAILED; BUSY if too many bytes wait to be written; TOO_LARGE for new
-   * content if the record store is full.
+   * Merges `value` into the stored value, writes the result with fsync, and reads it back.
+   * @returns the merged value.
+   * @throws BAD_MESSAGE; DISK_FAILED; BUSY if too many bytes are queued; TOO_LARGE for new content
+   * if the record store is full.
    */
   async write(key: Uint8Array, value: Uint8Array): Promise<Uint8Array> {
     const rule = this.#deps.rules.check(key, value);
@@ -70,7 +74,7 @@ export class Journal {
       });
     }
     this.#waitingBytes += value.length;
-    // The caller may change its buffer after the check.
+    // Copy the value, because the caller could modify its buffer after validation.
     const checked = new Uint8Array(value);
     try {
       return await this.#turns.run(nameOf(rule), () => this.#mergeInto(rule, checked));
@@ -79,13 +83,16 @@ export class Journal {
     }
   }
 
-  /** @returns undefined if there is no value, or it is damaged. @throws DISK_FAILED. */
+  /**
+   * @returns undefined if the value is missing or corrupt.
+   * @throws DISK_FAILED.
+   */
   async read(key: Uint8Array): Promise<Uint8Array | undefined> {
     const { disk, rules } = this.#deps;
     return this.#valid(key, await disk.get(nameOf(rules.of(key))));
   }
 
-  /** The keys of all records whose namespaces this version knows. */
+  /** Yields the keys of all records in namespaces that this version knows. */
   async *keys(): AsyncGenerator<Uint8Array> {
     const { disk, rules, counters } = this.#deps;
     for await (const [name] of disk.entries()) {
@@ -94,13 +101,13 @@ export class Journal {
       try {
         yield rules.key(name.slice(0, slash), name.slice(slash + 1));
       } catch {
-        // One damaged name must not prevent the others from being published again.
+        // One corrupt name must not stop the other records from being republished.
         counters.add('localCorrupt');
       }
     }
   }
 
-  /** Deletes records. A full store deletes them too, and the journal would publish them again. */
+  /** Deletes records that the datastore is evicting, so that they are not republished. */
   async drop(records: readonly Stored[]): Promise<void> {
     const names = records.map(({ namespace, suffix }) => `${namespace}/${suffix}`);
     const { disk } = this.#deps;
@@ -119,12 +126,12 @@ export class Journal {
     });
   }
 
-  /** Calls back after each change of a record. */
+  /** Calls `listener` whenever a record changes. */
   onStored(listener: (stored: Stored) => void): Cancel {
     return this.#listeners.add(listener);
   }
 
-  /** @returns a copy of `raw` if it is valid. */
+  /** Returns a copy of `raw` if it is valid. */
   #valid(key: Uint8Array, raw: Uint8Array | undefined): Uint8Array | undefined {
     const { rules, counters } = this.#deps;
     if (raw === undefined) return undefined;
@@ -141,7 +148,7 @@ export class Journal {
     const { disk, rules } = this.#deps;
     const { namespace, suffix } = rule;
     const raw = await disk.get(nameOf(rule));
-    // The bytes that are stored already were checked before, and checks are expensive.
+    // Skip validation, which is expensive: the same bytes have just been validated.
     if (raw !== undefined && equalBytes(raw, value)) return value;
     const current = this.#valid(rules.key(namespace.name, suffix), raw);
     const merged = current === undefined ? value : rules.merge(rule, current, value);
@@ -155,8 +162,8 @@ export class Journal {
   }
 
   /**
-   * Results are always accepted, because older ones are deleted for them, and so are reserved
-   * records.
+   * Evictable records always fit, because they displace older ones. Reserved records are always
+   * accepted too.
    */
   #requireRoom({ isEvictable, isReserved }: Namespace, value: Uint8Array): void {
     if (isEvictable === true || isReserved?.(value) === true || this.#deps.hasRoom?.() !== false)
@@ -167,7 +174,9 @@ export class Journal {
     });
   }
 
-  /** Adds a new result to the order, and deletes the oldest one if there are too many. */
+  /**
+   * Appends a record to the eviction order, and deletes the oldest record if there are too many.
+   */
   #addResult(name: string): void {
     this.#order
       ?.then((order) => this.#append(order, name))
@@ -177,7 +186,8 @@ export class Journal {
   }
 
   /**
-   * Opens the order. At the first start it adds the results of an earlier version, in any order.
+   * Opens the eviction order. The first time, it adds the evictable records of an earlier version
+   * in arbitrary order.
    */
   async #openOrder({ order: kv, limit }: NonNullable<JournalDeps['results']>) {
     const order = await EvictionOrder.open(kv, limit);

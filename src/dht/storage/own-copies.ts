@@ -1,6 +1,7 @@
 /**
- * Reads records from this node's disk: those that it wrote (journal) and those that it holds for
- * the cluster (guard). Every backend reads here first, and the local one reads nothing else.
+ * Reads a record from this node's disk. It merges the two local replicas: the one in the journal,
+ * which this node wrote, and the one in the datastore, which it holds for the cluster. Every
+ * backend reads here first, and the local backend reads nothing else.
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
@@ -18,7 +19,6 @@ export interface OwnCopiesDeps {
   readonly counters: Counters;
 }
 
-/** Merges the two copies of a record. */
 export class OwnCopies {
   readonly #deps: OwnCopiesDeps;
 
@@ -26,7 +26,10 @@ export class OwnCopies {
     this.#deps = deps;
   }
 
-  /** Ignores a damaged copy. @throws DISK_FAILED. */
+  /**
+   * Ignores a corrupt replica.
+   * @throws DISK_FAILED.
+   */
   async read(key: Uint8Array): Promise<Uint8Array | undefined> {
     const { rules, journal, guard, counters } = this.#deps;
     const [own, held] = await Promise.all([journal.read(key), guard.load(key)]);
@@ -41,7 +44,7 @@ export class OwnCopies {
     return own === undefined ? held : rules.join(rule, own, held);
   }
 
-  /** Calls back after each change of either copy. */
+  /** Calls `listener` whenever either replica changes. */
   subscribe(listener: (stored: Stored) => void): Cancel {
     const ends = [this.#deps.journal.onStored(listener), this.#deps.guard.onStored(listener)];
     return () => {

@@ -1,6 +1,6 @@
 /**
- * Checks for provider records, in which members announce who has a content: which content they can
- * name, and how many this node stores. kad-dht has no limit of its own.
+ * Validation and quotas for provider records, with which members announce the content that they
+ * have. kad-dht does not limit these records itself.
  * @module
  */
 import { CID } from 'multiformats/cid';
@@ -10,12 +10,15 @@ import { NOTHING_LOST } from '../../base/hints.ts';
 const COPY_PIN = 'copy the pin that `bzzz put` printed';
 const SHA2_256 = 0x12;
 const DIGEST_BYTES = 32;
-/** Longest text of a CID. A CIDv1 has 59 characters in base32, and more in some other bases. */
+/**
+ * Maximum length of a CID string. A CIDv1 has 59 characters in base32, and more in some other
+ * bases.
+ */
 const MAX_TEXT = 128;
 
 /**
- * Parses a CID that a provider record can name.
- * @throws BAD_MESSAGE if it is no CID, or its hash is not SHA-256. Peers silently ignore provider
+ * Parses a CID for use in a provider record.
+ * @throws BAD_MESSAGE if it is not a CID or its hash is not SHA-256. Peers silently ignore provider
  * records with other hashes (kad-dht 16, rpc/handlers/add-provider.ts).
  */
 export function providableCid(text: string): CID {
@@ -42,7 +45,7 @@ function parse(text: string): CID | undefined {
   }
 }
 
-/** A provider record's value is a time as a varint. Its key contains a multihash and a peer id. */
+/** A provider record's value is a varint timestamp. Its key contains a multihash and a peer id. */
 const VALUE_BYTES = 16;
 const KEY_BYTES = 256;
 
@@ -50,8 +53,9 @@ const KEY_BYTES = 256;
 const providerIn = (at: string): string => at.slice(at.lastIndexOf('/') + 1);
 
 /**
- * Limits the number and size of provider records in the datastore. As in quota.ts, a provider may
- * have as many records as there are free slots, so one member fills half of them at most.
+ * Limits the number and size of provider records in the datastore. A provider's records must be
+ * fewer than the free slots (the dynamic threshold of quota.ts), so one member can fill at most
+ * half of them.
  */
 export class ProviderLimit {
   readonly #limit: number;
@@ -63,8 +67,9 @@ export class ProviderLimit {
   }
 
   /**
-   * @param at the key in the datastore.
-   * @throws BAD_MESSAGE if there are too many, or it is too large.
+   * Counts a new record.
+   * @param at its datastore key.
+   * @throws BAD_MESSAGE if the record is too large or the quota is full.
    */
   admit(at: string, value: Uint8Array): void {
     const fits = value.length <= VALUE_BYTES && at.length <= KEY_BYTES;
@@ -85,7 +90,7 @@ export class ProviderLimit {
     this.found(at);
   }
 
-  /** Counts a record without checking the limit, such as one of an earlier run. */
+  /** Counts a record without checking the limit, for example during the startup scan. */
   found(at: string): void {
     if (this.#keys.has(at)) return;
     this.#keys.add(at);

@@ -1,18 +1,21 @@
 /**
- * Limits how much of the record store each writer can fill. Pure.
+ * Per-writer quotas for the record store, using dynamic thresholds (Choudhury and Hahne, 1998).
+ * Pure.
  *
- * A writer may store as much as is still free (dynamic thresholds; Choudhury and Hahne, 1998). One
- * writer that floods the store can fill half of it, two can fill a third each, and there is always
- * space left for another. The number of writers need not be known.
+ * A writer may use at most as much space as is still free. One writer that floods the store can
+ * fill half of it, two can fill a third each, and some space always remains for another writer. The
+ * number of writers need not be known in advance.
  *
- * Unsigned records of this node itself count against no writer. They only reduce the free space.
+ * This node's own unsigned records are charged to no writer. They only reduce the free space.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
 
 /** The limit that a write exceeded, for the error's details. */
 type QuotaKind = `${QuotaName | 'writer'}${'Bytes' | 'Records'}`;
-/** The quota for all records, or the one for those that the cluster cannot do without. */
+/**
+ * `reserved` is the quota for records that the cluster needs to function. `total` covers the rest.
+ */
 export type QuotaName = 'total' | 'reserved';
 
 export interface QuotaLimits {
@@ -20,9 +23,12 @@ export interface QuotaLimits {
   readonly maxRecords: number;
 }
 
-/** The change of the used space by one write. */
+/** The change in used space caused by one write. */
 export interface Charge {
-  /** The writers that the record names, or the peer that sent it; empty for this node itself. */
+  /**
+   * The writers that the record names, or else the peer that sent it. Empty for this node's own
+   * unsigned records.
+   */
   readonly writers: readonly string[];
   /** Negative if a smaller value replaces a larger one. */
   readonly bytes: number;
@@ -37,7 +43,7 @@ interface Held {
 
 const NOTHING: Held = { bytes: 0, records: 0 };
 
-/** The used space, in total and by writer. */
+/** Tracks the used space, in total and per writer. */
 export class Quota {
   readonly #limits: QuotaLimits;
   readonly #writers = new Map<string, Held>();
@@ -57,22 +63,21 @@ export class Quota {
     return this.#total.records;
   }
 
-  /** Sets what a writer was charged in earlier runs. The total is counted by `adjust`. */
+  /** Sets a writer's usage from earlier runs. The total is restored separately with `adjust`. */
   restore(writer: string, { bytes, records }: Held): void {
     this.#writers.set(writer, { bytes, records });
   }
 
-  /** The space that `writer` has taken. */
   heldBy(writer: string): Held {
     return this.#writers.get(writer) ?? NOTHING;
   }
 
   /**
-   * Reserves the space for a write. A record of several writers is refused only if all of them are
-   * at their limits. Otherwise one of them could keep the others from writing their common records.
-   * @param evictable space of records that can be deleted, which counts as free for the writers.
+   * Reserves space for a write. A record with several writers is rejected only if all of them are
+   * over quota, because one writer could otherwise block the records that it shares with others.
+   * @param evictable the space of evictable records, which counts as free for the writers.
    * @returns a function that releases the space.
-   * @throws BAD_MESSAGE with `details.refusal` `quota` and `details.quota`.
+   * @throws BAD_MESSAGE with `details.refusal` set to `quota`, and `details.quota`.
    */
   take(charge: Charge, evictable: Held = NOTHING): () => void {
     const { maxBytes, maxRecords } = this.#limits;
@@ -88,17 +93,17 @@ export class Quota {
     return () => this.#add(payers, charge, -1);
   }
 
-  /** Gives the space of a deleted record back, also to the writers that it was charged to. */
+  /** Returns a deleted record's space to the total and to the writers that were charged for it. */
   release(charge: Charge): void {
     this.#add(charge.writers, charge, -1);
   }
 
-  /** Changes the total without charging a writer: for records found at the start. */
+  /** Changes the total without charging a writer, for records found at startup. */
   adjust(bytes: number, records: number): void {
     this.#total = { bytes: this.#total.bytes + bytes, records: this.#total.records + records };
   }
 
-  /** The writers that are below their limits. They share the charge. */
+  /** Returns the writers that are within quota. They split the charge. */
   #payers({ writers, bytes, records }: Charge, evictable: Held): readonly string[] {
     if (writers.length === 0 || (bytes <= 0 && records === 0)) return writers;
     const free = {

@@ -1,14 +1,15 @@
 /**
- * Counts the used space of the record store, and decides whether a write fits. Pure.
+ * Space accounting for the record store: tracks usage and decides whether a write fits. Pure. There
+ * are two quotas, and a record's namespace determines which one applies:
  *
- * | record                          | space    | when it is full                        |
- * | ------------------------------- | -------- | -------------------------------------- |
- * | certificate, roster entry, head | reserved | the write is refused                   |
- * | result (`isEvictable`)          | shared   | old results are deleted (eviction.ts)  |
- * | trace (also `isCharged`)        | shared   | as for results, in turn with them      |
- * | any other                       | shared   | the same; refused if no result is left |
+ * | record                                | quota    | when the quota is full                    |
+ * | ------------------------------------- | -------- | ----------------------------------------- |
+ * | certificate, roster entry, head       | reserved | the write is rejected                     |
+ * | signing result (`isEvictable`)        | shared   | old results are evicted (eviction.ts)     |
+ * | trace (`isEvictable` and `isCharged`) | shared   | the same; the larger group is evicted     |
+ * | any other                             | shared   | the same; rejected if none are evictable  |
  *
- * The space of results counts as free for all other records, so results never prevent a `put`.
+ * The space of results counts as free for all other records, so results never make a `put` fail.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -19,22 +20,22 @@ import { type EvictableRecord, EvictableTotals, type WriterTotal } from './evict
 import { Quota, type QuotaLimits } from './quota.ts';
 import { viewStored } from './stored-record.ts';
 
-/** Used part from which on old results are no longer copied, and operators are warned. */
+/** Above this used fraction, old results are no longer replicated and operators are warned. */
 const NEARLY_FULL = 0.8;
-/** Free part below which old results are deleted in the background. */
+/** Below this free fraction, eviction starts in the background. */
 const MIN_FREE = 1 / 64;
-/** Part of a writer's results that is deleted in one round. */
+/** The fraction of a writer's evictable records that one eviction deletes. */
 export const EVICTED_PART = 1 / 10;
 
 export interface RoomLimits extends QuotaLimits {
   readonly reserved: QuotaLimits;
 }
 
-/** The use of the shared space. */
+/** The usage of the shared quota. */
 export interface Fullness {
-  /** Used part of the bytes or of the records, whichever is larger, from 0 to 1. */
+  /** The used fraction (0 to 1) of the bytes or of the records, whichever is larger. */
   readonly part: number;
-  /** The writer with most results. */
+  /** The writer with the most evictable records. */
   readonly largest: WriterTotal | undefined;
 }
 
@@ -46,7 +47,6 @@ export interface Write {
   readonly after: Uint8Array;
 }
 
-/** The two quotas of one record store, and the totals of its results. */
 export class StoreSpace {
   readonly #limits: RoomLimits;
   readonly #rules: Rules;
@@ -79,19 +79,19 @@ export class StoreSpace {
     return { part, largest: this.#evictable.largest() };
   }
 
-  /** Whether results older than a day are no longer copied. */
+  /** If true, results older than a day are no longer replicated. */
   get isNearlyFull(): boolean {
     return this.fullness.part >= NEARLY_FULL;
   }
 
-  /** Whether a write fits, if necessary after results were deleted. */
+  /** Whether a write can fit, after an eviction if necessary. */
   get hasRoom(): boolean {
     return this.fullness.part < 1 || this.#evictable.total.records > 0;
   }
 
   /**
-   * Whether results should be deleted now, so that no later write has to wait for it. Only if one
-   * round frees enough: otherwise every write would start another.
+   * Whether to evict ahead of time, so that later writes need not wait. This is true only if one
+   * eviction frees enough space, because every write would otherwise trigger another.
    */
   get needsEviction(): boolean {
     const { part, largest } = this.fullness;
@@ -103,9 +103,9 @@ export class StoreSpace {
   }
 
   /**
-   * Reserves the space for a write. After the write, `written` must be called.
+   * Reserves space for a write. Call `written` after the write.
    * @returns a function that releases the space if the write fails.
-   * @throws BAD_MESSAGE as `Quota.take`.
+   * @throws the same errors as `Quota.reserve`.
    */
   take({ rule, writers, before, after }: Write): () => void {
     const bytes = after.length - (before?.length ?? 0);
@@ -113,21 +113,22 @@ export class StoreSpace {
     if (this.#isReserved(after)) return this.#reserved.take({ writers, bytes, records });
     const { isEvictable, isCharged } = rule.namespace;
     const payers = isEvictable === true && isCharged !== true ? [] : writers;
-    // Otherwise a writer could fill the store with traces, each of which could be deleted.
+    // A charged namespace's own records do not count as free, or one writer could fill the store
+    // with them.
     const evictable = isCharged
       ? this.#evictable.totalWithout(rule.namespace.name)
       : this.#evictable.total;
     return this.#shared.take({ writers: payers, bytes, records }, evictable);
   }
 
-  /** To be called after each write. */
+  /** Call after each write. */
   written({ before, after }: Pick<Write, 'before' | 'after'>): void {
     const [old, now] = [before && this.evictableOf(before), this.evictableOf(after)];
     if (old !== undefined) this.#evictable.remove(old);
     if (now !== undefined) this.#evictable.add(now);
   }
 
-  /** The charge of a write that has to outlast a restart, because its record is never evicted. */
+  /** Returns the charge to persist across restarts, if the record is never evicted. */
   lastingCharge({ rule, writers: [writer], before, after }: Write): LedgerEntry | undefined {
     const bytes = after.length - (before?.length ?? 0);
     if (writer === undefined || bytes === 0 || rule.namespace.isEvictable === true)
@@ -136,18 +137,18 @@ export class StoreSpace {
     return { quota, writer, bytes, records: before === undefined ? 1 : 0 };
   }
 
-  /** Counts a writer's charges of earlier runs. */
+  /** Restores a writer's usage from earlier runs. */
   restore({ quota, writer, ...held }: LedgerEntry): void {
     (quota === 'reserved' ? this.#reserved : this.#shared).restore(writer, held);
   }
 
-  /** Counts a record of an earlier run. */
+  /** Counts a record found during the startup scan. */
   found(raw: Uint8Array): void {
     this.#quotaOf(raw).adjust(raw.length, 1);
     this.written({ before: undefined, after: raw });
   }
 
-  /** To be called after each deletion. */
+  /** Call after each deletion. */
   removed(raw: Uint8Array): void {
     const old = this.evictableOf(raw);
     if (old !== undefined) this.#evictable.remove(old);
@@ -157,7 +158,7 @@ export class StoreSpace {
     this.#quotaOf(raw).release({ writers, bytes: raw.length, records: 1 });
   }
 
-  /** @returns undefined for a record that must not be deleted. */
+  /** Returns undefined if the record is not evictable. */
   evictableOf(raw: Uint8Array): EvictableRecord | undefined {
     const stored = viewStored(raw);
     const rule = stored && this.#ruleOf(stored.key);
@@ -168,8 +169,9 @@ export class StoreSpace {
   }
 
   /**
-   * Whether a copy was probably deleted here, because it is older than all remaining results of its
-   * writers. Holders that have not deleted it yet would otherwise bring it back again and again.
+   * Whether this store has probably evicted a record already, because it is older than all
+   * remaining records of its writers. Holders that still have it would otherwise keep sending it
+   * back.
    */
   wasEvicted({ namespace, writers, arrivedMs }: Omit<EvictableRecord, 'bytes'>): boolean {
     if (!this.isNearlyFull) return false;
@@ -187,7 +189,7 @@ export class StoreSpace {
     return stored !== undefined && rule?.namespace.isReserved?.(stored.value) === true;
   }
 
-  /** undefined for keys of namespaces that this version does not know. */
+  /** Returns undefined for namespaces that this version does not know. */
   #ruleOf(key: Uint8Array): Rule | undefined {
     try {
       return this.#rules.of(key);
@@ -197,10 +199,12 @@ export class StoreSpace {
   }
 }
 
-/** Whether a write was refused because its writers have used up their quota. */
+/** Whether a write was rejected because its writers are over quota. */
 export const isWriterLimit = (thrown: unknown): boolean => quotaOf(thrown).startsWith('writer');
 
-/** Whether a write was refused because the shared space is full. Deleting results then helps. */
+/**
+ * Whether a write was rejected because the shared quota is full, in which case eviction can help.
+ */
 export const isStoreFull = (thrown: unknown): boolean => quotaOf(thrown).startsWith('total');
 
 const quotaOf = (thrown: unknown): string =>

@@ -1,6 +1,6 @@
 /**
- * Reads records in the format in which kad-dht stores and sends them: a protobuf message of key,
- * value and time of arrival (libp2p kad-dht specification, "RPC messages").
+ * A fast parser for the format in which kad-dht stores and sends records: a protobuf message with a
+ * key, a value and the time of arrival (libp2p kad-dht specification, "RPC messages").
  * @module
  */
 export interface StoredRecord {
@@ -10,22 +10,22 @@ export interface StoredRecord {
   readonly arrivedMs: number;
 }
 
-/** Field numbers, each with the wire type of bytes. */
+/** Protobuf tags: the field number combined with the length-delimited wire type. */
 const KEY = 0x0a;
 const VALUE = 0x12;
 const TIME = 0x2a;
-/** The wire type of bytes. Records of other libraries may have further fields of this type. */
+/** The length-delimited wire type. Other implementations may add more fields of this type. */
 const BYTES = 2;
 const EMPTY = new Uint8Array(0);
 
 /**
- * Reads a record without copying: its parts are views into `raw`. The library's own reader takes
- * ten times as long, and a daemon reads hundreds of thousands of records when it starts.
- * @returns undefined if `raw` is no record.
+ * Parses a record without copying, so the fields are views into `raw`. The library's parser is ten
+ * times slower, and a daemon reads hundreds of thousands of records at startup.
+ * @returns undefined if `raw` is malformed.
  */
 export function viewStored(raw: Uint8Array): StoredRecord | undefined {
   let key: Uint8Array | undefined;
-  // Protobuf leaves out what is empty, such as the content of an empty file.
+  // Protobuf omits empty fields, such as the content of an empty file.
   let value: Uint8Array = EMPTY;
   let arrivedMs = 0;
   for (let at = 0; at < raw.length; ) {
@@ -48,7 +48,7 @@ export function viewStored(raw: Uint8Array): StoredRecord | undefined {
   return key === undefined ? undefined : { key, value, arrivedMs };
 }
 
-/** The same with copies of the parts, which stay valid when `raw` changes. */
+/** Like `viewStored`, but copies the fields so that they stay valid when `raw` changes. */
 export function readStored(raw: Uint8Array): StoredRecord | undefined {
   const view = viewStored(raw);
   if (view === undefined) return undefined;
