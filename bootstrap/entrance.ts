@@ -1,5 +1,6 @@
 /**
- * One line of a peer list: where a node may knock to find the others.
+ * Parses the address of a bootstrap peer: a host that a node dials first in order to find the rest
+ * of its cluster.
  * @module
  */
 import { isIPv4, isIPv6 } from 'node:net';
@@ -8,16 +9,16 @@ import type { PeerId } from '../src/base/brands.ts';
 import { BzzzError } from '../src/base/errors.ts';
 
 /**
- * An address to begin with. Without `peerId` whoever answers there is taken for what Noise proves
- * it to be, and the roster decides whether that is a member.
+ * Without `peerId`, the node accepts whichever identity the Noise handshake authenticates at this
+ * address. The roster then decides whether that peer is a member.
  */
 export interface Entrance {
-  /** TCP multiaddr without a peer id. */
+  /** A TCP multiaddr without a peer id. */
   readonly addr: string;
   readonly peerId?: PeerId;
 }
 
-/** The port that `bzzz daemon` listens on unless told otherwise. */
+/** The default port of `bzzz daemon`. */
 const DEFAULT_PORT = 4_750;
 
 const HOSTS = ['ip4', 'ip6', 'dns', 'dns4', 'dns6'];
@@ -25,9 +26,9 @@ const HOST_NAME =
   /^(?=.{1,253}$)[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*\.?$/i;
 
 /**
- * Reads `/ip4/192.168.1.7/tcp/4750/p2p/12D3KooW...`, `host.lan:4750`, `[fd00::7]:4750`, or a bare
- * host name or address (port 4750).
- * @throws BAD_CONFIG naming the text.
+ * Parses `/ip4/192.168.1.7/tcp/4750/p2p/12D3KooW...`, `host.lan:4750`, `[fd00::7]:4750`, or a bare
+ * host name or IP address (port 4750).
+ * @throws BAD_CONFIG, quoting the text.
  */
 export function parseEntrance(text: string): Entrance {
   const trimmed = text.trim();
@@ -60,7 +61,7 @@ function parseHostPort(text: string): Entrance {
   return { addr: `/${kind}/${host}/tcp/${port}` };
 }
 
-/** Not a mistyped address: `300.1.1.1` is no host name. */
+/** Excludes mistyped IP addresses such as `300.1.1.1`. */
 const isName = (host: string): boolean => HOST_NAME.test(host) && !/^[\d.]+$/.test(host);
 
 const bad = (text: string, cause?: unknown): BzzzError =>

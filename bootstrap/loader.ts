@@ -1,17 +1,20 @@
 /**
- * How a cluster begins: the list of peers that a node knocks at.
+ * Loads the bootstrap peers, which a node dials first in order to find its cluster.
  *
- * Sources, each of which may fail while the others go on: the setting `BZZZ_DHT_BOOTSTRAP_NODES`,
- * a file (`BZZZ_BOOTSTRAP_FILE`), and DNS (`srv:NAME` in either; see `services.ts`).
- * Addresses in an invitation are entrances too.
+ * They come from the setting `BZZZ_DHT_BOOTSTRAP_NODES` and from the file `BZZZ_BOOTSTRAP_FILE`. In
+ * either, `srv:NAME` refers to DNS SRV records. If one source fails, the others are still used. The
+ * addresses in an invitation also serve as bootstrap peers.
  *
  * A dedicated bootstrap node is a member with the role `observer` that listens at a known address:
  *
- *     bzzz invite --role observer        # on a member
- *     bzzz join STRING && bzzz daemon    # on the bootstrap host
+ * ```
+ * bzzz invite --role observer        # on a member
+ * bzzz join STRING && bzzz daemon    # on the bootstrap host
+ * ```
  *
- * It holds no share, has no vote and no special power. It may die once all have joined: members
- * remember each other's addresses, hear them in announcements, and find them in the DHT.
+ * It has no key share, no vote and no privileges. It can be shut down once all hosts have joined,
+ * because members remember each other's addresses and learn new ones from announcements and the
+ * DHT.
  * @module
  */
 import { readFile, stat } from 'node:fs/promises';
@@ -21,7 +24,7 @@ import { fileText } from '../src/base/file-text.ts';
 import type { Logger } from '../src/base/ports.ts';
 import { type Entrance, parseEntrance } from './entrance.ts';
 
-/** @property nodes items of the setting; @property file path of a peer list. */
+/** `nodes` holds the items of the setting, and `file` is the path of a peer list. */
 export interface LoadOptions {
   readonly nodes: readonly string[];
   readonly file: string | undefined;
@@ -31,7 +34,7 @@ export interface LoadDeps {
   readonly log: Pick<Logger, 'warn'>;
 }
 
-/** @property services names whose peers DNS knows, once it answers. */
+/** `services` holds the names to resolve with DNS SRV queries. */
 export interface PeerList {
   readonly entrances: readonly Entrance[];
   readonly services: readonly string[];
@@ -48,17 +51,18 @@ const jsonSchema = z.union([
   z.strictObject({ peers: z.array(z.unknown()) }).transform(({ peers }) => peers),
 ]);
 
-/** A line and where it stands, for the log. */
+/** One entry of a peer list. `source` is its location, for log messages. */
 interface Line {
   readonly text: string;
-  /** Given beside the address. */
+  /** A peer id given separately from the address. */
   readonly peerId?: string;
   readonly source: string;
 }
 
 /**
- * Reads every source. What cannot be read or understood is logged with its place and left out.
- * @returns at most 256 entrances and 16 services, without repetitions.
+ * Reads all sources. Unreadable sources and invalid entries are logged with their location and
+ * skipped.
+ * @returns at most 256 peers and 16 SRV names, without duplicates.
  */
 export async function loadPeers(options: LoadOptions, deps: LoadDeps): Promise<PeerList> {
   const lines: Line[] = options.nodes.map((text) => ({ text, source: 'BZZZ_DHT_BOOTSTRAP_NODES' }));
@@ -116,7 +120,7 @@ async function readList(file: string, log: LoadDeps['log']): Promise<readonly Li
   }
 }
 
-/** One entry a line; `#` begins a comment; blank lines are skipped. */
+/** Parses one entry per line. `#` starts a comment, and blank lines are skipped. */
 function fromLines(file: string, text: string): readonly Line[] {
   return text.split(/\r?\n/).flatMap((line, i) => {
     const entry = line.replace(/(^|\s)#.*$/, '').trim();
@@ -125,8 +129,8 @@ function fromLines(file: string, text: string): readonly Line[] {
 }
 
 /**
- * `["host:port", ...]` or `{"peers": [{"address": ..., "peerId": ...}]}`. Each item is judged by
- * itself, later: one that is mistyped costs no other.
+ * Parses `["host:port", ...]` or `{"peers": [{"address": ..., "peerId": ...}]}`. Items are
+ * validated individually later, so one typo does not discard the others.
  */
 function fromJson(file: string, text: string): readonly Line[] {
   const result = jsonSchema.safeParse(JSON.parse(text));
@@ -143,7 +147,9 @@ function fromJson(file: string, text: string): readonly Line[] {
   });
 }
 
-/** `[fd00::7]:4750` begins like JSON and is a line. */
+/**
+ * A line such as `[fd00::7]:4750` starts like JSON but is not. Malformed JSON still counts as JSON.
+ */
 function isJson(text: string): boolean {
   try {
     JSON.parse(text);

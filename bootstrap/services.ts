@@ -1,8 +1,10 @@
 /**
- * Peers that DNS names: `srv:NAME` in a peer list stands for the records of `_bzzz._tcp.NAME`.
+ * Discovers bootstrap peers through DNS. `srv:NAME` in a peer list refers to the SRV records of
+ * `_bzzz._tcp.NAME`.
  *
- * After a power cut the DNS server may come up later than this host, and its records may change. So
- * they are looked up beside everything else, and again while a member is missing.
+ * After a power cut the DNS server may come up later than this host, and its records may change.
+ * The lookup therefore runs in the background, and repeats for as long as any member is
+ * unreachable.
  * @module
  */
 import { resolveSrv } from 'node:dns/promises';
@@ -10,7 +12,7 @@ import { toBzzzError } from '../src/base/errors.ts';
 import type { Cancel, Clock, Logger } from '../src/base/ports.ts';
 import { type Entrance, parseEntrance } from './entrance.ts';
 
-/** SRV records of a name, as `node:dns` has them. */
+/** The signature of `resolveSrv` in `node:dns`. */
 export type ResolveSrv = (
   name: string,
 ) => Promise<readonly { readonly name: string; readonly port: number }[]>;
@@ -18,24 +20,23 @@ export type ResolveSrv = (
 export interface ServicesDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  /** Whether anybody is missing. */
+  /** Whether any member is unreachable. */
   readonly isNeeded: () => boolean;
-  /** Gets everything that was found so far. */
+  /** Called after each round of lookups, with all peers found so far. */
   readonly found: (entrances: readonly Entrance[]) => void;
   /** @default node:dns */
   readonly resolve?: ResolveSrv | undefined;
 }
 
 const AGAIN_MS = 10_000;
-/** Of one name. */
+/** Maximum number of records per name. */
 const RECORDS = 64;
 
-/** Looks up until it is stopped. */
 export class Services {
   readonly #names: readonly string[];
   readonly #deps: ServicesDeps;
   readonly #found = new Map<string, readonly Entrance[]>();
-  /** Names whose failure was told. */
+  /** Names whose failure has already been logged. */
   readonly #failing = new Set<string>();
   #timer: Cancel | undefined;
   #stopped = false;
@@ -63,7 +64,7 @@ export class Services {
     if (!this.#stopped) this.#timer = clock.after(AGAIN_MS, () => void this.#look());
   }
 
-  /** What a name stood for stays when it cannot be looked up any more. */
+  /** If the lookup fails, the name's previous result is kept. */
   async #lookUp(name: string): Promise<void> {
     const { log, resolve = resolveSrv } = this.#deps;
     try {

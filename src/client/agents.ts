@@ -1,16 +1,17 @@
 /**
- * The agent of a host, from its peer id: `n-` and base32 of 20 bytes of SHA-256 over its public
- * key.
+ * Derives a host's *agent*, the name that identifies it in UCXL addresses, from its peer id. The
+ * agent is `n-` followed by the base32 encoding of the first 20 bytes of the SHA-256 hash of the
+ * public key.
  * @module
  */
 
 const BASE58 = '123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz';
 const BASE32 = 'abcdefghijklmnopqrstuvwxyz234567';
-/** A peer id is the key behind the 6 bytes that say what it is. */
+/** A peer id is a 6-byte type prefix followed by the public key. */
 const KEY_BYTES = 32;
 const HASH_BYTES = 20;
 
-/** RFC 4648, lower case, without padding. */
+/** Encodes as in RFC 4648, in lower case and without padding. */
 export function base32(bytes: Uint8Array): string {
   let text = '';
   let bits = 0;
@@ -31,7 +32,7 @@ function keyOf(peerId: string): Uint8Array<ArrayBuffer> {
   return key;
 }
 
-/** What `self` stands for in addresses on that host. */
+/** Returns the agent that replaces `self` in addresses on that host. */
 export async function agentOf(peerId: string): Promise<string> {
   const hash = new Uint8Array(await crypto.subtle.digest('SHA-256', keyOf(peerId)));
   return `n-${base32(hash.subarray(0, HASH_BYTES))}`;

@@ -1,17 +1,18 @@
 /**
- * Reads the documents of the control API, and the errors among them. Pure.
+ * Decodes the daemon's HTTP responses into JSON values, bytes or errors, and encodes query strings.
+ * Pure.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
 import type { HostAnswer } from './host.ts';
 
-/** Longest JSON answer, in bytes. */
+/** Maximum size of a response body. */
 const MAX_BYTES = 256 * 1_048_576;
 
-/** What may stand in a query. Undefined is left out. */
+/** Query parameters. Undefined values are omitted. */
 export type QueryValues = Readonly<Record<string, string | number | boolean | undefined>>;
 
-/** Begins with `?` unless it is empty. */
+/** Returns the query string with its leading `?`, or `''` if there are no parameters. */
 export function queryText(query: QueryValues): string {
   const given = Object.entries(query).flatMap(([k, v]) =>
     v === undefined ? [] : [`${encodeURIComponent(k)}=${encodeURIComponent(v)}`],
@@ -19,7 +20,7 @@ export function queryText(query: QueryValues): string {
   return given.length === 0 ? '' : `?${given.join('&')}`;
 }
 
-/** Removes the prefix that codes have on routes of records: `UCXL-404-NOT_FOUND`. */
+/** Strips the prefix that error codes have on record routes, as in `UCXL-404-NOT_FOUND`. */
 const plainCode = (code: string): string => code.replace(/^UCXL-\d{3}-/, '');
 
 const isRecord = (value: unknown): value is Record<string, unknown> =>
@@ -35,14 +36,17 @@ function parse(text: string): unknown {
   }
 }
 
-/** The document of an answer, without the UCXI envelope if there is one. @throws INTERNAL. */
+/**
+ * Parses a response body and unwraps the UCXI envelope, if there is one.
+ * @throws INTERNAL.
+ */
 export function documentOf(text: string): unknown {
   const value = parse(text);
   const inner = isRecord(value) ? value.response : undefined;
   return isRecord(inner) && String(inner.code).startsWith('UCXL-') ? inner.data : value;
 }
 
-/** Rebuilds the error that the daemon sent. */
+/** Converts an error response from the daemon, or from a proxy, to a `BzzzError`. */
 export function errorOf(status: number, text: string): BzzzError {
   const isOfProxy = !text.startsWith('{');
   if (isOfProxy && status === 413) {
@@ -77,7 +81,10 @@ export function errorOf(status: number, text: string): BzzzError {
   });
 }
 
-/** All bytes of an answer. @throws TOO_LARGE. */
+/**
+ * Reads a whole response body.
+ * @throws TOO_LARGE.
+ */
 export async function bytesOf({ parts }: Pick<HostAnswer, 'parts'>): Promise<Uint8Array> {
   const all: Uint8Array[] = [];
   let length = 0;
@@ -105,14 +112,17 @@ export async function bytesOf({ parts }: Pick<HostAnswer, 'parts'>): Promise<Uin
   return bytes;
 }
 
-/** The document of a good answer. @throws the error of any other; as {@link bytesOf}. */
+/**
+ * Reads the JSON body of a successful response.
+ * @throws the daemon's error for any other status; TOO_LARGE.
+ */
 export async function readDocument(answer: HostAnswer): Promise<unknown> {
   const text = new TextDecoder().decode(await bytesOf(answer));
   if (answer.status >= 400) throw errorOf(answer.status, text);
   return documentOf(text);
 }
 
-/** Throws the error of an answer that is one. */
+/** Throws the daemon's error if the response has an error status. */
 export async function checkStatus(answer: HostAnswer): Promise<void> {
   if (answer.status >= 400) await readDocument(answer);
 }

@@ -1,6 +1,6 @@
 /**
- * Carries calls out: picks a host for each, repeats what may be repeated, and keeps to the time
- * that the caller gave.
+ * Dispatches the client's calls to daemons, with load balancing, failover and retries. A call tries
+ * each eligible host once per *round*, backs off between rounds, and ends at the caller's timeout.
  * @module
  */
 import { BzzzError, toBzzzError } from '../base/errors.ts';
@@ -15,64 +15,66 @@ import { onAbort } from './signals.ts';
 export interface Call<T> extends Pick<HostRequest, 'method' | 'path' | 'body' | 'isLong'> {
   readonly kind: CallKind;
   readonly headers?: (host: Host) => Readonly<Record<string, string>>;
-  /** For the call with all its repeats. */
+  /** Timeout of the whole call, including retries. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
-  /** @default all hosts */
+  /** Selects the hosts that may serve the call. @default all hosts */
   readonly mayAsk?: (host: Host) => boolean;
-  /** The id of a host that is asked before all others, unless it rests after failures. */
+  /** The id of a host to try first, unless it is cooling down after failures. */
   readonly first?: string | undefined;
   /**
-   * Makes the result of an answer, or throws its error.
-   * @param close ends an answer that is read on after this function has returned.
+   * Converts a response to the call's result, or throws its error.
+   * @param close closes a response that is still being read after this function has returned.
    */
   readonly read: (answer: HostAnswer, host: Host, close: () => void) => Promise<T>;
 }
 
 export interface CallsOptions {
-  /** Further rounds over all hosts, after one in which none answered. */
+  /** Number of additional rounds over all hosts if no host responds in the first. */
   readonly retryAttempts: number;
 }
 
-/** A race to connect to one of several hosts, which are named by their index. */
+/** A race to connect to one of several hosts, which are identified by index. */
 export interface HostRace {
   readonly candidates: ReadonlySet<number>;
-  /** The host that the call prefers among these. */
+  /** Returns the host that the call prefers among the given ones. */
   readonly takeBest: (among: ReadonlySet<number>) => number | undefined;
   readonly limitMs: number;
   readonly signals: readonly (AbortSignal | undefined)[];
-  /** Counts a connection attempt in the load of its host. */
+  /** Counts a connection attempt in its host's load. */
   readonly track: (place: number, connecting: Promise<unknown>) => Promise<void>;
 }
 
 export interface CallsDeps {
   readonly hosts: readonly Host[];
-  /** Returns the first host to connect. Needed if any host can be `isConnected: false`. */
+  /** Returns the first host to connect. Required if any host can have `isConnected: false`. */
   readonly race?: ((race: HostRace) => Promise<number>) | undefined;
   readonly clock: Clock;
-  /** Ends all calls. */
+  /** Aborts all calls. */
   readonly ended: AbortSignal;
-  /** From 0 up to 1, so that programs do not repeat in step. */
+  /** Returns a random number from 0 to 1, so that clients do not retry in lockstep. */
   readonly chance: () => number;
-  /** Gets what each call showed of the hosts. @returns false if further rounds are pointless. */
+  /**
+   * Reports whether a call reached any host.
+   * @returns false if further rounds are pointless.
+   */
   readonly notice: (event: PresenceEvent) => boolean;
 }
 
-/** The least time for one host of several, ms. */
+/** The minimum time that each of several hosts gets, in ms. */
 const SHARE_MS = 250;
 const FIRST_PAUSE_MS = 50;
 const LONGEST_PAUSE_MS = 1_000;
-/** How often a host is looked at that has a long call, and how long that may take. */
+/** Interval and timeout of the liveness check during a long call. */
 const LOOK_MS = 5_000;
 
 type Attempt<T> = { readonly value: T } | { readonly error: BzzzError };
 
-/** The calls of one connector. */
 export class Calls {
   readonly #options: CallsOptions;
   readonly #deps: CallsDeps;
   readonly #loads: HostLoad[];
-  /** For each host, the error of its latest call, if that failed. */
+  /** Each host's error from its latest call, if that call failed. */
   readonly #errors: (BzzzError | undefined)[] = [];
 
   constructor(options: CallsOptions, deps: CallsDeps) {
@@ -89,7 +91,7 @@ export class Calls {
     return this.#deps.ended;
   }
 
-  /** The error of a host that was running but busy when it was last asked. */
+  /** The error of a host that was running but busy at its latest call. */
   get busy(): BzzzError | undefined {
     return this.#errors.find((error) => error?.code === 'BUSY');
   }
@@ -99,8 +101,9 @@ export class Calls {
   }
 
   /**
-   * @throws the error of the host that answered; of the last one if none could serve; INTERRUPTED
-   * by the caller's signal.
+   * Runs a call, with failover and retries.
+   * @throws the error that a host responded with, or the last error if no host could serve the
+   * call; INTERRUPTED if the caller's signal aborts.
    */
   async run<T>(call: Call<T>): Promise<T> {
     const { clock, notice } = this.#deps;
@@ -124,14 +127,20 @@ export class Calls {
     throw error ?? tooLate('the hosts', call.timeoutMs);
   }
 
-  /** Asks one host, once. @throws what it answered. */
+  /**
+   * Sends a call to one host, without retries.
+   * @throws that host's error.
+   */
   async ask<T>(place: number, call: Call<T>): Promise<T> {
     const tried = await this.#attempt(call, place, call.timeoutMs);
     if ('value' in tried) return tried.value;
     throw tried.error;
   }
 
-  /** @returns false if no time is left. */
+  /**
+   * Waits before the next round.
+   * @returns false if no time is left.
+   */
   async #waitFor(round: number, end: number, signal?: AbortSignal): Promise<boolean> {
     const { clock, chance } = this.#deps;
     const most = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** round);
@@ -141,7 +150,7 @@ export class Calls {
     return true;
   }
 
-  /** Asks one host after the other, until one has an answer. */
+  /** Tries one host after another until one responds. */
   async #round<T>(
     call: Call<T>,
     end: number,
@@ -159,7 +168,7 @@ export class Calls {
       let tried: Attempt<T>;
       if ('value' in won) {
         const leftMs = end - clock.now();
-        // A signature may take hours; all others leave time for the next host.
+        // Signing can take hours. All other calls leave time for the next host.
         const share = kind === 'sign' ? leftMs : Math.max(SHARE_MS, leftMs / left.size);
         left.delete(won.value);
         tried = await this.#attempt(call, won.value, Math.min(leftMs, share));
@@ -169,7 +178,7 @@ export class Calls {
       }
       if ('value' in tried) return { ...tried, areAllShut: false };
       const { error: last } = tried;
-      // What a host answered says more than that another one did not.
+      // An error that a host responded with is more informative than another host's unavailability.
       if (!isUnfit(last) || isUnfit(error)) error = last;
       areAllShut &&= last.code === 'DAEMON_UNREACHABLE' && last.details.sent === false;
       if (!goesOn(kind, last)) return { error: last, areAllShut };
@@ -240,7 +249,8 @@ export class Calls {
     const left = new Promise<never>((_, fail) => {
       abort.signal.addEventListener('abort', () => fail(abort.signal.reason), { once: true });
     });
-    // An answer that is read on later may be closed when nobody waits here any more.
+    // A streamed response can be closed after this method has returned, so avoid an unhandled
+    // rejection.
     left.catch(() => undefined);
     try {
       const reading = this.#send(call, host, abort);
@@ -277,8 +287,9 @@ export class Calls {
   }
 
   /**
-   * Ends a call that may take hours if its host stands still or lost its power, which closes no
-   * connection. @returns what ends the looking.
+   * Polls `/livez` during a call that may take hours, and aborts the call if the host stops
+   * responding. A host that hangs or loses power does not close its connections.
+   * @returns a function that stops the polling.
    */
   #lookAfter(host: Host, end: (error: BzzzError) => void): () => void {
     const { clock } = this.#deps;
@@ -294,7 +305,7 @@ export class Calls {
         timer();
         plan();
       } catch {
-        // The call itself knows why, unless it waits in vain.
+        // Any other failure also reaches the call itself, so this only matters if the call hangs.
         if (!over.signal.aborted) end(tooLate(host.name, 2 * LOOK_MS));
       } finally {
         timer();
@@ -319,7 +330,7 @@ export class Calls {
 
 const interrupted = (): BzzzError => new BzzzError('INTERRUPTED', 'interrupted');
 
-/** `silent`: the client gave up, so nobody answered with this error. */
+/** `silent` marks an error that the client raised itself because no host responded. */
 const tooLate = (who: string, ms: number): BzzzError =>
   new BzzzError('TIMEOUT', `${who} gave no answer within ${Math.round(ms)} ms`, {
     why: 'it may still do what was asked',

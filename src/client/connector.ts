@@ -1,6 +1,6 @@
 /**
- * Puts the parts of the connector together. `node/` and `browser/` say how daemons are reached and
- * where queued writes are kept.
+ * The platform-independent implementation of the client's public interface, `Connector`. The entry
+ * points in `node/` and `browser/` supply the transport and the storage for queued writes.
  * @module
  */
 import type { Backend } from '../base/backend-names.ts';
@@ -36,11 +36,11 @@ import type {
 } from './types.ts';
 import type { WriteStore } from './write-store.ts';
 
-/** The world around the connector. */
+/** The parts that differ between Node and browsers. */
 export interface Platform extends Pick<CallsDeps, 'race'> {
   readonly hosts: readonly Host[];
   readonly clock: Clock;
-  /** For what goes on while the program waits for nothing. */
+  /** A clock for background work. Its timers do not keep the process alive. */
   readonly idleClock: Clock;
   readonly random: (length: number) => Uint8Array;
   readonly store: WriteStore;
@@ -49,7 +49,7 @@ export interface Platform extends Pick<CallsDeps, 'race'> {
 }
 
 const TIMEOUT_MS = 5_000;
-/** For routes that change something: most of them wait for other hosts. */
+/** Default timeout of mutating routes, most of which wait for other hosts. */
 const CHANGE_MS = 60_000;
 const RETRIES = 3;
 const PATIENCE_MS = 30_000;
@@ -58,7 +58,7 @@ const PROBE_MS = 1_000;
 const bytesOfText = (content: Uint8Array | string): Uint8Array =>
   typeof content === 'string' ? new TextEncoder().encode(content) : content;
 
-/** Connects to daemons when they are needed, not before. */
+/** Connects to daemons lazily, at the first call. */
 export class PlatformConnector implements Connector {
   readonly #options: { readonly backend: Backend; readonly timeoutMs: number };
   readonly #platform: Platform;
@@ -66,7 +66,7 @@ export class PlatformConnector implements Connector {
   readonly #calls: Calls;
   readonly #records: Records;
   readonly #signatures: Signatures;
-  /** How many different daemons a call may reach. */
+  /** The number of distinct daemons that a call could reach. */
   readonly #daemons: number;
   readonly #ended: AbortController;
 
@@ -76,7 +76,7 @@ export class PlatformConnector implements Connector {
     this.#platform = platform;
     this.#ended = platform.ended ?? new AbortController();
     const { hosts, race, clock, idleClock, random, store } = platform;
-    // A token's pin admits one daemon, by however many endpoints.
+    // A token's key pin identifies one daemon, however many endpoints lead to it.
     const reach = new Map(hosts.map(({ id, tokens }) => [id, tokens?.length ? tokens : [id]]));
     this.#daemons = new Set([...reach.values()].flat()).size;
     this.#standing = new Standing(backend, {
@@ -211,7 +211,10 @@ export class PlatformConnector implements Connector {
     for (const host of this.#platform.hosts) host.close();
   }
 
-  /** Carries a call out, and counts it. */
+  /**
+   * Runs a call and records it in the metrics. With the `hybrid` backend, `fallback` serves it if
+   * no daemon responds.
+   */
   async #ask<T>(call: Call<T>, instead?: () => Promise<T | undefined>): Promise<T> {
     const { clock } = this.#platform;
     const since = clock.now();
@@ -263,7 +266,7 @@ const nobody = (): BzzzError =>
     details: { sent: false },
   });
 
-/** Routes that may be repeated though they are no GET. */
+/** Routes that are safe to retry although they are not GET. */
 const READS: ReadonlySet<string> = new Set(['POST /v1/keys/{name}/verify']);
 
 const kindOf = (route: string): CallKind =>

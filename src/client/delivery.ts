@@ -1,6 +1,8 @@
 /**
- * Keeps the writes that wait, and delivers them when a daemon takes them. The rules are in
- * outbox.ts.
+ * The client's outbox: a durable queue of writes, which it delivers in the background once a daemon
+ * accepts them. Several programs can share the same store, and a lock lets one deliver at a time. A
+ * write that a daemon rejects becomes a dead letter. The ordering and retry rules are in
+ * outbox-policy.ts.
  * @module
  */
 import { BzzzError, toBzzzError } from '../base/errors.ts';
@@ -23,47 +25,52 @@ import type { WriteStore } from './write-store.ts';
 export interface DeliveryDeps {
   readonly store: WriteStore;
   readonly clock: Clock;
-  /** For the pauses in which nobody waits. */
+  /** A clock for background waits. Its timers do not keep the process alive. */
   readonly idleClock: Clock;
-  /** Ids of the hosts that this program reaches. It delivers what is meant for one of them. */
+  /**
+   * The ids of the hosts that this program can reach. It delivers only writes meant for one of
+   * them.
+   */
   readonly hosts: readonly string[];
-  /** Ids of this program's tokens. */
+  /** The ids of this program's tokens. */
   readonly tokens: readonly string[];
-  /** Sends a write to one of its hosts. @throws what the host answered. */
+  /**
+   * Sends a write to one of its hosts.
+   * @throws the host's error.
+   */
   readonly send: (write: QueuedWrite, content: Uint8Array, signal: AbortSignal) => Promise<void>;
-  /** Told of each write that a daemon refused. Must not throw. */
+  /** Called for each write that a daemon rejected. Must not throw. */
   readonly refused: (write: QueuedWrite, error: BzzzError) => void;
 }
 
-/** How often it is looked whether another program has delivered the rest. */
+/** How often to check whether another program has delivered the remaining writes. */
 const LOOK_MS = 500;
 const SETTLED_MS = 20;
 
-/** The outbox of one connector. */
 export class Delivery {
   readonly #deps: DeliveryDeps;
   /** By id, oldest first. */
   #writes = new Map<string, QueuedWrite>();
-  /** Grows with each change that this program made in the store. */
+  /** Counts this program's changes to the store, to detect those made during a listing. */
   #changes = 0;
   readonly #holds = new Map<string, Hold>();
-  /** Ids of writes that were queued with another token, and that this program may not send. */
+  /** The ids of writes that were queued with another token and that this program may not send. */
   readonly #denied = new Set<string>();
   readonly #ended = new AbortController();
   #known: Promise<void> | undefined;
   #adding: Promise<unknown> = Promise.resolve();
   #running: Promise<void> | undefined;
-  /** Ends the present pause. */
+  /** Aborting this ends the delivery loop's current wait. */
   #wake = new AbortController();
   #last = '';
-  /** Why the store failed the last attempt to deliver. */
+  /** The store's error from the last delivery attempt. */
   #failure: unknown;
 
   constructor(deps: DeliveryDeps) {
     this.#deps = deps;
   }
 
-  /** Learns what earlier runs left. */
+  /** Loads the writes that earlier runs left in the store. Idempotent. */
   async begin(): Promise<void> {
     this.#known ??= this.#look();
     try {
@@ -74,33 +81,33 @@ export class Delivery {
     }
   }
 
-  /** All writes that wait and all dead letters, also those of other programs; oldest first. */
+  /** Lists all pending writes and dead letters, oldest first, including those of other programs. */
   async list(): Promise<readonly QueuedWrite[]> {
     await this.#look();
     return [...this.#writes.values()];
   }
 
-  /** The newest write at a place that waits, as far as this program knows. */
+  /** Returns the newest pending write to a canonical address, as far as this program knows. */
   waitingAt(place: string): QueuedWrite | undefined {
     let newest: QueuedWrite | undefined;
     for (const write of this.#waiting()) if (placeOf(write.address) === place) newest = write;
     return newest;
   }
 
-  /** Undefined if it was delivered meanwhile. */
+  /** Returns undefined if the write has been delivered in the meantime. */
   content(id: string): Promise<Uint8Array | undefined> {
     return this.#deps.store.content(id);
   }
 
   /**
-   * Resolves when the write is safe.
+   * Queues a write, and resolves when it is durable.
    * @throws BUSY if the outbox is full; DISK_FAILED.
    */
   async add(
     write: Omit<QueuedWrite, 'id' | 'time' | 'hosts' | 'tokens' | 'size' | 'refused'>,
     content: Uint8Array,
   ): Promise<QueuedWrite> {
-    // One after the other, so that they are sent in the order in which they were made.
+    // Serialize additions, so that writes are sent in the order in which they were made.
     const added = this.#adding.then(async () => {
       const { store, clock, hosts, tokens } = this.#deps;
       await this.begin();
@@ -119,14 +126,17 @@ export class Delivery {
       this.#writes.set(queued.id, queued);
       return queued;
     });
-    // Who added it gets the error.
+    // Only the caller of `add` gets the error.
     this.#adding = added.catch(() => undefined);
     await added;
     this.deliver();
     return added;
   }
 
-  /** Has a dead letter sent again. @throws NOT_FOUND. */
+  /**
+   * Requeues a dead letter.
+   * @throws NOT_FOUND.
+   */
   async retry(id: string): Promise<void> {
     const write = await this.#find(id);
     await this.#deps.store.mark(id, null);
@@ -135,34 +145,38 @@ export class Delivery {
     this.deliver();
   }
 
-  /** Gives a write up. One that is on its way may still arrive. @throws NOT_FOUND. */
+  /**
+   * Removes a write. If it is already in flight, it may still be applied.
+   * @throws NOT_FOUND.
+   */
   async drop(id: string): Promise<void> {
     await this.#find(id);
     await this.#remove(id);
     if (this.#denied.delete(id)) this.deliver();
   }
 
-  /** Begins to deliver, if it has not begun. */
+  /** Starts the delivery loop, or wakes it if it is running. */
   deliver(): void {
     this.#wake.abort();
     if (this.#running !== undefined || this.#ended.signal.aborted) return;
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
-      // It may have come while the last one ended.
+      // A write may have been added while the loop was ending.
       if (this.#hasWaiting()) this.deliver();
     });
   }
 
-  /** Goes on at once: a daemon has come back. */
+  /** Resets the back-off and delivers immediately. Call when a daemon has come back. */
   hurry(): void {
     this.#holds.clear();
     this.deliver();
   }
 
   /**
-   * Resolves when nothing waits any more. @returns false if the signal aborted before.
-   * @param place looks only at what is written there.
-   * @throws DISK_FAILED if the store prevents delivery, as on a read-only file system.
+   * Resolves when no writes are pending.
+   * @param address wait only for writes to this canonical address.
+   * @returns false if the signal aborted first.
+   * @throws DISK_FAILED if the store prevents delivery, for example on a read-only file system.
    */
   async settled(signal?: AbortSignal, place?: string): Promise<boolean> {
     await this.#look();
@@ -176,7 +190,7 @@ export class Delivery {
     return true;
   }
 
-  /** What waits stays in the store. */
+  /** Stops delivery. Pending writes stay in the store. */
   async close(): Promise<void> {
     this.#ended.abort();
     this.#wake.abort();
@@ -184,8 +198,8 @@ export class Delivery {
   }
 
   /**
-   * The writes that this program has to deliver. After one that it may not send, it skips all later
-   * writes of the same tokens too, to keep their order.
+   * Yields the writes that this program must deliver. After a write that it may not send, it also
+   * skips all later writes with the same tokens, to preserve their order.
    */
   *#waiting(): Generator<QueuedWrite> {
     const { hosts } = this.#deps;
@@ -232,17 +246,17 @@ export class Delivery {
     this.#writes.delete(id);
   }
 
-  /** Sorts behind all that is there, also where the clock went back. */
+  /** Returns an id that sorts after all existing ones, even if the clock has gone backwards. */
   #newId(): string {
     const [known = 0, count = 0] = this.#last.split('-').map(Number);
     const now = this.#deps.clock.wallMs();
     const [ms, n] = now > known ? [now, 0] : [known, count + 1];
     this.#last = `${String(ms).padStart(15, '0')}-${String(n).padStart(6, '0')}`;
-    // Pages that came over plain HTTP have no randomUUID.
+    // Pages served over plain HTTP do not have `randomUUID`.
     return `${this.#last}-${crypto.getRandomValues(new Uint32Array(1)).join('')}`;
   }
 
-  /** Learns what other programs did. */
+  /** Reloads the list from the store, to pick up other programs' changes. */
   async #look(): Promise<void> {
     const listed = new Map<string, QueuedWrite>();
     for (let mark = -1; mark !== this.#changes; ) {
@@ -268,7 +282,8 @@ export class Delivery {
       this.#wake = new AbortController();
       let ms = LOOK_MS;
       try {
-        // While all is held, each new write would read the whole list again.
+        // Skip the reload while all queues are backing off, or every new write would reread the
+        // whole list.
         if (!isAlone || this.#next().do === 'send') await this.#look();
         if (!this.#hasWaiting()) return;
         isAlone = await store.exclusively(() => this.#send());
@@ -283,7 +298,7 @@ export class Delivery {
     }
   }
 
-  /** Sends what can be sent now. */
+  /** Sends all writes that are due. */
   async #send(): Promise<void> {
     while (!this.#ended.signal.aborted) {
       const step = this.#next();
@@ -297,7 +312,7 @@ export class Delivery {
     const queue = queueOf(write);
     const content = await store.content(write.id);
     try {
-      // Without it, another program was quicker.
+      // If the content is gone, another program has already delivered the write.
       if (content !== undefined) await send(write, content, this.#ended.signal);
     } catch (thrown) {
       const error = toBzzzError(thrown);

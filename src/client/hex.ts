@@ -1,12 +1,12 @@
 /**
- * Hex for programs in browsers, which have no `Buffer`.
+ * Hex encoding that also works in browsers, which have no `Buffer`.
  * @module
  */
 
 export const toHex = (bytes: ArrayBuffer | Uint8Array): string =>
   Array.from(new Uint8Array(bytes), (byte) => byte.toString(16).padStart(2, '0')).join('');
 
-/** Of hex that a daemon sent. */
+/** Does not validate its input, which comes from a daemon. */
 export function fromHex(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length / 2);
   for (let i = 0; i < bytes.length; i++)

@@ -1,14 +1,14 @@
 /**
- * The clocks and the random numbers of the machine, in Node and in browsers.
+ * The system's clocks and random source, for both Node and browsers.
  * @module
  */
 import { millis } from '../base/brands.ts';
 import type { Clock } from '../base/ports.ts';
 
-/** Longest timer; it fires at once for a longer one. */
+/** The longest delay that `setTimeout` supports. A longer one would fire immediately. */
 const LONGEST_MS = 2 ** 31 - 1;
 
-/** For what a program waits for: in Node, its timers keep the program running. */
+/** A clock for foreground work. In Node, its timers keep the process alive. */
 export const hostClock: Clock = {
   wallMs: () => Date.now(),
   now: () => millis(performance.now()),
@@ -18,12 +18,12 @@ export const hostClock: Clock = {
   },
 };
 
-/** For what goes on by itself: a program that has nothing else to do ends. */
+/** A clock for background work. Its timers do not keep the process alive. */
 export const idleClock: Clock = {
   ...hostClock,
   after(ms, fn) {
     const timer: unknown = setTimeout(fn, Math.min(ms, LONGEST_MS));
-    // Browsers have numbers here.
+    // In browsers the timer is a number.
     if (typeof timer === 'object') (timer as NodeJS.Timeout).unref();
     return () => clearTimeout(timer as NodeJS.Timeout);
   },

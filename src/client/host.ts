@@ -1,24 +1,25 @@
 /**
- * How the connector reaches one daemon. `node/` and `browser/` have the ways that there are,
- * mock.ts stands for a daemon in memory.
+ * The client's transport interface: how it sends an HTTP request to one daemon. It is implemented
+ * for Node in `node/`, for browsers in `browser/`, and in memory by mock.ts.
  * @module
  */
 
-/** One HTTP request. */
 export interface HostRequest {
   readonly method: 'GET' | 'POST' | 'DELETE';
-  /** With its query. */
+  /** Includes the query string. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
-  /** Ends the request, and the answer while it is read. */
+  /** Aborts the request, or the response while it is being read. */
   readonly signal: AbortSignal;
   /**
-   * Whether it may be sent twice. If not, it gets a connection of its own: on one that was kept
-   * open, nobody can tell whether the daemon got the request before it closed it.
+   * Whether the request is safe to send twice. If not, it gets a new connection, because when a
+   * kept-alive connection closes there is no way to tell whether the daemon received the request.
    */
   readonly isRepeatable: boolean;
-  /** Whether it may run for hours. So many of them must not keep short ones out. */
+  /**
+   * Whether the request may run for hours. Such requests must not starve short ones of connections.
+   */
   readonly isLong?: boolean;
 }
 
@@ -26,31 +27,32 @@ export interface HostAnswer {
   readonly status: number;
   /** The media type, without parameters. */
   readonly type: string;
-  /** Can be read once. Who stops reading closes the connection. */
+  /** The body, which can be read once. Stopping early closes the connection. */
   readonly parts: AsyncIterable<Uint8Array>;
 }
 
 /** One daemon. */
 export interface Host {
   /**
-   * The same for everybody who reaches that daemon in this way: a socket's path, a URL, or the pin
-   * of its key. Has no secrets.
+   * Identifies the daemon across programs: a socket path, a URL, or the pin of its TLS key. It
+   * contains no secrets.
    */
   readonly id: string;
-  /** As people call it. */
+  /** The name to use in messages. */
   readonly name: string;
   /**
-   * Ids of the tokens that requests may carry. If there are several, the host that answers at this
-   * endpoint may be that of any of them.
+   * The ids of the tokens that requests may carry. If there are several, the daemon at this
+   * endpoint may be the issuer of any of them.
    */
   readonly tokens?: readonly string[];
-  /** False until a connection has succeeded, and again after one failed or timed out. */
+  /** False until a connection has succeeded, and again after one has failed or timed out. */
   readonly isConnected?: boolean;
   /**
-   * Resolves when status and headers are there.
-   * @throws DAEMON_UNREACHABLE; `details.sent` is false if the daemon cannot have got anything.
+   * Resolves when the status and headers have arrived.
+   * @throws DAEMON_UNREACHABLE. `details.sent` is false if the daemon cannot have received the
+   * request.
    */
   send(request: HostRequest): Promise<HostAnswer>;
-  /** Closes connections that were kept. */
+  /** Closes kept-alive connections. */
   close(): void;
 }

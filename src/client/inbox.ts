@@ -1,12 +1,12 @@
 /**
- * Joins several sources into one stream that a program reads. A source that can wait is held up
- * while the program is slow.
+ * An async channel that merges several producers into one stream. Producers get backpressure by
+ * awaiting `ready`.
  * @module
  */
 
 const MAX_WAITING = 64;
 
-/** Read once. */
+/** Supports a single consumer. */
 export class Inbox<T> implements AsyncIterable<T> {
   readonly #items: T[] = [];
   #end: { readonly error?: unknown } | undefined;
@@ -18,7 +18,7 @@ export class Inbox<T> implements AsyncIterable<T> {
     this.#arrived();
   }
 
-  /** Resolves when the program is ready for more. */
+  /** Resolves when the buffer has space. */
   async room(): Promise<void> {
     while (this.#items.length >= MAX_WAITING && this.#end === undefined) {
       await new Promise<void>((done) => {
@@ -27,7 +27,7 @@ export class Inbox<T> implements AsyncIterable<T> {
     }
   }
 
-  /** Ends the stream behind what is in it. With an error it throws that. */
+  /** Ends the stream after the buffered items. If `error` is given, the stream then throws it. */
   end(error?: unknown): void {
     this.#end ??= error === undefined ? {} : { error };
     this.#arrived();

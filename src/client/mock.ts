@@ -1,6 +1,6 @@
 /**
- * A daemon in memory, for tests and for programs that are written before there is a cluster. It
- * keeps versions, and signs with throw-away Ed25519 keys that it makes when they are first named.
+ * An in-memory daemon for tests, and for developing programs before a cluster exists. It stores
+ * versions at addresses, and signs with throwaway Ed25519 keys that it generates on first use.
  * @module
  */
 
@@ -14,13 +14,16 @@ import { covers, isOwn, ownedBy, placeOf, writerOf } from './places.ts';
 import type { SeenVersion } from './seen.ts';
 import type { Routes } from './types.ts';
 
-/** Looks like a peer id, and belongs to nobody. */
+/** A placeholder that looks like a peer id. */
 const PEER = '12D3KooWMockMockMockMockMockMockMockMockMockMockMock';
 const SHARED = 'shared';
-/** CIDv1, codec raw, SHA-256 of 32 bytes. */
+/** The prefix of a CIDv1 with the raw codec and a 32-byte SHA-256 hash. */
 const CID_HEAD = [1, 0x55, 0x12, 32];
 const HEARTBEAT_MS = 15_000;
-/** The grammar of a canonical address that is no pattern. The parser is not part of this library. */
+/**
+ * The grammar of a canonical address without wildcards. The daemon's parser is not part of this
+ * library.
+ */
 const NAME = String.raw`(?!any(?![\w-]))[a-z0-9][\w-]{0,62}`;
 const SEGMENT = String.raw`(?!\.\.?(?:/|$))[\w.-]{1,128}`;
 const CONCRETE = new RegExp(`^ucxl://${NAME}:${NAME}@${NAME}:${NAME}(?:/${SEGMENT})*$`);
@@ -44,7 +47,7 @@ const sha256 = (bytes: Uint8Array): Promise<ArrayBuffer> =>
 const notFound = (what: string): BzzzError =>
   new BzzzError('NOT_FOUND', `nothing is stored at ${what}`, { hint: 'write there first' });
 
-/** Every connector has its own, which is empty at first. */
+/** Each client has its own mock, which starts empty. */
 export class MockHost implements Host {
   readonly id = 'mock';
   readonly name = 'the mock daemon';
@@ -142,7 +145,7 @@ export class MockHost implements Host {
       });
     }
     const pin = content === undefined ? null : await pinOf(content);
-    // From here on nothing waits, so two writes at one address follow each other.
+    // There is no await below this point, so concurrent writes to one address cannot interleave.
     const there = this.#versions.filter((version) => version.address === address);
     const request = query.get('request') ?? '';
     const before = there.find((one) => request !== '' && one.request === request);
@@ -226,7 +229,7 @@ export class MockHost implements Host {
     }
   }
 
-  /** Resolves with the next write, and in time for a heartbeat. */
+  /** Resolves at the next write, or when a heartbeat is due. */
   async #change(signal: AbortSignal): Promise<void> {
     await new Promise<void>((done) => {
       const end = (): void => {

@@ -1,15 +1,17 @@
 /**
- * Writes that wait for a daemon: what is sent next, and what an answer means for the rest. Pure.
+ * The ordering and retry rules of the client's outbox, which holds writes until a daemon accepts
+ * them. Pure.
  *
- * They go out one at a time, in the order in which they were made. A write at an address of one
- * host waits for that host, and holds up only what is written there as well.
+ * Writes are sent one at a time, in the order in which they were made. Some addresses can be
+ * written by only one host. Writes to them form a separate queue per host, so an unreachable host
+ * blocks only its own queue.
  *
- * | answer | then |
- * | --- | --- |
- * | done | the next |
- * | an error that passes | the same again, after 250 ms to 2 s |
- * | `UNAUTHORISED`, if it was queued with another token | it is left for another program |
- * | another error | it becomes a dead letter, and the next is sent |
+ * | response                                          | what happens to the write             |
+ * | ------------------------------------------------- | ------------------------------------- |
+ * | success                                           | it is removed                         |
+ * | a transient error                                 | it is retried after 250 ms to 2 s     |
+ * | `UNAUTHORISED`, and another token queued it       | it is left for another program        |
+ * | any other error                                   | it becomes a dead letter              |
  * @module
  */
 import type { BzzzError, ErrorCode, ErrorShape } from '../base/errors.ts';
@@ -17,38 +19,38 @@ import { writerOf } from './places.ts';
 import { isPassing } from './repeating.ts';
 
 export interface QueuedWrite {
-  /** In the order of the writes. */
+  /** Ids sort in the order in which the writes were made. */
   readonly id: string;
   readonly action: 'put' | 'rm';
   readonly address: string;
-  /** 16 bytes in hex, by which it stays one write however often it is sent. */
+  /** The idempotency key: 16 bytes in hex. */
   readonly request: string;
   readonly ifVersion?: number;
-  /** Of the content, in bytes. */
+  /** The size of the content in bytes. */
   readonly size: number;
-  /** ISO 8601. */
+  /** When the write was queued, in ISO 8601. */
   readonly time: string;
-  /** Ids of the hosts that it is meant for. Any of them will do. */
+  /** The ids of the hosts that may receive the write. Any one of them is enough. */
   readonly hosts: readonly string[];
-  /** Ids of the tokens of the program that queued it. Absent if there were none. */
+  /** The token ids of the program that queued the write. Absent if it had none. */
   readonly tokens?: readonly string[];
-  /** Why it is a dead letter; null while it waits. */
+  /** The error that made the write a dead letter, or null while it is pending. */
   readonly refused: ErrorShape | null;
 }
 
-/** A queue whose first write was not taken. Times in ms. */
+/** The back-off state of a queue whose first write failed. Times are in ms. */
 export interface Hold {
   readonly until: number;
   readonly pauseMs: number;
 }
 
-/** By the agent of the host that is waited for; `''` if any will do. */
+/** Keyed by the agent name of the queue's host, or by `''` for writes that any host accepts. */
 export type Holds = ReadonlyMap<string, Hold>;
 
 export type OutboxStep =
   | { readonly do: 'send'; readonly write: QueuedWrite }
   | { readonly do: 'wait'; readonly ms: number }
-  /** Nothing is left. */
+  /** No writes are pending. */
   | { readonly do: 'rest' };
 
 export const OUTBOX_LIMITS = { writes: 10_000, bytes: 64 * 1_048_576 } as const;
@@ -56,12 +58,15 @@ export const OUTBOX_LIMITS = { writes: 10_000, bytes: 64 * 1_048_576 } as const;
 const FIRST_PAUSE_MS = 250;
 const LONGEST_PAUSE_MS = 2_000;
 
-/** Beside those that pass anyway: too few hosts are there. */
+/** Errors that mean too few hosts are online. The outbox treats them as transient too. */
 const TOO_FEW: readonly ErrorCode[] = ['NO_QUORUM', 'NO_LEADER'];
 
 export const queueOf = ({ address }: Pick<QueuedWrite, 'address'>): string => writerOf(address);
 
-/** @param writes oldest first. */
+/**
+ * Decides what to do next.
+ * @param writes oldest first.
+ */
 export function nextStep(writes: Iterable<QueuedWrite>, holds: Holds, now: number): OutboxStep {
   const held = new Set<string>();
   let waitMs = Number.POSITIVE_INFINITY;
@@ -76,17 +81,17 @@ export function nextStep(writes: Iterable<QueuedWrite>, holds: Holds, now: numbe
   return held.size === 0 ? { do: 'rest' } : { do: 'wait', ms: waitMs };
 }
 
-/** Whether a program with these tokens may send a write with a token that did not queue it. */
+/** Whether a program with these tokens could send the write with a token that did not queue it. */
 export const isForeign = (write: QueuedWrite, tokens: readonly string[]): boolean =>
   tokens.some((id) => write.tokens?.includes(id) !== true);
 
-/** What becomes of a write that got an error. */
+/** Decides whether a failed write is retried or becomes a dead letter. */
 export const fateOf = (error: BzzzError): 'again' | 'refused' =>
   isPassing(error) || error.code === 'INTERRUPTED' || TOO_FEW.includes(error.code)
     ? 'again'
     : 'refused';
 
-/** The hold after one more failure. */
+/** Returns the back-off state after one more failure. */
 export function heldOn(hold: Hold | undefined, now: number): Hold {
   const pauseMs = Math.min(LONGEST_PAUSE_MS, (hold?.pauseMs ?? FIRST_PAUSE_MS / 2) * 2);
   return { pauseMs, until: now + pauseMs };

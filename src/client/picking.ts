@@ -1,22 +1,23 @@
 /**
- * Which of several hosts gets the next call. Pure.
+ * Client-side load balancing across daemons. Pure.
  *
- * The next call goes to the host with the lowest (calls in flight + 1) × latency. A host that was
- * slow once would never be asked again and never show that it has recovered, so what is known of
- * its latency fades: half of it every ten seconds.
+ * The next call goes to the host with the lowest (calls in flight + 1) × latency, where latency is
+ * an exponentially weighted moving average. The average decays with a half-life of ten seconds.
+ * Otherwise a host that was slow once would never be tried again and could never show that it has
+ * recovered.
  *
- * After three failures in a row a host rests, from 250 ms up to 5 s. One that rests is asked when
- * no other is left.
+ * After three consecutive failures a host cools down for 250 ms, doubling up to 5 s. A host that is
+ * cooling down is tried only if no other is left.
  * @module
  */
 
-/** What is known of a host. Times in ms. */
+/** The load balancer's view of one host. Times are in ms. */
 export interface HostLoad {
   readonly running: number;
   readonly latencyMs: number;
   /** When `latencyMs` was measured. */
   readonly measuredAt: number;
-  /** In a row. */
+  /** Number of consecutive failures. */
   readonly failures: number;
   readonly restsUntil: number;
 }
@@ -33,19 +34,19 @@ const FAILURES = 3;
 const FIRST_REST_MS = 250;
 const LONGEST_REST_MS = 5_000;
 const HALF_LIFE_MS = 10_000;
-/** Part of a new measurement in the mean. */
+/** The weight of a new sample in the moving average. */
 const WEIGHT = 0.25;
 
 const fadedMs = ({ latencyMs, measuredAt }: HostLoad, now: number): number =>
   latencyMs * 0.5 ** ((now - measuredAt) / HALF_LIFE_MS);
 
-/** The lower, the sooner it is asked. */
+/** The host with the lowest cost is tried first. */
 const costOf = (load: HostLoad, now: number): number =>
   (load.running + 1) * Math.max(1, fadedMs(load, now));
 
 export const isResting = ({ restsUntil }: HostLoad, now: number): boolean => restsUntil > now;
 
-/** The place of the next host in the list; undefined if `mayAsk` refuses all. */
+/** Returns the index of the next host to try, or undefined if none is eligible. */
 export function pickHost(
   loads: readonly HostLoad[],
   now: number,
@@ -63,12 +64,13 @@ export function pickHost(
   return best?.place;
 }
 
-/** A call begins. */
+/** Records the start of a call. */
 export const begun = (load: HostLoad): HostLoad => ({ ...load, running: load.running + 1 });
 
 /**
- * A call ends. `left`: the client gave it up, which says nothing of the host.
- * @param ms how long it took.
+ * Records the end of a call. `cancelled` means that the client aborted it, which says nothing about
+ * the host.
+ * @param ms the call's duration.
  */
 export function finished(
   load: HostLoad,
@@ -83,7 +85,7 @@ export function finished(
     const latencyMs = known * (1 - WEIGHT) + ms * WEIGHT;
     return { ...rest, latencyMs, measuredAt: now, failures: 0, restsUntil: 0 };
   }
-  // A hundred calls that break off together are one failure of the host, not a hundred.
+  // Many concurrent calls that fail together count as one failure of the host.
   if (isResting(load, now)) return rest;
   const failures = load.failures + 1;
   if (failures < FAILURES) return { ...rest, failures };

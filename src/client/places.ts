@@ -1,6 +1,7 @@
 /**
- * What the connector has to know of addresses; the daemon knows the rest, and refuses bad ones.
- * Pure.
+ * The minimum of UCXL address handling that the client needs: normalization, pattern matching and
+ * ownership. An address has the form `ucxl://agent:role@project:task/path`. Full validation is left
+ * to the daemon. Pure.
  * @module
  */
 import { matchesPath } from '../base/glob.ts';
@@ -12,7 +13,7 @@ interface Place {
 }
 
 const FORM = /^ucxl:\/\/([\w-]+):([\w-]+)@([\w-]+):([\w-]+)(?:\/([^?#]*))?$/i;
-/** The beginning of a path that chooses a version. */
+/** Matches a path that begins with a version selector. */
 const TEMPORAL = /^(?:[~^%]|\*[~^%@=])/;
 
 function read(address: string): Place | undefined {
@@ -25,13 +26,16 @@ function read(address: string): Place | undefined {
 const write = ({ names: [agent, role, project, task], path }: Place): string =>
   `ucxl://${agent}:${role}@${project}:${task}${path === '' ? '' : `/${path}`}`;
 
-/** The canonical form of an address that stands for its newest version; undefined for others. */
+/**
+ * Returns the canonical form of an address, or undefined if it is malformed or has a version
+ * selector.
+ */
 export function placeOf(address: string): string | undefined {
   const place = read(address);
   return place === undefined ? undefined : write(place);
 }
 
-/** Whether a pattern, or an address, matches a place. */
+/** Whether a pattern, or a plain address, matches a canonical address. */
 export function covers(pattern: string, place: string): boolean {
   const [wanted, found] = [read(pattern), read(place)];
   if (wanted === undefined || found === undefined) return false;
@@ -39,17 +43,17 @@ export function covers(pattern: string, place: string): boolean {
   return fits && matchesPath(wanted.path, found.path);
 }
 
-/** Also of an address that chooses a version, as answers to writes have it. */
+/** Also accepts an address with a version selector, as returned by a write. */
 const agentAt = (address: string): string => (FORM.exec(address)?.[1] ?? '').toLowerCase();
 
-/** Whether the address is another one on each host. */
+/** Whether the agent is `self`, so that the address differs from host to host. */
 export const isOwn = (address: string): boolean => /^ucxl:\/\/self:/i.test(address);
 
-/** The same address for every host. */
+/** Replaces `self` with a host's agent name. */
 export const ownedBy = (agent: string, address: string): string =>
   address.replace(/^(ucxl:\/\/)self:/i, `$1${agent}:`);
 
-/** The agent of the only host that may write at an address; `''` if all may. */
+/** Returns the agent of the only host that may write to the address, or `''` if any host may. */
 export function writerOf(address: string): string {
   const agent = agentAt(address);
   return agent.startsWith('n-') ? agent : '';

@@ -1,13 +1,15 @@
 /**
- * Whether any daemon answers, for the backend `hybrid`. Pure.
+ * A circuit breaker that tracks whether any daemon is reachable. The client's `hybrid` backend
+ * falls back to local data while the state is `down`. Pure.
  *
- * | state | event | next |
- * | --- | --- | --- |
- * | there | `answered` | there, no failures |
- * | there | `failed`: a call failed at all hosts | one failure more; gone at the third in a row |
- * | there | `refused`: all hosts refused the connection | gone |
- * | gone | `answered`: a probe | there |
- * | gone | others | gone |
+ * | state | event | next state |
+ * | ----- | ------------------------------------------- | ----------------------------------------
+ * |
+ * | up | `responded` | up, with the failure count reset |
+ * | up | `failed`: a call failed on all hosts | down at the third consecutive failure |
+ * | up | `refused`: all hosts refused the connection | down |
+ * | down | `responded`: a probe succeeded | up |
+ * | down | any other | down |
  * @module
  */
 
@@ -21,7 +23,10 @@ export const PRESENT: Presence = { at: 'there', failures: 0 };
 
 const FAILURES = 3;
 
-/** The next state; the same object if nothing changes. @param now in ms. */
+/**
+ * Returns the next state, which is the same object if nothing changes.
+ * @param now in ms.
+ */
 export function presenceStep(state: Presence, event: PresenceEvent, now: number): Presence {
   if (event === 'answered') return state.at === 'there' && state.failures === 0 ? state : PRESENT;
   if (state.at === 'gone') return state;

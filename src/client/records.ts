@@ -1,5 +1,8 @@
 /**
- * Reads, writes and follows versions at addresses, with or without a daemon.
+ * The client's `get`, `put`, `rm` and `watch` for versioned records at UCXL addresses. It provides
+ * read-your-writes and monotonic reads across daemons, by rejecting responses that are older than a
+ * version it has seen. With the `hybrid` backend it works offline: reads come from a cache, and
+ * writes are queued in the outbox.
  * @module
  */
 
@@ -31,7 +34,7 @@ import type {
 } from './types.ts';
 import type { WriteStore } from './write-store.ts';
 
-/** Carries a call out; `instead` serves it while no daemon answers, if it can. */
+/** Runs a call. If no daemon responds, `fallback` may supply the result instead. */
 export type Ask = <T>(call: Call<T>, instead?: () => Promise<T | undefined>) => Promise<T>;
 
 export interface RecordsDeps {
@@ -42,10 +45,10 @@ export interface RecordsDeps {
   readonly store: WriteStore;
   readonly random: (length: number) => Uint8Array;
   readonly timeoutMs: number;
-  /** How long streams go on without a daemon, ms. */
+  /** How long a stream keeps reconnecting while no daemon responds, in ms. */
   readonly patienceMs: number;
   readonly isHybrid: boolean;
-  /** Whether calls are to do without a daemon now. */
+  /** Whether the client is currently working offline. */
   readonly isFallenBack: () => boolean;
 }
 
@@ -54,24 +57,25 @@ type Found = Routes['GET /v1/records/get']['result'];
 type SomeVersion = Pick<Found, 'version'>;
 type Wish = Pick<QueuedWrite, 'action' | 'address' | 'request' | 'ifVersion'>;
 
-/** Of what a daemon has just answered. */
+/** The flags of content that a daemon has just confirmed. */
 const NOW = { stale: false, queued: false } as const;
 const OCTETS = { 'content-type': 'application/octet-stream' };
-/** Contents that are kept for times without a daemon. */
+/** Limits of the offline cache: the number of entries, and the size of each. */
 const KEPT = 1_000;
 const KEPT_BYTES = 65_536;
-/** Large contents take longer: this many bytes get a further millisecond. */
+/** Timeouts grow by 1 ms for this many bytes of content. */
 const BYTES_PER_MS = 1_000;
 
-/** The records of one connector. */
 export class Records {
   readonly #deps: RecordsDeps;
   readonly outbox: Delivery;
   readonly #newest = new Newest();
   readonly #kept = new BoundedMap<string, Content>(KEPT);
-  /** The host that took the last write at an address: others may not have that one yet. */
+  /**
+   * The host that accepted the last write to each address. Other hosts may not have that write yet.
+   */
   readonly #writers = new BoundedMap<string, string>(KEPT);
-  /** The agent of each host, by its id. */
+  /** Each host's agent name, by host id. */
   readonly #agents = new Map<string, string>();
   readonly #watchers = new Set<(event: WatchEvent) => void>();
 
@@ -87,7 +91,8 @@ export class Records {
       hosts: deps.calls.hosts.map(({ id }) => id),
       send: async (write, content, signal) => {
         const call = this.#writing(write, content, { ack: 'one', signal });
-        // The daemon then also applies the limits of the token that queued the write.
+        // With this header, the daemon also enforces the restrictions of the token that queued the
+        // write.
         const queuedBy = isForeign(write, tokens) ? write.tokens?.join() : undefined;
         const added = queuedBy === undefined ? {} : { [QUEUED_BY_HEADER]: queuedBy };
         await deps.calls.run({
@@ -105,7 +110,7 @@ export class Records {
     const place = placeOf(address);
     const queued = place === undefined ? undefined : this.outbox.waitingAt(place);
     const key = place ?? address;
-    // The cached content is older than the queued write, which another program may deliver.
+    // Invalidate the cache now, because another program may deliver the queued write.
     if (queued !== undefined) this.#kept.delete(key);
     const own = queued === undefined ? undefined : await this.#provisional(queued);
     if (own !== undefined) return own;
@@ -128,7 +133,7 @@ export class Records {
     content: Uint8Array,
     options: WriteOptions,
   ): Promise<Written> {
-    // Checked here too: the write may wait in the outbox, or go to an earlier release.
+    // Validate here too, because the write may be queued or may go to an earlier release.
     requireExactAddress(given);
     const { optimistic = false, ifVersion, request = toHex(this.#deps.random(16)) } = options;
     const address = await this.#bound(given, options);
@@ -149,7 +154,7 @@ export class Records {
   }
 
   async *watch(given: string, options: WatchOptions): AsyncGenerator<WatchEvent, void, undefined> {
-    // While no daemon answers, the one that comes knows whom `self` means.
+    // If no daemon responds, leave `self` for whichever daemon responds later to expand.
     const pattern = await this.#bound(given, options).catch(() => given);
     const { after, signal, patienceMs = this.#deps.patienceMs } = options;
     const ended = new AbortController();
@@ -206,11 +211,14 @@ export class Records {
     };
   }
 
-  /** What a host answers about an address, unless it is behind what this program has seen. */
+  /**
+   * Reads a host's response for an address, and rejects it if it is older than a version this
+   * program has seen.
+   */
   async #found<T extends SomeVersion>(answer: HostAnswer, host: Host, address: string): Promise<T> {
     const found = (await readDocument(answer).catch((error: unknown) => {
       const failure = toBzzzError(error);
-      // A host that lacks a version which this program has seen, is behind the others.
+      // NOT_FOUND or GONE can also come from a host that is lagging.
       const version = failure.code === 'NOT_FOUND' ? 0 : goneVersion(failure);
       if (version !== null && this.#isOld({ version }, address)) throw behind(host, address);
       this.#noteGone(address, failure);
@@ -221,7 +229,7 @@ export class Records {
     return found;
   }
 
-  /** GONE reports a version without content. Nothing older may be returned after it. */
+  /** GONE reports a tombstone version. No older version may be returned after it. */
   #noteGone(address: string, error: BzzzError): void {
     if (error.code !== 'GONE') return;
     this.#newest.note(address, goneVersion(error));
@@ -232,13 +240,13 @@ export class Records {
     return (version ?? 0) < this.#newest.at(address);
   }
 
-  /** For times without a daemon. */
+  /** Caches content for offline reads. */
   #keep(place: string, content: Content): void {
     const isSmall = content.bytes.length <= KEPT_BYTES;
     if (this.#deps.isHybrid && isSmall) this.#kept.set(place, { ...content, stale: true });
   }
 
-  /** What is too large for a JSON document comes in two steps. */
+  /** Reads content that is too large for a JSON response in two steps: metadata, then bytes. */
   async #large(address: string, options: CallOptions): Promise<Content> {
     const { signal, timeoutMs = this.#deps.timeoutMs } = options;
     const get = { kind: 'read', method: 'GET', signal } as const;
@@ -264,7 +272,7 @@ export class Records {
     const { action, address, request, ifVersion } = wish;
     const { signal, ack, timeoutMs = this.#deps.timeoutMs } = options;
     const place = placeOf(address) ?? address;
-    // Another host gets the write before this one first, if it can.
+    // `seen` lets a host that lacks the previous write fetch it first, if it can.
     const seen = this.#newest.at(address) || undefined;
     const query: QueryValues = { address, request, ifVersion, seen, ack };
     const writer = writerOf(address);
@@ -284,7 +292,7 @@ export class Records {
           throw this.#otherWriter(toBzzzError(error), writer, host);
         })) as Put;
         this.#writers.set(place, host.id);
-        // The answer names the version by its content, which is no place.
+        // Use the requested address, because the one in the response has a version selector.
         this.#newest.note(address, done.version);
         const pin = done.pin ?? null;
         if (isPut) this.#keep(place, contentOf({ ...done, address, pin, ...NOW }, content));
@@ -295,7 +303,10 @@ export class Records {
     };
   }
 
-  /** A refusal because only another host may write there says which one this is. */
+  /**
+   * If a host rejects a write that only another host may make, learns the host's agent name from
+   * the error and returns a retryable error instead.
+   */
   #otherWriter(error: BzzzError, writer: string, { id, name }: Host): BzzzError {
     const { own } = error.details;
     if (writer === '' || typeof own !== 'string' || own === writer) return error;
@@ -307,8 +318,9 @@ export class Records {
   }
 
   /**
-   * Replaces `self`, which is another name on each host. Pages that came over plain HTTP cannot:
-   * they reach one host, and their outbox ends with them.
+   * Replaces `self` with the agent name of a host. Pages served over plain HTTP have no Web Crypto
+   * and keep `self`. That is safe because they reach only one host and their outbox is not
+   * persistent.
    */
   async #bound(address: string, { signal, timeoutMs }: CallOptions): Promise<string> {
     if (!isOwn(address) || globalThis.crypto?.subtle === undefined) return address;
@@ -330,7 +342,10 @@ export class Records {
     return ownedBy(asked.agent, address);
   }
 
-  /** Waits until earlier writes at that address have left the outbox. */
+  /**
+   * Waits until earlier writes to the address have left the outbox.
+   * @returns false if they have not.
+   */
   async #isNext(address: string, options: CallOptions): Promise<boolean> {
     const place = placeOf(address);
     if (place === undefined || this.outbox.waitingAt(place) === undefined) return true;
@@ -383,7 +398,7 @@ const contentOf = (
   text: () => new TextDecoder().decode(bytes),
 });
 
-/** The version that a GONE error reports; null for other errors, and if it names none. */
+/** Returns the version in a GONE error, or null for any other error or if there is none. */
 const goneVersion = ({ code, details }: BzzzError): number | null =>
   code === 'GONE' && typeof details.version === 'number' ? details.version : null;
 

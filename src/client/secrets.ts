@@ -1,7 +1,8 @@
 /**
- * Keeps secrets in request bodies away from daemons that they are not meant for. A compromised
- * daemon can lie about its peer id, and has seen a secret even if it refuses the request. So there
- * is no load balancing, failover or discovery for these requests: the caller must name one daemon.
+ * Prevents secrets in request bodies from reaching the wrong daemon. A compromised daemon can lie
+ * about its peer id, and it has seen the secret even if it rejects the request. Requests with
+ * secrets therefore get no load balancing, failover or discovery: the caller must configure exactly
+ * one daemon.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
@@ -10,9 +11,9 @@ import { BzzzError } from '../base/errors.ts';
 const SECRET_FIELDS = ['share', 'keyPackage', 'passphrase', 'invitation', 'token', 'receipt'];
 
 /**
- * @param body of the request, before it is serialized.
- * @param daemons how many different daemons could receive the request.
- * @throws BAD_REQUEST if the body contains a secret and there is more than one.
+ * @param body the request body, before it is serialized.
+ * @param daemons the number of distinct daemons that could receive the request.
+ * @throws BAD_REQUEST if the body contains a secret and there is more than one daemon.
  */
 export function checkRecipient(body: unknown, daemons: number): void {
   const fields = (body ?? {}) as Readonly<Record<string, unknown>>;

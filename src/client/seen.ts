@@ -1,5 +1,6 @@
 /**
- * What the program has seen at addresses, so that no host takes it back to something older. Pure.
+ * Tracks the record versions that the client has seen, so that reads are monotonic and watch events
+ * are not repeated after a failover to another daemon. Pure.
  * @module
  */
 import { BoundedMap } from '../base/bounded-map.ts';
@@ -15,11 +16,11 @@ export interface SeenVersion {
   readonly kind: 'put' | 'rm' | 'conflict';
 }
 
-/** The newest version of each address, as far as this program knows. */
+/** The highest version that this program has seen at each address. */
 export class Newest {
   readonly #versions = new BoundedMap<string, number>(PLACES);
 
-  /** 0 if nothing is known. */
+  /** Returns 0 if no version has been seen. */
   at(address: string): number {
     return this.#versions.get(placeOf(address) ?? '') ?? 0;
   }
@@ -31,16 +32,16 @@ export class Newest {
   }
 }
 
-/** What one stream has told, so that another host does not tell it again. */
+/** Deduplicates the events of one watch stream across hosts. */
 export class Told {
   readonly #newest = new BoundedMap<string, number>(PLACES);
   readonly #versions = new BoundedMap<string, true>(VERSIONS);
 
-  /** Whether a version is news, which it is once. */
+  /** Returns true the first time that a version is seen, unless it is already superseded. */
   isNews({ address, version, pin, kind }: SeenVersion): boolean {
     const id = `${address} ${version} ${pin}`;
     const newest = this.#newest.get(address) ?? 0;
-    // What another host has had to skip is overtaken. Who stands beside it, is not.
+    // Drop versions older than the newest one, except conflicts, which are siblings of it.
     if (this.#versions.get(id) === true || (kind !== 'conflict' && version < newest)) return false;
     this.#versions.set(id, true);
     this.#newest.set(address, Math.max(newest, version));

@@ -1,9 +1,12 @@
 /**
- * Signals that end what runs. `AbortSignal.any` is missing in older browsers.
+ * Listens to several abort signals at once. Older browsers lack `AbortSignal.any`.
  * @module
  */
 
-/** Calls `act` when one of the signals aborts, at once if one has. @returns what ends that. */
+/**
+ * Calls `callback` when one of the signals aborts, or immediately if one already has.
+ * @returns a function that removes the listeners.
+ */
 export function onAbort(
   act: () => void,
   ...signals: readonly (AbortSignal | undefined)[]

@@ -1,6 +1,6 @@
 /**
- * Asks for signatures. While no daemon answers, one that this program got before is given again;
- * none is ever made up.
+ * The client's `sign` call. The `hybrid` backend caches signatures, and returns a cached one for
+ * the same key and message while no daemon responds. It never falls back to a mock signature.
  * @module
  */
 import { BoundedMap } from '../base/bounded-map.ts';
@@ -10,9 +10,12 @@ import type { Ask } from './records.ts';
 import type { Signature, SignOptions } from './types.ts';
 
 const EARLIER = 10_000;
-/** Operators may take a day to answer. Unless it is told so, the daemon ends a request sooner. */
+/**
+ * The client's default timeout, because operators can take a day to approve a request. The daemon
+ * times out sooner unless the request says otherwise.
+ */
 const LONGEST_MS = 24 * 3_600_000;
-/** The daemon reports by itself that the time is over. */
+/** Extra time, so that the daemon reports the timeout before the client does. */
 const GRACE_MS = 2_000;
 
 const base64 = (bytes: Uint8Array): string => {
@@ -21,7 +24,6 @@ const base64 = (bytes: Uint8Array): string => {
   return btoa(text);
 };
 
-/** The signatures of one connector. */
 export class Signatures {
   readonly #ask: Ask;
   readonly #earlier = new BoundedMap<string, Signature>(EARLIER);
@@ -43,7 +45,9 @@ export class Signatures {
   }
 }
 
-/** Undefined where the browser has no hash: on pages that came over plain HTTP. */
+/**
+ * Returns the cache key, or undefined on pages served over plain HTTP, which have no Web Crypto.
+ */
 async function idOf(key: string, message: Uint8Array): Promise<string | undefined> {
   const hash = await globalThis.crypto?.subtle?.digest('SHA-256', new Uint8Array(message));
   return hash && `${key} ${base64(new Uint8Array(hash))}`;
@@ -56,7 +60,7 @@ function signing(key: string, message: Uint8Array, options: SignOptions): Call<S
   const query = isLent ? { timeoutMs } : { key, timeoutMs, ...(fresh ? { fresh } : {}) };
   const type = `application/${isLent ? 'json' : 'octet-stream'}`;
   return {
-    // Two requests for a fresh signature are two signatures.
+    // Retrying a request for a fresh signature would create a second signature.
     kind: fresh ? 'other' : 'sign',
     method: 'POST',
     isLong: true,

@@ -1,6 +1,6 @@
 /**
- * How the connector stands with its daemons: whether any answers, and the documented figures of
- * backends. While none does, `hybrid` looks for one every 2 s.
+ * The client's connection status: whether any daemon is reachable, and the health and metrics that
+ * the client reports. While no daemon is reachable, the `hybrid` backend probes for one every 2 s.
  * @module
  */
 import { BackendMeter, type ServingBackend } from '../base/backend-meter.ts';
@@ -12,15 +12,14 @@ import type { Health, Metrics } from './types.ts';
 
 export interface StandingDeps {
   readonly clock: Clock;
-  /** Whether a daemon answers. Never rejects. */
+  /** Returns whether any daemon responds. Never rejects. */
   readonly probe: () => Promise<boolean>;
-  /** Called when daemons answer again, and at the first answer. */
+  /** Called at the first response, and whenever daemons become reachable again. */
   readonly onBack: () => void;
 }
 
 const PROBE_MS = 2_000;
 
-/** One connector's view. */
 export class Standing {
   readonly #backend: Backend;
   readonly #deps: StandingDeps;
@@ -43,12 +42,15 @@ export class Standing {
     this.#meter = new BackendMeter('connector', counts);
   }
 
-  /** Whether calls are to do without a daemon. */
+  /** Whether calls should skip the daemons and use the fallback. */
   get isFallenBack(): boolean {
     return this.#backend === 'hybrid' && this.#presence.at === 'gone';
   }
 
-  /** Takes in what a call showed. @returns false if further rounds over the hosts are pointless. */
+  /**
+   * Records whether a call reached any daemon.
+   * @returns false if further rounds over the hosts are pointless.
+   */
   notice(event: PresenceEvent): boolean {
     const before = this.#presence;
     this.#presence = presenceStep(before, event, this.#deps.clock.now());
@@ -69,7 +71,10 @@ export class Standing {
     return !this.isFallenBack;
   }
 
-  /** Counts a call. @param by what served it. */
+  /**
+   * Records a call in the metrics.
+   * @param by the backend that served it.
+   */
   count(by: ServingBackend, ms: number, ok: boolean): void {
     this.#meter.add(by, ms, ok);
     if (!ok) this.#errors++;
@@ -82,7 +87,7 @@ export class Standing {
     return this.#meter.metrics();
   }
 
-  /** @param busy the message of a host that is running but busy. */
+  /** @param busy the error message of a host that is running but busy. */
   health(loads: readonly HostLoad[], busy?: string): Health {
     const now = this.#deps.clock.now();
     const away = loads.filter((load) => load.failures > 0 || isResting(load, now)).length;

@@ -1,6 +1,6 @@
 /**
- * Follows a stream of server-sent events, at another host when one ends. Each host numbers its
- * events by itself, so the place in the stream is kept for each of them.
+ * Consumes a stream of server-sent events, and reconnects, possibly to another host, when it
+ * breaks. Each host numbers its events independently, so the `Last-Event-ID` is tracked per host.
  * @module
  */
 import { BzzzError, toBzzzError } from '../base/errors.ts';
@@ -14,16 +14,16 @@ import { isPassing } from './repeating.ts';
 import { onAbort } from './signals.ts';
 
 export interface StreamOptions {
-  /** With its query. */
+  /** Includes the query string. */
   readonly path: string;
-  /** Where to begin: the id of an event. */
+  /** The id of the event to resume after. */
   readonly after?: string | undefined;
-  /** Whether `after` means something to other hosts than the one it came from. */
+  /** Whether `after` is also valid on hosts other than the one that issued it. */
   readonly isPortable: boolean;
-  /** Whether the stream goes on after its end. */
+  /** Whether to reconnect when the daemon ends the stream. */
   readonly isEndless: boolean;
   readonly signal?: AbortSignal | undefined;
-  /** How long no host may answer before the stream ends with an error, ms. */
+  /** How long to keep reconnecting while no host responds, in ms. */
   readonly patienceMs: number;
 }
 
@@ -40,18 +40,18 @@ interface Opened {
 }
 
 const OPEN_MS = 5_000;
-/** Heartbeats come every 15 s. */
+/** Idle timeout. The daemon sends a heartbeat every 15 s. */
 const SILENCE_MS = 40_000;
 const PAUSE_MS = 250;
 
-/** One stream, read once. */
+/** Supports a single consumer. */
 export class Stream {
   readonly #options: StreamOptions;
   readonly #calls: Calls;
   readonly #clock: Clock;
-  /** The last id of each host. */
+  /** The last event id from each host. */
   readonly #ids = new Map<string, string>();
-  /** Before the first event it is where the caller wants to begin. */
+  /** False until the first connection, which starts at `after`. */
   #isBegun = false;
 
   constructor(options: StreamOptions, calls: Calls, clock: Clock) {
@@ -61,8 +61,8 @@ export class Stream {
   }
 
   /**
-   * Ends with the connector.
-   * @throws the error of a host that refuses; that of the last one after `patienceMs`.
+   * Yields events until the client is closed.
+   * @throws a host's permanent error, or the last transient error after `reconnectMs`.
    */
   async *events(): AsyncGenerator<StreamEvent, void, undefined> {
     const { after, isEndless, isPortable, patienceMs, signal } = this.#options;
@@ -88,13 +88,13 @@ export class Stream {
   }
 
   /**
-   * Learns where the streams of the other hosts end now. If one of them takes over, it goes on from
-   * there, and does not begin with the newest of everything.
+   * Records the current position of the other hosts' streams. After a failover the stream resumes
+   * from there, so it does not miss the events in between.
    */
   #markOthers(current: Host): void {
     for (const [place, { id }] of this.#calls.hosts.entries()) {
       if (id === current.id || this.#ids.has(id)) continue;
-      // A host that does not answer now begins with the newest later.
+      // If the host does not respond now, its stream will start at the time of the failover.
       void this.#mark(place).catch(() => undefined);
     }
   }
@@ -129,7 +129,7 @@ export class Stream {
     return this.#ids.get(host.id) ?? (isPortable || !this.#isBegun ? after : undefined);
   }
 
-  /** @param isMark whether to stop at the first id. */
+  /** @param positionOnly stop at the first id, without yielding events. */
   async *#read({ host, answer, close }: Opened, isMark = false): AsyncGenerator<StreamEvent> {
     const { signal } = this.#options;
     const parser = new SseParser();
@@ -148,7 +148,7 @@ export class Stream {
         if (isMark && parser.id !== undefined) return;
       }
     } catch (thrown) {
-      // A stream that breaks off goes on elsewhere. What the daemon sent must be readable, though.
+      // A broken connection leads to a reconnect, but malformed data from the daemon is an error.
       if (thrown instanceof SyntaxError || thrown instanceof RangeError) throw thrown;
     } finally {
       timer();

@@ -1,5 +1,5 @@
 /**
- * What programs give to the connector and get from it.
+ * The public types of the client library.
  * @module
  */
 import type { Backend } from '../base/backend-names.ts';
@@ -11,28 +11,31 @@ import type { NodeRoutes } from './routes/node.ts';
 import type { RecordsRoutes } from './routes/records.ts';
 import type { SessionsRoutes } from './routes/sessions.ts';
 
-/** Every route of the control API that answers in JSON, by `METHOD /path`. */
+/** All JSON routes of the daemon's API, keyed by `METHOD /path`. */
 export type Routes = ClusterRoutes & KeysRoutes & NodeRoutes & RecordsRoutes & SessionsRoutes;
 
 export interface ConnectorOptions {
   /** @default hybrid */
   readonly backend?: Backend | undefined;
-  /** For one read or write with its repeats, ms. @default 5000 */
+  /** Timeout of one read or write including its retries, in ms. @default 5000 */
   readonly timeoutMs?: number | undefined;
-  /** Further rounds over all hosts when none answers. @default 3 */
+  /** Number of additional rounds over all hosts if no host responds. @default 3 */
   readonly retryAttempts?: number | undefined;
 }
 
 export interface CallOptions {
-  /** Ends the call with INTERRUPTED. */
+  /** Aborts the call with INTERRUPTED. */
   readonly signal?: AbortSignal | undefined;
   readonly timeoutMs?: number | undefined;
 }
 
 export interface SignOptions extends CallOptions {
-  /** Signs again although there is a signature. */
+  /** Create a new signature even if one already exists for this message. */
   readonly fresh?: boolean;
-  /** A delegate's share. The connector must have no endpoint or token but the delegate's. */
+  /**
+   * A delegate's key share. The client must be configured with only the delegate's endpoint and
+   * token.
+   */
   readonly share?: string;
   /** A note for operators and policy programs: one line of at most 256 bytes. It is not signed. */
   readonly meta?: string | undefined;
@@ -41,16 +44,21 @@ export interface SignOptions extends CallOptions {
 export type Signature = Routes['POST /v1/sign']['result'];
 
 export interface WriteOptions extends CallOptions {
-  /** Returns when the write is safe on this host, and delivers it later. */
+  /** Return as soon as the write is durable in the outbox, and deliver it in the background. */
   readonly optimistic?: boolean;
   readonly ack?: 'local' | 'one' | 'quorum';
-  /** The version that must be the newest; 0: none. */
+  /**
+   * Compare-and-swap: write only if this is the newest version. 0 means that no version may exist.
+   */
   readonly ifVersion?: number;
-  /** 16 bytes in hex. The same again, from any program, is the same write. @default random */
+  /**
+   * The idempotency key: 16 bytes in hex. Writes with the same key count as one, even from
+   * different programs. @default random
+   */
   readonly request?: string;
 }
 
-/** A write that a daemon has taken, or one that waits in the outbox. */
+/** A write that a daemon has accepted, or one that is queued in the outbox. */
 export type Written =
   | ({ readonly queued: false } & Omit<Routes['POST /v1/records/put']['result'], 'pin'> & {
         readonly pin: string | null;
@@ -59,28 +67,31 @@ export type Written =
 
 export interface Content {
   readonly address: string;
-  /** Null for a value that waits in the outbox, and for what has no versions. */
+  /** Null for a value that is queued in the outbox, and for unversioned records. */
   readonly version: number | null;
   readonly pin: string | null;
-  /** Whether there may be something newer. */
+  /** Whether a newer version may exist. */
   readonly stale: boolean;
-  /** Whether it waits in the outbox. */
+  /** Whether the value is still queued in the outbox. */
   readonly queued: boolean;
   readonly bytes: Uint8Array;
-  /** The bytes as UTF-8. */
+  /** Decodes the bytes as UTF-8. */
   readonly text: () => string;
 }
 
 export interface WatchOptions {
-  /** The cursor of an event: goes on behind it. @default what is new from now on */
+  /** Resume after the event with this cursor. @default only new events */
   readonly after?: string | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** How long to go on without a daemon, ms. @default 30,000; for ever if `hybrid` */
+  /**
+   * How long to keep reconnecting while no daemon responds, in ms. @default 30,000, or unlimited
+   * with `hybrid`
+   */
   readonly patienceMs?: number | undefined;
 }
 
 export type WatchEvent =
-  /** A new version. `conflict`: it and another one stand side by side. */
+  /** A new version. `conflict` means that it is concurrent with another version. */
   | {
       readonly kind: 'put' | 'rm' | 'conflict';
       readonly address: string;
@@ -88,9 +99,9 @@ export type WatchEvent =
       readonly pin: string | null;
       readonly cursor: string;
     }
-  /** An optimistic write of this program; its version follows when a daemon has taken it. */
+  /** This program has queued a write. A version event follows when a daemon accepts it. */
   | { readonly kind: 'queued'; readonly address: string; readonly id: string }
-  /** It was refused, and its value is withdrawn. */
+  /** A daemon rejected the queued write, so its value no longer applies. */
   | {
       readonly kind: 'rollback';
       readonly address: string;
@@ -107,11 +118,11 @@ export interface EventOptions extends WatchOptions {
   readonly role?: string;
 }
 
-/** An event of a daemon. `lagged`: some before it were lost. */
+/** An event from a daemon. The event `lagged` means that earlier events were lost. */
 export interface NodeEvent {
   readonly event: string;
   readonly data: unknown;
-  /** For `after`, at the same host. */
+  /** Pass this as `after` to resume on the same host. */
   readonly id: string | undefined;
 }
 
@@ -120,38 +131,40 @@ export type Metrics = Routes['GET /v1/metrics']['result'][number];
 
 type Loose<Q> = { readonly [K in keyof Q]?: string | number | boolean | undefined };
 
-/** What a route takes: values for its path and query, and a JSON body. */
+/** A route's input: path parameters, query parameters and a JSON body. */
 export type RouteInput<R extends keyof Routes> = CallOptions & {
   readonly [K in Exclude<keyof Routes[R], 'result' | 'query'>]: Routes[R][K];
 } & (Routes[R] extends { query: infer Q } ? { readonly query?: Loose<Q> } : unknown);
 
 export interface Connector {
-  /** A threshold signature. Text is signed as UTF-8. */
+  /** Requests a threshold signature. A string is signed as UTF-8. */
   sign(key: string, message: Uint8Array | string, options?: SignOptions): Promise<Signature>;
-  /** The content at an address, never older than what this program has seen there. */
+  /**
+   * Reads the content at an address. It is never older than a version that this program has seen.
+   */
   get(address: string, options?: CallOptions): Promise<Content>;
   put(address: string, content: Uint8Array | string, options?: WriteOptions): Promise<Written>;
-  /** Makes a version without content. */
+  /** Deletes a record by writing a version without content (a tombstone). */
   rm(address: string, options?: WriteOptions): Promise<Written>;
-  /** New versions of all addresses that match a pattern. */
+  /** Streams the new versions of all addresses that match a pattern. */
   watch(pattern: string, options?: WatchOptions): AsyncGenerator<WatchEvent, void, undefined>;
-  /** What happens at a daemon. */
+  /** Streams a daemon's events. */
   events(options?: EventOptions): AsyncGenerator<NodeEvent, void, undefined>;
-  /** Any other route that answers in JSON. */
+  /** Calls any JSON route. */
   call<R extends keyof Routes>(route: R, input?: RouteInput<R>): Promise<Routes[R]['result']>;
-  /** What the outbox holds, oldest first: writes that wait, and dead letters (`refused`). */
+  /** Lists the outbox, oldest first: pending writes, and dead letters, which have `refused` set. */
   pending(): Promise<readonly QueuedWrite[]>;
-  /** Sends a dead letter again. */
+  /** Requeues a dead letter. */
   retry(id: string): Promise<void>;
-  /** Takes a write out of the outbox. */
+  /** Removes a write from the outbox. */
   drop(id: string): Promise<void>;
   /**
-   * Resolves when nothing waits in the outbox; with false if the signal aborted before.
-   * @throws DISK_FAILED if writes wait in an outbox that cannot be changed.
+   * Resolves to true when the outbox has no pending writes, or to false if the signal aborts first.
+   * @throws DISK_FAILED if writes are pending in an outbox that cannot be modified.
    */
   settled(signal?: AbortSignal): Promise<boolean>;
   health(): Health;
   metrics(): Metrics;
-  /** Ends all that runs. What waits in the outbox stays for the next program. */
+  /** Aborts all running calls. Pending writes stay in the outbox for the next program. */
   close(): Promise<void>;
 }

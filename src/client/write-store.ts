@@ -1,31 +1,32 @@
 /**
- * Where queued writes are kept, and a store in memory.
+ * The storage interface of the client's outbox, which holds queued writes, and an in-memory
+ * implementation.
  * @module
  */
 import type { ErrorShape } from '../base/errors.ts';
 import type { QueuedWrite } from './outbox.ts';
 
-/** Several programs may have the same store open. */
+/** Several programs may have the same store open at once. */
 export interface WriteStore {
-  /** Oldest first. */
+  /** Lists the writes, oldest first. */
   list(): Promise<readonly QueuedWrite[]>;
-  /** Undefined if another program has removed it. */
+  /** Returns undefined if another program has removed the write. */
   content(id: string): Promise<Uint8Array | undefined>;
-  /** Resolves when it is safe. */
+  /** Resolves when the write is durable. */
   add(write: QueuedWrite, content: Uint8Array): Promise<void>;
-  /** Makes a dead letter of it, or with null a write that waits again. */
+  /** Marks a write as a dead letter, or as pending again if `refused` is null. */
   mark(id: string, refused: ErrorShape | null): Promise<void>;
-  /** Nothing happens if it is gone. */
+  /** Does nothing if the write does not exist. */
   remove(id: string): Promise<void>;
   /**
-   * Runs `work` while no other program does so. If two do all the same, nothing is written twice:
-   * each write has its `request`.
-   * @returns false if another program is at it.
+   * Runs `work` under a lock that is shared between programs. If the lock fails to exclude another
+   * program, each write's idempotency key still prevents duplicates.
+   * @returns false if another program holds the lock.
    */
   exclusively(work: () => Promise<void>): Promise<boolean>;
 }
 
-/** Lasts as long as the program. */
+/** Creates a store that lasts only as long as the process. */
 export function memoryWrites(): WriteStore {
   const writes = new Map<string, { readonly write: QueuedWrite; readonly content: Uint8Array }>();
   return {

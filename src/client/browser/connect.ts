@@ -1,5 +1,6 @@
 /**
- * The connector for browsers: to the page's own origin, with an outbox in IndexedDB.
+ * The client library's entry point for browsers. It connects to the page's own origin and keeps
+ * queued writes in IndexedDB.
  * @module
  */
 import { bearerOf, parseToken } from '../../base/token-text.ts';
@@ -15,11 +16,11 @@ import { WriteDatabase } from './write-database.ts';
 export type * from '../types.ts';
 
 export interface ConnectOptions extends ConnectorOptions {
-  /** From `bzzz token create` on the host that serves the page; one at most. */
+  /** At most one token, created with `bzzz token create` on the host that serves the page. */
   readonly tokens?: readonly string[] | undefined;
 }
 
-/** Loaded when it is asked for, because few pages need it. */
+/** The mock is loaded lazily, because few pages need it. */
 function mockHost(): Host {
   const made = import('../mock.ts').then(({ MockHost }) => new MockHost(idleClock));
   return {
@@ -30,12 +31,15 @@ function mockHost(): Host {
   };
 }
 
-/** Makes a connector. @throws BAD_REQUEST for what is no token. */
+/**
+ * Creates a client.
+ * @throws BAD_REQUEST if the token is malformed.
+ */
 export function connect(options: ConnectOptions = {}): Connector {
   const [token] = options.tokens ?? [];
   const bearer = token === undefined ? undefined : bearerOf(parseToken(token));
   const isMock = options.backend === 'mock';
-  // A page that came over plain HTTP has neither a database with locks nor Web Crypto.
+  // A page served over plain HTTP has neither Web Locks nor Web Crypto.
   const isSafe = world.isSecureContext && !isMock;
   return new PlatformConnector(options, {
     clock: hostClock,

@@ -1,6 +1,7 @@
 /**
- * The daemon that served the page, or the program that stands before one. Browsers cannot compare a
- * pin, so a page reaches no other.
+ * The browser transport. It uses `fetch` to reach the daemon that served the page, or a reverse
+ * proxy in front of it. Browsers cannot pin a TLS key, so a page cannot connect to any other
+ * daemon.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -8,14 +9,13 @@ import { idOfBearer } from '../../base/token-text.ts';
 import type { Host, HostAnswer, HostRequest } from '../host.ts';
 import { world } from './world.ts';
 
-/** One daemon. */
 export class FetchHost implements Host {
   readonly id: string;
   readonly name: string;
   readonly tokens: readonly string[];
   readonly #bearer: string | undefined;
 
-  /** @param origin of the page. */
+  /** @param origin the page's origin. */
   constructor(origin: string, bearer: string | undefined) {
     this.id = origin;
     this.name = origin;
@@ -43,7 +43,7 @@ export class FetchHost implements Host {
   }
 
   close(): void {
-    // The browser keeps the connections.
+    // The browser manages the connections.
   }
 
   async *#read({ body }: Response): AsyncGenerator<Uint8Array> {
@@ -57,12 +57,15 @@ export class FetchHost implements Host {
     } catch (thrown) {
       throw this.#cut(thrown);
     } finally {
-      // The stream may have ended, or broken off: then there is nothing to give up.
+      // Cancelling fails if the stream has already ended or broken, which is harmless.
       await reader?.cancel().catch(() => undefined);
     }
   }
 
-  /** A browser does not say whether something was sent, unless it is offline. */
+  /**
+   * A browser does not report whether a request was sent, so assume that it was unless the browser
+   * is offline.
+   */
   #cut(cause: unknown): BzzzError {
     return new BzzzError('DAEMON_UNREACHABLE', `${this.name} does not answer`, {
       why: cause instanceof Error ? cause.message : 'the connection ended',

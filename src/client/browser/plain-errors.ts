@@ -1,13 +1,13 @@
 /**
- * Stands for `base/errors.ts` in the bundle for browsers, without the catalogue: its texts are as
- * large as half of the connector, and daemons send theirs along.
+ * Replaces `base/errors.ts` in the browser bundle. It omits the error catalogue, whose texts would
+ * add half as much again to the bundle. Daemons include those texts in their responses anyway.
  * @module
  */
 import type * as full from '../../base/errors.ts';
 
 type Options = ConstructorParameters<typeof full.BzzzError>[2];
 
-/** As the full one, but for what the catalogue adds. */
+/** Like the full `BzzzError`, but without the fields and defaults that come from the catalogue. */
 export class BzzzError extends Error {
   override readonly name = 'BzzzError';
   readonly code: full.ErrorCode;

@@ -1,6 +1,6 @@
 /**
- * What the connector uses of a browser. The project's other code runs in Node, and must not see the
- * names of browsers.
+ * Minimal types for the browser APIs that the client uses. They are declared here because the rest
+ * of the project runs in Node and must not see the DOM's global types.
  * @module
  */
 
@@ -26,7 +26,7 @@ interface Transaction {
 }
 
 export interface Database {
-  /** The browser closed it: somebody cleared what the page had stored. */
+  /** Called when the browser closes the database because the site's data was cleared. */
   onclose: (() => void) | null;
   createObjectStore(name: string): unknown;
   transaction(
@@ -54,5 +54,4 @@ export interface BrowserWorld {
   };
 }
 
-/** The browser that runs this. */
 export const world = globalThis as unknown as BrowserWorld;

@@ -1,6 +1,6 @@
 /**
- * Keeps queued writes in IndexedDB, which all tabs of the page share. A Web Lock has one of them
- * deliver.
+ * The outbox's storage in browsers. It keeps queued writes in IndexedDB, which all tabs of the
+ * origin share. A Web Lock ensures that only one tab delivers them.
  * @module
  */
 import { BzzzError, type ErrorShape } from '../../base/errors.ts';
@@ -9,11 +9,11 @@ import type { WriteStore } from '../write-store.ts';
 import type { BrowserWorld, Database, DatabaseStore } from './world.ts';
 
 const NAME = 'bzzz-outbox';
-/** Headers, and contents under the same ids: a list of the writes need not read the latter. */
+/** Two object stores with the same keys, so that listing the writes does not read their content. */
 const WRITES = 'writes';
 const CONTENTS = 'contents';
 
-/** @param world the browser's own, except in tests. */
+/** @param browser the browser's globals, which tests replace. */
 export class WriteDatabase implements WriteStore {
   readonly #world: Pick<BrowserWorld, 'indexedDB' | 'navigator'>;
   #database: Promise<Database> | undefined;
@@ -79,7 +79,7 @@ export class WriteDatabase implements WriteStore {
     return this.#database;
   }
 
-  /** Resolves when the transaction is on the disk. */
+  /** Runs a transaction, and resolves when it is durable. */
   async #do<T>(
     mode: 'readonly' | 'readwrite',
     work: (writes: DatabaseStore, contents: DatabaseStore) => { readonly result: unknown },

@@ -1,15 +1,17 @@
 /**
- * Tells a busy daemon from an absent one after a request on its Unix socket has failed. The command
- * line, `bzzz ui` and the client library all use this.
+ * Distinguishes a busy daemon from an absent one after a request on its Unix socket has failed. The
+ * CLI, `bzzz ui` and the client library all use this.
  *
- * A daemon that can answer reports its limits itself, with BUSY. These are the cases where it cannot:
+ * A daemon that can still respond reports overload itself, with BUSY. These are the cases in which
+ * it cannot:
  *
- * | the daemon | what a client sees |
- * | --- | --- |
- * | is stalled or stopped, and its listen backlog is full | `connect` fails with EAGAIN |
- * | has no file descriptors left (libuv accepts the connection and closes it) | ECONNRESET or EPIPE |
- * | is of an earlier release and at its connection limit | the same |
- * | has locked its store, and does not listen yet | ENOENT, or ECONNREFUSED from a stale socket |
+ * | the daemon                                               | what the client sees        |
+ * | -------------------------------------------------------- | --------------------------- |
+ * | is stalled or stopped, and its listen backlog is full    | EAGAIN from `connect`       |
+ * | is out of file descriptors (libuv accepts, then closes)  | ECONNRESET or EPIPE         |
+ * | is an earlier release and at its connection limit        | ECONNRESET or EPIPE         |
+ * | has locked its database but is not listening yet         | ENOENT, or ECONNREFUSED     |
+ * |                                                          | from a stale socket         |
  * @module
  */
 import { readdir, readFile, readlink, stat } from 'node:fs/promises';
@@ -18,30 +20,33 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 
-/** A process that is exiting may close a connection just before it closes its listening socket. */
+/**
+ * Delay before probing, because an exiting process may close a connection just before its listening
+ * socket.
+ */
 const EXIT_MS = 200;
 
 export interface FailedRequest {
   readonly socket: string;
   /** Whether the connection was established, so that the daemon may have received the request. */
   readonly sent: boolean;
-  /** Where to look for a daemon that is starting. Without it, that case is not detected. */
+  /** Where to look for a daemon that is still starting. If undefined, that case is not detected. */
   readonly dataDir?: string | undefined;
   readonly cause: unknown;
 }
 
-/** Whether an error of a request occurred before the connection was established. */
+/** Whether a request failed before its connection was established. */
 export const isConnectError = (thrown: unknown): boolean =>
   thrown instanceof Error && 'syscall' in thrown && thrown.syscall === 'connect';
 
-/** Whether an error says that a daemon is running, although it could not serve the request. */
+/** Whether the error shows that a daemon is running but could not serve the request. */
 export const isBusyOrStarting = ({ code, details }: BzzzError): boolean =>
   code === 'BUSY' || details.starting === true;
 
 /**
- * @returns BUSY with the reason; undefined if no daemon is there, or this user may not connect. A
- * daemon that is starting gives DAEMON_UNREACHABLE with `details.starting`, because scripts wait for
- * a start by retrying on that code.
+ * @returns a BUSY error with the reason, or undefined if there is no daemon or this user may not
+ * connect. A daemon that is starting gives DAEMON_UNREACHABLE with `details.starting`, because
+ * scripts wait for startup by retrying on that code.
  */
 export async function busyError(failed: FailedRequest): Promise<BzzzError | undefined> {
   const { socket, sent, dataDir, cause } = failed;
@@ -84,11 +89,11 @@ export async function busyError(failed: FailedRequest): Promise<BzzzError | unde
   });
 }
 
-/** Whether a process listens on a socket, even if it is too busy to accept a connection. */
+/** Whether a process is listening on the socket, even if it is too busy to accept a connection. */
 export const isListening = async (socket: string): Promise<boolean> =>
   ['connected', 'EAGAIN'].includes(await probe(socket));
 
-/** @returns `connected`, or the system's error code. A Unix socket reports either at once. */
+/** @returns `connected` or the system's error code. A Unix socket reports either immediately. */
 function probe(path: string): Promise<string> {
   return new Promise((done) => {
     const socket = connect(path);
@@ -101,8 +106,9 @@ function probe(path: string): Promise<string> {
 }
 
 /**
- * The process id of a daemon that holds the lock of the store and listens on no other socket. The
- * lock is looked up in /proc (proc(5)): an attempt to take it could make that daemon's start fail.
+ * Returns the process id of a daemon that holds the database lock and is not listening on another
+ * socket. It looks the lock up in /proc (see proc(5)), because trying to take it could make that
+ * daemon fail to start.
  */
 async function startingDaemon(dataDir: string, socket: string): Promise<number | undefined> {
   try {
@@ -113,7 +119,8 @@ async function startingDaemon(dataDir: string, socket: string): Promise<number |
       // Offline commands such as `restore` take the lock too.
       const args = (await readFile(`/proc/${pid}/cmdline`, 'utf8')).split('\0');
       if (!args.includes('daemon')) continue;
-      // Inode numbers repeat across file systems, and /proc/locks names other devices on btrfs.
+      // Confirm through the open files: inode numbers repeat across file systems, and on btrfs
+      // /proc/locks shows a different device number.
       const fds = (await readdir(`/proc/${pid}/fd`)).map((fd) => `/proc/${pid}/fd/${fd}`);
       const files = await whereOpen(fds.map((fd) => stat(fd, { bigint: true })));
       if (!files.some(({ dev, ino }) => dev === lock.dev && ino === lock.ino)) continue;
@@ -122,18 +129,20 @@ async function startingDaemon(dataDir: string, socket: string): Promise<number |
       return paths.length === 0 || paths.includes(socket) ? Number(pid) : undefined;
     }
   } catch {
-    // There is no store, no /proc or no permission, or the process has ended: no sign of a daemon.
+    // There is no database, no /proc or no permission, or the process has exited.
   }
   return undefined;
 }
 
-/** Leaves out the file descriptors that were closed since they were listed. */
+/** Skips the file descriptors that were closed after they were listed. */
 const whereOpen = async <T>(lookups: readonly Promise<T>[]): Promise<T[]> =>
   (await Promise.allSettled(lookups)).flatMap((one) =>
     one.status === 'fulfilled' ? [one.value] : [],
   );
 
-/** A row of /proc/net/unix with the flag __SO_ACCEPTCON. It ends with the inode and the path. */
+/**
+ * Matches a row of /proc/net/unix with the flag __SO_ACCEPTCON, and captures its inode and path.
+ */
 const LISTENING = /^\S+ \S+ \S+ 00010000 \S+ \S+ +(\d+) (.+)$/gm;
 
 /** @param links the targets of a process's file descriptors. */

@@ -1,5 +1,6 @@
 /**
- * The connector for Node: over unix sockets, HTTP and TLS, with an outbox in files.
+ * The client library's entry point for Node. It connects over Unix sockets, HTTP or TLS, and keeps
+ * queued writes in files.
  * @module
  */
 import { setMaxListeners } from 'node:events';
@@ -19,16 +20,17 @@ import { noOutbox, WriteFiles } from './write-files.ts';
 export type * from '../types.ts';
 
 export interface ConnectOptions extends ConnectorOptions {
-  /** Paths of sockets, `unix:PATH`, `http://` and `https://` URLs. @default this host's daemon */
+  /** Socket paths, `unix:PATH`, or `http://` and `https://` URLs. @default this host's daemon */
   readonly endpoints?: readonly string[] | undefined;
-  /** From `bzzz token create`. Each opens the host that made it. */
+  /** Tokens from `bzzz token create`. Each grants access to the host that issued it. */
   readonly tokens?: readonly string[] | undefined;
-  /** The folder of the outbox. @default `$XDG_STATE_HOME/bzzz/outbox` */
+  /** The directory for queued writes. @default `$XDG_STATE_HOME/bzzz/outbox` */
   readonly outbox?: string | undefined;
 }
 
 /**
- * Our folder in an XDG base directory. The specification requires that a relative path is ignored.
+ * Returns the `bzzz` folder in an XDG base directory. The specification requires relative paths to
+ * be ignored.
  * @returns undefined if the variable is not set and the user has no home directory.
  */
 function xdgFolder(variable: string, belowHome: string): string | undefined {
@@ -46,8 +48,8 @@ function outboxStore(named: string | undefined): WriteStore {
 }
 
 /**
- * Where a daemon of this host may have its socket. Who names one, or has a node of their own, gets
- * no other: the command line keeps to that too.
+ * Returns the socket paths to try for this host's daemon. As in the CLI, a user who has configured
+ * a socket or has their own node never falls back to the system's daemon.
  */
 function localSockets(): readonly string[] {
   const { BZZZ_CONTROL_SOCKET: socket = '', BZZZ_DATA_DIR: dir = '' } = process.env;
@@ -59,13 +61,13 @@ function localSockets(): readonly string[] {
 }
 
 /**
- * Makes a connector. It connects when it is used.
- * @throws BAD_REQUEST for what is no endpoint or token.
+ * Creates a client, which connects on first use.
+ * @throws BAD_REQUEST if an endpoint or token is malformed.
  */
 export function connect(options: ConnectOptions = {}): Connector {
   const { endpoints = [], tokens = [], backend, outbox } = options;
   const ended = new AbortController();
-  // Node 20 warns of a leak when more than ten calls listen.
+  // Node 20 warns of a leak when more than ten calls listen to the signal.
   setMaxListeners(0, ended.signal);
   const world = { clock: hostClock, idleClock, random: hostRandom, ended };
   if (backend === 'mock') {

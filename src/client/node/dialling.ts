@@ -1,7 +1,8 @@
 /**
- * Opens connections to daemons, for the client library and the command line. The addresses of a
- * host are raced, and the one that worked last goes first. Over TLS, the host's key is compared
- * with the pins of the tokens before anything is sent, so another host gets no token and no request.
+ * Opens connections to daemons, for the client library and the CLI. It races a host's addresses
+ * (Happy Eyeballs), starting with the one that worked last. Over TLS, it compares the host's public
+ * key with the key pins in the tokens before sending anything, so the wrong host never receives a
+ * token or a request.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -14,10 +15,10 @@ import { onAbort } from '../signals.ts';
 import type { Endpoint, Way } from './endpoints.ts';
 import { attemptDelayMs, raceAttempts } from './happy-eyeballs.ts';
 
-/** A connection, and what its requests have to carry. */
+/** An open connection, and the headers that its requests must carry. */
 export interface Line {
   readonly socket: Socket;
-  /** The name under which the daemon takes requests. */
+  /** The value of the `Host` header. */
   readonly called: string;
   readonly bearer: string | undefined;
 }
@@ -37,18 +38,18 @@ interface Success {
   readonly tookMs: number;
 }
 
-/** Time limit of a name lookup, and of one connection with its handshake. */
+/** Timeout of a name lookup, and of one connection attempt including its handshake. */
 const DIAL_MS = 2_000;
 /** On a slow network the last good address gets a longer head start, up to this. */
 const MAX_HEAD_START_MS = 750;
 
 const lastSuccess = new WeakMap<Endpoint, Success>();
 
-/** How to name other addresses, in a program and on the command line. */
+/** A hint on how to configure other addresses, in a program and in the CLI. */
 export const SET_ENDPOINTS =
   'set the option `endpoints`, RUSTLE_BZZZ_ENDPOINTS, or --endpoint on the command line';
 
-/** @throws DAEMON_UNREACHABLE, and nothing was sent; the reason of the signal. */
+/** @throws DAEMON_UNREACHABLE, in which case nothing was sent; the reason of the signal. */
 export async function dial(endpoint: Endpoint, options: DialOptions = {}): Promise<Line> {
   const paths = endpoint.ways.flatMap((way) => (way.kind === 'socket' ? [way.path] : []));
   if (paths.length > 0) return dialSockets(paths, endpoint.name, options.signal);
@@ -80,7 +81,10 @@ export async function dial(endpoint: Endpoint, options: DialOptions = {}): Promi
   }
 }
 
-/** Races connections to the targets. `preferred` goes first, with at least `headStartMs`. */
+/**
+ * Races connections to the targets. `preferred` goes first, with a head start of at least
+ * `headStartMs`.
+ */
 function race<T, L extends Line>(
   targets: readonly T[],
   preferred: T | undefined,
@@ -119,7 +123,10 @@ function unreachable(name: string, causes: readonly unknown[]): BzzzError {
   });
 }
 
-/** Unix sockets are not raced: they answer at once, and earlier ones grant more rights. */
+/**
+ * Unix sockets are tried in order, because they respond immediately and earlier ones grant more
+ * rights.
+ */
 async function dialSockets(
   paths: readonly string[],
   name: string,
@@ -168,13 +175,13 @@ async function dialAddress(
     const socket = await opened(connect({ host: address, port }), 'connect', target, signal);
     return success(socket, called);
   }
-  // With tokens, the pin is the proof. Without, the certificate has to be.
+  // With tokens, the key pin authenticates the host. Without them, the certificate must be valid.
   const servername = isIP(host) === 0 ? { servername: host } : {};
   const options = { host: address, port, ...servername, rejectUnauthorized: !isPinned };
   const socket = await opened(connectTls(options), 'secureConnect', target, signal);
   if (!isPinned) return success(socket, called);
   const bearer = bearers.get(pinOf(socket));
-  // The key identifies the host, whatever name or tunnel led there.
+  // The key identifies the host, whichever name or tunnel led to it.
   if (bearer !== undefined) return success(socket, 'localhost', bearer);
   socket.destroy();
   throw new BzzzError('DAEMON_UNREACHABLE', `${called} is not the host that the token is from`, {
@@ -184,7 +191,7 @@ async function dialAddress(
   });
 }
 
-/** SHA-256 of the public key, as `curl --pinnedpubkey` takes it. */
+/** Returns the SHA-256 hash of the peer's public key, in the format of `curl --pinnedpubkey`. */
 function pinOf(socket: TLSSocket): string {
   const key = socket.getPeerX509Certificate()?.publicKey.export({ type: 'spki', format: 'der' });
   return createHash('sha256')
@@ -192,15 +199,15 @@ function pinOf(socket: TLSSocket): string {
     .digest('base64');
 }
 
-/** Waits for `event`, and destroys the socket if it does not come. */
+/** Waits for `event`, and destroys the socket on an error, timeout or abort. */
 async function opened<S extends Socket>(
   socket: S,
   event: string,
   target: string,
   signal: AbortSignal | undefined,
 ): Promise<S> {
-  // The error listener stays. Between two requests there is no other, and an unhandled error would
-  // end the program.
+  // The error listener is never removed. An idle socket has no other, and an unhandled error would
+  // crash the program.
   const ready = new Promise((done, fail) => socket.once(event, done).on('error', fail));
   try {
     await limited(ready, signal, target);

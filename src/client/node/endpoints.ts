@@ -1,35 +1,39 @@
 /**
- * Reads where daemons are, and which token belongs to which of them. Pure.
+ * Parses the client's endpoints and tokens into a list of daemons to connect to. Pure.
  *
- * | endpoint | reached by |
- * | --- | --- |
- * | `/run/bzzz/control.sock`, `unix:PATH` | that socket |
- * | `http://HOST:PORT` | TLS if there are tokens, else plain HTTP |
- * | `https://HOST:PORT` | TLS; without tokens the certificate has to be valid |
+ * | endpoint                              | transport                                         |
+ * | ------------------------------------- | ------------------------------------------------- |
+ * | `/run/bzzz/control.sock`, `unix:PATH` | that Unix socket                                  |
+ * | `http://HOST:PORT`                    | TLS if there are tokens, otherwise plain HTTP     |
+ * | `https://HOST:PORT`                   | TLS; without tokens the certificate must be valid |
  *
- * An endpoint need not say which token is for it: the key that the host shows does.
+ * Each token contains a *pin*, the hash of its host's TLS key. Endpoints therefore need not be
+ * paired with tokens: the key that the host presents selects the token.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
 import { bearerOf, parseToken } from '../../base/token-text.ts';
 
-/** One way to a daemon. */
+/** One address of a daemon. */
 export type Way =
   | { readonly kind: 'socket'; readonly path: string }
   | {
       readonly kind: 'tcp';
       readonly host: string;
       readonly port: number;
-      /** Checked by authority; where there are tokens, by their pins alone. */
+      /**
+       * Whether to use TLS even without tokens, verified by a certificate authority. With tokens,
+       * only their pins are checked.
+       */
       readonly tls: boolean;
     };
 
-/** One daemon and its addresses, which are all sockets or all TCP. */
+/** One daemon and its addresses, which are either all Unix sockets or all TCP. */
 export interface Endpoint {
   readonly id: string;
   readonly name: string;
   readonly ways: readonly Way[];
-  /** What to show to whom: bearers by the pin of the host's key. */
+  /** Bearer tokens, by the pin of the host's key. */
   readonly bearers: ReadonlyMap<string, string>;
 }
 
@@ -55,8 +59,9 @@ function wayOf(text: string): Way {
 }
 
 /**
- * @param endpoints as people type them; without any, those in the tokens.
- * @param local sockets of this host, for when nothing is given; the first that opens counts.
+ * @param endpoints as the user typed them. If there are none, the endpoints in the tokens are used.
+ * @param local this host's sockets, used if there are neither endpoints nor tokens. The first that
+ * opens is used.
  * @throws BAD_REQUEST.
  */
 export function readEndpoints(
@@ -72,14 +77,14 @@ export function readEndpoints(
   }
   if (parsed.length === 0) {
     const ways = local.map((path): Way => ({ kind: 'socket', path }));
-    // What waits in the outbox is for the daemon with these sockets, and for no other of this host.
+    // The id includes the paths, so that queued writes never go to another daemon on this host.
     return [{ id: local.join(), name: 'the daemon of this host', ways, bearers }];
   }
   return parsed.map((token) => ({
     id: token.pin,
     name: token.endpoints[0] ?? '',
     ways: token.endpoints.map((place) => wayOf(`http://${place}`)),
-    // Only this host is meant, whoever else has one of the addresses by now.
+    // Accept only the token's own host, even if another host has taken over one of its addresses.
     bearers: new Map([[token.pin, bearerOf(token)]]),
   }));
 }

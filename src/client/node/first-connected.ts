@@ -1,6 +1,6 @@
 /**
- * Happy Eyeballs across daemons: a call goes to the first of several hosts that has a connection,
- * so a silent host does not use up the call's time. Only connections are raced, never requests.
+ * Happy Eyeballs across daemons: a call goes to whichever of several hosts connects first, so an
+ * unresponsive host does not use up the call's timeout. Only connections are raced, never requests.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -12,10 +12,10 @@ import { type Attempt, attemptDelayMs, raceAttempts } from './happy-eyeballs.ts'
 import type { HttpHost } from './http-host.ts';
 
 /**
- * Hosts that lose the race go on connecting in the background, so that later calls know whether
- * they are reachable.
+ * Hosts that lose the race keep connecting in the background, so that later calls know whether they
+ * are reachable.
  * @returns the index of the winner.
- * @throws DAEMON_UNREACHABLE, TIMEOUT, INTERRUPTED. Nothing was sent then.
+ * @throws DAEMON_UNREACHABLE, TIMEOUT, INTERRUPTED. In each case nothing was sent.
  */
 export async function firstConnected(
   hosts: readonly HttpHost[],

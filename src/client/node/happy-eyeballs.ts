@@ -6,18 +6,18 @@
 import type { Clock } from '../../base/ports.ts';
 import { onAbort } from '../signals.ts';
 
-/** The recommended and the smallest Connection Attempt Delay of the RFC, in ms. */
+/** The RFC's recommended and minimum Connection Attempt Delay, in ms. */
 const DELAY_MS = 250;
 const MIN_DELAY_MS = 10;
 /** The delay shrinks for long lists, so that all attempts start within this time. */
 const SPREAD_MS = 750;
 
-/** The head start of each of `count` attempts, in ms. */
+/** Returns the head start of each of `count` attempts, in ms. */
 export const attemptDelayMs = (count: number): number =>
   Math.max(MIN_DELAY_MS, Math.min(DELAY_MS, SPREAD_MS / Math.max(1, count - 1)));
 
 export interface Attempt<T> {
-  /** @param lost aborts when the race ends without this attempt. */
+  /** @param lost aborts if the race ends and this attempt has not won. */
   readonly start: (lost: AbortSignal) => Promise<T>;
   /** How long the next attempt waits for this one, in ms. */
   readonly headStartMs: number;
@@ -31,7 +31,8 @@ export interface RaceOptions<T> {
 }
 
 /**
- * @throws AggregateError with the error of each attempt, in their order; the reason of the signal.
+ * Returns the first successful result.
+ * @throws AggregateError with each attempt's error, in order; the reason of the signal.
  */
 export function raceAttempts<T>(
   attempts: readonly Attempt<T>[],

@@ -1,11 +1,14 @@
 /**
- * The user's home directory, which a service account may not have.
+ * Finds the user's home directory. A service account may not have one.
  * @module
  */
 import { userInfo } from 'node:os';
 import { isAbsolute } from 'node:path';
 
-/** `HOME`, or else the user's passwd entry. Undefined if neither is an absolute path. */
+/**
+ * Returns `HOME`, or else the directory in the user's passwd entry, or undefined if that is not an
+ * absolute path.
+ */
 export function homeDirectory(
   env: Readonly<Record<string, string | undefined>> = process.env,
 ): string | undefined {

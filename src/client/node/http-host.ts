@@ -1,5 +1,5 @@
 /**
- * A daemon that is reached over HTTP/1.1 from Node. Connections are kept for the next call.
+ * The Node transport: HTTP/1.1 to one daemon, with keep-alive connection pools.
  * @module
  */
 import { setMaxListeners } from 'node:events';
@@ -13,13 +13,13 @@ import { busyError } from './busy-daemon.ts';
 import { dial, type Line } from './dialling.ts';
 import type { Endpoint } from './endpoints.ts';
 
-/** Of one daemon; the daemon takes 256 of all clients. */
+/** Per pool. A daemon accepts 256 connections from all clients together. */
 const MAX_CONNECTIONS = 64;
 const MAX_IDLE = 16;
-/** An idle connection is closed after this time, because its path may go silent unnoticed. */
+/** Idle connections are closed after this time, because a network path can fail without notice. */
 const IDLE_MS = 4_000;
 
-/** Lets Node's own pool of connections use what `dial` opens. */
+/** An HTTP agent that pools the connections that `dial` opens. */
 class LineAgent extends Agent {
   readonly #open: () => Promise<Socket>;
 
@@ -34,26 +34,26 @@ class LineAgent extends Agent {
   ): undefined {
     this.#open().then(
       (socket) => done?.(null, socket),
-      // Node looks at the error first, and there is no socket.
+      // Node checks the error first and ignores the socket.
       (error: Error) => done?.(error, undefined as unknown as Socket),
     );
   }
 }
 
 /**
- * The connections to the host of one token. Another host may take over an address, so each token
- * has a pool of its own: a token is never sent on a connection to the host of another.
+ * The connections to one token's host. Another host may take over an address, so each token has its
+ * own pool and is never sent on a connection to another token's host.
  */
 class Pool {
   readonly headers: Readonly<Record<string, string>>;
   readonly #kept: LineAgent;
   readonly #single: LineAgent;
   readonly #long: LineAgent;
-  /** A connection that was opened to identify the host, and has not been used yet. */
+  /** A connection that was opened to identify the host and has not been used yet. */
   #spare: Socket | undefined;
   #spareTimer: NodeJS.Timeout | undefined;
 
-  /** @param open opens a further connection to the same host. */
+  /** @param open opens another connection to the same host. */
   constructor({ called, bearer }: Line, open: () => Promise<Socket>) {
     this.headers = {
       host: called,
@@ -73,7 +73,7 @@ class Pool {
   add(socket: Socket): void {
     this.#spare?.destroy();
     clearTimeout(this.#spareTimer);
-    // It may never be used, if another host won the race.
+    // Unreference the socket, because it may never be used if another host won the race.
     this.#spare = socket.unref();
     this.#spareTimer = setTimeout(() => socket.destroy(), IDLE_MS).unref();
   }
@@ -88,18 +88,19 @@ class Pool {
   }
 }
 
-/** One daemon. */
 export class HttpHost implements Host {
   readonly id: string;
   readonly name: string;
   readonly tokens: readonly string[];
   readonly #endpoint: Endpoint;
-  /** By bearer. */
+  /** By bearer token. */
   readonly #pools = new Map<string | undefined, Pool>();
-  /** The pool of the host that answered at the endpoint last. */
+  /** The pool of the host that most recently answered at this endpoint. */
   #current: Pool | undefined;
   #opening: Promise<Pool> | undefined;
-  /** Start of the first connection attempt since the last success; -Infinity after a failure. */
+  /**
+   * When the first connection attempt since the last success started, or -Infinity after a failure.
+   */
   #unansweredSince: number | undefined;
   readonly #closed = new AbortController();
 
@@ -116,7 +117,7 @@ export class HttpHost implements Host {
     return this.#current !== undefined;
   }
 
-  /** How long the host has left a connection attempt unanswered; infinite after a failure. */
+  /** How long a connection attempt has been pending. Infinite after a failure. */
   get unansweredMs(): number {
     return this.#unansweredSince === undefined ? 0 : performance.now() - this.#unansweredSince;
   }
@@ -137,7 +138,7 @@ export class HttpHost implements Host {
     for (const pool of this.#pools.values()) pool.close();
   }
 
-  /** Finds out which host answers at the endpoint. Concurrent calls wait for one connection. */
+  /** Connects to find out which host is at the endpoint. Concurrent calls share one attempt. */
   #identify(): Promise<Pool> {
     this.#unansweredSince ??= performance.now();
     this.#opening ??= this.#dial()
@@ -173,7 +174,7 @@ export class HttpHost implements Host {
   async #open(bearer: string | undefined): Promise<Socket> {
     const line = await this.#dial();
     if (line.bearer === bearer) return line.socket;
-    // Another host has the address now. The next call finds out which token is for that one.
+    // Another host has taken over the address. The next call will select that host's token.
     this.#current = undefined;
     line.socket.destroy();
     throw new BzzzError('DAEMON_UNREACHABLE', `${this.name} is another host than before`, {
@@ -200,7 +201,8 @@ export class HttpHost implements Host {
         if (signal.reason instanceof BzzzError && signal.reason.code === 'TIMEOUT') {
           this.#noteFailure();
         }
-        // The daemon closed a connection that was kept. Whether it is there, only a new one tells.
+        // The daemon closed a kept-alive connection. Only a new connection shows whether it is
+        // still running.
         if (outgoing.reusedSocket && !isAgain && !signal.aborted) {
           this.#exchange(asked, pool, true).then(done, fail);
         } else if (error instanceof BzzzError) fail(error);
@@ -211,7 +213,7 @@ export class HttpHost implements Host {
     });
   }
 
-  /** Replaces the error if the daemon of one of the sockets is busy or starting. */
+  /** Replaces the error if the daemon behind one of the sockets is busy or starting. */
   async #explain(thrown: unknown): Promise<unknown> {
     if (!(thrown instanceof BzzzError) || thrown.code !== 'DAEMON_UNREACHABLE') return thrown;
     const sent = thrown.details.sent === true;
@@ -235,7 +237,7 @@ export class HttpHost implements Host {
   }
 }
 
-/** The daemon may have got the request. */
+/** The error for a connection that broke after the daemon may have received the request. */
 const cut = (name: string, cause: unknown): BzzzError =>
   new BzzzError('DAEMON_UNREACHABLE', `${name} gave no whole answer`, {
     why: errorText(cause),

@@ -1,6 +1,6 @@
 /**
- * Creates a directory with its parents. That of Node never ends where a file system answers "no
- * such file" for a name that it does not let anybody make, as /proc and automounted folders do.
+ * A replacement for `mkdir` with `recursive: true`. Node's version loops forever on file systems
+ * that report ENOENT for names that cannot be created, such as /proc and automounted directories.
  * @module
  */
 import { mkdir, stat } from 'node:fs/promises';
@@ -8,9 +8,9 @@ import { dirname } from 'node:path';
 import { systemCode } from '../../base/errors.ts';
 
 /**
- * @param mode of each directory that is made, less the umask.
- * @returns the topmost directory that was made; undefined if `dir` was there.
- * @throws the error of the system.
+ * @param mode the mode of each new directory, before the umask.
+ * @returns the topmost directory that was created, or undefined if `dir` already existed.
+ * @throws the system's error.
  */
 export async function makeDirs(dir: string, mode: number): Promise<string | undefined> {
   try {
@@ -24,7 +24,7 @@ export async function makeDirs(dir: string, mode: number): Promise<string | unde
       throw thrown;
     }
     const first = await makeDirs(parent, mode);
-    // With the parent there, a second ENOENT is the answer.
+    // The parent exists now, so a second ENOENT is final.
     await mkdir(dir, { mode }).catch((again: unknown) => {
       if (systemCode(again) !== 'EEXIST') throw again;
     });

@@ -1,8 +1,9 @@
 /**
- * Reads a file of tokens. It writes nothing, so the file may be on a read-only file system.
+ * Reads API tokens from a file. It writes nothing, so the file can be on a read-only file system.
  *
- * The file must belong to this user with mode 0600 or less, or to root with mode 0640 or less.
- * Symbolic links are followed. Both are how systemd and Kubernetes give secrets to a service.
+ * The file must either belong to this user and have mode 0600 or stricter, or belong to root and
+ * have mode 0640 or stricter. Symbolic links are followed. systemd and Kubernetes need both root
+ * ownership and symbolic links to pass secrets to a service.
  * @module
  */
 import { constants, type Stats } from 'node:fs';

@@ -1,11 +1,12 @@
 /**
- * Keeps queued writes in files, which several programs share:
+ * The outbox's storage in Node. It keeps queued writes in a directory that several programs can
+ * share:
  *
- * | file | content |
- * | --- | --- |
- * | `<id>.write` | a line of JSON about the write, then its content; never changed |
- * | `<id>.refused` | the error that made a dead letter of it |
- * | `lock` | the program that delivers; touched every 5 s |
+ * | file           | content                                                          |
+ * | -------------- | ---------------------------------------------------------------- |
+ * | `<id>.write`   | a JSON header line, then the write's content; immutable          |
+ * | `<id>.refused` | the error that made the write a dead letter                      |
+ * | `lock`         | the process id of the delivering program; touched every 5 s      |
  * @module
  */
 import {
@@ -31,12 +32,12 @@ const NEWLINE = 10;
 
 const SET_OUTBOX =
   'set the option `outbox`, or XDG_STATE_HOME, to a directory that this user can write';
-/** The errors of a path that this user cannot reach. */
+/** Error codes that mean this user cannot access the path. */
 const UNREACHABLE: readonly string[] = ['EACCES', 'EPERM', 'ENOTDIR', 'ELOOP'];
 
 /**
- * The outbox of a user without a home directory. It is empty and refuses writes, because a write
- * that is reported as queued must survive the program.
+ * The outbox of a user without a home directory. It is empty and rejects writes, because a write
+ * that is reported as queued must outlive the program.
  */
 export const noOutbox = (): WriteStore => ({
   ...memoryWrites(),
@@ -52,13 +53,13 @@ export const noOutbox = (): WriteStore => ({
 export class WriteFiles implements WriteStore {
   readonly #dir: string;
   readonly #isDefault: boolean;
-  /** Headers never change, so each file is read once. */
+  /** Headers are immutable, so each file is read only once. */
   readonly #headers = new Map<string, QueuedWrite>();
 
   /**
-   * @param dir is created at the first write, with mode 0700.
-   * @param options.isDefault the program did not choose it. If this user cannot reach it, it counts
-   *   as empty, so that a program which queues nothing needs no home directory.
+   * @param dir is created with mode 0700 at the first write.
+   * @param options.isDefault whether `dir` is the default location. An inaccessible default counts
+   * as empty, so that a program that queues nothing needs no home directory.
    */
   constructor(dir: string, { isDefault = false } = {}) {
     this.#dir = dir;
@@ -110,7 +111,7 @@ export class WriteFiles implements WriteStore {
     const path = join(this.#dir, 'lock');
     if (!(await this.#lock(path).catch((cause: unknown) => this.#refuse(cause)))) return false;
     const touch = async (): Promise<void> => {
-      // If it cannot be touched, another program takes over, which does no harm.
+      // If this fails, another program takes over the lock, which is harmless.
       await utimes(path, new Date(), new Date()).catch(() => undefined);
     };
     const timer = setInterval(() => void touch(), TOUCH_MS).unref();
@@ -123,7 +124,7 @@ export class WriteFiles implements WriteStore {
     }
   }
 
-  /** Writes a file that is there in whole or not at all, also after a power cut. */
+  /** Writes a file atomically and durably: write, fsync, rename, and fsync the directory. */
   async #put(name: string, content: Uint8Array): Promise<void> {
     const path = join(this.#dir, name);
     const part = `${path}.part`;
@@ -139,7 +140,7 @@ export class WriteFiles implements WriteStore {
       const dir = await open(this.#dir);
       await dir.sync().finally(() => dir.close());
     } catch (cause) {
-      // The first error is the one to report.
+      // Ignore cleanup errors and report the original one.
       await unlink(part).catch(() => undefined);
       this.#refuse(cause);
     }
@@ -164,7 +165,7 @@ export class WriteFiles implements WriteStore {
     return text === undefined ? null : (JSON.parse(text) as ErrorShape);
   }
 
-  /** @returns false if another program has the lock, and is alive. */
+  /** @returns false if another live program holds the lock. */
   async #lock(path: string): Promise<boolean> {
     const own = `${path}.${process.pid}.${crypto.randomUUID().slice(0, 8)}`;
     await writeFile(own, String(process.pid), { mode: 0o600 });
@@ -182,7 +183,7 @@ export class WriteFiles implements WriteStore {
   }
 }
 
-/** The program that had it ended without giving it back. */
+/** Whether the lock's holder exited without releasing it. */
 async function isStale(path: string): Promise<boolean> {
   const found = await whereThere(stat(path), undefined);
   if (found === undefined || Date.now() - found.mtimeMs > STALE_MS) return true;
@@ -195,7 +196,7 @@ async function isStale(path: string): Promise<boolean> {
   }
 }
 
-/** What was written about a write. One that cannot be read is a dead letter. */
+/** Parses a write's header. A corrupt header turns the write into a dead letter. */
 function headerOf(id: string, text: string): QueuedWrite {
   try {
     return JSON.parse(text) as QueuedWrite;
@@ -206,7 +207,7 @@ function headerOf(id: string, text: string): QueuedWrite {
   }
 }
 
-/** What a file gives, or `instead` where it is gone. */
+/** Returns the result of a file operation, or `fallback` if the file does not exist. */
 async function whereThere<T>(work: Promise<T>, instead: T): Promise<T> {
   try {
     return await work;

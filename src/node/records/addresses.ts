@@ -1,5 +1,6 @@
 /**
- * Implements the calls of the control socket that are about addresses.
+ * Implements the API operations on UCXL addresses: reading, writing, history, discovery and
+ * watching. It connects them to the resolver, the version store and the block store.
  * @module
  */
 
@@ -28,8 +29,8 @@ import { requireSealedFor, Sealed, type SealedDeps } from './sealed.ts';
 import { writeVersion } from './sync-backends.ts';
 
 /**
- * @param cluster the name that an address gets which is only a pin.
- * @param identity opens what was encrypted for this host.
+ * @param cluster returns the cluster name with which a bare pin (CID) is expanded into an address.
+ * @param identity decrypts content that was encrypted for this host.
  */
 export function addressServices(
   records: Records,
@@ -171,6 +172,6 @@ const tooLargeForJson = (size: number): BzzzError =>
     hint: 'leave --json away, or GET /v1/records/content',
   });
 
-/** By default, records that can be replaced are read from a majority of their holders. */
+/** By default, mutable records are read from a majority of their holders. `fast` skips that. */
 const readOptions = ({ fast = false }: ReadRequest = {}): ReadOptions =>
   fast ? { merge: false } : {};

@@ -1,6 +1,7 @@
 /**
- * The last announcement of each member, at `ucxl://n-…:node@<cluster>:registry/self`. No store has
- * it: `net/announcement-lookup.ts` finds it at the hosts that heard it.
+ * Exposes each member's latest signed announcement as a read-only record at
+ * `ucxl://n-…:node@<cluster>:registry/self`. Announcements are not stored in the DHT. They are
+ * looked up on the hosts that received them by gossip.
  * @module
  */
 import type { ClusterId } from '../../base/brands.ts';
@@ -26,10 +27,12 @@ import { verifyBody } from '../../ucxl/records.ts';
 import type { Opened } from '../../ucxl/resolver.ts';
 import { notFound, selectCopy } from '../../ucxl/select.ts';
 
-/** Media type of an announcement. */
 const ANNOUNCEMENT_TYPE = 'application/vnd.bzzz.announcement+cbor';
 
-/** Proves itself: the agent of its address is a hash of the key that signed it. */
+/**
+ * The record kind for announcements. It is self-certifying: the agent in the address is a hash of
+ * the signing key.
+ */
 export function announcementKind(clusterId: ClusterId, cluster: string): HeadKind {
   return {
     name: 'announcement',
@@ -56,7 +59,7 @@ export function announcementKind(clusterId: ClusterId, cluster: string): HeadKin
   };
 }
 
-/** One row of `discover`. */
+/** One result of `discover`. */
 export interface FoundAnnouncement {
   readonly address: string;
   readonly pin: string;
@@ -77,7 +80,6 @@ const WHERE: Readonly<Record<Backend, LookupLevel>> = {
   hybrid: 'fresh',
 };
 
-/** Announcements as records. */
 export class Announcements {
   readonly #deps: AnnouncementsDeps;
 
@@ -85,15 +87,18 @@ export class Announcements {
     this.#deps = deps;
   }
 
-  /** Whether an announcement is asked for. The content of a pin may also be something else. */
+  /**
+   * Whether the address refers to an announcement. An address with a pin can refer to any content,
+   * so it does not count.
+   */
   has(address: ConcreteAddress): boolean {
     return address.temporal.form !== 'pin' && this.#deps.kind.matches(address);
   }
 
   /**
-   * `time` is when it was made, by this host's clock; `stale` says that the member has been silent
-   * since.
-   * @throws NOT_FOUND if nobody who was asked heard it; TEMPORAL_OUT_OF_RANGE; NO_QUORUM.
+   * Looks up an announcement. In the result, `time` is when it was made, by this host's clock, and
+   * `stale` means that the member has been silent since.
+   * @throws NOT_FOUND if none of the queried hosts has it; TEMPORAL_OUT_OF_RANGE; NO_QUORUM.
    */
   async open(address: ConcreteAddress, backend: Backend): Promise<Opened> {
     const { kind, words, roster } = this.#deps;
@@ -119,14 +124,14 @@ export class Announcements {
     };
   }
 
-  /** Those that this host heard, and its own. */
+  /** Lists the matching announcements that this host has received, including its own. */
   find(wanted: Address): readonly FoundAnnouncement[] {
     const { words, roster } = this.#deps;
     return words.known().flatMap((word) => {
       const { announcement, signed: sealed } = word.entry;
       const address = registryAddress(roster.view.clusterName, announcement.peerId);
       if (!matchesPattern(wanted, address)) return [];
-      // Who heard it has verified it.
+      // The announcement was verified when it was received.
       const pin = contentPin(sealed);
       const writer = announcement.peerId;
       return [{ address: series(address), pin, writer, time: this.#time(word) }];

@@ -1,7 +1,8 @@
 /**
- * Shows and switches the backends of the record store and of discovery, for the commands
- * `bzzz backend` and `bzzz isolate` and for a changed configuration. Each change is an event and a
- * line in the log. Changes are not stored: a restart returns to the configuration.
+ * Lists and switches the backends of all components that have them, such as the record store and
+ * discovery. It serves `bzzz backend`, `bzzz isolate` and configuration reloads. Each change emits
+ * an event and a log line. Changes are not persisted, so a restart returns to the configured
+ * backends.
  * @module
  */
 import type { BackendMeter, BackendMetrics, ServingBackend } from '../../base/backend-meter.ts';
@@ -20,7 +21,7 @@ import type { BackendDocument } from '../schemas/schemas.ts';
 export interface SwitchedComponent {
   readonly choice: Switch;
   readonly meter: BackendMeter;
-  /** The backend that `hybrid` uses now. */
+  /** The backend that `hybrid` is currently using. */
   readonly hybridArm: ServingBackend;
 }
 
@@ -33,15 +34,14 @@ export interface BackendsDeps {
   readonly log: Logger;
 }
 
-/** The state in one word, for events. */
+/** Names the state for events. */
 const wordOf = (state: SwitchChange['after']): string =>
   state.isolated ? 'isolated' : state.chosen.backend;
 
-/** The switches of all components that have backends. */
 export class Backends {
   readonly #components: ReadonlyMap<string, SwitchedComponent>;
   readonly #deps: BackendsDeps;
-  /** The component of each change that was not rolled back, in order. */
+  /** The component of each change that has not been rolled back, oldest first. */
   #changed: string[] = [];
   #by: SwitchedBy = 'operator';
 
@@ -75,9 +75,9 @@ export class Backends {
   }
 
   /**
-   * Undoes the last change of a component.
-   * @param component by default the one that was changed last.
-   * @throws NOT_FOUND, CONFLICT if there is no change to undo.
+   * Undoes a component's last change.
+   * @param component defaults to the one that was changed last.
+   * @throws NOT_FOUND; CONFLICT if there is no change to undo.
    */
   rollback(component?: string): BackendDocument {
     const name = component ?? this.#changed.at(-1) ?? [...this.#components.keys()][0] ?? '';
@@ -113,7 +113,7 @@ export class Backends {
       by: this.#by,
     };
     this.#deps.emit('backend.switched', { component, ...data });
-    // `component` is the part of the daemon that logs.
+    // The log field `component` already names the part of the daemon that is logging.
     this.#deps.log.info({ switched: component, ...data }, 'switched a backend');
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Connects the storage of large content to the network, and removes such content for operators.
- * Content of more than 32 KiB is stored in pieces beside the record store.
+ * Connects the block store to the network, and lists and removes large content for operators.
+ * Content over 32 KiB is too large for a record, so it is split into blocks and stored separately.
  * @module
  */
 
@@ -18,22 +18,22 @@ import { parseTemporal } from '../../ucxl/temporal.ts';
 import type { ContentDocument, RemovedDocument } from '../schemas/schemas.ts';
 
 export interface ContentDeps extends Omit<BlocksDeps, 'net' | 'loadFor'> {
-  /** Opens a file for a message that is being signed. */
+  /** Opens a temporary file for a large message that is being signed. */
   readonly openSpoolFile: SpoolDeps['open'];
   /** Shared with the record store, because a DHT has one set of provider records. */
   readonly providers: Providers;
-  /** The record store's. It notices which members are gone. */
+  /** The record store's repairer, which detects lost members. */
   readonly repairer: Pick<Repairer, 'onBegun'>;
   readonly streams: BlockStreamsDeps;
-  /** The name in `protocolNames`. */
+  /** The block protocol's name, from `protocolNames`. */
   readonly protocol: string;
 }
 
-/** To be started before the network, so that no stream arrives too early. */
+/** Start this before the network, so that it is ready for the first inbound stream. */
 export class Content implements Service {
   readonly name = 'content';
   readonly blocks: Blocks;
-  /** Messages that are being signed. */
+  /** Temporary storage for large messages that are being signed. */
   readonly spool: Spool;
   readonly #streams: BlockStreams;
 
@@ -45,7 +45,8 @@ export class Content implements Service {
     this.blocks = new Blocks(options, { ...deps, net, loadFor });
     const { counters } = this.blocks;
     this.spool = new Spool({ open, fetch: pieceFetcher({ net, clock, random, counters }) });
-    // A host that no longer holds records holds no content either. This works without a leader.
+    // A lost member needs replacing as a holder of blocks as well as of records. This works without
+    // a leader.
     deps.repairer.onBegun(() => this.blocks.membersChanged());
   }
 
@@ -60,13 +61,13 @@ export class Content implements Service {
     await this.blocks.stop();
   }
 
-  /** To be called when the roster changed, or the network is used again or no longer used. */
+  /** Call when the roster changes, or when the record store starts or stops using the network. */
   membersChanged(): void {
     this.blocks.membersChanged();
   }
 }
 
-/** Lists the large content that this host may remove, the largest first. */
+/** Lists the large content that this host may remove, largest first. */
 export const contentsOf = ({ blocks }: Pick<Content, 'blocks'>): readonly ContentDocument[] =>
   [...blocks.own.list(), ...blocks.own.listOrphaned()]
     .sort((a, b) => b.size - a.size)
@@ -75,7 +76,11 @@ export const contentsOf = ({ blocks }: Pick<Content, 'blocks'>): readonly Conten
       return { pin: root, storedAt, ...content };
     });
 
-/** @param what a pin, or an address that contains one. @throws as `NodeServices.remove`. */
+/**
+ * Unpins large content.
+ * @param target a pin (CID), or an address that contains one.
+ * @throws BAD_REQUEST if it is neither; the errors of `Blocks.unpin`.
+ */
 export async function removeContent(
   { blocks }: Pick<Content, 'blocks'>,
   what: string,
@@ -87,11 +92,11 @@ export async function removeContent(
 
 const isBarePin = (what: string): boolean => /^bafkrei/i.test(what);
 
-/** An address for content that is named by its pin alone; any other text is returned unchanged. */
+/** Expands a bare pin (CID) into an address. Any other text is returned unchanged. */
 export const addressOf = (what: string, cluster: string): string =>
   isBarePin(what) ? `ucxl://self:content@${cluster}:pinned/*=${what}` : what;
 
-/** Whether an address is one that {@link addressOf} makes for a bare pin. */
+/** Whether the address is one that {@link addressOf} builds for a bare pin. */
 export const standsForBarePin = ({ role, task, path }: Address): boolean =>
   role === 'content' && task === 'pinned' && path === '';
 

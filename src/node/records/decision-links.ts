@@ -1,5 +1,6 @@
 /**
- * Answers who links to whom among the decisions of the cluster, for operators.
+ * Answers operators' queries about the link graph of the cluster's decision records. It updates the
+ * link index on demand, from the newest version of each decision, and then traverses it.
  * @module
  */
 import { toBzzzError } from '../../base/errors.ts';
@@ -24,7 +25,6 @@ export interface DecisionLinksDeps {
   readonly clock: Clock;
 }
 
-/** The links between the newest decisions. */
 export class DecisionLinks {
   readonly #deps: DecisionLinksDeps;
   readonly #index: LinkIndex;
@@ -41,7 +41,7 @@ export class DecisionLinks {
         try {
           return (await resolver.resolve(address, { localOnly: where === 'here' })).bytes;
         } catch (thrown) {
-          // Whatever else kept it away, the next question asks again, and this answer is partial.
+          // For any other error, report a partial result. The next query tries again.
           if (toBzzzError(thrown).code === 'DISK_FAILED') throw thrown;
           return undefined;
         }
@@ -51,8 +51,8 @@ export class DecisionLinks {
   }
 
   /**
-   * @throws INVALID_ADDRESS; NOT_FOUND where nothing stands and nobody links to; as
-   * `LinkWalks.find`.
+   * @throws INVALID_ADDRESS; NOT_FOUND if the address has no record and no inbound links; the
+   * errors of `LinkWalks.find`.
    */
   async find(address: string, query: LinkQuery): Promise<LinkedDocument> {
     const { versions, resolver } = this.#deps;

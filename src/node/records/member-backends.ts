@@ -1,7 +1,8 @@
 /**
- * The backends of a component that works with this host's disk and with the other members: the
- * resolver, and the exchange of versions. Its network works while this host reaches a majority of
- * the members.
+ * The backend switch, health and metrics of a component that can work from this host's disk or with
+ * the other members. The components `resolver` and `sync` (version replication) each have one. The
+ * network counts as available while this host reaches a majority of the members; otherwise `hybrid`
+ * falls back to the disk.
  * @module
  */
 import { BackendMeter, type ServingBackend } from '../../base/backend-meter.ts';
@@ -15,11 +16,14 @@ import type { SwitchedComponent } from './backends.ts';
 
 export interface MemberBackendsOptions {
   readonly component: 'resolver' | 'sync';
-  /** At the start. */
+  /** The initial backend. */
   readonly backend: Backend;
-  /** What else is wrong with it, if anything. */
+  /** Returns any other reason why the component is degraded. */
   readonly trouble?: () => string | undefined;
-  /** What follows while too few members are connected. */
+  /**
+   * For each backend, the consequence of having too few members connected. It appears in the health
+   * status.
+   */
   readonly without: Readonly<Record<Exclude<Backend, 'mock'>, string>>;
 }
 
@@ -30,13 +34,16 @@ export interface MemberBackendsDeps {
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
 }
 
-/** Between `start` and `stop` it notices when the network fails and works again. */
+/** Emits fallback and recovery events between `start` and `stop`. */
 export class MemberBackends implements SwitchedComponent {
   readonly choice: Switch;
   readonly meter: BackendMeter;
   readonly #options: MemberBackendsOptions;
   readonly #deps: MemberBackendsDeps;
-  /** Whether a majority was there since the start: a host that has just started misses nobody. */
+  /**
+   * Whether a majority has been reachable since the start. A host that is still starting has not
+   * fallen back.
+   */
   #wasReached = false;
   #hasFallen = false;
   #fallbacks = 0;
@@ -69,13 +76,13 @@ export class MemberBackends implements SwitchedComponent {
     for (const end of this.#ends) end();
   }
 
-  /** Whether this host and those that it reaches are a majority of the members. */
+  /** Whether this host and its connected members form a majority. */
   get isReached(): boolean {
     const all = this.#deps.roster.view.members.size;
     return this.#deps.direct.connected().length + 1 >= majority(all);
   }
 
-  /** How many members are there, for people. */
+  /** Describes the number of connected members, for error messages. */
   get reach(): string {
     const others = this.#deps.roster.view.members.size - 1;
     return `${this.#deps.direct.connected().length} of ${others} other members are connected`;
@@ -105,8 +112,8 @@ export class MemberBackends implements SwitchedComponent {
   }
 
   /**
-   * Does a request on the backend that serves `key`, and counts it.
-   * @param isLocal whether `hybrid` got the result without the network.
+   * Runs a request on the backend selected for `key`, and records it in the metrics.
+   * @param isLocal tells whether `hybrid` got the result without the network.
    */
   async serve<T>(
     key: string,
@@ -126,7 +133,7 @@ export class MemberBackends implements SwitchedComponent {
       count(isLocal(result) ? 'mock' : 'real', true);
       return result;
     } catch (thrown) {
-      // All others are mistakes of the caller, or true answers such as NOT_FOUND.
+      // Errors below 500 are the caller's mistakes or valid results such as NOT_FOUND.
       count(this.hybridArm, toBzzzError(thrown).http < 500);
       throw thrown;
     }

@@ -1,7 +1,8 @@
 /**
- * Detects members whose disk was replaced by an older copy or an empty one: their version feed is
- * shorter than the part that was already replicated. No version is lost, because the other hosts
- * send back what is missing. But a voter may have forgotten its votes, and should be demoted once.
+ * Tracks members whose disk was rolled back to an older or empty copy. Version replication detects
+ * this when a member's feed is shorter than the part that others have already replicated. No
+ * versions are lost, because the other hosts send them back. But a voter may have forgotten its
+ * votes, so it is reported until it has been demoted once.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
@@ -10,9 +11,9 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { Change } from '../../roster/entry.ts';
 
-/** A voter that is not demoted is reported for this long. */
+/** How long a voter is reported if it is not demoted. */
 const REPORTED_MS = 3_600_000;
-/** Signs of a rollback within this time belong to the same rollback. */
+/** Detections within this window count as the same rollback. */
 const SAME_MS = 60_000;
 
 export interface OlderDisksDeps {
@@ -23,7 +24,6 @@ export interface OlderDisksDeps {
 
 type Times = BoundedMap<PeerId, Millis>;
 
-/** The rollbacks that this host noticed, for events and warnings. */
 export class OlderDisks {
   readonly #deps: OlderDisksDeps;
   readonly #noticed: Times = new BoundedMap(LIMITS.rosterMembers);
@@ -38,13 +38,13 @@ export class OlderDisks {
     const { clock, emit } = this.#deps;
     if (this.#since(this.#noticed, peerId) < SAME_MS) return;
     this.#noticed.set(peerId, clock.now());
-    // A host that was offline learns of the rollback and of the demotion in either order.
+    // A host that was offline can learn of the rollback and the demotion in either order.
     const wasDemoted = this.#since(this.#demoted, peerId) < SAME_MS;
     if (this.#canBeDemoted(peerId) && !wasDemoted) this.#voters.add(peerId);
     emit('disk.older', { peerId });
   }
 
-  /** Ends the report for demoted and removed voters, even if they were promoted again since. */
+  /** Stops reporting voters that were demoted or removed, even if they have been promoted again. */
   rosterChanged(changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.kind !== 'demote') continue;
@@ -54,7 +54,10 @@ export class OlderDisks {
     for (const peer of this.#voters) if (!this.#canBeDemoted(peer)) this.#voters.delete(peer);
   }
 
-  /** Voters whose disk was rolled back within the last hour, and that were not demoted since. */
+  /**
+   * Lists the voters whose disk was rolled back within the last hour and that have not been demoted
+   * since.
+   */
   list(): readonly PeerId[] {
     return [...this.#voters].filter((peer) => this.#since(this.#noticed, peer) <= REPORTED_MS);
   }

@@ -1,10 +1,11 @@
 /**
- * Creates the record store with its three backends, starts and stops the background work of the
- * chosen one, and reports health and events.
+ * Assembles the record store from its three backends: `mock` (local disk), `real` (the DHT) and
+ * `hybrid` (the DHT behind a circuit breaker). It starts and stops the selected backend's
+ * background work, and reports health and events.
  *
- * All three share one journal. While no record uses the network, the `dht` backend is told that
- * this node is the only member: it answers requests of peers, but makes no copies. When the network
- * is used again, it makes the missing copies of everything that was written in between.
+ * All three backends share one journal. While no record uses the network, the DHT backend sees this
+ * node as the only member, so it serves peers' requests but replicates nothing. When the network is
+ * used again, it replicates everything that was written in the meantime.
  * @module
  */
 import { BackendMeter, type ServingBackend } from '../../base/backend-meter.ts';
@@ -32,7 +33,6 @@ export interface RecordBackendsOptions {
 
 export interface RecordBackendsDeps {
   readonly self: PeerId;
-  /** The roster's members. */
   readonly members: () => readonly PeerId[];
   readonly rules: Rules;
   readonly guard: RecordGuard;
@@ -42,16 +42,18 @@ export interface RecordBackendsDeps {
   readonly random: Random;
   readonly log: Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
-  /** Creates the `dht` backend. It must take the members from the argument, not from the roster. */
+  /**
+   * Creates the DHT backend, which must take its members from the argument instead of the roster.
+   */
   readonly dht: (members: () => readonly PeerId[]) => DhtStore;
 }
 
-/** The store works before `start`, which begins the background work only. */
+/** The store is usable before `start`, which only starts the background work. */
 export class RecordBackends implements Service, SwitchedComponent {
   readonly name = 'records';
   readonly choice: Switch;
   readonly meter: BackendMeter;
-  /** Passes each call to the chosen backend. */
+  /** Routes each call to the selected backend. */
   readonly store: SwitchedStore;
   readonly dht: DhtStore;
   readonly hybrid: HybridStore;
@@ -59,7 +61,7 @@ export class RecordBackends implements Service, SwitchedComponent {
   #localHealth: HealthStatus;
   #running = false;
   #isHybridStarted = false;
-  /** Runs the starts and stops of the hybrid backend one after the other. */
+  /** Serializes the starts and stops of the hybrid backend. */
   #turns: Promise<void> = Promise.resolve();
 
   constructor(options: RecordBackendsOptions, deps: RecordBackendsDeps) {
@@ -88,7 +90,7 @@ export class RecordBackends implements Service, SwitchedComponent {
     });
   }
 
-  /** The roster's members, or this node alone while no record uses the network. */
+  /** Returns the roster's members, or only this node while no record uses the network. */
   members(): readonly PeerId[] {
     const { members, self } = this.#deps;
     return this.store.usesNetwork ? members() : [self];
@@ -113,7 +115,7 @@ export class RecordBackends implements Service, SwitchedComponent {
     await this.dht.stop();
   }
 
-  /** To be called after each change of the roster. */
+  /** Call after each roster change. */
   membersChanged(): void {
     this.dht.membersChanged();
   }
@@ -128,7 +130,7 @@ export class RecordBackends implements Service, SwitchedComponent {
     return health;
   }
 
-  /** The result of the chosen backend's last probe. */
+  /** The result of the selected backend's last probe. */
   get health(): HealthStatus {
     const backend = mainBackend(this.choice.state);
     if (backend === 'mock') return this.#localHealth;
@@ -140,7 +142,7 @@ export class RecordBackends implements Service, SwitchedComponent {
     if (inUse) this.dht.republishSoon();
   }
 
-  /** Starts or stops the hybrid backend, so that it runs only while it is chosen. */
+  /** Starts or stops the hybrid backend, so that it runs only while it is selected. */
   #switchHybrid(): void {
     this.#turns = this.#turns.then(async () => {
       const wanted = this.#running && mainBackend(this.choice.state) === 'hybrid';
@@ -149,7 +151,7 @@ export class RecordBackends implements Service, SwitchedComponent {
       try {
         await (wanted ? this.hybrid.start() : this.hybrid.stop());
       } catch (thrown) {
-        // The next switch tries again. Until then the backend works without probes.
+        // The next switch retries. Until then the backend works without probes.
         this.#isHybridStarted = !wanted;
         const { code, message } = toBzzzError(thrown);
         this.#deps.log.error(

@@ -1,9 +1,10 @@
 /**
- * Creates the record store and the resolver of a node, with the kinds of records that it accepts.
- * It also publishes roster entries as records.
+ * Assembles a node's data layer: the record store, the block store, version replication and the
+ * UCXL resolver, together with the record kinds that they accept. It also publishes roster entries
+ * as records.
  *
- * libp2p and the record store need each other: `planRecords` makes what libp2p needs to start, and
- * `open` of its result makes the rest once the DHT exists.
+ * libp2p and the record store depend on each other, so assembly has two phases. `planRecords`
+ * creates what libp2p needs to start, and the plan's `open` creates the rest once the DHT exists.
  * @module
  */
 
@@ -56,15 +57,15 @@ export interface RecordsOptions {
   readonly dht: DhtOptions;
   readonly resolver: ResolverOptions;
   readonly hybrid: HybridOptions;
-  /** The backend at the start. */
+  /** The record store's initial backend. */
   readonly choice: Choice;
-  /** Those of the components `resolver` and `sync` at the start. */
+  /** The initial backends of the components `resolver` and `sync`. */
   readonly resolverBackend: Backend;
   readonly syncBackend: Backend;
 }
 
 export interface RecordsDeps {
-  /** Passes a certificate that a read found through the key ring; see `HeadKind.accepted`. */
+  /** Checks a key certificate that a read found against the key ring; see `HeadKind.accepted`. */
   readonly acceptedCertificate?: (found: Uint8Array) => Promise<Uint8Array>;
   readonly store: Store;
   /** A namespace that nothing else uses. */
@@ -76,16 +77,16 @@ export interface RecordsDeps {
   readonly log: Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   readonly versions: VersionRows;
-  /** Which contents of old versions stay; read each time. */
+  /** Returns the current retention rule for the content of old versions. */
   readonly keepVersions: () => RetentionRule;
-  /** Called for an invalid record that a peer sent. */
+  /** Called when a peer sends an invalid record. */
   readonly refused: (by: PeerId, why: string) => void;
   readonly openSpoolFile: ContentDeps['openSpoolFile'];
-  /** Whether this host was restored, and must say nothing as a voter. */
+  /** Whether this host was restored from a backup and must not act as a voter. */
   readonly isSilent: boolean;
   /**
-   * Finds a result that is not published yet, so that peers can read it already.
-   * @param place the `seriesId` of its address.
+   * Looks up a signing result that is not published yet, so that peers can already read it.
+   * @param seriesId the `seriesId` of its address.
    */
   readonly unpublished: (place: string) => Unpublished | undefined;
 }
@@ -98,12 +99,12 @@ interface Unpublished {
 type RecordsNetwork = BlockStreamsDeps & {
   readonly tags: TagSupport;
   readonly direct: Direct;
-  /** In ms; null while it is unknown. */
+  /** Returns the round-trip time to a peer in ms, or null if it is unknown. */
   readonly roundTrip: (peer: PeerId) => number | null;
   readonly announcementLookup: AnnouncementLookup;
 };
 
-/** The settings and the datastore that libp2p needs in order to create the DHT. */
+/** The settings and the datastore that libp2p needs to create the DHT. */
 export interface RecordsPlan {
   readonly kad: KadDHTInit;
   readonly guard: RecordGuard;
@@ -117,23 +118,23 @@ export interface Records {
   readonly content: Content;
   readonly versions: Versions;
   readonly announcements: Announcements;
-  /** Between decisions. */
+  /** The links between decision records. */
   readonly links: DecisionLinks;
-  /** Exchanges versions with the other members while it runs. */
+  /** Replicates versions with the other members while it is running. */
   readonly exchange: Pick<Exchange, 'start' | 'stop'>;
   readonly sync: MemberBackends;
   readonly olderDisks: OlderDisks;
-  /** The components `resolver` and `sync`. */
+  /** The backend switches of the components `resolver` and `sync`. */
   readonly switched: readonly MemberBackends[];
-  /** Reads addresses for operators. */
+  /** Reads addresses on behalf of operators. */
   readonly reads: ResolverBackends;
   /** How full this host's record store is. */
   readonly space: RecordGuard['space'];
-  /** As `RecordsPort.keep`. */
+  /** See `RecordsPort.keep`. */
   readonly keep: RecordsPort['keep'];
 }
 
-/** Creates the rules for records and the guard. Nothing is opened or started. */
+/** Creates the record rules and the validating datastore. Nothing is opened or started yet. */
 export function planRecords(options: RecordsOptions, deps: RecordsDeps): RecordsPlan {
   const { store, journal, roster, clock, random, log } = deps;
   const counters = new Counters();
@@ -238,7 +239,8 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
         versions,
         store: backends.store,
         blocks: content.blocks,
-        // The store takes no announcements, and operators write nothing in their place.
+        // Announcements are a known kind only to the resolver. The store rejects them, and the
+        // resolver stops operators from writing to their addresses.
         rules: { ...recordRules, kinds: [...recordRules.kinds, announced] },
         self: roster.self,
         clock,
@@ -327,7 +329,7 @@ function rulesOf({ roster, acceptedCertificate }: RecordsDeps, counters: Counter
   };
 }
 
-/** Adapts the records to the party service. */
+/** Adapts the data layer to the interface that the MPC service uses. */
 export function recordsPort({ resolver, keep }: Records): RecordsPort {
   return {
     async publish(address, bytes, as) {
@@ -345,23 +347,28 @@ export function recordsPort({ resolver, keep }: Records): RecordsPort {
   };
 }
 
-/** Delay before a new roster entry is published, so that the answer to its request goes first. */
+/**
+ * Delay before publishing a new roster entry, so that the response to its request is sent first.
+ */
 const PUBLISH_AFTER_MS = 250;
 
 export interface PublishDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  /** Whether this node publishes at present, so that not all voters do the same work. */
+  /**
+   * Whether this node is currently responsible for publishing, so that the voters do not all do the
+   * same work.
+   */
   readonly isTurn: () => boolean;
 }
 
 export interface RosterPublisher {
-  /** Publishes the newest entries again: the previous leader may have died before it did so. */
+  /** Republishes the newest entries, in case the previous leader failed before publishing them. */
   newest(): void;
   stop(): void;
 }
 
-/** Publishes each new roster entry as a record at its address, while `isTurn` returns true. */
+/** Publishes each new roster entry as a record, while `isPublisher` returns true. */
 export function publishRoster(
   roster: RosterService,
   records: Records,

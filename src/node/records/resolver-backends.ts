@@ -1,13 +1,13 @@
 /**
- * Reads addresses for operators, on the backend of the component `resolver`:
+ * Reads addresses on behalf of operators, using the selected backend of the component `resolver`:
  *
- * | backend | reads |
- * | --- | --- |
- * | mock | this host's disk |
- * | real | what a majority of the holders has; without their answers it fails |
- * | hybrid | this host's disk, and from the holders what is not there |
+ * | backend | reads from                                              |
+ * | ------- | ------------------------------------------------------- |
+ * | mock    | this host's disk                                        |
+ * | real    | a majority of the holders; fails if too few respond     |
+ * | hybrid  | this host's disk, and on a miss from the holders        |
  *
- * Elections and signatures have reads of their own, which no operator switches.
+ * Elections and signing read records directly, so switching this backend does not affect them.
  * @module
  */
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -23,7 +23,7 @@ import type { Announcements } from './announcements.ts';
 import { MemberBackends, type MemberBackendsDeps } from './member-backends.ts';
 
 export interface ResolverBackendsDeps extends MemberBackendsDeps {
-  /** At the start. */
+  /** The initial backend. */
   readonly backend: Backend;
   readonly resolver: Resolver;
   readonly versions: Pick<Versions, 'history' | 'navigate'>;
@@ -37,7 +37,6 @@ const HOW: Readonly<Record<Backend, ReadOptions>> = {
   hybrid: {},
 };
 
-/** Reads of operators. */
 export class ResolverBackends {
   readonly backends: MemberBackends;
   readonly #deps: ResolverBackendsDeps;
@@ -54,7 +53,9 @@ export class ResolverBackends {
     );
   }
 
-  /** @throws as `Resolver.open`; NO_QUORUM if the backend `real` gets too few answers. */
+  /**
+   * @throws the errors of `Resolver.open`; NO_QUORUM if the backend `real` gets too few responses.
+   */
   open(address: string, options: ReadOptions = {}): Promise<Opened> {
     const { resolver, announcements, exchange } = this.#deps;
     return this.#read(
@@ -65,21 +66,21 @@ export class ResolverBackends {
           return resolver.open(target, { ...options, ...HOW[backend] });
         }
         await exchange.bringNewest(series(target));
-        // The hash of a version's content proves it, whoever has it.
+        // A version's content is verified by its hash, so it can come from any host.
         return resolver.open(target, options);
       },
       ({ source }) => source === 'local' || source === 'cache',
     );
   }
 
-  /** @throws as `Versions.history`, and as `open`. */
+  /** @throws the errors of `Versions.history` and of `open`. */
   history(address: string, limit: number, before?: number): Promise<readonly HistoryEntry[]> {
     return this.#readVersions(address, (target) =>
       this.#deps.versions.history(target, limit, before),
     );
   }
 
-  /** @throws as `Versions.navigate`, and as `open`. */
+  /** @throws the errors of `Versions.navigate` and of `open`. */
   navigate(from: string, steps: number): Promise<Navigation> {
     return this.#readVersions(from, (target) => this.#deps.versions.navigate(target, steps));
   }
@@ -112,7 +113,7 @@ export class ResolverBackends {
   }
 }
 
-/** Names the setting where the result would be another one with another backend. */
+/** If another backend could have succeeded, replaces the error with one that names the setting. */
 function explained(thrown: unknown, target: ConcreteAddress, backend: Backend): unknown {
   const { code } = toBzzzError(thrown);
   const asked = format(target);

@@ -1,7 +1,10 @@
 /**
- * Content that only some members can read, on the side of the daemon: it finds out whether what a
- * pin names is such content, and gives out its key if this host is a reader. The command line does
- * the rest, so no content passes here in plain bytes.
+ * The daemon's part in reading and writing content that is encrypted for certain members. It
+ * determines whether content is encrypted, and unwraps the content key if this host is one of the
+ * readers. The CLI encrypts and decrypts, so plaintext never passes through the daemon.
+ *
+ * Encrypted content begins with a *preamble* that names its address and readers. A *series* is an
+ * address without a version selector, and a *pin* is the CID of a version's content.
  * @module
  */
 import type { ClusterId } from '../../base/brands.ts';
@@ -24,13 +27,12 @@ export interface SealedDeps {
   readonly versions: Pick<Versions, 'find' | 'withContent'>;
 }
 
-/** A version, with the series of its address. */
+/** A version and its series. */
 interface Placed {
   readonly at: string;
   readonly version: VersionMetadata | undefined;
 }
 
-/** Opens content for the users of this host. */
 export class Sealed {
   readonly #deps: SealedDeps;
 
@@ -39,10 +41,13 @@ export class Sealed {
   }
 
   /**
-   * The media type of what a pin names. Bytes that begin like encrypted content are of its type
-   * only if a version says so: anybody may store a file that looks like that.
-   * @param address with the pin. @param content of which nothing is taken.
-   * @returns undefined if no version tells. @throws what the content throws.
+   * Returns the media type of content that was requested by pin. Content that starts with a
+   * preamble counts as encrypted only if a version says so, because anyone can store a file that
+   * looks like one.
+   * @param address an address with the pin.
+   * @param content is only peeked at.
+   * @returns undefined if no version gives the type.
+   * @throws any error of `content`.
    */
   async typeOf(address: string, content: ChunkReader): Promise<string | undefined> {
     const bytes = await peekPreamble(content);
@@ -53,8 +58,9 @@ export class Sealed {
   }
 
   /**
-   * @param address what the user asked for. Content that was written for another address is
-   * refused: a program may hand out what it finds at this one.
+   * Returns the content key.
+   * @param address the address that the user requested. Content that was encrypted for another
+   * address is rejected, because a program might disclose whatever it finds at this one.
    * @throws NOT_A_READER; BAD_MESSAGE; INVALID_ADDRESS.
    */
   async unseal(address: string, bytes: Uint8Array): Promise<Uint8Array> {
@@ -85,8 +91,8 @@ export class Sealed {
   }
 
   /**
-   * The version that an address means, and the address that the content must have been written for.
-   * Only a bare pin names no address, so only then is the preamble's own address accepted.
+   * Finds the version that an address refers to, and the series that its content must be encrypted
+   * for. The series in the preamble is accepted only for a bare pin, which names no address.
    */
   async #placed(target: ConcreteAddress, { at }: Preamble): Promise<Placed> {
     const { versions } = this.#deps;
@@ -103,9 +109,11 @@ export class Sealed {
 }
 
 /**
- * Checks what a client says it has encrypted, before any reader finds out that it did it wrongly.
- * @param at series of the address where it is put. @returns the same content.
- * @throws BAD_REQUEST; what the content throws.
+ * Checks that content which a client claims to have encrypted has a preamble for the right address,
+ * so that mistakes surface at write time.
+ * @param at the series being written.
+ * @returns the same content.
+ * @throws BAD_REQUEST; any error of `source`.
  */
 export async function requireSealedFor(at: string, source: Source): Promise<Source> {
   const content = new ChunkReader(source instanceof Uint8Array ? streamOf(source) : source);
@@ -118,14 +126,14 @@ export async function requireSealedFor(at: string, source: Source): Promise<Sour
   });
 }
 
-/** Undefined for bytes that only begin like a preamble. */
+/** Returns undefined if the bytes start like a preamble but are not a valid one. */
 function preambleIn(bytes: Uint8Array): Preamble | undefined {
   try {
     const preamble = readPreamble(bytes);
     parseSeries(preamble.at);
     return preamble;
   } catch {
-    // They are a file of somebody else's form.
+    // The file has some other format.
     return undefined;
   }
 }

@@ -1,11 +1,12 @@
 /**
- * Writes versions for operators, on the backend of the component `sync`:
+ * Writes versions on behalf of operators, using the selected backend of the component `sync`:
  *
- * | backend | a write ends | others get it |
- * | --- | --- | --- |
- * | mock | when this host has it | after the switch to another backend |
- * | real | when a majority has it, or fails | at once |
- * | hybrid | as soon as a majority has it, or all that answer | at once, or when they are back |
+ * | backend | a write returns | other members receive it |
+ * | ------- | ------------------------------------------------ | ---------------------------------
+ * |
+ * | mock | once this host has it | after a switch to another backend |
+ * | real | once a majority has it; otherwise it fails | immediately |
+ * | hybrid | once a majority, or all that respond, have it | immediately, or when they return |
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -14,9 +15,10 @@ import type { VersionPutOptions } from '../../ucxl/versions/versions.ts';
 import type { MemberBackends } from './member-backends.ts';
 
 /**
- * @param at series of the address.
- * @param write gets the options that the backend wants.
- * @throws NO_QUORUM, before anything is written, if `real` reaches too few members; as `write`.
+ * @param at the address without a version selector.
+ * @param write performs the write, with the options that the backend requires.
+ * @throws NO_QUORUM, before writing anything, if `real` reaches too few members; the errors of
+ * `write`.
  */
 export function writeVersion<T extends Pick<PutOutcome, 'ack'>>(
   backends: MemberBackends,

@@ -1,5 +1,6 @@
 /**
- * Connects the versions at addresses to the node's store, roster and network.
+ * Assembles the version store, which keeps the history of each UCXL address, and connects it to the
+ * node's database, roster and network.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -21,16 +22,19 @@ import { VersionWriter } from '../../ucxl/versions/writer.ts';
 import { MemberBackends } from './member-backends.ts';
 import { OlderDisks } from './older-disks.ts';
 
-/** What this host has on its disk. */
+/** The on-disk state of the version store. */
 export interface VersionRows {
   readonly store: VersionStore;
   readonly contents: ContentStore;
   readonly wantList: WantList;
-  /** Where all of it stands. */
+  /** The database namespace that holds all of it. */
   readonly kv: KeyValue;
 }
 
-/** @param kv a namespace that nothing else uses. @throws DISK_FAILED; BAD_MESSAGE if damaged. */
+/**
+ * @param kv a namespace that nothing else uses.
+ * @throws DISK_FAILED; BAD_MESSAGE if the data is corrupt.
+ */
 export async function openVersionRows(
   kv: KeyValue,
   roster: RosterService,
@@ -50,7 +54,7 @@ export async function openVersionRows(
 }
 
 export interface VersionNetworkDeps {
-  /** Of the component `sync`, at the start. */
+  /** The initial backend of the component `sync`. */
   readonly backend: Backend;
   readonly rows: VersionRows;
   readonly roster: RosterService;
@@ -62,14 +66,14 @@ export interface VersionNetworkDeps {
   readonly roundTrip: (peer: PeerId) => number | null;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   readonly refused: (by: PeerId, why: string) => void;
-  /** Whether this host was restored, and must say nothing as a voter. */
+  /** Whether this host was restored from a backup and must not act as a voter. */
   readonly isSilent: boolean;
-  /** Which contents of old versions stay. */
+  /** Returns the retention rule for the content of old versions. */
   readonly keep: () => RetentionRule;
   readonly blocks: Pick<Blocks, 'own' | 'giveUp'>;
 }
 
-/** To be called before the network starts, because other hosts may ask at once. */
+/** Call this before the network starts, because other hosts may send requests immediately. */
 export function joinVersions(deps: VersionNetworkDeps) {
   const { rows, roster, signer, clock, log, direct, tags, roundTrip, emit, refused } = deps;
   const { clusterId } = roster.view;
