@@ -48,7 +48,7 @@ async function open(store: Store) {
     random: systemRandom,
     log: quietLogger,
     results: { order: root.sub('records-order'), limit: LIMITS.recordStoreRecords },
-    hasRoom: () => guard.space.hasRoom,
+    hasCapacity: () => guard.space.hasCapacity,
   });
   guard.beforeEviction((dropped) => journal.drop(dropped));
   const outbox = await Outbox.open({ kv: root.sub('results'), logger: quietLogger });

@@ -12,7 +12,7 @@ import { BzzzError } from '../src/base/errors.ts';
  * Without `peerId`, the node accepts whichever identity the Noise handshake authenticates at this
  * address. The roster then decides whether that peer is a member.
  */
-export interface Entrance {
+export interface BootstrapPeer {
   /** A TCP multiaddr without a peer id. */
   readonly addr: string;
   readonly peerId?: PeerId;
@@ -30,12 +30,12 @@ const HOST_NAME =
  * host name or IP address (port 4750).
  * @throws BAD_CONFIG, quoting the text.
  */
-export function parseEntrance(text: string): Entrance {
+export function parseBootstrapPeer(text: string): BootstrapPeer {
   const trimmed = text.trim();
   return trimmed.startsWith('/') ? parseMultiaddr(trimmed) : parseHostPort(trimmed);
 }
 
-function parseMultiaddr(text: string): Entrance {
+function parseMultiaddr(text: string): BootstrapPeer {
   try {
     const [host, tcp, p2p, ...rest] = multiaddr(text).getComponents();
     const isTcp = host !== undefined && HOSTS.includes(host.name) && tcp?.name === 'tcp';
@@ -46,17 +46,17 @@ function parseMultiaddr(text: string): Entrance {
     if (p2p.name !== 'p2p' || !/^12D3KooW/.test(p2p.value ?? '')) throw new Error('no peer id');
     return { addr, peerId: p2p.value as PeerId };
   } catch (cause) {
-    throw bad(text, cause);
+    throw invalidAddress(text, cause);
   }
 }
 
-function parseHostPort(text: string): Entrance {
+function parseHostPort(text: string): BootstrapPeer {
   const match = /^(?:\[([^\]]+)\]|([^:[\]]+))(?::(\d{1,5}))?$/.exec(text);
   const v6 = match?.[1] ?? (isIPv6(text) ? text : undefined);
   const host = v6 ?? match?.[2] ?? '';
   const port = match?.[3] === undefined ? DEFAULT_PORT : Number(match[3]);
   const valid = v6 === undefined ? isIPv4(host) || isName(host) : isIPv6(host);
-  if (!valid || port < 1 || port > 65_535) throw bad(text);
+  if (!valid || port < 1 || port > 65_535) throw invalidAddress(text);
   const kind = v6 !== undefined ? 'ip6' : isIPv4(host) ? 'ip4' : 'dns';
   return { addr: `/${kind}/${host}/tcp/${port}` };
 }
@@ -64,7 +64,7 @@ function parseHostPort(text: string): Entrance {
 /** Excludes mistyped IP addresses such as `300.1.1.1`. */
 const isName = (host: string): boolean => HOST_NAME.test(host) && !/^[\d.]+$/.test(host);
 
-const bad = (text: string, cause?: unknown): BzzzError =>
+const invalidAddress = (text: string, cause?: unknown): BzzzError =>
   new BzzzError('BAD_CONFIG', `not the address of a peer: ${JSON.stringify(text.slice(0, 200))}`, {
     why: 'expected a multiaddr such as /ip4/192.168.1.7/tcp/4750, or host:port',
     hint: 'copy the address from `bzzz status` on that host',

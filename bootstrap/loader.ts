@@ -22,7 +22,7 @@ import { z } from 'zod';
 import { BzzzError, toBzzzError } from '../src/base/errors.ts';
 import { fileText } from '../src/base/file-text.ts';
 import type { Logger } from '../src/base/ports.ts';
-import { type Entrance, parseEntrance } from './entrance.ts';
+import { type BootstrapPeer, parseBootstrapPeer } from './entrance.ts';
 
 /** `nodes` holds the items of the setting, and `file` is the path of a peer list. */
 export interface LoadOptions {
@@ -36,23 +36,23 @@ export interface LoadDeps {
 
 /** `services` holds the names to resolve with DNS SRV queries. */
 export interface PeerList {
-  readonly entrances: readonly Entrance[];
+  readonly peers: readonly BootstrapPeer[];
   readonly services: readonly string[];
 }
 
-const FILE_BYTES = 1_048_576;
-const ENTRANCES = 256;
-const SERVICES = 16;
-const SERVICE = 'srv:';
+const MAX_FILE_BYTES = 1_048_576;
+const MAX_PEERS = 256;
+const MAX_SRV_NAMES = 16;
+const SRV_PREFIX = 'srv:';
 
-const named = z.strictObject({ address: z.string(), peerId: z.string().optional() });
+const entrySchema = z.strictObject({ address: z.string(), peerId: z.string().optional() });
 const jsonSchema = z.union([
   z.array(z.unknown()),
   z.strictObject({ peers: z.array(z.unknown()) }).transform(({ peers }) => peers),
 ]);
 
 /** One entry of a peer list. `source` is its location, for log messages. */
-interface Line {
+interface Entry {
   readonly text: string;
   /** A peer id given separately from the address. */
   readonly peerId?: string;
@@ -65,29 +65,33 @@ interface Line {
  * @returns at most 256 peers and 16 SRV names, without duplicates.
  */
 export async function loadPeers(options: LoadOptions, deps: LoadDeps): Promise<PeerList> {
-  const lines: Line[] = options.nodes.map((text) => ({ text, source: 'BZZZ_DHT_BOOTSTRAP_NODES' }));
+  const lines: Entry[] = options.nodes.map((text) => ({
+    text,
+    source: 'BZZZ_DHT_BOOTSTRAP_NODES',
+  }));
   if (options.file !== undefined) lines.push(...(await readList(options.file, deps.log)));
   const trimmed = lines.map((line) => ({ ...line, text: line.text.trim() }));
   const services = trimmed.flatMap(({ text }) =>
-    text.startsWith(SERVICE) ? [text.slice(SERVICE.length)] : [],
+    text.startsWith(SRV_PREFIX) ? [text.slice(SRV_PREFIX.length)] : [],
   );
   const found = trimmed
-    .filter(({ text }) => !text.startsWith(SERVICE))
-    .flatMap((line) => entranceOf(line, deps.log) ?? []);
-  const unique = new Map(
-    found.map((entrance) => [`${entrance.addr} ${entrance.peerId}`, entrance]),
-  );
+    .filter(({ text }) => !text.startsWith(SRV_PREFIX))
+    .flatMap((line) => parseEntry(line, deps.log) ?? []);
+  const unique = new Map(found.map((peer) => [`${peer.addr} ${peer.peerId}`, peer]));
   return {
-    entrances: [...unique.values()].slice(0, ENTRANCES),
-    services: [...new Set(services)].slice(0, SERVICES),
+    peers: [...unique.values()].slice(0, MAX_PEERS),
+    services: [...new Set(services)].slice(0, MAX_SRV_NAMES),
   };
 }
 
-function entranceOf({ text, peerId, source }: Line, log: LoadDeps['log']): Entrance | undefined {
+function parseEntry(
+  { text, peerId, source }: Entry,
+  log: LoadDeps['log'],
+): BootstrapPeer | undefined {
   try {
-    const entrance = parseEntrance(text);
-    if (peerId === undefined || entrance.peerId !== undefined) return entrance;
-    return parseEntrance(`${entrance.addr}/p2p/${peerId}`);
+    const peer = parseBootstrapPeer(text);
+    if (peerId === undefined || peer.peerId !== undefined) return peer;
+    return parseBootstrapPeer(`${peer.addr}/p2p/${peerId}`);
   } catch (thrown) {
     const { message, why } = toBzzzError(thrown, 'BAD_CONFIG');
     log.warn(
@@ -104,10 +108,10 @@ function entranceOf({ text, peerId, source }: Line, log: LoadDeps['log']): Entra
   }
 }
 
-async function readList(file: string, log: LoadDeps['log']): Promise<readonly Line[]> {
+async function readList(file: string, log: LoadDeps['log']): Promise<readonly Entry[]> {
   try {
     const { size } = await stat(file);
-    if (size > FILE_BYTES) throw new BzzzError('TOO_LARGE', `${file} has ${size} bytes`);
+    if (size > MAX_FILE_BYTES) throw new BzzzError('TOO_LARGE', `${file} has ${size} bytes`);
     const text = fileText(await readFile(file));
     return /^\s*[[{]/.test(text) && isJson(text) ? fromJson(file, text) : fromLines(file, text);
   } catch (thrown) {
@@ -121,7 +125,7 @@ async function readList(file: string, log: LoadDeps['log']): Promise<readonly Li
 }
 
 /** Parses one entry per line. `#` starts a comment, and blank lines are skipped. */
-function fromLines(file: string, text: string): readonly Line[] {
+function fromLines(file: string, text: string): readonly Entry[] {
   return text.split(/\r?\n/).flatMap((line, i) => {
     const entry = line.replace(/(^|\s)#.*$/, '').trim();
     return entry === '' ? [] : [{ text: entry, source: `${file}:${i + 1}` }];
@@ -132,7 +136,7 @@ function fromLines(file: string, text: string): readonly Line[] {
  * Parses `["host:port", ...]` or `{"peers": [{"address": ..., "peerId": ...}]}`. Items are
  * validated individually later, so one typo does not discard the others.
  */
-function fromJson(file: string, text: string): readonly Line[] {
+function fromJson(file: string, text: string): readonly Entry[] {
   const result = jsonSchema.safeParse(JSON.parse(text));
   if (!result.success) {
     throw new BzzzError('BAD_CONFIG', `${file}: not a list of addresses`);
@@ -140,7 +144,7 @@ function fromJson(file: string, text: string): readonly Line[] {
   return result.data.map((item, i) => {
     const source = `${file}[${i}]`;
     if (typeof item === 'string') return { text: item, source };
-    const entry = named.safeParse(item);
+    const entry = entrySchema.safeParse(item);
     if (!entry.success) return { text: JSON.stringify(item), source };
     const { address, peerId } = entry.data;
     return { text: address, source, ...(peerId === undefined ? {} : { peerId }) };

@@ -10,38 +10,38 @@
 import { resolveSrv } from 'node:dns/promises';
 import { toBzzzError } from '../src/base/errors.ts';
 import type { Cancel, Clock, Logger } from '../src/base/ports.ts';
-import { type Entrance, parseEntrance } from './entrance.ts';
+import { type BootstrapPeer, parseBootstrapPeer } from './entrance.ts';
 
 /** The signature of `resolveSrv` in `node:dns`. */
 export type ResolveSrv = (
   name: string,
 ) => Promise<readonly { readonly name: string; readonly port: number }[]>;
 
-export interface ServicesDeps {
+export interface SrvDiscoveryDeps {
   readonly clock: Clock;
   readonly log: Logger;
   /** Whether any member is unreachable. */
   readonly isNeeded: () => boolean;
   /** Called after each round of lookups, with all peers found so far. */
-  readonly found: (entrances: readonly Entrance[]) => void;
+  readonly onPeers: (peers: readonly BootstrapPeer[]) => void;
   /** @default node:dns */
   readonly resolve?: ResolveSrv | undefined;
 }
 
-const AGAIN_MS = 10_000;
+const INTERVAL_MS = 10_000;
 /** Maximum number of records per name. */
-const RECORDS = 64;
+const MAX_RECORDS = 64;
 
-export class Services {
+export class SrvDiscovery {
   readonly #names: readonly string[];
-  readonly #deps: ServicesDeps;
-  readonly #found = new Map<string, readonly Entrance[]>();
+  readonly #deps: SrvDiscoveryDeps;
+  readonly #found = new Map<string, readonly BootstrapPeer[]>();
   /** Names whose failure has already been logged. */
   readonly #failing = new Set<string>();
   #timer: Cancel | undefined;
   #stopped = false;
 
-  constructor(names: readonly string[], deps: ServicesDeps) {
+  constructor(names: readonly string[], deps: SrvDiscoveryDeps) {
     this.#names = names;
     this.#deps = deps;
   }
@@ -56,23 +56,23 @@ export class Services {
   }
 
   async #look(): Promise<void> {
-    const { clock, isNeeded, found } = this.#deps;
+    const { clock, isNeeded, onPeers: found } = this.#deps;
     if (isNeeded()) {
       await Promise.all(this.#names.map((name) => this.#lookUp(name)));
       if (!this.#stopped) found([...this.#found.values()].flat());
     }
-    if (!this.#stopped) this.#timer = clock.after(AGAIN_MS, () => void this.#look());
+    if (!this.#stopped) this.#timer = clock.after(INTERVAL_MS, () => void this.#look());
   }
 
   /** If the lookup fails, the name's previous result is kept. */
   async #lookUp(name: string): Promise<void> {
     const { log, resolve = resolveSrv } = this.#deps;
     try {
-      const records = (await resolve(`_bzzz._tcp.${name}`)).slice(0, RECORDS);
-      const entrances = records.map((record) =>
-        parseEntrance(`${record.name.replace(/\.$/, '')}:${record.port}`),
+      const records = (await resolve(`_bzzz._tcp.${name}`)).slice(0, MAX_RECORDS);
+      const peers = records.map((record) =>
+        parseBootstrapPeer(`${record.name.replace(/\.$/, '')}:${record.port}`),
       );
-      this.#found.set(name, entrances);
+      this.#found.set(name, peers);
       this.#failing.delete(name);
     } catch (thrown) {
       if (this.#failing.has(name)) return;

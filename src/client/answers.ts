@@ -4,7 +4,7 @@
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
-import type { HostAnswer } from './host.ts';
+import type { HostResponse } from './host.ts';
 
 /** Maximum size of a response body. */
 const MAX_BYTES = 256 * 1_048_576;
@@ -40,21 +40,21 @@ function parse(text: string): unknown {
  * Parses a response body and unwraps the UCXI envelope, if there is one.
  * @throws INTERNAL.
  */
-export function documentOf(text: string): unknown {
+export function parseBody(text: string): unknown {
   const value = parse(text);
   const inner = isRecord(value) ? value.response : undefined;
   return isRecord(inner) && String(inner.code).startsWith('UCXL-') ? inner.data : value;
 }
 
 /** Converts an error response from the daemon, or from a proxy, to a `BzzzError`. */
-export function errorOf(status: number, text: string): BzzzError {
-  const isOfProxy = !text.startsWith('{');
-  if (isOfProxy && status === 413) {
+export function decodeError(status: number, text: string): BzzzError {
+  const isFromProxy = !text.startsWith('{');
+  if (isFromProxy && status === 413) {
     return new BzzzError('TOO_LARGE', 'the request is too large for a proxy', {
       hint: 'raise client_max_body_size in nginx',
     });
   }
-  if (isOfProxy && status >= 502 && status <= 504) {
+  if (isFromProxy && status >= 502 && status <= 504) {
     return new BzzzError('DAEMON_UNREACHABLE', `a proxy answered with HTTP status ${status}`, {
       why: 'the daemon did not answer',
       hint: 'check the daemon, and proxy_read_timeout in nginx',
@@ -85,11 +85,11 @@ export function errorOf(status: number, text: string): BzzzError {
  * Reads a whole response body.
  * @throws TOO_LARGE.
  */
-export async function bytesOf({ parts }: Pick<HostAnswer, 'parts'>): Promise<Uint8Array> {
+export async function readBytes({ chunks }: Pick<HostResponse, 'chunks'>): Promise<Uint8Array> {
   const all: Uint8Array[] = [];
   let length = 0;
-  for await (const part of parts) {
-    length += part.length;
+  for await (const chunk of chunks) {
+    length += chunk.length;
     if (length > MAX_BYTES) {
       throw new BzzzError(
         'TOO_LARGE',
@@ -99,15 +99,15 @@ export async function bytesOf({ parts }: Pick<HostAnswer, 'parts'>): Promise<Uin
         },
       );
     }
-    all.push(part);
+    all.push(chunk);
   }
   const [first] = all;
   if (all.length === 1 && first !== undefined) return first;
   const bytes = new Uint8Array(length);
   let at = 0;
-  for (const part of all) {
-    bytes.set(part, at);
-    at += part.length;
+  for (const chunk of all) {
+    bytes.set(chunk, at);
+    at += chunk.length;
   }
   return bytes;
 }
@@ -116,13 +116,13 @@ export async function bytesOf({ parts }: Pick<HostAnswer, 'parts'>): Promise<Uin
  * Reads the JSON body of a successful response.
  * @throws the daemon's error for any other status; TOO_LARGE.
  */
-export async function readDocument(answer: HostAnswer): Promise<unknown> {
-  const text = new TextDecoder().decode(await bytesOf(answer));
-  if (answer.status >= 400) throw errorOf(answer.status, text);
-  return documentOf(text);
+export async function readJson(response: HostResponse): Promise<unknown> {
+  const text = new TextDecoder().decode(await readBytes(response));
+  if (response.status >= 400) throw decodeError(response.status, text);
+  return parseBody(text);
 }
 
 /** Throws the daemon's error if the response has an error status. */
-export async function checkStatus(answer: HostAnswer): Promise<void> {
-  if (answer.status >= 400) await readDocument(answer);
+export async function checkStatus(response: HostResponse): Promise<void> {
+  if (response.status >= 400) await readJson(response);
 }

@@ -6,10 +6,17 @@
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
-import type { Host, HostAnswer, HostRequest } from './host.ts';
-import { begun, finished, type HostLoad, isResting, pickHost, UNKNOWN_LOAD } from './picking.ts';
-import type { PresenceEvent } from './presence.ts';
-import { type CallKind, goesOn, isAway, isUnfit } from './repeating.ts';
+import type { Host, HostRequest, HostResponse } from './host.ts';
+import {
+  callFinished,
+  callStarted,
+  type HostLoad,
+  isCoolingDown,
+  pickHost,
+  UNKNOWN_LOAD,
+} from './picking.ts';
+import type { ReachabilityEvent } from './presence.ts';
+import { type CallKind, isHostError, isUnavailable, shouldFailOver } from './repeating.ts';
 import { onAbort } from './signals.ts';
 
 export interface Call<T> extends Pick<HostRequest, 'method' | 'path' | 'body' | 'isLong'> {
@@ -19,17 +26,17 @@ export interface Call<T> extends Pick<HostRequest, 'method' | 'path' | 'body' | 
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
   /** Selects the hosts that may serve the call. @default all hosts */
-  readonly mayAsk?: (host: Host) => boolean;
+  readonly isEligible?: (host: Host) => boolean;
   /** The id of a host to try first, unless it is cooling down after failures. */
-  readonly first?: string | undefined;
+  readonly preferred?: string | undefined;
   /**
    * Converts a response to the call's result, or throws its error.
    * @param close closes a response that is still being read after this function has returned.
    */
-  readonly read: (answer: HostAnswer, host: Host, close: () => void) => Promise<T>;
+  readonly read: (response: HostResponse, host: Host, close: () => void) => Promise<T>;
 }
 
-export interface CallsOptions {
+export interface DispatcherOptions {
   /** Number of additional rounds over all hosts if no host responds in the first. */
   readonly retryAttempts: number;
 }
@@ -38,46 +45,46 @@ export interface CallsOptions {
 export interface HostRace {
   readonly candidates: ReadonlySet<number>;
   /** Returns the host that the call prefers among the given ones. */
-  readonly takeBest: (among: ReadonlySet<number>) => number | undefined;
+  readonly pickBest: (among: ReadonlySet<number>) => number | undefined;
   readonly limitMs: number;
   readonly signals: readonly (AbortSignal | undefined)[];
   /** Counts a connection attempt in its host's load. */
-  readonly track: (place: number, connecting: Promise<unknown>) => Promise<void>;
+  readonly track: (index: number, connecting: Promise<unknown>) => Promise<void>;
 }
 
-export interface CallsDeps {
+export interface DispatcherDeps {
   readonly hosts: readonly Host[];
   /** Returns the first host to connect. Required if any host can have `isConnected: false`. */
   readonly race?: ((race: HostRace) => Promise<number>) | undefined;
   readonly clock: Clock;
   /** Aborts all calls. */
-  readonly ended: AbortSignal;
+  readonly closed: AbortSignal;
   /** Returns a random number from 0 to 1, so that clients do not retry in lockstep. */
-  readonly chance: () => number;
+  readonly jitter: () => number;
   /**
    * Reports whether a call reached any host.
    * @returns false if further rounds are pointless.
    */
-  readonly notice: (event: PresenceEvent) => boolean;
+  readonly report: (event: ReachabilityEvent) => boolean;
 }
 
 /** The minimum time that each of several hosts gets, in ms. */
-const SHARE_MS = 250;
-const FIRST_PAUSE_MS = 50;
-const LONGEST_PAUSE_MS = 1_000;
+const MIN_ATTEMPT_MS = 250;
+const FIRST_BACKOFF_MS = 50;
+const MAX_BACKOFF_MS = 1_000;
 /** Interval and timeout of the liveness check during a long call. */
-const LOOK_MS = 5_000;
+const LIVENESS_MS = 5_000;
 
 type Attempt<T> = { readonly value: T } | { readonly error: BzzzError };
 
-export class Calls {
-  readonly #options: CallsOptions;
-  readonly #deps: CallsDeps;
+export class Dispatcher {
+  readonly #options: DispatcherOptions;
+  readonly #deps: DispatcherDeps;
   readonly #loads: HostLoad[];
   /** Each host's error from its latest call, if that call failed. */
   readonly #errors: (BzzzError | undefined)[] = [];
 
-  constructor(options: CallsOptions, deps: CallsDeps) {
+  constructor(options: DispatcherOptions, deps: DispatcherDeps) {
     this.#options = options;
     this.#deps = deps;
     this.#loads = deps.hosts.map(() => UNKNOWN_LOAD);
@@ -87,8 +94,8 @@ export class Calls {
     return this.#deps.hosts;
   }
 
-  get ended(): AbortSignal {
-    return this.#deps.ended;
+  get closed(): AbortSignal {
+    return this.#deps.closed;
   }
 
   /** The error of a host that was running but busy at its latest call. */
@@ -106,45 +113,45 @@ export class Calls {
    * call; INTERRUPTED if the caller's signal aborts.
    */
   async run<T>(call: Call<T>): Promise<T> {
-    const { clock, notice } = this.#deps;
+    const { clock, report } = this.#deps;
     const end = clock.now() + call.timeoutMs;
     let error: BzzzError | undefined;
     for (let round = 0; round <= this.#options.retryAttempts; round++) {
-      if (round > 0 && !(await this.#waitFor(round, end, call.signal))) break;
-      const tried = await this.#round(call, end);
-      if ('value' in tried) {
-        notice('answered');
-        return tried.value;
+      if (round > 0 && !(await this.#backOff(round, end, call.signal))) break;
+      const attempt = await this.#round(call, end);
+      if ('value' in attempt) {
+        report('responded');
+        return attempt.value;
       }
-      error = tried.error;
-      if (!goesOn(call.kind, error)) {
-        if (!isAway(error) && error.code !== 'INTERRUPTED') notice('answered');
+      error = attempt.error;
+      if (!shouldFailOver(call.kind, error)) {
+        if (!isUnavailable(error) && error.code !== 'INTERRUPTED') report('responded');
         throw error;
       }
-      if (tried.areAllShut && !notice('refused')) break;
+      if (attempt.allRefused && !report('refused')) break;
     }
-    if (error === undefined || isAway(error)) notice('failed');
-    throw error ?? tooLate('the hosts', call.timeoutMs);
+    if (error === undefined || isUnavailable(error)) report('failed');
+    throw error ?? timeoutError('the hosts', call.timeoutMs);
   }
 
   /**
    * Sends a call to one host, without retries.
    * @throws that host's error.
    */
-  async ask<T>(place: number, call: Call<T>): Promise<T> {
-    const tried = await this.#attempt(call, place, call.timeoutMs);
-    if ('value' in tried) return tried.value;
-    throw tried.error;
+  async runOn<T>(index: number, call: Call<T>): Promise<T> {
+    const attempt = await this.#attempt(call, index, call.timeoutMs);
+    if ('value' in attempt) return attempt.value;
+    throw attempt.error;
   }
 
   /**
    * Waits before the next round.
    * @returns false if no time is left.
    */
-  async #waitFor(round: number, end: number, signal?: AbortSignal): Promise<boolean> {
-    const { clock, chance } = this.#deps;
-    const most = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** round);
-    const ms = most * (0.5 + chance() / 2);
+  async #backOff(round: number, end: number, signal?: AbortSignal): Promise<boolean> {
+    const { clock, jitter } = this.#deps;
+    const most = Math.min(MAX_BACKOFF_MS, FIRST_BACKOFF_MS * 2 ** round);
+    const ms = most * (0.5 + jitter() / 2);
     if (clock.now() + ms >= end) return false;
     await pause(clock, ms, signal);
     return true;
@@ -154,46 +161,49 @@ export class Calls {
   async #round<T>(
     call: Call<T>,
     end: number,
-  ): Promise<Attempt<T> & { readonly areAllShut: boolean }> {
+  ): Promise<Attempt<T> & { readonly allRefused: boolean }> {
     const { hosts, clock } = this.#deps;
-    const { mayAsk = () => true, kind } = call;
-    const left = new Set(hosts.flatMap((host, place) => (mayAsk(host) ? [place] : [])));
-    let error = nobody(hosts);
-    let areAllShut = left.size === hosts.length;
+    const { isEligible = () => true, kind } = call;
+    const left = new Set(hosts.flatMap((host, index) => (isEligible(host) ? [index] : [])));
+    let error = noHostError(hosts);
+    let allRefused = left.size === hosts.length;
     while (left.size > 0) {
       const best = this.#pick(call, left);
       if (best === undefined || clock.now() >= end) break;
       const isRaced = left.size > 1 && hosts[best]?.isConnected === false;
-      const won = (isRaced && (await this.#race(call, left, end))) || { value: best };
-      let tried: Attempt<T>;
-      if ('value' in won) {
+      const winner = (isRaced && (await this.#race(call, left, end))) || { value: best };
+      let attempt: Attempt<T>;
+      if ('value' in winner) {
         const leftMs = end - clock.now();
         // Signing can take hours. All other calls leave time for the next host.
-        const share = kind === 'sign' ? leftMs : Math.max(SHARE_MS, leftMs / left.size);
-        left.delete(won.value);
-        tried = await this.#attempt(call, won.value, Math.min(leftMs, share));
+        const share = kind === 'sign' ? leftMs : Math.max(MIN_ATTEMPT_MS, leftMs / left.size);
+        left.delete(winner.value);
+        attempt = await this.#attempt(call, winner.value, Math.min(leftMs, share));
       } else {
         left.clear();
-        tried = won;
+        attempt = winner;
       }
-      if ('value' in tried) return { ...tried, areAllShut: false };
-      const { error: last } = tried;
+      if ('value' in attempt) return { ...attempt, allRefused: false };
+      const { error: last } = attempt;
       // An error that a host responded with is more informative than another host's unavailability.
-      if (!isUnfit(last) || isUnfit(error)) error = last;
-      areAllShut &&= last.code === 'DAEMON_UNREACHABLE' && last.details.sent === false;
-      if (!goesOn(kind, last)) return { error: last, areAllShut };
+      if (!isHostError(last) || isHostError(error)) error = last;
+      allRefused &&= last.code === 'DAEMON_UNREACHABLE' && last.details.sent === false;
+      if (!shouldFailOver(kind, last)) return { error: last, allRefused };
     }
     if (error.code === 'DAEMON_UNREACHABLE') error = this.busy ?? error;
-    return { error, areAllShut };
+    return { error, allRefused };
   }
 
-  #pick({ first }: Pick<Call<unknown>, 'first'>, among: ReadonlySet<number>): number | undefined {
+  #pick(
+    { preferred }: Pick<Call<unknown>, 'preferred'>,
+    among: ReadonlySet<number>,
+  ): number | undefined {
     const { hosts, clock } = this.#deps;
     const now = clock.now();
-    const isFirst = (one: number): boolean =>
-      hosts[one]?.id === first && !isResting(this.#loads[one] ?? UNKNOWN_LOAD, now);
+    const isPreferred = (one: number): boolean =>
+      hosts[one]?.id === preferred && !isCoolingDown(this.#loads[one] ?? UNKNOWN_LOAD, now);
     return (
-      pickHost(this.#loads, now, (one) => among.has(one) && isFirst(one)) ??
+      pickHost(this.#loads, now, (one) => among.has(one) && isPreferred(one)) ??
       pickHost(this.#loads, now, (one) => among.has(one))
     );
   }
@@ -203,25 +213,25 @@ export class Calls {
     candidates: ReadonlySet<number>,
     end: number,
   ): Promise<Attempt<number> | undefined> {
-    const { race, clock, ended } = this.#deps;
-    const track = async (place: number, connecting: Promise<unknown>): Promise<void> => {
-      let how: 'failed' | 'left' = 'failed';
-      this.#set(place, begun);
+    const { race, clock, closed } = this.#deps;
+    const track = async (index: number, connecting: Promise<unknown>): Promise<void> => {
+      let outcome: 'failed' | 'cancelled' = 'failed';
+      this.#set(index, callStarted);
       try {
         await connecting;
-        how = 'left';
+        outcome = 'cancelled';
       } catch (thrown) {
-        this.#errors[place] = toBzzzError(thrown);
+        this.#errors[index] = toBzzzError(thrown);
         throw thrown;
       } finally {
-        this.#set(place, (load) => finished(load, how, 0, clock.now()));
+        this.#set(index, (load) => callFinished(load, outcome, 0, clock.now()));
       }
     };
     return race?.({
       candidates,
-      takeBest: (among) => this.#pick(call, among),
+      pickBest: (among) => this.#pick(call, among),
       limitMs: end - clock.now(),
-      signals: [call.signal, ended],
+      signals: [call.signal, closed],
       track,
     }).then(
       (value) => ({ value }),
@@ -229,23 +239,23 @@ export class Calls {
     );
   }
 
-  async #attempt<T>(call: Call<T>, place: number, limitMs: number): Promise<Attempt<T>> {
-    const { hosts, clock, ended } = this.#deps;
-    const host = hosts[place];
-    if (host === undefined) return { error: nobody(hosts) };
-    if (ended.aborted || call.signal?.aborted === true) return { error: interrupted() };
+  async #attempt<T>(call: Call<T>, index: number, limitMs: number): Promise<Attempt<T>> {
+    const { hosts, clock, closed } = this.#deps;
+    const host = hosts[index];
+    if (host === undefined) return { error: noHostError(hosts) };
+    if (closed.aborted || call.signal?.aborted === true) return { error: interrupted() };
     const abort = new AbortController();
-    let ending: BzzzError | undefined;
+    let abortError: BzzzError | undefined;
     const end = (error: BzzzError): void => {
-      ending ??= error;
-      abort.abort(ending);
+      abortError ??= error;
+      abort.abort(abortError);
     };
-    const endListening = onAbort(() => end(interrupted()), call.signal, ended);
-    const timer = clock.after(limitMs, () => end(tooLate(host.name, limitMs)));
-    const endLooking = call.isLong === true ? this.#lookAfter(host, end) : undefined;
+    const stopListening = onAbort(() => end(interrupted()), call.signal, closed);
+    const timer = clock.after(limitMs, () => end(timeoutError(host.name, limitMs)));
+    const stopWatching = call.isLong === true ? this.#watchLiveness(host, end) : undefined;
     const since = clock.now();
-    this.#set(place, begun);
-    let how: 'answered' | 'failed' | 'left' = 'answered';
+    this.#set(index, callStarted);
+    let outcome: 'responded' | 'failed' | 'cancelled' = 'responded';
     const left = new Promise<never>((_, fail) => {
       abort.signal.addEventListener('abort', () => fail(abort.signal.reason), { once: true });
     });
@@ -255,26 +265,30 @@ export class Calls {
     try {
       const reading = this.#send(call, host, abort);
       const value = await Promise.race([reading, left]);
-      this.#errors[place] = undefined;
+      this.#errors[index] = undefined;
       return { value };
     } catch (thrown) {
-      const error = ending ?? toBzzzError(thrown);
-      this.#errors[place] = error;
-      how =
-        error.code === 'INTERRUPTED' ? 'left' : isUnfit(error) || isAway(error) ? 'failed' : how;
+      const error = abortError ?? toBzzzError(thrown);
+      this.#errors[index] = error;
+      outcome =
+        error.code === 'INTERRUPTED'
+          ? 'cancelled'
+          : isHostError(error) || isUnavailable(error)
+            ? 'failed'
+            : outcome;
       return { error };
     } finally {
       timer();
-      endLooking?.();
-      endListening();
+      stopWatching?.();
+      stopListening();
       const now = clock.now();
-      this.#set(place, (load) => finished(load, how, now - since, now));
+      this.#set(index, (load) => callFinished(load, outcome, now - since, now));
     }
   }
 
   async #send<T>(call: Call<T>, host: Host, abort: AbortController): Promise<T> {
     const { method, path, body, headers, kind, isLong, read } = call;
-    const answer = await host.send({
+    const response = await host.send({
       method,
       path,
       signal: abort.signal,
@@ -283,7 +297,7 @@ export class Calls {
       ...(headers === undefined ? {} : { headers: headers(host) }),
       ...(body === undefined ? {} : { body }),
     });
-    return read(answer, host, () => abort.abort());
+    return read(response, host, () => abort.abort());
   }
 
   /**
@@ -291,54 +305,54 @@ export class Calls {
    * responding. A host that hangs or loses power does not close its connections.
    * @returns a function that stops the polling.
    */
-  #lookAfter(host: Host, end: (error: BzzzError) => void): () => void {
+  #watchLiveness(host: Host, end: (error: BzzzError) => void): () => void {
     const { clock } = this.#deps;
-    const over = new AbortController();
-    const look = async (): Promise<void> => {
-      const late = new AbortController();
-      const timer = clock.after(LOOK_MS, () => late.abort());
-      const endListening = onAbort(() => late.abort(), over.signal);
+    const stopped = new AbortController();
+    const check = async (): Promise<void> => {
+      const timeout = new AbortController();
+      const timer = clock.after(LIVENESS_MS, () => timeout.abort());
+      const stopListening = onAbort(() => timeout.abort(), stopped.signal);
       try {
-        const request = { method: 'GET', path: '/livez', signal: late.signal } as const;
-        const { parts } = await host.send({ ...request, isRepeatable: true });
+        const request = { method: 'GET', path: '/livez', signal: timeout.signal } as const;
+        const { chunks: parts } = await host.send({ ...request, isRepeatable: true });
         for await (const _ of parts);
         timer();
-        plan();
+        schedule();
       } catch {
         // Any other failure also reaches the call itself, so this only matters if the call hangs.
-        if (!over.signal.aborted) end(tooLate(host.name, 2 * LOOK_MS));
+        if (!stopped.signal.aborted) end(timeoutError(host.name, 2 * LIVENESS_MS));
       } finally {
         timer();
-        endListening();
+        stopListening();
       }
     };
     let cancel = (): void => undefined;
-    const plan = (): void => {
-      if (!over.signal.aborted) cancel = clock.after(LOOK_MS, () => void look());
+    const schedule = (): void => {
+      if (!stopped.signal.aborted) cancel = clock.after(LIVENESS_MS, () => void check());
     };
-    plan();
+    schedule();
     return () => {
-      over.abort();
+      stopped.abort();
       cancel();
     };
   }
 
-  #set(place: number, change: (load: HostLoad) => HostLoad): void {
-    this.#loads[place] = change(this.#loads[place] ?? UNKNOWN_LOAD);
+  #set(index: number, change: (load: HostLoad) => HostLoad): void {
+    this.#loads[index] = change(this.#loads[index] ?? UNKNOWN_LOAD);
   }
 }
 
 const interrupted = (): BzzzError => new BzzzError('INTERRUPTED', 'interrupted');
 
 /** `silent` marks an error that the client raised itself because no host responded. */
-const tooLate = (who: string, ms: number): BzzzError =>
+const timeoutError = (who: string, ms: number): BzzzError =>
   new BzzzError('TIMEOUT', `${who} gave no answer within ${Math.round(ms)} ms`, {
     why: 'it may still do what was asked',
     hint: 'try again, or raise the option `timeoutMs`',
     details: { silent: true, sent: true },
   });
 
-const nobody = (hosts: readonly Host[]): BzzzError =>
+const noHostError = (hosts: readonly Host[]): BzzzError =>
   new BzzzError('DAEMON_UNREACHABLE', 'no daemon can be asked', {
     why: `of ${hosts.map(({ name }) => name).join(', ') || 'no endpoints'} none can serve this`,
     hint: 'add a host that can to the option `endpoints`',

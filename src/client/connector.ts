@@ -6,16 +6,16 @@
 import type { Backend } from '../base/backend-names.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
-import { type QueryValues, queryText, readDocument } from './answers.ts';
-import { type Call, Calls, type CallsDeps } from './calls.ts';
+import { type QueryValues, queryText, readJson } from './answers.ts';
+import { type Call, Dispatcher, type DispatcherDeps } from './calls.ts';
 import type { Host } from './host.ts';
 import type { QueuedWrite } from './outbox.ts';
-import { type Ask, Records } from './records.ts';
-import { type CallKind, isAway } from './repeating.ts';
+import { Records, type RunCall } from './records.ts';
+import { type CallKind, isUnavailable } from './repeating.ts';
 import { checkRecipient } from './secrets.ts';
 import { Signatures } from './signatures.ts';
-import { Standing } from './standing.ts';
-import { Stream } from './streams.ts';
+import { ConnectionStatus } from './standing.ts';
+import { EventStream } from './streams.ts';
 import type {
   CallOptions,
   Connector,
@@ -37,7 +37,7 @@ import type {
 import type { WriteStore } from './write-store.ts';
 
 /** The parts that differ between Node and browsers. */
-export interface Platform extends Pick<CallsDeps, 'race'> {
+export interface Platform extends Pick<DispatcherDeps, 'race'> {
   readonly hosts: readonly Host[];
   readonly clock: Clock;
   /** A clock for background work. Its timers do not keep the process alive. */
@@ -45,65 +45,65 @@ export interface Platform extends Pick<CallsDeps, 'race'> {
   readonly random: (length: number) => Uint8Array;
   readonly store: WriteStore;
   /** Aborted by `close`. Every running call listens to it. */
-  readonly ended?: AbortController;
+  readonly closed?: AbortController;
 }
 
 const TIMEOUT_MS = 5_000;
 /** Default timeout of mutating routes, most of which wait for other hosts. */
-const CHANGE_MS = 60_000;
+const MUTATION_TIMEOUT_MS = 60_000;
 const RETRIES = 3;
-const PATIENCE_MS = 30_000;
+const RECONNECT_MS = 30_000;
 const PROBE_MS = 1_000;
 
-const bytesOfText = (content: Uint8Array | string): Uint8Array =>
+const toBytes = (content: Uint8Array | string): Uint8Array =>
   typeof content === 'string' ? new TextEncoder().encode(content) : content;
 
 /** Connects to daemons lazily, at the first call. */
-export class PlatformConnector implements Connector {
+export class Client implements Connector {
   readonly #options: { readonly backend: Backend; readonly timeoutMs: number };
   readonly #platform: Platform;
-  readonly #standing: Standing;
-  readonly #calls: Calls;
+  readonly #status: ConnectionStatus;
+  readonly #dispatcher: Dispatcher;
   readonly #records: Records;
   readonly #signatures: Signatures;
   /** The number of distinct daemons that a call could reach. */
   readonly #daemons: number;
-  readonly #ended: AbortController;
+  readonly #closed: AbortController;
 
   constructor(options: ConnectorOptions, platform: Platform) {
     const { backend = 'hybrid', timeoutMs = TIMEOUT_MS, retryAttempts = RETRIES } = options;
     this.#options = { backend, timeoutMs };
     this.#platform = platform;
-    this.#ended = platform.ended ?? new AbortController();
+    this.#closed = platform.closed ?? new AbortController();
     const { hosts, race, clock, idleClock, random, store } = platform;
     // A token's key pin identifies one daemon, however many endpoints lead to it.
     const reach = new Map(hosts.map(({ id, tokens }) => [id, tokens?.length ? tokens : [id]]));
     this.#daemons = new Set([...reach.values()].flat()).size;
-    this.#standing = new Standing(backend, {
+    this.#status = new ConnectionStatus(backend, {
       clock: idleClock,
       probe: () => this.#probe(),
-      onBack: () => this.#records.outbox.hurry(),
+      onReachable: () => this.#records.outbox.retryNow(),
     });
-    const chance = (): number => (random(1)[0] ?? 0) / 256;
-    const notice = this.#standing.notice.bind(this.#standing);
-    this.#calls = new Calls(
+    const jitter = (): number => (random(1)[0] ?? 0) / 256;
+    const report = this.#status.report.bind(this.#status);
+    this.#dispatcher = new Dispatcher(
       { retryAttempts },
-      { hosts, race, clock, chance, notice, ended: this.#ended.signal },
+      { hosts, race, clock, jitter, report, closed: this.#closed.signal },
     );
-    const ask: Ask = (call, instead) => this.#ask(call, instead);
+    const run: RunCall = (call, fallback) => this.#run(call, fallback);
     const isHybrid = backend === 'hybrid';
-    this.#signatures = new Signatures(ask, isHybrid);
+    this.#signatures = new Signatures(run, isHybrid);
     this.#records = new Records({
-      ask,
-      calls: this.#calls,
+      run,
+      dispatcher: this.#dispatcher,
       clock,
       idleClock,
       random,
       store,
       timeoutMs,
       isHybrid,
-      isFallenBack: () => this.#standing.isFallenBack,
-      patienceMs: isHybrid ? Number.POSITIVE_INFINITY : PATIENCE_MS,
+      hasFallenBack: () => this.#status.hasFallenBack,
+      reconnectMs: isHybrid ? Number.POSITIVE_INFINITY : RECONNECT_MS,
     });
   }
 
@@ -113,7 +113,7 @@ export class PlatformConnector implements Connector {
     options: SignOptions = {},
   ): Promise<Signature> {
     checkRecipient({ share: options.share }, this.#daemons);
-    return this.#signatures.sign(key, bytesOfText(message), options);
+    return this.#signatures.sign(key, toBytes(message), options);
   }
 
   get(address: string, options: CallOptions = {}): Promise<Content> {
@@ -121,7 +121,7 @@ export class PlatformConnector implements Connector {
   }
 
   put(address: string, content: Uint8Array | string, options: WriteOptions = {}): Promise<Written> {
-    return this.#records.write('put', address, bytesOfText(content), options);
+    return this.#records.write('put', address, toBytes(content), options);
   }
 
   rm(address: string, options: WriteOptions = {}): Promise<Written> {
@@ -135,16 +135,16 @@ export class PlatformConnector implements Connector {
   events(options: EventOptions = {}): AsyncGenerator<NodeEvent, void, undefined> {
     const { after, signal, follow = true, patienceMs, kind, session, state, role } = options;
     const query = { kind, session, state, role, follow: follow ? 1 : 0 };
-    const stream = new Stream(
+    const stream = new EventStream(
       {
         path: `/v1/events${queryText(query)}`,
         after,
         signal,
         isPortable: false,
         isEndless: follow,
-        patienceMs: patienceMs ?? PATIENCE_MS,
+        reconnectMs: patienceMs ?? RECONNECT_MS,
       },
-      this.#calls,
+      this.#dispatcher,
       this.#platform.clock,
     );
     return stream.events();
@@ -162,12 +162,12 @@ export class PlatformConnector implements Connector {
     );
     const kind = kindOf(route);
     const {
-      timeoutMs = kind === 'read' ? this.#options.timeoutMs : CHANGE_MS,
+      timeoutMs = kind === 'read' ? this.#options.timeoutMs : MUTATION_TIMEOUT_MS,
       signal,
       body,
     } = given;
     checkRecipient(body, this.#daemons);
-    return this.#ask({
+    return this.#run({
       kind,
       method: method as Call<unknown>['method'],
       signal,
@@ -175,8 +175,8 @@ export class PlatformConnector implements Connector {
       path: path + queryText((given.query ?? {}) as QueryValues),
       ...(body === undefined
         ? {}
-        : { body: bytesOfText(JSON.stringify(body)), headers: () => JSON_TYPE }),
-      read: async (answer) => (await readDocument(answer)) as Routes[R]['result'],
+        : { body: toBytes(JSON.stringify(body)), headers: () => JSON_TYPE }),
+      read: async (response) => (await readJson(response)) as Routes[R]['result'],
     });
   }
 
@@ -197,16 +197,16 @@ export class PlatformConnector implements Connector {
   }
 
   health(): Health {
-    return this.#standing.health(this.#calls.loads, this.#calls.busy?.message);
+    return this.#status.health(this.#dispatcher.loads, this.#dispatcher.busy?.message);
   }
 
   metrics(): Metrics {
-    return this.#standing.metrics();
+    return this.#status.metrics();
   }
 
   async close(): Promise<void> {
-    this.#ended.abort();
-    this.#standing.close();
+    this.#closed.abort();
+    this.#status.close();
     await this.#records.outbox.close();
     for (const host of this.#platform.hosts) host.close();
   }
@@ -215,42 +215,42 @@ export class PlatformConnector implements Connector {
    * Runs a call and records it in the metrics. With the `hybrid` backend, `fallback` serves it if
    * no daemon responds.
    */
-  async #ask<T>(call: Call<T>, instead?: () => Promise<T | undefined>): Promise<T> {
+  async #run<T>(call: Call<T>, fallback?: () => Promise<T | undefined>): Promise<T> {
     const { clock } = this.#platform;
     const since = clock.now();
     const by = this.#options.backend === 'mock' ? 'mock' : 'real';
-    let error = this.#calls.busy ?? nobody();
-    if (!this.#standing.isFallenBack) {
+    let error = this.#dispatcher.busy ?? noDaemonError();
+    if (!this.#status.hasFallenBack) {
       try {
-        const result = await this.#calls.run(call);
-        this.#standing.count(by, clock.now() - since, true);
+        const result = await this.#dispatcher.run(call);
+        this.#status.count(by, clock.now() - since, true);
         return result;
       } catch (thrown) {
         error = toBzzzError(thrown);
-        const isServed = !isAway(error);
-        this.#standing.count(by, clock.now() - since, isServed);
+        const isServed = !isUnavailable(error);
+        this.#status.count(by, clock.now() - since, isServed);
         if (isServed || this.#options.backend !== 'hybrid') throw error;
       }
     }
-    if (instead === undefined) throw error;
+    if (fallback === undefined) throw error;
     const begin = clock.now();
-    const own = await instead();
-    this.#standing.count('mock', clock.now() - begin, own !== undefined);
+    const own = await fallback();
+    this.#status.count('mock', clock.now() - begin, own !== undefined);
     if (own === undefined) throw error;
     return own;
   }
 
   async #probe(): Promise<boolean> {
-    const asked = this.#platform.hosts.map((_, place) =>
-      this.#calls.ask(place, {
+    const probes = this.#platform.hosts.map((_, index) =>
+      this.#dispatcher.runOn(index, {
         kind: 'read',
         method: 'GET',
         path: '/livez',
         timeoutMs: PROBE_MS,
-        read: readDocument,
+        read: readJson,
       }),
     );
-    return Promise.any(asked).then(
+    return Promise.any(probes).then(
       () => true,
       () => false,
     );
@@ -259,7 +259,7 @@ export class PlatformConnector implements Connector {
 
 const JSON_TYPE = { 'content-type': 'application/json' };
 
-const nobody = (): BzzzError =>
+const noDaemonError = (): BzzzError =>
   new BzzzError('DAEMON_UNREACHABLE', 'no daemon answers', {
     why: 'all endpoints are tried every 2 s',
     hint: 'see `bzzz status`, or the option `endpoints`',

@@ -9,20 +9,20 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
 import {
-  fateOf,
-  type Hold,
-  heldOn,
+  classifyFailure,
   isForeign,
+  nextBackoff,
   nextStep,
   OUTBOX_LIMITS,
   type OutboxStep,
+  type QueueBackoff,
   type QueuedWrite,
   queueOf,
 } from './outbox.ts';
-import { placeOf } from './places.ts';
+import { canonicalAddress } from './places.ts';
 import type { WriteStore } from './write-store.ts';
 
-export interface DeliveryDeps {
+export interface OutboxDeps {
   readonly store: WriteStore;
   readonly clock: Clock;
   /** A clock for background waits. Its timers do not keep the process alive. */
@@ -40,57 +40,58 @@ export interface DeliveryDeps {
    */
   readonly send: (write: QueuedWrite, content: Uint8Array, signal: AbortSignal) => Promise<void>;
   /** Called for each write that a daemon rejected. Must not throw. */
-  readonly refused: (write: QueuedWrite, error: BzzzError) => void;
+  readonly onRefused: (write: QueuedWrite, error: BzzzError) => void;
 }
 
 /** How often to check whether another program has delivered the remaining writes. */
-const LOOK_MS = 500;
+const POLL_MS = 500;
 const SETTLED_MS = 20;
 
-export class Delivery {
-  readonly #deps: DeliveryDeps;
+export class Outbox {
+  readonly #deps: OutboxDeps;
   /** By id, oldest first. */
   #writes = new Map<string, QueuedWrite>();
   /** Counts this program's changes to the store, to detect those made during a listing. */
   #changes = 0;
-  readonly #holds = new Map<string, Hold>();
+  readonly #backoffs = new Map<string, QueueBackoff>();
   /** The ids of writes that were queued with another token and that this program may not send. */
   readonly #denied = new Set<string>();
-  readonly #ended = new AbortController();
-  #known: Promise<void> | undefined;
+  readonly #closed = new AbortController();
+  #loaded: Promise<void> | undefined;
   #adding: Promise<unknown> = Promise.resolve();
   #running: Promise<void> | undefined;
   /** Aborting this ends the delivery loop's current wait. */
   #wake = new AbortController();
-  #last = '';
+  #lastId = '';
   /** The store's error from the last delivery attempt. */
   #failure: unknown;
 
-  constructor(deps: DeliveryDeps) {
+  constructor(deps: OutboxDeps) {
     this.#deps = deps;
   }
 
   /** Loads the writes that earlier runs left in the store. Idempotent. */
-  async begin(): Promise<void> {
-    this.#known ??= this.#look();
+  async load(): Promise<void> {
+    this.#loaded ??= this.#reload();
     try {
-      await this.#known;
+      await this.#loaded;
     } catch (thrown) {
-      this.#known = undefined;
+      this.#loaded = undefined;
       throw thrown;
     }
   }
 
   /** Lists all pending writes and dead letters, oldest first, including those of other programs. */
   async list(): Promise<readonly QueuedWrite[]> {
-    await this.#look();
+    await this.#reload();
     return [...this.#writes.values()];
   }
 
   /** Returns the newest pending write to a canonical address, as far as this program knows. */
-  waitingAt(place: string): QueuedWrite | undefined {
+  pendingAt(address: string): QueuedWrite | undefined {
     let newest: QueuedWrite | undefined;
-    for (const write of this.#waiting()) if (placeOf(write.address) === place) newest = write;
+    for (const write of this.#pending())
+      if (canonicalAddress(write.address) === address) newest = write;
     return newest;
   }
 
@@ -110,8 +111,8 @@ export class Delivery {
     // Serialize additions, so that writes are sent in the order in which they were made.
     const added = this.#adding.then(async () => {
       const { store, clock, hosts, tokens } = this.#deps;
-      await this.begin();
-      this.#checkRoom(content.length);
+      await this.load();
+      this.#checkCapacity(content.length);
       const queued: QueuedWrite = {
         ...write,
         id: this.#newId(),
@@ -158,17 +159,17 @@ export class Delivery {
   /** Starts the delivery loop, or wakes it if it is running. */
   deliver(): void {
     this.#wake.abort();
-    if (this.#running !== undefined || this.#ended.signal.aborted) return;
+    if (this.#running !== undefined || this.#closed.signal.aborted) return;
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
       // A write may have been added while the loop was ending.
-      if (this.#hasWaiting()) this.deliver();
+      if (this.#hasPending()) this.deliver();
     });
   }
 
   /** Resets the back-off and delivers immediately. Call when a daemon has come back. */
-  hurry(): void {
-    this.#holds.clear();
+  retryNow(): void {
+    this.#backoffs.clear();
     this.deliver();
   }
 
@@ -178,11 +179,11 @@ export class Delivery {
    * @returns false if the signal aborted first.
    * @throws DISK_FAILED if the store prevents delivery, for example on a read-only file system.
    */
-  async settled(signal?: AbortSignal, place?: string): Promise<boolean> {
-    await this.#look();
+  async settled(signal?: AbortSignal, address?: string): Promise<boolean> {
+    await this.#reload();
     this.#failure = undefined;
-    while (place === undefined ? this.#hasWaiting() : this.waitingAt(place) !== undefined) {
-      if (signal?.aborted === true || this.#ended.signal.aborted) return false;
+    while (address === undefined ? this.#hasPending() : this.pendingAt(address) !== undefined) {
+      if (signal?.aborted === true || this.#closed.signal.aborted) return false;
       if (this.#failure !== undefined) throw this.#failure;
       this.#running ?? this.deliver();
       await pause(this.#deps.clock, SETTLED_MS, signal);
@@ -192,7 +193,7 @@ export class Delivery {
 
   /** Stops delivery. Pending writes stay in the store. */
   async close(): Promise<void> {
-    this.#ended.abort();
+    this.#closed.abort();
     this.#wake.abort();
     await this.#running;
   }
@@ -201,7 +202,7 @@ export class Delivery {
    * Yields the writes that this program must deliver. After a write that it may not send, it also
    * skips all later writes with the same tokens, to preserve their order.
    */
-  *#waiting(): Generator<QueuedWrite> {
+  *#pending(): Generator<QueuedWrite> {
     const { hosts } = this.#deps;
     const skipped = new Set<string>();
     for (const write of this.#writes.values()) {
@@ -213,14 +214,14 @@ export class Delivery {
   }
 
   #next(): OutboxStep {
-    return nextStep(this.#waiting(), this.#holds, this.#deps.clock.now());
+    return nextStep(this.#pending(), this.#backoffs, this.#deps.clock.now());
   }
 
-  #hasWaiting(): boolean {
-    return this.#waiting().next().done !== true;
+  #hasPending(): boolean {
+    return this.#pending().next().done !== true;
   }
 
-  #checkRoom(more: number): void {
+  #checkCapacity(more: number): void {
     let bytes = more;
     for (const { size } of this.#writes.values()) bytes += size;
     if (this.#writes.size < OUTBOX_LIMITS.writes && bytes <= OUTBOX_LIMITS.bytes) return;
@@ -231,7 +232,7 @@ export class Delivery {
   }
 
   async #find(id: string): Promise<QueuedWrite> {
-    await this.#look();
+    await this.#reload();
     const write = this.#writes.get(id);
     if (write !== undefined) return write;
     throw new BzzzError('NOT_FOUND', `no write ${id} is in the outbox`, {
@@ -248,16 +249,16 @@ export class Delivery {
 
   /** Returns an id that sorts after all existing ones, even if the clock has gone backwards. */
   #newId(): string {
-    const [known = 0, count = 0] = this.#last.split('-').map(Number);
+    const [known = 0, count = 0] = this.#lastId.split('-').map(Number);
     const now = this.#deps.clock.wallMs();
     const [ms, n] = now > known ? [now, 0] : [known, count + 1];
-    this.#last = `${String(ms).padStart(15, '0')}-${String(n).padStart(6, '0')}`;
+    this.#lastId = `${String(ms).padStart(15, '0')}-${String(n).padStart(6, '0')}`;
     // Pages served over plain HTTP do not have `randomUUID`.
-    return `${this.#last}-${crypto.getRandomValues(new Uint32Array(1)).join('')}`;
+    return `${this.#lastId}-${crypto.getRandomValues(new Uint32Array(1)).join('')}`;
   }
 
   /** Reloads the list from the store, to pick up other programs' changes. */
-  async #look(): Promise<void> {
+  async #reload(): Promise<void> {
     const listed = new Map<string, QueuedWrite>();
     for (let mark = -1; mark !== this.#changes; ) {
       mark = this.#changes;
@@ -267,32 +268,32 @@ export class Delivery {
     const before = this.#writes;
     this.#writes = listed;
     const newest = [...listed.keys()].at(-1)?.split('-').slice(0, 2).join('-') ?? '';
-    if (newest > this.#last) this.#last = newest;
+    if (newest > this.#lastId) this.#lastId = newest;
     for (const [id, write] of before) {
       const refused = listed.get(id)?.refused;
       if (write.refused !== null || refused === null || refused === undefined) continue;
-      this.#deps.refused(write, BzzzError.fromShape(refused));
+      this.#deps.onRefused(write, BzzzError.fromShape(refused));
     }
   }
 
   async #run(): Promise<void> {
     const { store, idleClock } = this.#deps;
-    let isAlone = false;
-    while (!this.#ended.signal.aborted) {
+    let hasLock = false;
+    while (!this.#closed.signal.aborted) {
       this.#wake = new AbortController();
-      let ms = LOOK_MS;
+      let ms = POLL_MS;
       try {
         // Skip the reload while all queues are backing off, or every new write would reread the
         // whole list.
-        if (!isAlone || this.#next().do === 'send') await this.#look();
-        if (!this.#hasWaiting()) return;
-        isAlone = await store.exclusively(() => this.#send());
+        if (!hasLock || this.#next().do === 'send') await this.#reload();
+        if (!this.#hasPending()) return;
+        hasLock = await store.exclusively(() => this.#send());
         const step = this.#next();
-        if (isAlone) ms = step.do === 'wait' ? step.ms : 0;
+        if (hasLock) ms = step.do === 'wait' ? step.ms : 0;
       } catch (thrown) {
         // `settled` reports it. The failure may be temporary, so delivery is retried.
         this.#failure = thrown;
-        isAlone = false;
+        hasLock = false;
       }
       if (ms > 0) await pause(idleClock, ms, this.#wake.signal);
     }
@@ -300,7 +301,7 @@ export class Delivery {
 
   /** Sends all writes that are due. */
   async #send(): Promise<void> {
-    while (!this.#ended.signal.aborted) {
+    while (!this.#closed.signal.aborted) {
       const step = this.#next();
       if (step.do !== 'send') return;
       await this.#deliverOne(step.write);
@@ -313,11 +314,11 @@ export class Delivery {
     const content = await store.content(write.id);
     try {
       // If the content is gone, another program has already delivered the write.
-      if (content !== undefined) await send(write, content, this.#ended.signal);
+      if (content !== undefined) await send(write, content, this.#closed.signal);
     } catch (thrown) {
       const error = toBzzzError(thrown);
-      if (fateOf(error) === 'again') {
-        this.#holds.set(queue, heldOn(this.#holds.get(queue), clock.now()));
+      if (classifyFailure(error) === 'retry') {
+        this.#backoffs.set(queue, nextBackoff(this.#backoffs.get(queue), clock.now()));
         return;
       }
       if (error.code === 'UNAUTHORISED' && isForeign(write, tokens)) {
@@ -328,10 +329,10 @@ export class Delivery {
       await store.mark(write.id, refused);
       this.#changes++;
       this.#writes.set(write.id, { ...write, refused });
-      this.#deps.refused(write, error);
+      this.#deps.onRefused(write, error);
       return;
     }
-    this.#holds.delete(queue);
+    this.#backoffs.delete(queue);
     await this.#remove(write.id);
   }
 }

@@ -23,12 +23,12 @@ export interface HostRequest {
   readonly isLong?: boolean;
 }
 
-export interface HostAnswer {
+export interface HostResponse {
   readonly status: number;
   /** The media type, without parameters. */
   readonly type: string;
   /** The body, which can be read once. Stopping early closes the connection. */
-  readonly parts: AsyncIterable<Uint8Array>;
+  readonly chunks: AsyncIterable<Uint8Array>;
 }
 
 /** One daemon. */
@@ -52,7 +52,7 @@ export interface Host {
    * @throws DAEMON_UNREACHABLE. `details.sent` is false if the daemon cannot have received the
    * request.
    */
-  send(request: HostRequest): Promise<HostAnswer>;
+  send(request: HostRequest): Promise<HostResponse>;
   /** Closes kept-alive connections. */
   close(): void;
 }

@@ -19,7 +19,7 @@ export class Inbox<T> implements AsyncIterable<T> {
   }
 
   /** Resolves when the buffer has space. */
-  async room(): Promise<void> {
+  async ready(): Promise<void> {
     while (this.#items.length >= MAX_WAITING && this.#end === undefined) {
       await new Promise<void>((done) => {
         this.#taken = done;

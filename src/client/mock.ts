@@ -9,8 +9,8 @@ import { LIMITS } from '../base/limits.ts';
 import type { Clock } from '../base/ports.ts';
 import { agentOf, base32 } from './agents.ts';
 import { toHex } from './hex.ts';
-import type { Host, HostAnswer, HostRequest } from './host.ts';
-import { covers, isOwn, ownedBy, placeOf, writerOf } from './places.ts';
+import type { Host, HostRequest, HostResponse } from './host.ts';
+import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './places.ts';
 import type { SeenVersion } from './seen.ts';
 import type { Routes } from './types.ts';
 
@@ -60,17 +60,17 @@ export class MockHost implements Host {
     this.#clock = clock;
   }
 
-  async send(asked: HostRequest): Promise<HostAnswer> {
-    const { pathname, searchParams } = new URL(asked.path, 'http://mock');
-    if (pathname === '/v1/records/watch') return this.#watch(searchParams, asked);
+  async send(request: HostRequest): Promise<HostResponse> {
+    const { pathname, searchParams } = new URL(request.path, 'http://mock');
+    if (pathname === '/v1/records/watch') return this.#watch(searchParams, request);
     try {
-      const done = await this.#answer(`${asked.method} ${pathname}`, searchParams, asked);
-      if (done instanceof Uint8Array) return answer(200, 'application/octet-stream', done);
-      return answer(200, 'application/json', utf8.encode(JSON.stringify(done)));
+      const done = await this.#handle(`${request.method} ${pathname}`, searchParams, request);
+      if (done instanceof Uint8Array) return respond(200, 'application/octet-stream', done);
+      return respond(200, 'application/json', utf8.encode(JSON.stringify(done)));
     } catch (thrown) {
       const error = toBzzzError(thrown);
       const document = utf8.encode(JSON.stringify({ error: error.toShape() }));
-      return answer(400, 'application/json', document);
+      return respond(400, 'application/json', document);
     }
   }
 
@@ -78,7 +78,7 @@ export class MockHost implements Host {
     for (const wake of this.#watchers) wake();
   }
 
-  async #answer(route: string, query: Query, { body, path }: HostRequest): Promise<unknown> {
+  async #handle(route: string, query: Query, { body, path }: HostRequest): Promise<unknown> {
     const address = query.get('address') ?? '';
     switch (route) {
       case 'GET /livez':
@@ -110,10 +110,10 @@ export class MockHost implements Host {
 
   async #sign(query: Query, message: Uint8Array): Promise<Routes['POST /v1/sign']['result']> {
     const name = query.get('key') ?? '';
-    const made =
+    const keyPair =
       this.#keys.get(name) ?? crypto.subtle.generateKey('Ed25519', false, ['sign', 'verify']);
-    this.#keys.set(name, made as Promise<KeyPair>);
-    const { privateKey, publicKey } = (await made) as KeyPair;
+    this.#keys.set(name, keyPair as Promise<KeyPair>);
+    const { privateKey, publicKey } = (await keyPair) as KeyPair;
     const since = this.#clock.now();
     const signature = await crypto.subtle.sign('Ed25519', privateKey, new Uint8Array(message));
     const messageHash = toHex(await sha256(message));
@@ -134,7 +134,7 @@ export class MockHost implements Host {
 
   async #write(given: string, query: Query, content: Uint8Array | undefined): Promise<Put> {
     const own = await agentOf(PEER);
-    const address = placeOf(isOwn(given) ? ownedBy(own, given) : given);
+    const address = canonicalAddress(usesSelf(given) ? expandSelf(own, given) : given);
     if (address === undefined || !CONCRETE.test(address) || address.length > LIMITS.addressBytes) {
       throw new BzzzError('INVALID_ADDRESS', `${given} is no address`);
     }
@@ -146,10 +146,10 @@ export class MockHost implements Host {
     }
     const pin = content === undefined ? null : await pinOf(content);
     // There is no await below this point, so concurrent writes to one address cannot interleave.
-    const there = this.#versions.filter((version) => version.address === address);
+    const existing = this.#versions.filter((version) => version.address === address);
     const request = query.get('request') ?? '';
-    const before = there.find((one) => request !== '' && one.request === request);
-    const newest = there.at(-1)?.version ?? 0;
+    const before = existing.find((one) => request !== '' && one.request === request);
+    const newest = existing.at(-1)?.version ?? 0;
     const wanted = query.get('ifVersion');
     if (before === undefined && wanted !== null && Number(wanted) !== newest) {
       throw new BzzzError('CONFLICT', `version ${newest} is the newest at ${address}`);
@@ -179,8 +179,12 @@ export class MockHost implements Host {
   }
 
   async #find(address: string) {
-    const place = placeOf(isOwn(address) ? ownedBy(await agentOf(PEER), address) : address);
-    const found = this.#versions.findLast((one) => one.address === place || one.pin === address);
+    const canonical = canonicalAddress(
+      usesSelf(address) ? expandSelf(await agentOf(PEER), address) : address,
+    );
+    const found = this.#versions.findLast(
+      (one) => one.address === canonical || one.pin === address,
+    );
     if (found === undefined) throw notFound(address);
     const { version, pin, bytes, time } = found;
     if (pin === null)
@@ -203,15 +207,19 @@ export class MockHost implements Host {
   #discover(pattern: string): Routes['GET /v1/records/discover']['result'] {
     const newest = new Map(this.#versions.map((version) => [version.address, version]));
     const found = [...newest.values()]
-      .filter(({ address, pin }) => pin !== null && covers(pattern, address))
+      .filter(({ address, pin }) => pin !== null && matchesPattern(pattern, address))
       .map(({ address, version, pin, time }) => ({ address, version, pin, time, writer: PEER }));
     return { found, partial: false, unasked: [], next: null };
   }
 
-  #watch(query: Query, { headers, signal }: HostRequest): HostAnswer {
+  #watch(query: Query, { headers, signal }: HostRequest): HostResponse {
     const after = headers?.['last-event-id'] ?? query.get('from') ?? undefined;
     const from = after === undefined ? this.#versions.length : Number(after.split('.')[1]);
-    return answerOf(200, 'text/event-stream', this.#feed(query.get('address') ?? '', from, signal));
+    return streamResponse(
+      200,
+      'text/event-stream',
+      this.#feed(query.get('address') ?? '', from, signal),
+    );
   }
 
   async *#feed(pattern: string, from: number, signal: AbortSignal): AsyncGenerator<Uint8Array> {
@@ -220,7 +228,7 @@ export class MockHost implements Host {
       yield utf8.encode(`id: mock.${n}\n: alive\n\n`);
       for (; n < this.#versions.length; n++) {
         const found = this.#versions[n];
-        if (found === undefined || !covers(pattern, found.address)) continue;
+        if (found === undefined || !matchesPattern(pattern, found.address)) continue;
         const { address, version, pin, kind } = found;
         const event = { address, version, pin, kind, cursor: `mock.${n + 1}` };
         yield utf8.encode(`id: mock.${n + 1}\nevent: ${kind}\ndata: ${JSON.stringify(event)}\n\n`);
@@ -250,15 +258,19 @@ async function pinOf(bytes: Uint8Array): Promise<string> {
   return `b${base32(new Uint8Array([...CID_HEAD, ...new Uint8Array(await sha256(bytes))]))}`;
 }
 
-const answerOf = (status: number, type: string, parts: AsyncIterable<Uint8Array>): HostAnswer => ({
+const streamResponse = (
+  status: number,
+  type: string,
+  chunks: AsyncIterable<Uint8Array>,
+): HostResponse => ({
   status,
   type,
-  parts,
+  chunks,
 });
 
 async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   yield bytes;
 }
 
-const answer = (status: number, type: string, bytes: Uint8Array): HostAnswer =>
-  answerOf(status, type, once(bytes));
+const respond = (status: number, type: string, bytes: Uint8Array): HostResponse =>
+  streamResponse(status, type, once(bytes));

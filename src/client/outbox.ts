@@ -16,7 +16,7 @@
  */
 import type { BzzzError, ErrorCode, ErrorShape } from '../base/errors.ts';
 import { writerOf } from './places.ts';
-import { isPassing } from './repeating.ts';
+import { isTransient } from './repeating.ts';
 
 export interface QueuedWrite {
   /** Ids sort in the order in which the writes were made. */
@@ -39,27 +39,27 @@ export interface QueuedWrite {
 }
 
 /** The back-off state of a queue whose first write failed. Times are in ms. */
-export interface Hold {
+export interface QueueBackoff {
   readonly until: number;
-  readonly pauseMs: number;
+  readonly delayMs: number;
 }
 
 /** Keyed by the agent name of the queue's host, or by `''` for writes that any host accepts. */
-export type Holds = ReadonlyMap<string, Hold>;
+export type QueueBackoffs = ReadonlyMap<string, QueueBackoff>;
 
 export type OutboxStep =
   | { readonly do: 'send'; readonly write: QueuedWrite }
   | { readonly do: 'wait'; readonly ms: number }
   /** No writes are pending. */
-  | { readonly do: 'rest' };
+  | { readonly do: 'idle' };
 
 export const OUTBOX_LIMITS = { writes: 10_000, bytes: 64 * 1_048_576 } as const;
 
-const FIRST_PAUSE_MS = 250;
-const LONGEST_PAUSE_MS = 2_000;
+const FIRST_BACKOFF_MS = 250;
+const MAX_BACKOFF_MS = 2_000;
 
 /** Errors that mean too few hosts are online. The outbox treats them as transient too. */
-const TOO_FEW: readonly ErrorCode[] = ['NO_QUORUM', 'NO_LEADER'];
+const TOO_FEW_HOSTS: readonly ErrorCode[] = ['NO_QUORUM', 'NO_LEADER'];
 
 export const queueOf = ({ address }: Pick<QueuedWrite, 'address'>): string => writerOf(address);
 
@@ -67,18 +67,22 @@ export const queueOf = ({ address }: Pick<QueuedWrite, 'address'>): string => wr
  * Decides what to do next.
  * @param writes oldest first.
  */
-export function nextStep(writes: Iterable<QueuedWrite>, holds: Holds, now: number): OutboxStep {
-  const held = new Set<string>();
+export function nextStep(
+  writes: Iterable<QueuedWrite>,
+  backoffs: QueueBackoffs,
+  now: number,
+): OutboxStep {
+  const blocked = new Set<string>();
   let waitMs = Number.POSITIVE_INFINITY;
   for (const write of writes) {
     const queue = queueOf(write);
-    if (write.refused !== null || held.has(queue)) continue;
-    const { until = 0 } = holds.get(queue) ?? {};
+    if (write.refused !== null || blocked.has(queue)) continue;
+    const { until = 0 } = backoffs.get(queue) ?? {};
     if (until <= now) return { do: 'send', write };
-    held.add(queue);
+    blocked.add(queue);
     waitMs = Math.min(waitMs, until - now);
   }
-  return held.size === 0 ? { do: 'rest' } : { do: 'wait', ms: waitMs };
+  return blocked.size === 0 ? { do: 'idle' } : { do: 'wait', ms: waitMs };
 }
 
 /** Whether a program with these tokens could send the write with a token that did not queue it. */
@@ -86,13 +90,13 @@ export const isForeign = (write: QueuedWrite, tokens: readonly string[]): boolea
   tokens.some((id) => write.tokens?.includes(id) !== true);
 
 /** Decides whether a failed write is retried or becomes a dead letter. */
-export const fateOf = (error: BzzzError): 'again' | 'refused' =>
-  isPassing(error) || error.code === 'INTERRUPTED' || TOO_FEW.includes(error.code)
-    ? 'again'
+export const classifyFailure = (error: BzzzError): 'retry' | 'refused' =>
+  isTransient(error) || error.code === 'INTERRUPTED' || TOO_FEW_HOSTS.includes(error.code)
+    ? 'retry'
     : 'refused';
 
 /** Returns the back-off state after one more failure. */
-export function heldOn(hold: Hold | undefined, now: number): Hold {
-  const pauseMs = Math.min(LONGEST_PAUSE_MS, (hold?.pauseMs ?? FIRST_PAUSE_MS / 2) * 2);
-  return { pauseMs, until: now + pauseMs };
+export function nextBackoff(previous: QueueBackoff | undefined, now: number): QueueBackoff {
+  const delayMs = Math.min(MAX_BACKOFF_MS, (previous?.delayMs ?? FIRST_BACKOFF_MS / 2) * 2);
+  return { delayMs, until: now + delayMs };
 }

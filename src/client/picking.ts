@@ -19,7 +19,7 @@ export interface HostLoad {
   readonly measuredAt: number;
   /** Number of consecutive failures. */
   readonly failures: number;
-  readonly restsUntil: number;
+  readonly cooldownUntil: number;
 }
 
 export const UNKNOWN_LOAD: HostLoad = {
@@ -27,68 +27,71 @@ export const UNKNOWN_LOAD: HostLoad = {
   latencyMs: 0,
   measuredAt: 0,
   failures: 0,
-  restsUntil: 0,
+  cooldownUntil: 0,
 };
 
 const FAILURES = 3;
-const FIRST_REST_MS = 250;
-const LONGEST_REST_MS = 5_000;
+const FIRST_COOLDOWN_MS = 250;
+const MAX_COOLDOWN_MS = 5_000;
 const HALF_LIFE_MS = 10_000;
 /** The weight of a new sample in the moving average. */
 const WEIGHT = 0.25;
 
-const fadedMs = ({ latencyMs, measuredAt }: HostLoad, now: number): number =>
+const decayedLatencyMs = ({ latencyMs, measuredAt }: HostLoad, now: number): number =>
   latencyMs * 0.5 ** ((now - measuredAt) / HALF_LIFE_MS);
 
 /** The host with the lowest cost is tried first. */
 const costOf = (load: HostLoad, now: number): number =>
-  (load.running + 1) * Math.max(1, fadedMs(load, now));
+  (load.running + 1) * Math.max(1, decayedLatencyMs(load, now));
 
-export const isResting = ({ restsUntil }: HostLoad, now: number): boolean => restsUntil > now;
+export const isCoolingDown = ({ cooldownUntil }: HostLoad, now: number): boolean =>
+  cooldownUntil > now;
 
 /** Returns the index of the next host to try, or undefined if none is eligible. */
 export function pickHost(
   loads: readonly HostLoad[],
   now: number,
-  mayAsk: (place: number) => boolean,
+  isEligible: (index: number) => boolean,
 ): number | undefined {
-  let best: { readonly place: number; readonly rest: number; readonly cost: number } | undefined;
-  for (const [place, load] of loads.entries()) {
-    if (!mayAsk(place)) continue;
-    const rest = Math.max(0, load.restsUntil - now);
+  let best:
+    | { readonly index: number; readonly cooldown: number; readonly cost: number }
+    | undefined;
+  for (const [index, load] of loads.entries()) {
+    if (!isEligible(index)) continue;
+    const rest = Math.max(0, load.cooldownUntil - now);
     const cost = costOf(load, now);
     const isBetter =
-      best === undefined || rest < best.rest || (rest === best.rest && cost < best.cost);
-    if (isBetter) best = { place, rest, cost };
+      best === undefined || rest < best.cooldown || (rest === best.cooldown && cost < best.cost);
+    if (isBetter) best = { index, cooldown: rest, cost };
   }
-  return best?.place;
+  return best?.index;
 }
 
 /** Records the start of a call. */
-export const begun = (load: HostLoad): HostLoad => ({ ...load, running: load.running + 1 });
+export const callStarted = (load: HostLoad): HostLoad => ({ ...load, running: load.running + 1 });
 
 /**
  * Records the end of a call. `cancelled` means that the client aborted it, which says nothing about
  * the host.
  * @param ms the call's duration.
  */
-export function finished(
+export function callFinished(
   load: HostLoad,
-  how: 'answered' | 'failed' | 'left',
+  outcome: 'responded' | 'failed' | 'cancelled',
   ms: number,
   now: number,
 ): HostLoad {
   const rest = { ...load, running: Math.max(0, load.running - 1) };
-  if (how === 'left') return rest;
-  if (how === 'answered') {
+  if (outcome === 'cancelled') return rest;
+  if (outcome === 'responded') {
     const known = load.measuredAt === 0 ? ms : load.latencyMs;
     const latencyMs = known * (1 - WEIGHT) + ms * WEIGHT;
-    return { ...rest, latencyMs, measuredAt: now, failures: 0, restsUntil: 0 };
+    return { ...rest, latencyMs, measuredAt: now, failures: 0, cooldownUntil: 0 };
   }
   // Many concurrent calls that fail together count as one failure of the host.
-  if (isResting(load, now)) return rest;
+  if (isCoolingDown(load, now)) return rest;
   const failures = load.failures + 1;
   if (failures < FAILURES) return { ...rest, failures };
-  const restMs = Math.min(LONGEST_REST_MS, FIRST_REST_MS * 2 ** (failures - FAILURES));
-  return { ...rest, failures, restsUntil: now + restMs };
+  const cooldownMs = Math.min(MAX_COOLDOWN_MS, FIRST_COOLDOWN_MS * 2 ** (failures - FAILURES));
+  return { ...rest, failures, cooldownUntil: now + cooldownMs };
 }

@@ -6,51 +6,51 @@
  */
 import { matchesPath } from '../base/glob.ts';
 
-interface Place {
+interface ParsedAddress {
   /** Agent, role, project and task. */
   readonly names: readonly string[];
   readonly path: string;
 }
 
-const FORM = /^ucxl:\/\/([\w-]+):([\w-]+)@([\w-]+):([\w-]+)(?:\/([^?#]*))?$/i;
+const ADDRESS = /^ucxl:\/\/([\w-]+):([\w-]+)@([\w-]+):([\w-]+)(?:\/([^?#]*))?$/i;
 /** Matches a path that begins with a version selector. */
 const TEMPORAL = /^(?:[~^%]|\*[~^%@=])/;
 
-function read(address: string): Place | undefined {
-  const [, ...parts] = FORM.exec(address) ?? [];
+function parse(address: string): ParsedAddress | undefined {
+  const [, ...parts] = ADDRESS.exec(address) ?? [];
   const path = (parts.pop() ?? '').replace(/\/$/, '');
   if (parts.length === 0 || TEMPORAL.test(path)) return undefined;
   return { names: parts.map((name) => name.toLowerCase()), path };
 }
 
-const write = ({ names: [agent, role, project, task], path }: Place): string =>
+const format = ({ names: [agent, role, project, task], path }: ParsedAddress): string =>
   `ucxl://${agent}:${role}@${project}:${task}${path === '' ? '' : `/${path}`}`;
 
 /**
  * Returns the canonical form of an address, or undefined if it is malformed or has a version
  * selector.
  */
-export function placeOf(address: string): string | undefined {
-  const place = read(address);
-  return place === undefined ? undefined : write(place);
+export function canonicalAddress(address: string): string | undefined {
+  const parsed = parse(address);
+  return parsed === undefined ? undefined : format(parsed);
 }
 
 /** Whether a pattern, or a plain address, matches a canonical address. */
-export function covers(pattern: string, place: string): boolean {
-  const [wanted, found] = [read(pattern), read(place)];
+export function matchesPattern(pattern: string, parsed: string): boolean {
+  const [wanted, found] = [parse(pattern), parse(parsed)];
   if (wanted === undefined || found === undefined) return false;
   const fits = wanted.names.every((name, i) => name === 'any' || name === found.names[i]);
   return fits && matchesPath(wanted.path, found.path);
 }
 
 /** Also accepts an address with a version selector, as returned by a write. */
-const agentAt = (address: string): string => (FORM.exec(address)?.[1] ?? '').toLowerCase();
+const agentAt = (address: string): string => (ADDRESS.exec(address)?.[1] ?? '').toLowerCase();
 
 /** Whether the agent is `self`, so that the address differs from host to host. */
-export const isOwn = (address: string): boolean => /^ucxl:\/\/self:/i.test(address);
+export const usesSelf = (address: string): boolean => /^ucxl:\/\/self:/i.test(address);
 
 /** Replaces `self` with a host's agent name. */
-export const ownedBy = (agent: string, address: string): string =>
+export const expandSelf = (agent: string, address: string): string =>
   address.replace(/^(ucxl:\/\/)self:/i, `$1${agent}:`);
 
 /** Returns the agent of the only host that may write to the address, or `''` if any host may. */

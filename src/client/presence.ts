@@ -13,13 +13,13 @@
  * @module
  */
 
-export type Presence =
-  | { readonly at: 'there'; readonly failures: number }
-  | { readonly at: 'gone'; readonly since: number };
+export type Reachability =
+  | { readonly at: 'up'; readonly failures: number }
+  | { readonly at: 'down'; readonly since: number };
 
-export type PresenceEvent = 'answered' | 'failed' | 'refused';
+export type ReachabilityEvent = 'responded' | 'failed' | 'refused';
 
-export const PRESENT: Presence = { at: 'there', failures: 0 };
+export const REACHABLE: Reachability = { at: 'up', failures: 0 };
 
 const FAILURES = 3;
 
@@ -27,10 +27,14 @@ const FAILURES = 3;
  * Returns the next state, which is the same object if nothing changes.
  * @param now in ms.
  */
-export function presenceStep(state: Presence, event: PresenceEvent, now: number): Presence {
-  if (event === 'answered') return state.at === 'there' && state.failures === 0 ? state : PRESENT;
-  if (state.at === 'gone') return state;
+export function reachabilityStep(
+  state: Reachability,
+  event: ReachabilityEvent,
+  now: number,
+): Reachability {
+  if (event === 'responded') return state.at === 'up' && state.failures === 0 ? state : REACHABLE;
+  if (state.at === 'down') return state;
   const failures = state.failures + 1;
-  if (event === 'refused' || failures >= FAILURES) return { at: 'gone', since: now };
-  return { at: 'there', failures };
+  if (event === 'refused' || failures >= FAILURES) return { at: 'down', since: now };
+  return { at: 'up', failures };
 }

@@ -22,33 +22,33 @@ import type { BzzzError, ErrorCode } from '../base/errors.ts';
 export type CallKind = 'read' | 'sign' | 'write' | 'other';
 
 /** Errors that mean the host itself is unhealthy. They count towards its cooldown. */
-const UNFIT: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const UNHEALTHY: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   ...(['DAEMON_UNREACHABLE', 'DRAINING', 'BUSY'] as const),
   ...(['NOT_INITIALISED', 'NO_TOKEN', 'DISK_FAILED'] as const),
 ]);
 
-const CUT_OFF: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const PARTITIONED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   ...(['TIMEOUT', 'PEER_UNREACHABLE', 'INSUFFICIENT_PARTIES', 'SESSION_EXPIRED'] as const),
 ]);
 
 /** Whether the error is about the host rather than the request. */
-export const isUnfit = ({ code }: BzzzError): boolean => UNFIT.has(code);
+export const isHostError = ({ code }: BzzzError): boolean => UNHEALTHY.has(code);
 
 /**
  * Whether no daemon served the call, because the host is unhealthy or the client timed out. A host
  * that rejects the token does not count: a fallback would hide that error from the operator.
  */
-export const isAway = (error: BzzzError): boolean =>
-  error.details.silent === true || (isUnfit(error) && error.code !== 'NO_TOKEN');
+export const isUnavailable = (error: BzzzError): boolean =>
+  error.details.silent === true || (isHostError(error) && error.code !== 'NO_TOKEN');
 
 /** Whether the key's policy does not accept requests from the host that responded. */
-const isNoRequester = ({ code, details }: BzzzError): boolean =>
+const isRequesterRejected = ({ code, details }: BzzzError): boolean =>
   code === 'REFUSED_BY_POLICY' && details.rule === 'requester';
 
 /** Whether the same request could succeed later or on another host. */
-export const isPassing = (error: BzzzError): boolean =>
-  isUnfit(error) || CUT_OFF.has(error.code) || isNoRequester(error);
+export const isTransient = (error: BzzzError): boolean =>
+  isHostError(error) || PARTITIONED.has(error.code) || isRequesterRejected(error);
 
 /** Whether to try the next host. */
-export const goesOn = (kind: CallKind, error: BzzzError): boolean =>
-  isPassing(error) && (kind !== 'other' || error.details.sent === false);
+export const shouldFailOver = (kind: CallKind, error: BzzzError): boolean =>
+  isTransient(error) && (kind !== 'other' || error.details.sent === false);

@@ -4,10 +4,10 @@
  * @module
  */
 import { BoundedMap } from '../base/bounded-map.ts';
-import { placeOf } from './places.ts';
+import { canonicalAddress } from './places.ts';
 
-const PLACES = 10_000;
-const VERSIONS = 65_536;
+const MAX_ADDRESSES = 10_000;
+const MAX_VERSIONS = 65_536;
 
 export interface SeenVersion {
   readonly address: string;
@@ -17,28 +17,28 @@ export interface SeenVersion {
 }
 
 /** The highest version that this program has seen at each address. */
-export class Newest {
-  readonly #versions = new BoundedMap<string, number>(PLACES);
+export class SeenVersions {
+  readonly #versions = new BoundedMap<string, number>(MAX_ADDRESSES);
 
   /** Returns 0 if no version has been seen. */
   at(address: string): number {
-    return this.#versions.get(placeOf(address) ?? '') ?? 0;
+    return this.#versions.get(canonicalAddress(address) ?? '') ?? 0;
   }
 
   note(address: string, version: number | null): void {
-    const place = placeOf(address);
-    if (place === undefined || version === null || version <= this.at(address)) return;
-    this.#versions.set(place, version);
+    const canonical = canonicalAddress(address);
+    if (canonical === undefined || version === null || version <= this.at(address)) return;
+    this.#versions.set(canonical, version);
   }
 }
 
 /** Deduplicates the events of one watch stream across hosts. */
-export class Told {
-  readonly #newest = new BoundedMap<string, number>(PLACES);
-  readonly #versions = new BoundedMap<string, true>(VERSIONS);
+export class VersionDeduplicator {
+  readonly #newest = new BoundedMap<string, number>(MAX_ADDRESSES);
+  readonly #versions = new BoundedMap<string, true>(MAX_VERSIONS);
 
   /** Returns true the first time that a version is seen, unless it is already superseded. */
-  isNews({ address, version, pin, kind }: SeenVersion): boolean {
+  isNew({ address, version, pin, kind }: SeenVersion): boolean {
     const id = `${address} ${version} ${pin}`;
     const newest = this.#newest.get(address) ?? 0;
     // Drop versions older than the newest one, except conflicts, which are siblings of it.

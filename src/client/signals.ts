@@ -8,14 +8,14 @@
  * @returns a function that removes the listeners.
  */
 export function onAbort(
-  act: () => void,
+  callback: () => void,
   ...signals: readonly (AbortSignal | undefined)[]
 ): () => void {
   for (const signal of signals) {
-    signal?.addEventListener('abort', act);
-    if (signal?.aborted === true) act();
+    signal?.addEventListener('abort', callback);
+    if (signal?.aborted === true) callback();
   }
   return () => {
-    for (const signal of signals) signal?.removeEventListener('abort', act);
+    for (const signal of signals) signal?.removeEventListener('abort', callback);
   };
 }

@@ -4,17 +4,17 @@
  * @module
  */
 import { BoundedMap } from '../base/bounded-map.ts';
-import { queryText, readDocument } from './answers.ts';
+import { queryText, readJson } from './answers.ts';
 import type { Call } from './calls.ts';
-import type { Ask } from './records.ts';
+import type { RunCall } from './records.ts';
 import type { Signature, SignOptions } from './types.ts';
 
-const EARLIER = 10_000;
+const CACHE_ENTRIES = 10_000;
 /**
  * The client's default timeout, because operators can take a day to approve a request. The daemon
  * times out sooner unless the request says otherwise.
  */
-const LONGEST_MS = 24 * 3_600_000;
+const MAX_TIMEOUT_MS = 24 * 3_600_000;
 /** Extra time, so that the daemon reports the timeout before the client does. */
 const GRACE_MS = 2_000;
 
@@ -25,22 +25,23 @@ const base64 = (bytes: Uint8Array): string => {
 };
 
 export class Signatures {
-  readonly #ask: Ask;
-  readonly #earlier = new BoundedMap<string, Signature>(EARLIER);
+  readonly #run: RunCall;
+  readonly #cache = new BoundedMap<string, Signature>(CACHE_ENTRIES);
   readonly #isHybrid: boolean;
 
-  constructor(ask: Ask, isHybrid: boolean) {
-    this.#ask = ask;
+  constructor(run: RunCall, isHybrid: boolean) {
+    this.#run = run;
     this.#isHybrid = isHybrid;
   }
 
   async sign(key: string, message: Uint8Array, options: SignOptions): Promise<Signature> {
-    if (!this.#isHybrid || options.fresh === true) return this.#ask(signing(key, message, options));
-    const id = await idOf(key, message);
-    const signature = await this.#ask(signing(key, message, options), async () => {
-      return id === undefined ? undefined : this.#earlier.get(id);
+    if (!this.#isHybrid || options.fresh === true)
+      return this.#run(signCall(key, message, options));
+    const id = await cacheKey(key, message);
+    const signature = await this.#run(signCall(key, message, options), async () => {
+      return id === undefined ? undefined : this.#cache.get(id);
     });
-    if (id !== undefined) this.#earlier.set(id, signature);
+    if (id !== undefined) this.#cache.set(id, signature);
     return signature;
   }
 }
@@ -48,17 +49,17 @@ export class Signatures {
 /**
  * Returns the cache key, or undefined on pages served over plain HTTP, which have no Web Crypto.
  */
-async function idOf(key: string, message: Uint8Array): Promise<string | undefined> {
+async function cacheKey(key: string, message: Uint8Array): Promise<string | undefined> {
   const hash = await globalThis.crypto?.subtle?.digest('SHA-256', new Uint8Array(message));
   return hash && `${key} ${base64(new Uint8Array(hash))}`;
 }
 
-function signing(key: string, message: Uint8Array, options: SignOptions): Call<Signature> {
+function signCall(key: string, message: Uint8Array, options: SignOptions): Call<Signature> {
   const { fresh = false, share, meta, signal, timeoutMs } = options;
-  const isLent = share !== undefined;
-  const json = { key, message: isLent ? base64(message) : '', encoding: 'base64', fresh, share };
-  const query = isLent ? { timeoutMs } : { key, timeoutMs, ...(fresh ? { fresh } : {}) };
-  const type = `application/${isLent ? 'json' : 'octet-stream'}`;
+  const hasShare = share !== undefined;
+  const json = { key, message: hasShare ? base64(message) : '', encoding: 'base64', fresh, share };
+  const query = hasShare ? { timeoutMs } : { key, timeoutMs, ...(fresh ? { fresh } : {}) };
+  const type = `application/${hasShare ? 'json' : 'octet-stream'}`;
   return {
     // Retrying a request for a fresh signature would create a second signature.
     kind: fresh ? 'other' : 'sign',
@@ -67,8 +68,8 @@ function signing(key: string, message: Uint8Array, options: SignOptions): Call<S
     signal,
     path: `/v1/sign${queryText({ ...query, meta })}`,
     headers: () => ({ 'content-type': type }),
-    body: isLent ? new TextEncoder().encode(JSON.stringify(json)) : message,
-    timeoutMs: timeoutMs === undefined ? LONGEST_MS : timeoutMs + GRACE_MS,
-    read: async (answer) => (await readDocument(answer)) as Signature,
+    body: hasShare ? new TextEncoder().encode(JSON.stringify(json)) : message,
+    timeoutMs: timeoutMs === undefined ? MAX_TIMEOUT_MS : timeoutMs + GRACE_MS,
+    read: async (response) => (await readJson(response)) as Signature,
   };
 }

@@ -6,26 +6,31 @@
 import { BackendMeter, type ServingBackend } from '../base/backend-meter.ts';
 import type { Backend } from '../base/backend-names.ts';
 import type { Cancel, Clock } from '../base/ports.ts';
-import { type HostLoad, isResting } from './picking.ts';
-import { PRESENT, type Presence, type PresenceEvent, presenceStep } from './presence.ts';
+import { type HostLoad, isCoolingDown } from './picking.ts';
+import {
+  REACHABLE,
+  type Reachability,
+  type ReachabilityEvent,
+  reachabilityStep,
+} from './presence.ts';
 import type { Health, Metrics } from './types.ts';
 
-export interface StandingDeps {
+export interface ConnectionStatusDeps {
   readonly clock: Clock;
   /** Returns whether any daemon responds. Never rejects. */
   readonly probe: () => Promise<boolean>;
   /** Called at the first response, and whenever daemons become reachable again. */
-  readonly onBack: () => void;
+  readonly onReachable: () => void;
 }
 
 const PROBE_MS = 2_000;
 
-export class Standing {
+export class ConnectionStatus {
   readonly #backend: Backend;
-  readonly #deps: StandingDeps;
+  readonly #deps: ConnectionStatusDeps;
   readonly #meter: BackendMeter;
-  #presence: Presence = PRESENT;
-  #hasAnswered = false;
+  #reachability: Reachability = REACHABLE;
+  #hasResponded = false;
   #fallbacks = 0;
   #recoveries = 0;
   #errors = 0;
@@ -34,7 +39,7 @@ export class Standing {
   #probe: Cancel | undefined;
   #isClosed = false;
 
-  constructor(backend: Backend, deps: StandingDeps) {
+  constructor(backend: Backend, deps: ConnectionStatusDeps) {
     this.#backend = backend;
     this.#deps = deps;
     this.#lastWallMs = deps.clock.wallMs();
@@ -43,32 +48,32 @@ export class Standing {
   }
 
   /** Whether calls should skip the daemons and use the fallback. */
-  get isFallenBack(): boolean {
-    return this.#backend === 'hybrid' && this.#presence.at === 'gone';
+  get hasFallenBack(): boolean {
+    return this.#backend === 'hybrid' && this.#reachability.at === 'down';
   }
 
   /**
    * Records whether a call reached any daemon.
    * @returns false if further rounds over the hosts are pointless.
    */
-  notice(event: PresenceEvent): boolean {
-    const before = this.#presence;
-    this.#presence = presenceStep(before, event, this.#deps.clock.now());
-    const { at } = this.#presence;
+  report(event: ReachabilityEvent): boolean {
+    const before = this.#reachability;
+    this.#reachability = reachabilityStep(before, event, this.#deps.clock.now());
+    const { at } = this.#reachability;
     const isHybrid = this.#backend === 'hybrid';
-    if (at === 'gone' && before.at === 'there' && isHybrid) {
+    if (at === 'down' && before.at === 'up' && isHybrid) {
       this.#fallbacks++;
-      this.#planProbe();
+      this.#scheduleProbe();
     }
-    if (at === 'there' && before.at === 'gone') {
+    if (at === 'up' && before.at === 'down') {
       this.#probe?.();
       if (isHybrid) this.#recoveries++;
     }
-    if (event === 'answered' && (before.at === 'gone' || !this.#hasAnswered)) {
-      this.#hasAnswered = true;
-      this.#deps.onBack();
+    if (event === 'responded' && (before.at === 'down' || !this.#hasResponded)) {
+      this.#hasResponded = true;
+      this.#deps.onReachable();
     }
-    return !this.isFallenBack;
+    return !this.hasFallenBack;
   }
 
   /**
@@ -90,20 +95,20 @@ export class Standing {
   /** @param busy the error message of a host that is running but busy. */
   health(loads: readonly HostLoad[], busy?: string): Health {
     const now = this.#deps.clock.now();
-    const away = loads.filter((load) => load.failures > 0 || isResting(load, now)).length;
-    const isGone = this.#presence.at === 'gone';
-    const status = isGone && this.#backend === 'real' ? 'failed' : 'degraded';
-    const reason = isGone
+    const failing = loads.filter((load) => load.failures > 0 || isCoolingDown(load, now)).length;
+    const isDown = this.#reachability.at === 'down';
+    const status = isDown && this.#backend === 'real' ? 'failed' : 'degraded';
+    const reason = isDown
       ? (busy ?? 'no daemon answers')
-      : `${away} of ${loads.length} hosts do not answer`;
+      : `${failing} of ${loads.length} hosts do not answer`;
     return {
       component: 'connector',
       backend: this.#backend,
-      status: isGone || away > 0 ? status : 'healthy',
+      status: isDown || failing > 0 ? status : 'healthy',
       last_check: new Date(this.#lastWallMs).toISOString(),
       error_count: this.#errors,
       latency_ms: Math.round(this.#lastMs * 10) / 10,
-      ...(isGone || away > 0 ? { reason } : {}),
+      ...(isDown || failing > 0 ? { reason } : {}),
     };
   }
 
@@ -112,11 +117,11 @@ export class Standing {
     this.#probe?.();
   }
 
-  #planProbe(): void {
+  #scheduleProbe(): void {
     if (this.#isClosed) return;
     this.#probe = this.#deps.clock.after(PROBE_MS, async () => {
-      if (await this.#deps.probe()) this.notice('answered');
-      else if (this.#presence.at === 'gone') this.#planProbe();
+      if (await this.#deps.probe()) this.report('responded');
+      else if (this.#reachability.at === 'down') this.#scheduleProbe();
     });
   }
 }

@@ -8,9 +8,9 @@ import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
 import { SseParser } from '../base/sse.ts';
 import { checkStatus } from './answers.ts';
-import type { Call, Calls } from './calls.ts';
-import type { Host, HostAnswer } from './host.ts';
-import { isPassing } from './repeating.ts';
+import type { Call, Dispatcher } from './calls.ts';
+import type { Host, HostResponse } from './host.ts';
+import { isTransient } from './repeating.ts';
 import { onAbort } from './signals.ts';
 
 export interface StreamOptions {
@@ -24,7 +24,7 @@ export interface StreamOptions {
   readonly isEndless: boolean;
   readonly signal?: AbortSignal | undefined;
   /** How long to keep reconnecting while no host responds, in ms. */
-  readonly patienceMs: number;
+  readonly reconnectMs: number;
 }
 
 export interface StreamEvent {
@@ -35,28 +35,28 @@ export interface StreamEvent {
 
 interface Opened {
   readonly host: Host;
-  readonly answer: HostAnswer;
+  readonly response: HostResponse;
   readonly close: () => void;
 }
 
 const OPEN_MS = 5_000;
 /** Idle timeout. The daemon sends a heartbeat every 15 s. */
-const SILENCE_MS = 40_000;
+const IDLE_TIMEOUT_MS = 40_000;
 const PAUSE_MS = 250;
 
 /** Supports a single consumer. */
-export class Stream {
+export class EventStream {
   readonly #options: StreamOptions;
-  readonly #calls: Calls;
+  readonly #dispatcher: Dispatcher;
   readonly #clock: Clock;
   /** The last event id from each host. */
   readonly #ids = new Map<string, string>();
   /** False until the first connection, which starts at `after`. */
-  #isBegun = false;
+  #hasConnected = false;
 
-  constructor(options: StreamOptions, calls: Calls, clock: Clock) {
+  constructor(options: StreamOptions, dispatcher: Dispatcher, clock: Clock) {
     this.#options = options;
-    this.#calls = calls;
+    this.#dispatcher = dispatcher;
     this.#clock = clock;
   }
 
@@ -65,21 +65,21 @@ export class Stream {
    * @throws a host's permanent error, or the last transient error after `reconnectMs`.
    */
   async *events(): AsyncGenerator<StreamEvent, void, undefined> {
-    const { after, isEndless, isPortable, patienceMs, signal } = this.#options;
+    const { after, isEndless, isPortable, reconnectMs, signal } = this.#options;
     let lostAt: number | undefined;
     for (;;) {
       try {
-        const opened = await this.#calls.run(this.#call());
-        this.#isBegun = true;
+        const opened = await this.#dispatcher.run(this.#call());
+        this.#hasConnected = true;
         lostAt = undefined;
-        if (isPortable && after === undefined) this.#markOthers(opened.host);
+        if (isPortable && after === undefined) this.#recordOtherPositions(opened.host);
         yield* this.#read(opened);
         if (!isEndless) return;
       } catch (thrown) {
-        if (this.#calls.ended.aborted) return;
+        if (this.#dispatcher.closed.aborted) return;
         const error = toBzzzError(thrown);
         const lost = this.#clock.now() - (lostAt ?? this.#clock.now());
-        if (!isPassing(error) || lost >= patienceMs || patienceMs === 0) throw error;
+        if (!isTransient(error) || lost >= reconnectMs || reconnectMs === 0) throw error;
       }
       lostAt ??= this.#clock.now();
       await pause(this.#clock, PAUSE_MS, signal);
@@ -91,16 +91,16 @@ export class Stream {
    * Records the current position of the other hosts' streams. After a failover the stream resumes
    * from there, so it does not miss the events in between.
    */
-  #markOthers(current: Host): void {
-    for (const [place, { id }] of this.#calls.hosts.entries()) {
+  #recordOtherPositions(current: Host): void {
+    for (const [index, { id }] of this.#dispatcher.hosts.entries()) {
       if (id === current.id || this.#ids.has(id)) continue;
       // If the host does not respond now, its stream will start at the time of the failover.
-      void this.#mark(place).catch(() => undefined);
+      void this.#recordPosition(index).catch(() => undefined);
     }
   }
 
-  async #mark(place: number): Promise<void> {
-    const opened = await this.#calls.ask(place, this.#call());
+  async #recordPosition(index: number): Promise<void> {
+    const opened = await this.#dispatcher.runOn(index, this.#call());
     for await (const _ of this.#read(opened, true));
   }
 
@@ -117,42 +117,45 @@ export class Stream {
         const id = this.#idFor(host);
         return id === undefined ? {} : { 'last-event-id': id };
       },
-      read: async (answer, host, close) => {
-        await checkStatus(answer);
-        return { host, answer, close };
+      read: async (response, host, close) => {
+        await checkStatus(response);
+        return { host, response, close };
       },
     };
   }
 
   #idFor(host: Host): string | undefined {
     const { after, isPortable } = this.#options;
-    return this.#ids.get(host.id) ?? (isPortable || !this.#isBegun ? after : undefined);
+    return this.#ids.get(host.id) ?? (isPortable || !this.#hasConnected ? after : undefined);
   }
 
   /** @param positionOnly stop at the first id, without yielding events. */
-  async *#read({ host, answer, close }: Opened, isMark = false): AsyncGenerator<StreamEvent> {
+  async *#read(
+    { host, response, close }: Opened,
+    positionOnly = false,
+  ): AsyncGenerator<StreamEvent> {
     const { signal } = this.#options;
     const parser = new SseParser();
     const text = new TextDecoder();
-    let timer = this.#clock.after(SILENCE_MS, close);
-    const endListening = onAbort(close, signal, this.#calls.ended);
+    let timer = this.#clock.after(IDLE_TIMEOUT_MS, close);
+    const stopListening = onAbort(close, signal, this.#dispatcher.closed);
     try {
-      for await (const part of answer.parts) {
+      for await (const chunk of response.chunks) {
         timer();
-        timer = this.#clock.after(SILENCE_MS, close);
-        for (const { id, event, data } of parser.push(text.decode(part, { stream: true }))) {
+        timer = this.#clock.after(IDLE_TIMEOUT_MS, close);
+        for (const { id, event, data } of parser.push(text.decode(chunk, { stream: true }))) {
           if (id !== undefined) this.#ids.set(host.id, id);
-          if (!isMark) yield { id, event, data: JSON.parse(data) };
+          if (!positionOnly) yield { id, event, data: JSON.parse(data) };
         }
         if (parser.id !== undefined) this.#ids.set(host.id, parser.id);
-        if (isMark && parser.id !== undefined) return;
+        if (positionOnly && parser.id !== undefined) return;
       }
     } catch (thrown) {
       // A broken connection leads to a reconnect, but malformed data from the daemon is an error.
       if (thrown instanceof SyntaxError || thrown instanceof RangeError) throw thrown;
     } finally {
       timer();
-      endListening();
+      stopListening();
       close();
     }
   }

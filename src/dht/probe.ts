@@ -11,7 +11,7 @@ import { compareBytes } from '../base/bytes.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Namespace } from './store.ts';
 
-export const PROBE_LIFE_MS = 60_000;
+export const PROBE_TTL_MS = 60_000;
 const PROBE_BYTES = 24;
 const OWNER = /^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$/;
 

@@ -10,29 +10,33 @@ import type { PeerId } from '../base/brands.ts';
 import { BzzzError, type ErrorDetails } from '../base/errors.ts';
 import type { Acknowledgement, PutOptions, PutOutcome } from './store.ts';
 
-export interface Need {
+export interface QuorumSizes {
   /** The target number of replicas, r. */
-  readonly copies: number;
+  readonly replicas: number;
   readonly quorum: number;
   /**
    * The smallest number of holders that intersects every write quorum. A read that reaches this
    * many cannot miss a record that was written to a quorum.
    */
-  readonly blocking: number;
+  readonly readQuorum: number;
 }
 
 /** @param members the number of members. At least one replica is needed even if it is 0. */
-export function needOf(replication: number, members: number): Need {
-  const copies = Math.max(1, Math.min(replication, members));
-  const quorum = Math.floor(copies / 2) + 1;
-  return { copies, quorum, blocking: copies - quorum + 1 };
+export function quorumSizes(replication: number, members: number): QuorumSizes {
+  const replicas = Math.max(1, Math.min(replication, members));
+  const quorum = Math.floor(replicas / 2) + 1;
+  return { replicas, quorum, readQuorum: replicas - quorum + 1 };
 }
 
 /** @param holders all hosts whose replica was read back, including this node. */
-export function outcomeOf(need: Need, self: PeerId, holders: readonly PeerId[]): PutOutcome {
+export function outcomeOf(
+  sizes: QuorumSizes,
+  self: PeerId,
+  holders: readonly PeerId[],
+): PutOutcome {
   const others = holders.some((holder) => holder !== self);
-  const ack = holders.length >= need.quorum ? 'quorum' : others ? 'one' : 'local';
-  return { ack, holders, pending: Math.max(0, need.copies - holders.length) };
+  const ack = holders.length >= sizes.quorum ? 'quorum' : others ? 'one' : 'local';
+  return { ack, holders, pending: Math.max(0, sizes.replicas - holders.length) };
 }
 
 const RANK: Readonly<Record<Acknowledgement, number>> = { local: 0, one: 1, quorum: 2 };

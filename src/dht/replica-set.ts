@@ -29,7 +29,7 @@ export function nearest(
 const REPAIRERS: Ranking = { tag: 'bzzz/repair/1', first: 'greatest' };
 
 /** Sorts `peers` into the order in which they try to repair the record, by rendezvous hashing. */
-export function byRank(key: Uint8Array, peers: readonly PeerId[]): readonly PeerId[] {
+export function repairOrder(key: Uint8Array, peers: readonly PeerId[]): readonly PeerId[] {
   return rankPeers(REPAIRERS, key, peers);
 }
 

@@ -9,7 +9,7 @@
  */
 import { equalBytes, toBase32, utf8Bytes } from '../base/bytes.ts';
 import { assert, BzzzError } from '../base/errors.ts';
-import { PROBE, PROBE_LIFE_MS } from './probe.ts';
+import { PROBE, PROBE_TTL_MS } from './probe.ts';
 import type { Namespace } from './store.ts';
 
 /** The reasons for rejecting a record. They are also metric labels. */
@@ -21,7 +21,7 @@ export interface Rule {
   readonly namespace: Namespace;
   readonly suffix: string;
   /** The value's TTL. Absent if it never expires. */
-  readonly lifeMs?: number;
+  readonly ttlMs?: number;
 }
 
 /** The rules of all namespaces. Keys and values are untrusted. */
@@ -70,7 +70,7 @@ export function createRules(namespaces: readonly Namespace[]): Rules {
     const namespace = byName.get(name);
     if (namespace === undefined)
       throw refused('namespace', `this version knows no records of the kind ${name}`);
-    return { namespace, suffix, ...(namespace === PROBE ? { lifeMs: PROBE_LIFE_MS } : {}) };
+    return { namespace, suffix, ...(namespace === PROBE ? { ttlMs: PROBE_TTL_MS } : {}) };
   };
   const merge = (rule: Rule, a: Uint8Array, b: Uint8Array): Uint8Array => {
     if (equalBytes(a, b)) return a;

@@ -46,7 +46,7 @@ export interface Namespace {
    * Returns the feature tag that a host must support to store a valid value, or undefined if every
    * version can store it. Hosts without the tag get no replica.
    */
-  needs?(value: Uint8Array): Tag | undefined;
+  requiredTag?(value: Uint8Array): Tag | undefined;
 }
 
 export type Acknowledgement = 'local' | 'one' | 'quorum';

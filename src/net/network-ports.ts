@@ -3,7 +3,7 @@
  * @module
  */
 import type { Ed25519PrivateKey } from '@libp2p/interface';
-import type { Entrance } from '../../bootstrap/entrance.ts';
+import type { BootstrapPeer } from '../../bootstrap/entrance.ts';
 import type { ResolveSrv } from '../../bootstrap/services.ts';
 import type { BzzzError } from '../base/errors.ts';
 import type { Clock, KeyValue, Logger, Random, Signer } from '../base/ports.ts';
@@ -27,7 +27,7 @@ export interface NetworkOptions {
   readonly maxConnections: number;
   readonly mdns: boolean;
   /** The configured bootstrap peers. */
-  readonly bootstrapPeers: readonly Entrance[];
+  readonly bootstrapPeers: readonly BootstrapPeer[];
   /** DNS names whose SRV records list more bootstrap peers. */
   readonly srvNames?: readonly string[];
   readonly discoveryRefreshMs: number;

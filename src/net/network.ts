@@ -5,8 +5,8 @@
  * @module
  */
 import { peerIdFromString } from '@libp2p/peer-id';
-import { type Entrance, parseEntrance } from '../../bootstrap/entrance.ts';
-import { Services } from '../../bootstrap/services.ts';
+import { type BootstrapPeer, parseBootstrapPeer } from '../../bootstrap/entrance.ts';
+import { SrvDiscovery } from '../../bootstrap/services.ts';
 import type { PeerId } from '../base/brands.ts';
 import type { Topic } from '../base/budgets.ts';
 import { BzzzError } from '../base/errors.ts';
@@ -71,7 +71,7 @@ export class Network implements Service {
   /** Handles requests to join and leave the cluster. */
   readonly petitions: MembershipRequests;
   readonly #joining: Joining;
-  readonly #services: Services;
+  readonly #services: SrvDiscovery;
   readonly #unread: UnreadStreams;
   readonly #monitor: ConnectionMonitor;
   readonly #options: NetworkOptions;
@@ -226,12 +226,12 @@ export class Network implements Service {
         evict: (peer) => routingTableOf(host.services.dht).remove(peer),
       },
     );
-    this.#services = new Services(options.srvNames ?? [], {
+    this.#services = new SrvDiscovery(options.srvNames ?? [], {
       clock,
       log,
       resolve: deps.resolveSrv,
       isNeeded: () => this.peering.isIncomplete(),
-      found: (entrances) => this.peering.setDiscoveredBootstrapPeers(entrances),
+      onPeers: (entrances) => this.peering.setDiscoveredBootstrapPeers(entrances),
     });
     this.announcer = new Announcer(
       {
@@ -461,7 +461,7 @@ export class Network implements Service {
 }
 
 /** The bootstrap peers from the invitation and from the settings. */
-function bootstrapPeersOf(options: NetworkOptions): readonly Entrance[] {
+function bootstrapPeersOf(options: NetworkOptions): readonly BootstrapPeer[] {
   const invited = options.invitation?.addresses ?? [];
-  return [...invited.map(parseEntrance), ...options.bootstrapPeers];
+  return [...invited.map(parseBootstrapPeer), ...options.bootstrapPeers];
 }

@@ -44,7 +44,7 @@ import { ownName } from './own-name.ts';
 import { announcementView, type OwnStatus, reachPort } from './party-view.ts';
 import { Backends } from './records/backends.ts';
 import { planRecords, type Records, recordsPort } from './records/records.ts';
-import { openVersionRows } from './records/versions.ts';
+import { openVersionStorage } from './records/versions.ts';
 
 export interface NodeDeps {
   readonly effective: EffectiveConfig;
@@ -124,12 +124,12 @@ export async function assemble<N extends Assembled>(
     log: logOf('dht'),
     emit,
     journal: store.root.sub('records'),
-    versions: await openVersionRows(store.root.sub('versions'), roster, random),
+    versions: await openVersionStorage(store.root.sub('versions'), roster, random),
     keepVersions: () => keepRule(liveSettings.current),
     acceptedCertificate: (found) => keyring.accepted(found),
     unpublished: (address) => outbox.at(address),
     refused: (peer, why) => recorder.violated(peer, 'records', why),
-    isSilent: abstention !== undefined,
+    isRestored: abstention !== undefined,
     openSpoolFile: spoolFiles(files.paths.spool),
   });
   const networkStore = store.root.sub('network');
@@ -159,7 +159,7 @@ export async function assemble<N extends Assembled>(
       log: logOf('network'),
       store: networkStore,
       kad: plan.kad,
-      datastore: plan.guard,
+      datastore: plan.datastore,
       onHttp: deps.access?.visitors,
       emit,
       onJoinRefused: (reason) => {

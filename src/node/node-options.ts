@@ -61,7 +61,7 @@ export const partyOptions = (
 export async function networkOptions({ key, invitation }: NodeFiles, deps: OptionsDeps) {
   const { effective, version, log } = deps;
   const { config } = effective;
-  const { entrances, services } = await loadPeers(
+  const { peers: entrances, services } = await loadPeers(
     { nodes: config.bootstrapNodes, file: config.bootstrapFile },
     { log: log.child({ component: 'bootstrap' }) },
   );

@@ -19,7 +19,7 @@ export function riskFacts(node: Node): RiskFacts {
   const { roster, network, party, backups, records } = node;
   const peers = network.peers();
   const names = network.names.list();
-  const olderDisks = records.olderDisks.list();
+  const olderDisks = records.diskRollbacks.list();
   const member = (peerId: PeerId) => ({
     peerId,
     name: shortNameOf(names, peerId),

@@ -10,7 +10,7 @@ import { counted } from '../base/counted.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Config } from '../config/config.ts';
 import type { Blocks } from '../dht/blocks/blocks.ts';
-import type { RecordGuard } from '../dht/storage/guard.ts';
+import type { ValidatingDatastore } from '../dht/storage/guard.ts';
 import { voterWarnings } from '../election/status.ts';
 import { keyReminders } from '../mpc/keys/key-age.ts';
 import { maxAgeWarnings } from '../mpc/policy/max-age.ts';
@@ -110,7 +110,7 @@ export const approvalWarnings = (count: number): readonly string[] =>
 
 /** Warns when the record store is 80 % full, before records are evicted or rejected. */
 export function recordStoreWarnings(
-  room: Pick<RecordGuard['space'], 'fullness' | 'isNearlyFull'>,
+  room: Pick<ValidatingDatastore['space'], 'fullness' | 'isNearlyFull'>,
 ): readonly string[] {
   if (!room.isNearlyFull) return [];
   const { part, largest } = room.fullness;
@@ -153,15 +153,15 @@ export function versionWarnings(
 export function contentWarnings(
   self: PeerId,
   {
-    room,
+    usage,
     own,
   }: {
-    readonly room: Blocks['room'];
+    readonly usage: Blocks['usage'];
     readonly own: Pick<Blocks['own'], 'largestShare' | 'listOrphaned'>;
   },
 ): readonly string[] {
   const out: string[] = [];
-  const { part, largest } = room;
+  const { part, largest } = usage;
   if (part >= NEARLY_FULL && largest !== undefined) {
     const left = own.listOrphaned();
     const leftBytes = left.reduce((sum, { size }) => sum + size, 0);

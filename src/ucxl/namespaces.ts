@@ -73,7 +73,7 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
     }
   };
   const isReserved = (value: Uint8Array): boolean => kindOf(value)?.reserved === true;
-  const needs = (value: Uint8Array): Tag | undefined =>
+  const requiredTag = (value: Uint8Array): Tag | undefined =>
     kindOf(value)?.needs?.(decodeOne(value).body);
   return [
     {
@@ -83,7 +83,7 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
       merge: (_suffix, a, b) => mergeOne(a, b),
       writers,
       isReserved,
-      needs,
+      requiredTag,
     },
     {
       name: NAMESPACES.perAuthor,
@@ -108,7 +108,7 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
       merge: (suffix, a, b) => mergeOrdered(a, b, (value) => orderOfHead(rules, suffix, value)),
       writers,
       isReserved,
-      needs,
+      requiredTag,
     },
     {
       name: NAMESPACES.trace,
@@ -119,7 +119,7 @@ export function recordNamespaces(rules: RecordRules): readonly Namespace[] {
       isEvictable: true,
       // Traces count against their author's quota, because unlike results they can be large.
       isCharged: true,
-      needs: () => 'sessions/1',
+      requiredTag: () => 'sessions/1',
     },
   ];
 }

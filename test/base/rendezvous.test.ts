@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId, RequestId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { holderOrder } from '../../src/dht/blocks/holder-order.ts';
-import { byRank } from '../../src/dht/replica-set.ts';
+import { repairOrder } from '../../src/dht/replica-set.ts';
 import { nextByRank } from '../../src/election/jobs/plan.ts';
 import { checkComposition } from '../../src/mpc/composition.ts';
 import { rankHolders } from '../../src/mpc/protocols/sign/machine/rank.ts';
@@ -23,8 +23,10 @@ describe('rendezvous hashing gives every host the same order', () => {
   });
 
   it('for the nodes that repair a record', () => {
-    expect(byRank(utf8Bytes('record'), peers).join('')).toBe('fbgeacd');
-    expect(byRank(utf8Bytes('record'), reversed)).toEqual(byRank(utf8Bytes('record'), peers));
+    expect(repairOrder(utf8Bytes('record'), peers).join('')).toBe('fbgeacd');
+    expect(repairOrder(utf8Bytes('record'), reversed)).toEqual(
+      repairOrder(utf8Bytes('record'), peers),
+    );
   });
 
   it('for the owners of a job', () => {

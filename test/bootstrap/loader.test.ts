@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { parseEntrance } from '../../bootstrap/entrance.ts';
+import { parseBootstrapPeer } from '../../bootstrap/entrance.ts';
 import { loadPeers } from '../../bootstrap/loader.ts';
 import { recordingLog } from '../net/support.ts';
 import { testSigner } from '../support/world.ts';
@@ -20,7 +20,7 @@ const file = (text: string): string => {
 
 async function load(options: { nodes?: readonly string[]; text?: string; path?: string }) {
   const log: { level: string; message: string; fields: object }[] = [];
-  const { entrances, services } = await loadPeers(
+  const { peers: entrances, services } = await loadPeers(
     {
       nodes: options.nodes ?? [],
       file: options.text === undefined ? options.path : file(options.text),
@@ -41,11 +41,11 @@ describe('an entrance', () => {
     [' /dns4/host.lan/tcp/4750 ', '/dns4/host.lan/tcp/4750'],
     ['/ip6/fd00::7/tcp/1', '/ip6/fd00::7/tcp/1'],
   ])('%s is %s, without a peer id', (text, addr) => {
-    expect(parseEntrance(text)).toEqual({ addr });
+    expect(parseBootstrapPeer(text)).toEqual({ addr });
   });
 
   it('keeps the peer id that a multiaddr names', () => {
-    expect(parseEntrance(`/ip4/10.0.0.1/tcp/4750/p2p/${peerId}`)).toEqual({
+    expect(parseBootstrapPeer(`/ip4/10.0.0.1/tcp/4750/p2p/${peerId}`)).toEqual({
       addr: '/ip4/10.0.0.1/tcp/4750',
       peerId,
     });
@@ -66,7 +66,7 @@ describe('an entrance', () => {
     '/ip4/10.0.0.1/tcp/4750/p2p/QmYyQSo1c1Ym7orWxLYvCrM2EmxFTANf8wXmmE7DWjhx5N',
     '/unix/x',
   ])('%j is refused', (text) => {
-    expect(() => parseEntrance(text)).toThrow(/not the address of a peer/);
+    expect(() => parseBootstrapPeer(text)).toThrow(/not the address of a peer/);
   });
 });
 

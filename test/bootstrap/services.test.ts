@@ -1,7 +1,7 @@
 /** Peers that DNS names, when DNS comes up after this host. */
 import { expect, it } from 'vitest';
-import type { Entrance } from '../../bootstrap/entrance.ts';
-import { Services } from '../../bootstrap/services.ts';
+import type { BootstrapPeer } from '../../bootstrap/entrance.ts';
+import { SrvDiscovery } from '../../bootstrap/services.ts';
 import { recordingLog } from '../net/support.ts';
 import { testClock } from '../support/world.ts';
 
@@ -11,12 +11,12 @@ it('are looked up again while a member is missing, and told of once', async () =
   const clock = testClock();
   const lines: { level: string; message: string; fields: object }[] = [];
   const asked: string[] = [];
-  const state = { isUp: false, isNeeded: true, found: [] as readonly Entrance[] };
-  const services = new Services(['lab.example'], {
+  const state = { isUp: false, isNeeded: true, found: [] as readonly BootstrapPeer[] };
+  const services = new SrvDiscovery(['lab.example'], {
     clock,
     log: recordingLog(lines),
     isNeeded: () => state.isNeeded,
-    found: (entrances) => {
+    onPeers: (entrances) => {
       state.found = entrances;
     },
     resolve: async (name) => {

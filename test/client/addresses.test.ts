@@ -129,7 +129,7 @@ describe.concurrent('a host with several addresses', () => {
     const [endpoint] = readEndpoints([`http://attic.test:${port}`], [], []);
     const resolve = async () => ['127.0.0.2', '127.0.0.3'];
     const peer = async (): Promise<string | undefined> => {
-      const { socket, called } = await dial(endpoint as Endpoint, { resolve });
+      const { socket, hostHeader: called } = await dial(endpoint as Endpoint, { resolve });
       expect(called).toBe(`attic.test:${port}`);
       const { remoteAddress } = socket;
       socket.destroy();

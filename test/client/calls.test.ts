@@ -1,8 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { Calls } from '../../src/client/calls.ts';
+import { Dispatcher } from '../../src/client/calls.ts';
 import { MockHost } from '../../src/client/mock.ts';
-import type { PresenceEvent } from '../../src/client/presence.ts';
+import type { ReachabilityEvent } from '../../src/client/presence.ts';
 import type { CallKind } from '../../src/client/repeating.ts';
 import { testClock } from '../support/world.ts';
 import { TestHost } from './support.ts';
@@ -13,11 +13,17 @@ it.each(['read', 'other'] as const)(
     const clock = testClock();
     const host = new TestHost('h1', new MockHost(clock));
     host.mode = 'deaf';
-    const seen: PresenceEvent[] = [];
-    const notice = (event: PresenceEvent): boolean => seen.push(event) > 0;
-    const calls = new Calls(
+    const seen: ReachabilityEvent[] = [];
+    const notice = (event: ReachabilityEvent): boolean => seen.push(event) > 0;
+    const calls = new Dispatcher(
       { retryAttempts: 0 },
-      { hosts: [host], clock, ended: new AbortController().signal, chance: () => 0, notice },
+      {
+        hosts: [host],
+        clock,
+        closed: new AbortController().signal,
+        jitter: () => 0,
+        report: notice,
+      },
     );
     const read = async (): Promise<string> => 'an answer';
     const call = calls.run({ kind, method: 'GET', path: '/v1/status', timeoutMs: 1_000, read });
@@ -25,6 +31,6 @@ it.each(['read', 'other'] as const)(
     await setImmediate();
     clock.advance(1_000);
     await failed;
-    expect(seen).not.toContain('answered');
+    expect(seen).not.toContain('responded');
   },
 );

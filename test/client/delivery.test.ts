@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { WriteDatabase } from '../../src/client/browser/write-database.ts';
-import { Delivery } from '../../src/client/delivery.ts';
+import { Outbox } from '../../src/client/delivery.ts';
 import { testClock } from '../support/world.ts';
 import { fakeBrowser } from './fake-browser.ts';
 
@@ -12,8 +12,8 @@ it('two programs deliver what both wrote in its order, and each write once', asy
   const browser = fakeBrowser();
   const sent: string[] = [];
   let isDown = true;
-  const program = (): Delivery =>
-    new Delivery({
+  const program = (): Outbox =>
+    new Outbox({
       store: new WriteDatabase(browser),
       clock,
       idleClock: clock,
@@ -23,7 +23,7 @@ it('two programs deliver what both wrote in its order, and each write once', asy
         if (isDown) throw new BzzzError('DAEMON_UNREACHABLE', 'h1 is gone');
         sent.push(address);
       },
-      refused: () => undefined,
+      onRefused: () => undefined,
     });
   const pass = async (ms: number): Promise<void> => {
     for (let passed = 0; passed < ms; passed += 50) {
@@ -39,7 +39,7 @@ it('two programs deliver what both wrote in its order, and each write once', asy
     await pass(300);
   }
   isDown = false;
-  for (const one of programs) one.hurry();
+  for (const one of programs) one.retryNow();
   await pass(5_000);
   expect(sent).toEqual(addresses);
   expect(await programs[0]?.list()).toEqual([]);

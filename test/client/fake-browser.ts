@@ -1,7 +1,7 @@
 /** As much of IndexedDB and Web Locks as the outbox uses. Transactions end after their last request. */
-import type { BrowserWorld, DatabaseStore } from '../../src/client/browser/world.ts';
+import type { BrowserGlobals, DatabaseStore } from '../../src/client/browser/world.ts';
 
-type World = Pick<BrowserWorld, 'indexedDB' | 'navigator'>;
+type World = Pick<BrowserGlobals, 'indexedDB' | 'navigator'>;
 
 const asked = <T>(result: T) => ({ result, error: null, onsuccess: null, onerror: null });
 

@@ -1,29 +1,29 @@
 import { describe, expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../src/base/errors.ts';
 import {
-  begun,
-  finished,
+  callFinished,
+  callStarted,
   type HostLoad,
   pickHost,
   UNKNOWN_LOAD,
 } from '../../src/client/picking.ts';
-import { PRESENT, presenceStep } from '../../src/client/presence.ts';
-import { type CallKind, goesOn } from '../../src/client/repeating.ts';
+import { REACHABLE, reachabilityStep } from '../../src/client/presence.ts';
+import { type CallKind, shouldFailOver } from '../../src/client/repeating.ts';
 
 const all = (): boolean => true;
 const measured = (ms: number, now = 1): HostLoad =>
-  finished(begun(UNKNOWN_LOAD), 'answered', ms, now);
+  callFinished(callStarted(UNKNOWN_LOAD), 'responded', ms, now);
 const failing = (times: number, now = 1): HostLoad => {
   let load = UNKNOWN_LOAD;
   for (let i = 0; i < times; i++)
-    load = finished(begun(load), 'failed', 1, Math.max(now, load.restsUntil));
+    load = callFinished(callStarted(load), 'failed', 1, Math.max(now, load.cooldownUntil));
   return load;
 };
 
 describe('the next call', () => {
   it('goes where calls in flight and latency promise the quickest answer', () => {
     expect(pickHost([measured(30), measured(10)], 1, all)).toBe(1);
-    const busy = begun(begun(begun(measured(10))));
+    const busy = callStarted(callStarted(callStarted(measured(10))));
     expect(pickHost([measured(30), busy], 1, all)).toBe(0);
   });
 
@@ -32,7 +32,9 @@ describe('the next call', () => {
     expect(pickHost(loads, 1, all)).toBe(1);
     const [slow, quick] = loads as [HostLoad, HostLoad];
     const later = 61_000;
-    expect(pickHost([slow, finished(begun(quick), 'answered', 10, later)], later, all)).toBe(0);
+    expect(
+      pickHost([slow, callFinished(callStarted(quick), 'responded', 10, later)], later, all),
+    ).toBe(0);
   });
 
   it('goes to a resting host only if no other is left', () => {
@@ -45,31 +47,31 @@ describe('the next call', () => {
 
 describe('a host that fails', () => {
   it('rests after the third failure in a row, from 250 ms to 5 s', () => {
-    expect(failing(2).restsUntil).toBe(0);
+    expect(failing(2).cooldownUntil).toBe(0);
     const rests = [3, 4, 5, 20].map((times) => {
       const load = failing(times);
       const before = failing(times - 1);
-      return load.restsUntil - Math.max(1, before.restsUntil);
+      return load.cooldownUntil - Math.max(1, before.cooldownUntil);
     });
     expect(rests).toEqual([250, 500, 1_000, 5_000]);
   });
 
   it('fails once when many calls break off together', () => {
     let load = failing(3, 1);
-    const until = load.restsUntil;
-    for (let i = 0; i < 100; i++) load = finished(load, 'failed', 1, 2);
-    expect(load.restsUntil).toBe(until);
-    expect(finished(load, 'answered', 1, 3)).toMatchObject({ failures: 0, restsUntil: 0 });
+    const until = load.cooldownUntil;
+    for (let i = 0; i < 100; i++) load = callFinished(load, 'failed', 1, 2);
+    expect(load.cooldownUntil).toBe(until);
+    expect(callFinished(load, 'responded', 1, 3)).toMatchObject({ failures: 0, cooldownUntil: 0 });
   });
 
   it('is not blamed for what the client gave up', () => {
-    expect(finished(begun(UNKNOWN_LOAD), 'left', 9_000, 1)).toEqual(UNKNOWN_LOAD);
+    expect(callFinished(callStarted(UNKNOWN_LOAD), 'cancelled', 9_000, 1)).toEqual(UNKNOWN_LOAD);
   });
 });
 
 describe('an error', () => {
   const leadsOn = (kind: CallKind, code: ErrorCode, details = {}): boolean =>
-    goesOn(kind, new BzzzError(code, 'x', { details }));
+    shouldFailOver(kind, new BzzzError(code, 'x', { details }));
 
   it.each(['DRAINING', 'BUSY', 'TIMEOUT', 'PEER_UNREACHABLE', 'SESSION_EXPIRED'] as const)(
     '%s leads reads, signatures and writes to the next host',
@@ -98,12 +100,12 @@ describe('an error', () => {
 });
 
 it('daemons are given up when all refuse, or after three calls in a row', () => {
-  expect(presenceStep(PRESENT, 'refused', 5)).toEqual({ at: 'gone', since: 5 });
-  const twice = presenceStep(presenceStep(PRESENT, 'failed', 1), 'failed', 2);
-  expect(twice.at).toBe('there');
-  expect(presenceStep(twice, 'answered', 3)).toBe(PRESENT);
-  const gone = presenceStep(twice, 'failed', 3);
-  expect(gone).toEqual({ at: 'gone', since: 3 });
-  expect(presenceStep(gone, 'failed', 4)).toBe(gone);
-  expect(presenceStep(gone, 'answered', 5)).toBe(PRESENT);
+  expect(reachabilityStep(REACHABLE, 'refused', 5)).toEqual({ at: 'down', since: 5 });
+  const twice = reachabilityStep(reachabilityStep(REACHABLE, 'failed', 1), 'failed', 2);
+  expect(twice.at).toBe('up');
+  expect(reachabilityStep(twice, 'responded', 3)).toBe(REACHABLE);
+  const gone = reachabilityStep(twice, 'failed', 3);
+  expect(gone).toEqual({ at: 'down', since: 3 });
+  expect(reachabilityStep(gone, 'failed', 4)).toBe(gone);
+  expect(reachabilityStep(gone, 'responded', 5)).toBe(REACHABLE);
 });

@@ -1,18 +1,18 @@
 /** The error pages of a reverse proxy become errors that name the proxy. */
 import { expect, it } from 'vitest';
-import { errorOf } from '../../src/client/answers.ts';
+import { decodeError } from '../../src/client/answers.ts';
 
 it.each([
   [413, 'TOO_LARGE'],
   [502, 'DAEMON_UNREACHABLE'],
   [504, 'DAEMON_UNREACHABLE'],
 ])('an HTML page with status %i is %s', (status, code) => {
-  expect(errorOf(status, '<html><body>nginx</body></html>')).toMatchObject({
+  expect(decodeError(status, '<html><body>nginx</body></html>')).toMatchObject({
     code,
     message: expect.stringContaining('proxy'),
   });
 });
 
 it("the daemon's own error with such a status is kept", () => {
-  expect(errorOf(503, '{"error":{"code":"BUSY","message":"busy"}}').code).toBe('BUSY');
+  expect(decodeError(503, '{"error":{"code":"BUSY","message":"busy"}}').code).toBe('BUSY');
 });

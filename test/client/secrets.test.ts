@@ -104,7 +104,7 @@ describe('with one address that two hosts answer at in turn', () => {
     onTestFinished(() => host.close());
     const { signal } = new AbortController();
     const send = async (isRepeatable: boolean): Promise<void> => {
-      const { parts } = await host.send({ method: 'GET', path: '/', signal, isRepeatable });
+      const { chunks: parts } = await host.send({ method: 'GET', path: '/', signal, isRepeatable });
       for await (const _part of parts);
     };
     // Leaves a connection to the first host open for reuse.

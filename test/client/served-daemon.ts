@@ -56,7 +56,7 @@ export class ServedDaemon {
       isRepeatable: false,
     });
     response.writeHead(answer.status, { 'content-type': answer.type });
-    for await (const part of answer.parts) response.write(part);
+    for await (const part of answer.chunks) response.write(part);
     response.end();
   }
 }

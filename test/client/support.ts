@@ -1,8 +1,8 @@
 /** Hosts that fail as tests want, in front of one daemon in memory, and time that tests turn. */
 import { setImmediate } from 'node:timers/promises';
 import { BzzzError } from '../../src/base/errors.ts';
-import { PlatformConnector } from '../../src/client/connector.ts';
-import type { Host, HostAnswer, HostRequest } from '../../src/client/host.ts';
+import { Client } from '../../src/client/connector.ts';
+import type { Host, HostRequest, HostResponse } from '../../src/client/host.ts';
 import { MockHost } from '../../src/client/mock.ts';
 import type { Connector, ConnectorOptions } from '../../src/client/types.ts';
 import { memoryWrites, type WriteStore } from '../../src/client/write-store.ts';
@@ -33,7 +33,7 @@ export class TestHost implements Host {
     this.#daemon = daemon;
   }
 
-  async send(request: HostRequest): Promise<HostAnswer> {
+  async send(request: HostRequest): Promise<HostResponse> {
     await setImmediate();
     if (request.signal.aborted) throw new Error('aborted');
     if (this.mode === 'down') throw this.#lost(false);
@@ -50,12 +50,12 @@ export class TestHost implements Host {
     this.running++;
     const answer = await this.#daemon.send(request).finally(() => this.running--);
     if (this.mode === 'cutting') throw this.#lost(true);
-    return { ...answer, parts: this.#parts(answer) };
+    return { ...answer, chunks: this.#parts(answer) };
   }
 
   close(): void {}
 
-  async *#parts({ parts }: HostAnswer): AsyncGenerator<Uint8Array> {
+  async *#parts({ chunks: parts }: HostResponse): AsyncGenerator<Uint8Array> {
     for await (const part of parts) {
       if (this.mode !== 'up') throw this.#lost(true);
       yield part;
@@ -67,10 +67,10 @@ export class TestHost implements Host {
   }
 }
 
-const answerOf = (error: BzzzError): HostAnswer => ({
+const answerOf = (error: BzzzError): HostResponse => ({
   status: error.http,
   type: 'application/json',
-  parts: (async function* () {
+  chunks: (async function* () {
     yield new TextEncoder().encode(JSON.stringify({ error: error.toShape() }));
   })(),
 });
@@ -105,7 +105,7 @@ export function bench(n: number, options: ConnectorOptions = {}, store = memoryW
   const daemon = new MockHost(clock);
   const hosts = Array.from({ length: n }, (_, i) => new TestHost(`h${i + 1}`, daemon));
   const random = testRandom('client');
-  const bzzz = new PlatformConnector(options, {
+  const bzzz = new Client(options, {
     hosts,
     clock,
     idleClock: clock,

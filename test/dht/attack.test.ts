@@ -34,7 +34,7 @@ let ours: readonly Node[];
 beforeAll(async () => {
   bare = await Promise.all(Array.from({ length: 4 }, () => bareNode()));
   await mesh(bare);
-  ours = await cluster(5, { guard: { maxBytes: GUARD_BYTES }, graceMs: 1_000 });
+  ours = await cluster(5, { datastore: { maxBytes: GUARD_BYTES }, graceMs: 1_000 });
 }, 60_000);
 afterAll(stopAll);
 
@@ -156,7 +156,7 @@ describe('forged and oversized records', () => {
     const counts = () =>
       (['invalid', 'size', 'key'] as const).map((reason) => counters.get(`refused.${reason}`));
     const before = counts();
-    const used = await ours[1]!.guard.usedBytes();
+    const used = await ours[1]!.datastore.usedBytes();
     const send = (at: Uint8Array, record: Uint8Array) => sendPut(ours[0]!, ours[1]!, at, record);
     const wrongHash = RULES.key('c', content('a').suffix);
     expect(await send(wrongHash, pack(wrongHash, content('b').value))).toBe('refused');
@@ -167,7 +167,7 @@ describe('forged and oversized records', () => {
     const after = counts().map((n, i) => n - before[i]!);
     expect(after[0]).toBe(2);
     expect(after[1]).toBe(1);
-    expect(await ours[1]!.guard.usedBytes()).toBe(used);
+    expect(await ours[1]!.datastore.usedBytes()).toBe(used);
   });
 });
 
@@ -196,7 +196,7 @@ describe('a flood of valid records by one member', () => {
     for (let i = 0; i < 160; i++) outcomes.push(await send(i));
     expect(outcomes.slice(0, 40)).not.toContain('refused');
     expect(outcomes.slice(-40)).not.toContain('stored');
-    expect(await victim.guard.usedBytes()).toBeLessThan(GUARD_BYTES * 0.6);
+    expect(await victim.datastore.usedBytes()).toBeLessThan(GUARD_BYTES * 0.6);
     expect(victim.counters.get('quotaWriter')).toBeGreaterThanOrEqual(40);
     // The flooded member still is one of five holders of what another one writes.
     for (let i = 0; i < 5; i++) {

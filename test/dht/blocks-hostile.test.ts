@@ -182,7 +182,7 @@ describe('a request for blocks', () => {
   });
 
   it('is answered later if there are too many at once', async () => {
-    const at = await scene({ serve: { perPeer: 2, total: 2 } }, 300_000);
+    const at = await scene({ server: { perPeer: 2, total: 2 } }, 300_000);
     const { bad: server, reader } = at;
     const held = await Promise.all([1, 2].map(() => rawStream(reader, server)));
     // Nothing is asked on them; they only take the places.
@@ -195,7 +195,7 @@ describe('a request for blocks', () => {
   });
 
   it('of a peer that does not read times out, and delays no other', async () => {
-    const at = await scene({ stepMs: 10_000, serve: { serveMs: 1_500 } }, 8 * MIB);
+    const at = await scene({ stepMs: 10_000, server: { serveMs: 1_500 } }, 8 * MIB);
     const { bad: server, reader } = at;
     const blocks = [0, 1, 2, 3].map((i) => ({ cid: cidAt(at.list, i), from: 0 }));
     const slow = await Promise.all([1, 2, 3, 4].map(() => rawStream(reader, server)));

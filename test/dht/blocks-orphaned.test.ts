@@ -53,7 +53,7 @@ describe('an orphaned content', () => {
     const [first, second] = [at(1), at(2)];
     expect(first.blocks.own.listOrphaned()).toMatchObject([{ root, storedBy: [at(0).id] }]);
     const none = { kept: [], old: [], away: [] };
-    const answer = await first.blocks.giveUp(root);
+    const answer = await first.blocks.unpin(root);
     expect(answer).toEqual({ ...none, gone: [first.id], held: [second.id] });
     expect(first.blocks.status()).toMatchObject({ contents: 0, usedBytes: 0 });
     await first.restart();
@@ -61,7 +61,7 @@ describe('an orphaned content', () => {
       expect(await second.blocks.ensure(root)).toMatchObject({ holders: [second.id], pending: 0 });
     }
     expect(second.blocks.status()).toMatchObject({ contents: 1, backlog: 0 });
-    expect(await second.blocks.giveUp(root)).toEqual({ ...none, gone: [second.id], held: [] });
+    expect(await second.blocks.unpin(root)).toEqual({ ...none, gone: [second.id], held: [] });
     expect(holders(root)).toEqual([]);
   });
 
@@ -69,17 +69,17 @@ describe('an orphaned content', () => {
     await open(3);
     const root = await put(0);
     const comesBack = remove(0);
-    await at(1).blocks.giveUp(root);
+    await at(1).blocks.unpin(root);
     comesBack();
     await at(0).blocks.ensure(root);
     expect(holders(root)).toEqual([0, 1, 2]);
-    await expect(at(1).blocks.giveUp(root)).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
+    await expect(at(1).blocks.unpin(root)).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
     remove(0);
     // What was given up before is taken again where it got lost since.
     await at(1).blocks.drop(root);
     await at(2).blocks.ensure(root);
     expect(holders(root)).toEqual([1, 2]);
-    await at(1).blocks.giveUp(root);
+    await at(1).blocks.unpin(root);
     await put(2);
     expect(holders(root)).toEqual([1, 2]);
     expect(at(1).blocks.own.listOrphaned()).toEqual([]);
@@ -90,7 +90,7 @@ describe('an orphaned content', () => {
     const root = await put(0);
     await put(1);
     remove(0);
-    expect(await at(1).blocks.giveUp(root)).toMatchObject({ gone: [at(1).id], held: [at(2).id] });
+    expect(await at(1).blocks.unpin(root)).toMatchObject({ gone: [at(1).id], held: [at(2).id] });
     expect(holders(root)).toEqual([2]);
   });
 
@@ -102,7 +102,7 @@ describe('an orphaned content', () => {
     remove(0);
     await at(1).blocks.ensure(root);
     expect(holders(root)).toEqual([1, 2, 3]);
-    expect(at(3).blocks.room.largest).toMatchObject({ owner: at(0).id });
+    expect(at(3).blocks.usage.largest).toMatchObject({ owner: at(0).id });
     expect(at(3).blocks.own.listOrphaned()).toMatchObject([{ root, storedBy: [at(0).id] }]);
   });
 });
@@ -131,10 +131,10 @@ describe('a content without a statement of who stored it', () => {
     remove(0);
     await at(2).blocks.drop(root);
     await at(1).blocks.ensure(root);
-    expect(await at(1).blocks.giveUp(root)).toMatchObject({ held: [at(2).id] });
+    expect(await at(1).blocks.unpin(root)).toMatchObject({ held: [at(2).id] });
     expect(holders(root)).toEqual([2]);
     expect(at(2).blocks.own.listOrphaned()).toMatchObject([{ root, storedBy: [] }]);
-    await at(2).blocks.giveUp(root);
+    await at(2).blocks.unpin(root);
     expect(holders(root)).toEqual([]);
   });
 
@@ -142,14 +142,14 @@ describe('a content without a statement of who stored it', () => {
     await open(2, { old: 1 });
     const root = await put(1);
     expect(at(0).blocks.own.listOrphaned()).toEqual([]);
-    await expect(at(0).blocks.giveUp(root)).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
+    await expect(at(0).blocks.unpin(root)).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
   });
 
   it('is not accepted again from a holder of the first release', async () => {
     await open(3, { old: 1 });
     const root = await put(0);
     remove(0);
-    expect(await at(1).blocks.giveUp(root)).toMatchObject({ held: [at(2).id] });
+    expect(await at(1).blocks.unpin(root)).toMatchObject({ held: [at(2).id] });
     await at(2).blocks.ensure(root);
     expect(holders(root)).toEqual([2]);
   });

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { contentCid } from '../../src/base/codec.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
-import { sealStatement } from '../../src/dht/blocks/keep-statement.ts';
+import { signStatement } from '../../src/dht/blocks/keep-statement.ts';
 import { decodeBlockRequest } from '../../src/dht/blocks/wire.ts';
 import { addressOf, removeContent } from '../../src/node/records/content.ts';
 import { parseConcrete } from '../../src/ucxl/parse.ts';
@@ -60,15 +60,15 @@ describe('a content that is given up', () => {
     const { list } = await at(0).blocks.add([noise('given up', SIZE)]);
     expect(at(0).blocks.own.list()).toMatchObject([{ root, size: SIZE }]);
     expect(at(1).blocks.own.list()).toEqual([]);
-    await expect(at(1).blocks.giveUp(root)).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
+    await expect(at(1).blocks.unpin(root)).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
     expect(holders(root)).toEqual([0, 1, 2]);
-    const { gone, ...rest } = await at(0).blocks.giveUp(root);
+    const { gone, ...rest } = await at(0).blocks.unpin(root);
     expect([...gone].sort()).toEqual(ids(0, 1, 2));
     expect(rest).toEqual({ kept: [], old: [], away: [], held: [] });
     for (const { blocks } of nodes) {
       expect(blocks.status()).toMatchObject({ contents: 0, usedBytes: 0 });
     }
-    await expect(at(1).blocks.giveUp(root)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await expect(at(1).blocks.unpin(root)).rejects.toMatchObject({ code: 'NOT_FOUND' });
     await expect(drain(at(1).blocks.read(list))).rejects.toThrow(/was given up/);
     // Stored once more it is held once more.
     await put(0);
@@ -79,10 +79,10 @@ describe('a content that is given up', () => {
     await open(3);
     const root = await put(0);
     await put(1);
-    const { kept } = await at(0).blocks.giveUp(root);
+    const { kept } = await at(0).blocks.unpin(root);
     expect([...kept].sort()).toEqual(ids(0, 1, 2));
     expect(holders(root)).toEqual([0, 1, 2]);
-    const { gone } = await at(1).blocks.giveUp(root);
+    const { gone } = await at(1).blocks.unpin(root);
     expect([...gone].sort()).toEqual(ids(0, 1, 2));
   });
 
@@ -91,7 +91,7 @@ describe('a content that is given up', () => {
     const root = await put(0);
     const { serve } = at(2);
     at(2).serve = async (_peer, stream) => stream.abort(new Error('away'));
-    expect((await at(0).blocks.giveUp(root)).away).toEqual(ids(2));
+    expect((await at(0).blocks.unpin(root)).away).toEqual(ids(2));
     expect(holders(root)).toEqual([2]);
     // Its writer is away now: another that heard of it tells.
     at(0).serve = async (_peer, stream) => stream.abort(new Error('away'));
@@ -116,7 +116,7 @@ describe('a content that is given up', () => {
         },
       });
     const root = await put(0);
-    const { gone, old } = await at(0).blocks.giveUp(root);
+    const { gone, old } = await at(0).blocks.unpin(root);
     expect([...gone].sort()).toEqual(ids(0, 1));
     expect(old).toEqual(ids(2));
     expect(holders(root)).toEqual([2]);
@@ -137,9 +137,9 @@ describe('a content stored by the first release', () => {
     for (const node of nodes) await node.restart(withoutWords);
     expect(nodes.map(({ blocks }) => blocks.own.list().length)).toEqual([1, 1, 0]);
     await at(0).blocks.ensure(root);
-    await at(1).blocks.giveUp(root);
+    await at(1).blocks.unpin(root);
     expect(holders(root)).toEqual([0, 1, 2]);
-    await at(0).blocks.giveUp(root);
+    await at(0).blocks.unpin(root);
     expect(holders(root)).toEqual([]);
   });
 
@@ -153,7 +153,7 @@ describe('a content stored by the first release', () => {
     at(0).serve = async (_peer, stream) => stream.abort(new Error('away'));
     await at(1).blocks.ensure(root);
     expect(holders(root)).toEqual([0, 1, 2]);
-    const { gone } = await at(0).blocks.giveUp(root);
+    const { gone } = await at(0).blocks.unpin(root);
     expect([...gone].sort()).toEqual(ids(0, 1, 2));
   });
 });
@@ -166,7 +166,7 @@ it('a host can store a content again after it lost the record of giving it up', 
   });
   // Its clock was ahead then.
   const said = { root, keep: false, at: Date.now() + 1_000_000 };
-  const { by, bytes } = sealStatement(CLUSTER_ID, at(0).signer, said);
+  const { by, bytes } = signStatement(CLUSTER_ID, at(0).signer, said);
   await at(1).restart((disk) => disk.put(`w/${root}/${by}`, bytes));
   await put(0);
   await at(0).blocks.ensure(root);

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { contentCid } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
-import { sealStatement } from '../../src/dht/blocks/keep-statement.ts';
+import { signStatement } from '../../src/dht/blocks/keep-statement.ts';
 import { encodeBlockList, rootOf } from '../../src/dht/blocks/list.ts';
 import { LocalRemovals } from '../../src/dht/blocks/local-removals.ts';
 import { Retention } from '../../src/dht/blocks/retention.ts';
@@ -39,7 +39,7 @@ it('statements of former and invented members take no more space than those of o
   await store.pin(list, member);
   const root = rootOf(list);
   const saidBy = async (name: string) =>
-    sealStatement(CLUSTER_ID, await testSigner(name), { root, keep: false, at: 1 });
+    signStatement(CLUSTER_ID, await testSigner(name), { root, keep: false, at: 1 });
   const first = await saidBy('made up');
   for (let i = 1; i < LIMITS.removalStatements; i++) {
     await statements.addForeign({ ...first, by: `made up ${i}` as PeerId });
@@ -54,7 +54,7 @@ it('statements of former and invented members take no more space than those of o
   // Nor do those of a member about contents that never were here.
   const bytes = Uint8Array.of(2);
   const never = { root: contentCid(bytes).toString(), keep: true, at: 1 };
-  const { bytes: word } = sealStatement(CLUSTER_ID, await testSigner('member'), never);
+  const { bytes: word } = signStatement(CLUSTER_ID, await testSigner('member'), never);
   expect(await keeping.onStatement(member, word, new AbortController().signal)).toBe(false);
   expect([...kept.keys()].filter((key) => key.includes(never.root))).toEqual([]);
 });

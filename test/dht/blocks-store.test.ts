@@ -71,7 +71,7 @@ describe('after a restart, the block store', () => {
     // A writer that was killed: claimed and stored, and never pinned.
     const lost = noise('lost', 1_000);
     const cid = contentCid(lost).toString();
-    before.claim(cid, lost.length);
+    before.reserve(cid, lost.length);
     await before.put(cid, lost);
     expect(await keysOf(at, 'b/')).toBe(2);
 
@@ -183,7 +183,7 @@ describe('P5: with a failing or full disk', () => {
     const more = (await content('b', 501)).list;
     await expect(store.pin(more, self)).rejects.toMatchObject({ code: 'TOO_LARGE' });
     await store.pin((await content('c', 500)).list, self);
-    expect(() => store.claim(contentCid(noise('d', 9)).toString(), 1_501)).toThrow('is full');
+    expect(() => store.reserve(contentCid(noise('d', 9)).toString(), 1_501)).toThrow('is full');
   });
 });
 

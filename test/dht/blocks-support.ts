@@ -8,7 +8,7 @@ import type { KeyValue } from '../../src/base/ports.ts';
 import type { TagSupport } from '../../src/base/tags.ts';
 import { Blocks, type BlocksOptions } from '../../src/dht/blocks/blocks.ts';
 import { BlockCounters } from '../../src/dht/blocks/counters.ts';
-import { pieceFetcher, Spool } from '../../src/dht/blocks/spool.ts';
+import { blockFetcher, Spool } from '../../src/dht/blocks/spool.ts';
 import type { BlockStream } from '../../src/dht/blocks/wire.ts';
 import { Providers } from '../../src/dht/kad/providers.ts';
 import { BlockStreams } from '../../src/net/block-streams.ts';
@@ -94,7 +94,7 @@ export async function blockCluster(
     };
     const spool = new Spool({
       open: spoolFiles(join(tmpdir(), `bzzz-spool-${randomUUID()}`)),
-      fetch: pieceFetcher({ net: streams, ...systemPorts, counters: new BlockCounters() }),
+      fetch: blockFetcher({ net: streams, ...systemPorts, counters: new BlockCounters() }),
     });
     const whole: BlockNode = {
       ...node,

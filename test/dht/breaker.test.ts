@@ -4,12 +4,12 @@ import { describe, expect, it } from 'vitest';
 import {
   BREAKER_START,
   type BreakerEvent,
-  type BreakerPace,
+  type BreakerOptions,
   type BreakerState,
   breakerStep,
 } from '../../src/dht/backends/breaker.ts';
 
-const PACE: BreakerPace = {
+const PACE: BreakerOptions = {
   thresholdErrors: 3,
   backoffMs: 1_000,
   maxBackoffMs: 2_000,
@@ -62,7 +62,7 @@ const anyEvent: fc.Arbitrary<BreakerEvent> = fc.oneof(
   fc.constantFrom(plain('ok'), plain('failed'), plain('timer')),
   fc.boolean().map(probed),
 );
-const anyPace: fc.Arbitrary<BreakerPace> = fc.record({
+const anyPace: fc.Arbitrary<BreakerOptions> = fc.record({
   thresholdErrors: fc.integer({ min: 1, max: 6 }),
   backoffMs: fc.integer({ min: 1, max: 5_000 }),
   maxBackoffMs: fc.integer({ min: 1, max: 5_000 }),

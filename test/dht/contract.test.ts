@@ -11,12 +11,12 @@ import { cluster, type Node, RULES, stopAll } from './support.ts';
 afterAll(stopAll);
 
 const shared = { rules: RULES, clock: steadyClock, random: systemRandom, log: quietLogger };
-const localOf = ({ id: self, journal, guard, counters }: Node, all: readonly Node[]) =>
+const localOf = ({ id: self, journal, datastore, counters }: Node, all: readonly Node[]) =>
   new LocalRecords({
     ...shared,
     self,
     journal,
-    guard,
+    datastore,
     counters,
     members: () => all.map(({ id }) => id),
   });

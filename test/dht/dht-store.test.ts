@@ -310,7 +310,7 @@ describe('a malicious member', () => {
       const outcome = await nodes[0]!.store.put('c', suffix, value);
       expect(outcome.ack).toBe('quorum');
       expect(outcome.holders).not.toContain(silent.id);
-      await nodes[1]!.guard.drop(RULES.key('c', suffix));
+      await nodes[1]!.datastore.drop(RULES.key('c', suffix));
       expect((await nodes[1]!.store.get('c', suffix))?.value).toEqual(value);
       expect((await nodes[2]!.store.get('c', suffix, { merge: true }))?.value).toEqual(value);
     }
@@ -361,9 +361,9 @@ describe('background work', () => {
     await nodes[0]!.store.put('c', own.suffix, own.value);
     await nodes[0]!.store.put('c', lost.suffix, lost.value);
     for (const { suffix } of [own, lost]) {
-      for (const node of nodes.slice(1)) await node.guard.drop(RULES.key('c', suffix));
+      for (const node of nodes.slice(1)) await node.datastore.drop(RULES.key('c', suffix));
     }
-    await nodes[0]!.guard.drop(RULES.key('c', lost.suffix));
+    await nodes[0]!.datastore.drop(RULES.key('c', lost.suffix));
     await plant(nodes[0]!, RULES.key('c', held.suffix), held.value);
     await nodes[0]!.store.start();
     for (const { suffix, value } of [own, held, lost]) {
@@ -417,7 +417,7 @@ describe('the probe', () => {
   });
 
   it('is degraded, with the reason, where the own store is full', async () => {
-    const nodes = await cluster(2, { guard: { maxBytes: 10 } });
+    const nodes = await cluster(2, { datastore: { maxBytes: 10 } });
     const health = await nodes[0]!.store.probe();
     expect(health).toMatchObject({ status: 'degraded' });
     expect(health.reason).toContain('cannot store');

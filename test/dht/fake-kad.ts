@@ -9,7 +9,7 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Clock } from '../../src/base/ports.ts';
 import { nameOf, type Rules } from '../../src/dht/rules.ts';
-import type { RecordGuard } from '../../src/dht/storage/guard.ts';
+import type { ValidatingDatastore } from '../../src/dht/storage/guard.ts';
 import { testSigner } from '../support/world.ts';
 
 const peer = async (name: string): Promise<PeerId> => (await testSigner(name)).peerId;
@@ -127,10 +127,13 @@ export class FakeNetwork {
 }
 
 /** A guard in memory: what this node holds for others, without limits. */
-export function memoryGuard(rules: Rules, held = new Map<string, Uint8Array>()): RecordGuard {
+export function memoryGuard(
+  rules: Rules,
+  held = new Map<string, Uint8Array>(),
+): ValidatingDatastore {
   const nameAt = (key: Uint8Array): string => nameOf(rules.of(key));
-  const guard = {
-    space: { isNearlyFull: false, hasRoom: true, fullness: 0 },
+  const datastore = {
+    space: { isNearlyFull: false, hasCapacity: true, fullness: 0 },
     load: async (key: Uint8Array) => held.get(nameAt(key)),
     stored: async (key: Uint8Array) => held.get(nameAt(key)),
     isStored: async (key: Uint8Array) => held.has(nameAt(key)),
@@ -154,7 +157,7 @@ export function memoryGuard(rules: Rules, held = new Map<string, Uint8Array>()):
     beforeEviction: () => {},
     sentBy: (_peer: PeerId, work: () => unknown) => work(),
   };
-  return guard as unknown as RecordGuard;
+  return datastore as unknown as ValidatingDatastore;
 }
 
 /** `<namespace>/<suffix>`: a suffix has no slash. */

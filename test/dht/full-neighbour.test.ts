@@ -10,9 +10,13 @@ const value = utf8Bytes('value');
 const keyOf = (name: string): Uint8Array => RULES.key('a', name);
 
 it('a copy is as old as what it was copied from', async () => {
-  const [full, other] = (await cluster(2, { guard: { maxRecords: 20 } })) as [Node, Node];
+  const [full, other] = (await cluster(2, { datastore: { maxRecords: 20 } })) as [Node, Node];
   const store = (name: string, hours: number) =>
-    full.guard.sentBy(other.id, () => full.guard.store(keyOf(name), value), hours * HOUR_MS);
+    full.datastore.sentBy(
+      other.id,
+      () => full.datastore.store(keyOf(name), value),
+      hours * HOUR_MS,
+    );
   await store('oldest', 3);
   for (let i = 0; i < 17; i++) await store(`${i}`, 2);
   const bring = async (name: string, hours: number): Promise<Uint8Array | undefined> => {

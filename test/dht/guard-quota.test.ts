@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { createRules, datastoreKey } from '../../src/dht/rules.ts';
-import { RecordGuard } from '../../src/dht/storage/guard.ts';
+import { ValidatingDatastore } from '../../src/dht/storage/guard.ts';
 import { ProviderLimit } from '../../src/dht/storage/provider-records.ts';
 import { Quota } from '../../src/dht/storage/quota.ts';
 import type { Namespace } from '../../src/dht/store.ts';
@@ -20,7 +20,7 @@ const one = (writer: string, bytes: number) => ({ writers: [writer], bytes, reco
 function flood(quota: Quota, writer: string, bytes: number): number {
   for (let taken = 0; ; taken += bytes) {
     try {
-      quota.take(one(writer, bytes));
+      quota.reserve(one(writer, bytes));
     } catch {
       return taken;
     }
@@ -35,14 +35,14 @@ describe('the share of a writer', () => {
     expect(flood(quota, 'c', 1)).toBe(125);
     // And whoever floods gets nothing more from waiting.
     expect(flood(quota, 'a', 1)).toBe(0);
-    expect(() => quota.take(one('a', 1))).toThrow(
+    expect(() => quota.reserve(one('a', 1))).toThrow(
       'no more records of a fit here: it has 500 bytes, 124 are free',
     );
   });
 
   it('counts records as it does bytes, and the error names the quota', () => {
     const quota = new Quota({ maxBytes: 1_000_000, maxRecords: 10 });
-    for (let i = 0; i < 5; i++) quota.take(one('a', 1));
+    for (let i = 0; i < 5; i++) quota.reserve(one('a', 1));
     const details = (work: () => unknown): unknown => {
       try {
         return work();
@@ -51,21 +51,21 @@ describe('the share of a writer', () => {
       }
     };
     const of = (quotaName: string) => ({ refusal: 'quota', quota: quotaName });
-    expect(details(() => quota.take(one('a', 1)))).toEqual(of('writerRecords'));
-    expect(details(() => quota.take(one('b', 999_000)))).toEqual(of('writerBytes'));
-    expect(details(() => quota.take(one('b', 9_999_000)))).toEqual(of('totalBytes'));
+    expect(details(() => quota.reserve(one('a', 1)))).toEqual(of('writerRecords'));
+    expect(details(() => quota.reserve(one('b', 999_000)))).toEqual(of('writerBytes'));
+    expect(details(() => quota.reserve(one('b', 9_999_000)))).toEqual(of('totalBytes'));
     // This node itself is bound by the whole alone.
-    for (let i = 0; i < 5; i++) quota.take({ writers: [], bytes: 1, records: 1 });
-    expect(details(() => quota.take(one('c', 1)))).toEqual(of('totalRecords'));
-    quota.take({ writers: ['a'], bytes: 0, records: 0 });
+    for (let i = 0; i < 5; i++) quota.reserve({ writers: [], bytes: 1, records: 1 });
+    expect(details(() => quota.reserve(one('c', 1)))).toEqual(of('totalRecords'));
+    quota.reserve({ writers: ['a'], bytes: 0, records: 0 });
   });
 
   it('of a record of several is borne by those who have room', () => {
     const quota = new Quota({ maxBytes: 1_000, maxRecords: 1_000 });
     flood(quota, 'a', 1);
-    quota.take({ writers: ['a', 'b'], bytes: 10, records: 0 });
-    expect(quota.heldBy('a').bytes).toBe(500);
-    expect(quota.heldBy('b').bytes).toBe(10);
+    quota.reserve({ writers: ['a', 'b'], bytes: 10, records: 0 });
+    expect(quota.usageOf('a').bytes).toBe(500);
+    expect(quota.usageOf('b').bytes).toBe(10);
   });
 
   it('leaves room for another one, whoever wrote what before', () => {
@@ -76,17 +76,17 @@ describe('the share of a writer', () => {
         const undo: (() => void)[] = [];
         for (const { writer, bytes } of writes) {
           try {
-            undo.push(quota.take(one(writer, bytes)));
+            undo.push(quota.reserve(one(writer, bytes)));
           } catch {
             // Refused: that is the rule at work.
           }
         }
         // Three writers that take all they can leave an eighth.
         expect(quota.bytes).toBeLessThanOrEqual(875);
-        expect(() => quota.take(one('d', 62))).not.toThrow();
+        expect(() => quota.reserve(one('d', 62))).not.toThrow();
         for (const back of undo) back();
         expect(quota.bytes).toBe(62);
-        expect(quota.heldBy('a')).toEqual({ bytes: 0, records: 0 });
+        expect(quota.usageOf('a')).toEqual({ bytes: 0, records: 0 });
       }),
     );
   });
@@ -111,13 +111,13 @@ describe('the guard', () => {
     const disk = await openDisk();
     const counters = new Counters();
     const deps = { rules, clock: testClock(), log: quietLogger, counters };
-    const guard = new RecordGuard(disk.store.db, { maxBytes }, deps);
+    const datastore = new ValidatingDatastore(disk.store.db, { maxBytes }, deps);
     /** As kad-dht's handler does for a peer. */
     const put = async (from: PeerId, namespace: string, name: string, author: number) => {
       const key = rules.key(namespace, name);
       const at = { toString: () => datastoreKey('/dht', key) } as Key;
       const raw = new Libp2pRecord(key, value(author), new Date(0)).serialize();
-      await guard.sentBy(from, () => guard.put(at, raw));
+      await datastore.sentBy(from, () => datastore.put(at, raw));
     };
     const many = async (from: PeerId, namespace: string, name: string, author: number) => {
       const writes = Array.from({ length: 60 }, (_, i) =>
@@ -125,14 +125,14 @@ describe('the guard', () => {
       );
       return (await Promise.allSettled(writes)).filter((w) => w.status === 'fulfilled').length;
     };
-    return { disk, counters, guard, put, many };
+    return { disk, counters, datastore, put, many };
   }
 
   it('charges who wrote a record, whoever brought it', async () => {
-    const { disk, counters, guard, put, many } = await scene(4_000);
+    const { disk, counters, datastore, put, many } = await scene(4_000);
     const taken = await many(B, 's', 'flood', 1);
     expect(taken).toBeLessThan(60);
-    expect(await guard.usedBytes()).toBeLessThanOrEqual(2_000);
+    expect(await datastore.usedBytes()).toBeLessThanOrEqual(2_000);
     expect(counters.get('quotaWriter')).toBe(60 - taken);
     expect(counters.get('refused.quota')).toBe(60 - taken);
     await expect(put(B, 's', 'more', 1)).rejects.toMatchObject({
@@ -140,30 +140,30 @@ describe('the guard', () => {
     });
     // The one who brought the flood writes as if nothing had been.
     await put(B, 's', 'own', 2);
-    expect(await guard.load(rules.key('s', 'own'))).toEqual(value(2));
+    expect(await datastore.load(rules.key('s', 'own'))).toEqual(value(2));
     await disk.remove();
   });
 
   it('charges who sent it where a record names nobody', async () => {
-    const { disk, guard, put, many } = await scene(4_000);
+    const { disk, datastore, put, many } = await scene(4_000);
     expect(await many(A, 'p', 'flood', 0)).toBeLessThan(60);
-    expect(await guard.usedBytes()).toBeLessThanOrEqual(2_000);
+    expect(await datastore.usedBytes()).toBeLessThanOrEqual(2_000);
     await put(B, 'p', 'honest', 0);
     // This node's own copies are bound by the whole store alone.
-    await guard.store(rules.key('p', 'own'), value(0));
+    await datastore.store(rules.key('p', 'own'), value(0));
     await disk.remove();
   });
 
   it('does not charge a member for the unsigned records that it replicates', async () => {
-    const { disk, guard, put } = await scene(4_000);
+    const { disk, datastore, put } = await scene(4_000);
     const replicate = (from: PeerId, n: number) =>
-      guard.sentBy(from, () => guard.store(rules.key('p', `${n}`), value(0)), 60_000);
+      datastore.sentBy(from, () => datastore.store(rules.key('p', `${n}`), value(0)), 60_000);
     // More relaying members get no more space than one.
     const relays = [A, B, 'peer c' as PeerId];
     await Promise.allSettled(
       Array.from({ length: 90 }, (_, n) => replicate(relays[n % 3] ?? A, n)),
     );
-    expect(await guard.usedBytes()).toBeLessThanOrEqual(2_000);
+    expect(await datastore.usedBytes()).toBeLessThanOrEqual(2_000);
     await put(A, 'p', 'own', 0);
     await disk.remove();
   });
@@ -176,7 +176,7 @@ describe('the guard', () => {
         for (let n = 0; n < 60; n++) await put(A, namespace, `${n}`, 1);
       }).rejects.toThrow('no more records of peer a');
       const deps = { rules, clock: testClock(), log: quietLogger, counters: new Counters() };
-      const again = new RecordGuard(disk.store.db, { maxBytes: 4_000 }, deps);
+      const again = new ValidatingDatastore(disk.store.db, { maxBytes: 4_000 }, deps);
       expect(await again.usedBytes()).toBeGreaterThan(1_500);
       const store = (from: PeerId, author: number) =>
         again.sentBy(from, () =>
@@ -214,26 +214,26 @@ describe('traces in a full store', () => {
   const open = async (maxRecords: number) => {
     const disk = await openDisk();
     const deps = { rules, clock: testClock(), log: quietLogger, counters: new Counters() };
-    return { disk, guard: new RecordGuard(disk.store.db, { maxRecords }, deps) };
+    return { disk, guard: new ValidatingDatastore(disk.store.db, { maxRecords }, deps) };
   };
 
   it('outlast the results of their writer, of which there are many more', async () => {
-    const { disk, guard } = await open(100);
+    const { disk, datastore } = await open(100);
     const put = (name: string, i: number) =>
-      guard.store(rules.key(name, `${i}`), new Uint8Array(9));
+      datastore.store(rules.key(name, `${i}`), new Uint8Array(9));
     for (let i = 0; i < 5; i++) await put('t', i);
     for (let i = 0; i < 300; i++) await put('c', i);
     const kept = await Promise.all(
-      Array.from({ length: 5 }, (_, i) => guard.isStored(rules.key('t', `${i}`))),
+      Array.from({ length: 5 }, (_, i) => datastore.isStored(rules.key('t', `${i}`))),
     );
     expect(kept).not.toContain(false);
-    expect(await guard.isStored(rules.key('c', '0'))).toBe(false);
+    expect(await datastore.isStored(rules.key('c', '0'))).toBe(false);
     await disk.remove();
   });
 
   it('of one writer take half of the room, and deleted ones are given back', async () => {
-    const { disk, guard } = await open(100);
-    const put = (i: number) => guard.store(rules.key('t', `${i}`), new Uint8Array(9));
+    const { disk, datastore } = await open(100);
+    const put = (i: number) => datastore.store(rules.key('t', `${i}`), new Uint8Array(9));
     let stored = 0;
     while (stored < 100) {
       const fits = await put(stored).then(
@@ -244,7 +244,7 @@ describe('traces in a full store', () => {
       stored++;
     }
     expect(stored).toBe(50);
-    await guard.drop(rules.key('t', '0'));
+    await datastore.drop(rules.key('t', '0'));
     await put(1_000);
     await expect(put(1_001)).rejects.toThrow('no more records');
     await disk.remove();

@@ -6,7 +6,11 @@ import { utf8Bytes } from '../../src/base/bytes.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { probeValue } from '../../src/dht/probe.ts';
 import { datastoreKey } from '../../src/dht/rules.ts';
-import { type GuardDeps, type GuardOptions, RecordGuard } from '../../src/dht/storage/guard.ts';
+import {
+  type DatastoreDeps,
+  type DatastoreOptions,
+  ValidatingDatastore,
+} from '../../src/dht/storage/guard.ts';
 import { quietLogger, type TestClock, testClock } from '../support/world.ts';
 import { content, openDisk, RULES, seqOf, sequence } from './support.ts';
 
@@ -18,10 +22,10 @@ const packed = (key: Uint8Array, value: Uint8Array): Uint8Array =>
 let disk: Awaited<ReturnType<typeof openDisk>>;
 let clock: TestClock;
 let counters: Counters;
-let guard: RecordGuard;
+let datastore: ValidatingDatastore;
 const reopen = (
-  options: GuardOptions = {},
-  more: Pick<GuardDeps, 'unpublished' | 'elsewhere'> = {},
+  options: DatastoreOptions = {},
+  more: Pick<DatastoreDeps, 'unpublished' | 'elsewhere'> = {},
 ): void => {
   counters = new Counters();
   const deps = {
@@ -31,12 +35,12 @@ const reopen = (
     counters,
     ...more,
   };
-  guard = new RecordGuard(disk.store.db, options, deps);
+  datastore = new ValidatingDatastore(disk.store.db, options, deps);
 };
 /** As kad-dht's handler of PUT_VALUE does it. */
-const put = (key: Uint8Array, value: Uint8Array) => guard.put(at(key), packed(key, value));
+const put = (key: Uint8Array, value: Uint8Array) => datastore.put(at(key), packed(key, value));
 const held = async (key: Uint8Array): Promise<number | undefined> => {
-  const value = await guard.load(key);
+  const value = await datastore.load(key);
   return value && seqOf(value);
 };
 
@@ -53,10 +57,10 @@ describe('the guard', () => {
   it('gives peers what this node keeps elsewhere, and stores no second copy', async () => {
     const value = sequence('x', 7);
     reopen({}, { elsewhere: async ({ suffix }) => (suffix === 'x' ? value : undefined) });
-    const record = Libp2pRecord.deserialize(await guard.get(at(key)));
+    const record = Libp2pRecord.deserialize(await datastore.get(at(key)));
     expect([record.value, await held(key)]).toEqual([value, 7]);
-    expect([await guard.isStored(key), await guard.records()]).toEqual([false, 0]);
-    await expect(guard.get(at(RULES.key('n', 'y')))).rejects.toMatchObject({
+    expect([await datastore.isStored(key), await datastore.records()]).toEqual([false, 0]);
+    await expect(datastore.get(at(RULES.key('n', 'y')))).rejects.toMatchObject({
       name: 'NotFoundError',
     });
   });
@@ -74,14 +78,14 @@ describe('the guard', () => {
     const set = RULES.key('u', 's');
     await put(set, Uint8Array.of(1, 3));
     await put(set, Uint8Array.of(2, 3));
-    expect(await guard.load(set)).toEqual(Uint8Array.of(1, 2, 3));
+    expect(await datastore.load(set)).toEqual(Uint8Array.of(1, 2, 3));
   });
 
   it('keeps the standing value when the union would be too large', async () => {
     const set = RULES.key('u', 's');
     await put(set, Uint8Array.of(1, 2, 3, 4, 5));
     await expect(put(set, Uint8Array.of(6, 7, 8, 9))).rejects.toThrow('at most 8');
-    expect(await guard.load(set)).toEqual(Uint8Array.of(1, 2, 3, 4, 5));
+    expect(await datastore.load(set)).toEqual(Uint8Array.of(1, 2, 3, 4, 5));
     expect(counters.get('refused.size')).toBe(1);
   });
 
@@ -89,7 +93,7 @@ describe('the guard', () => {
     const set = RULES.key('u', 's');
     const bytes = Array.from({ length: 40 }, (_, i) => 1 + (i % 8));
     await Promise.all(bytes.map((byte) => put(set, Uint8Array.of(byte))));
-    expect(await guard.load(set)).toEqual(Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8));
+    expect(await datastore.load(set)).toEqual(Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8));
   });
 
   it('serves what waits for its place as if it were stored, and stores nothing of it', async () => {
@@ -101,20 +105,20 @@ describe('the guard', () => {
         unpublished: ({ namespace, suffix }) => waits.get(`${namespace.name}/${suffix}`),
       },
     );
-    const served = async () => Libp2pRecord.deserialize(await guard.get(at(set))).value;
-    expect(await guard.load(set)).toEqual(Uint8Array.of(2, 3));
+    const served = async () => Libp2pRecord.deserialize(await datastore.get(at(set))).value;
+    expect(await datastore.load(set)).toEqual(Uint8Array.of(2, 3));
     expect(await served()).toEqual(Uint8Array.of(2, 3));
-    expect(await guard.isStored(set)).toBe(false);
+    expect(await datastore.isStored(set)).toBe(false);
     await put(set, Uint8Array.of(1));
-    expect(await guard.load(set)).toEqual(Uint8Array.of(1, 2, 3));
+    expect(await datastore.load(set)).toEqual(Uint8Array.of(1, 2, 3));
     expect(await served()).toEqual(Uint8Array.of(1, 2, 3));
     waits.clear();
-    expect(await guard.load(set)).toEqual(Uint8Array.of(1));
-    expect(await guard.isStored(set)).toBe(true);
-    expect(await guard.load(key)).toBeUndefined();
+    expect(await datastore.load(set)).toEqual(Uint8Array.of(1));
+    expect(await datastore.isStored(set)).toBe(true);
+    expect(await datastore.load(key)).toBeUndefined();
     // Anybody may ask for anything.
     for (const foreign of ['/pk/abc', '/other/x', 'rubbish']) {
-      await expect(guard.get(at(utf8Bytes(foreign)))).rejects.toMatchObject({
+      await expect(datastore.get(at(utf8Bytes(foreign)))).rejects.toMatchObject({
         name: 'NotFoundError',
       });
     }
@@ -122,9 +126,11 @@ describe('the guard', () => {
 
   it('binds the key inside the record to where it is stored', async () => {
     const other = RULES.key('n', 'y');
-    await expect(guard.put(at(other), packed(key, sequence('x', 1)))).rejects.toThrow('another');
-    expect(await guard.load(other)).toBeUndefined();
-    expect(await guard.load(key)).toBeUndefined();
+    await expect(datastore.put(at(other), packed(key, sequence('x', 1)))).rejects.toThrow(
+      'another',
+    );
+    expect(await datastore.load(other)).toBeUndefined();
+    expect(await datastore.load(key)).toBeUndefined();
     expect(counters.get('refused.key')).toBe(1);
   });
 
@@ -143,19 +149,19 @@ describe('the guard', () => {
   it('refuses another key’s valid value, a large one, and bytes that are no record', async () => {
     await expect(put(key, sequence('y', 1))).rejects.toThrow('bound');
     await expect(put(key, new Uint8Array(1_000_000))).rejects.toThrow('at most 200');
-    await expect(guard.put(at(key), Uint8Array.of(255, 255, 255))).rejects.toThrow('malformed');
+    await expect(datastore.put(at(key), Uint8Array.of(255, 255, 255))).rejects.toThrow('malformed');
     expect(
       [...'key size invalid'.split(' ')].map((n) => counters.get(`refused.${n}` as never)),
     ).toEqual([1, 1, 1]);
-    expect(await guard.load(key)).toBeUndefined();
+    expect(await datastore.load(key)).toBeUndefined();
   });
 
   it('shuts the way round it through a batch', async () => {
-    const batch: Batch = guard.batch();
+    const batch: Batch = datastore.batch();
     expect(() => batch.put(at(key), packed(key, sequence('x', 1)))).toThrow('batches');
     batch.put(asKey('/peers/x'), Uint8Array.of(1));
     await batch.commit();
-    expect([...(await guard.get(asKey('/peers/x')))]).toEqual([1]);
+    expect([...(await datastore.get(asKey('/peers/x')))]).toEqual([1]);
   });
 
   it('replaces a copy that the disk damaged, and does not serve it', async () => {
@@ -164,7 +170,7 @@ describe('the guard', () => {
     expect(await held(key)).toBe(1);
     expect(counters.get('localCorrupt')).toBe(1);
     await disk.store.db.put(datastoreKey('/dht', key), Uint8Array.of(255, 255));
-    await expect(guard.get(at(key))).rejects.toMatchObject({ name: 'NotFoundError' });
+    await expect(datastore.get(at(key))).rejects.toMatchObject({ name: 'NotFoundError' });
   });
 });
 
@@ -182,16 +188,16 @@ describe('the quota', () => {
     expect(stored.length).toBeGreaterThan(2);
     expect(stored.length).toBeLessThan(10);
     expect(counters.get('refused.quota')).toBe(10 - stored.length);
-    expect(await guard.usedBytes()).toBeLessThanOrEqual(400);
+    expect(await datastore.usedBytes()).toBeLessThanOrEqual(400);
 
     // A full store still takes a newer value of the same size, and survives a restart.
     await put(stored[0]!, sequence('key0', 2));
-    const before = await guard.usedBytes();
+    const before = await datastore.usedBytes();
     reopen({ maxBytes: 400 });
-    expect(await guard.usedBytes()).toBe(before);
+    expect(await datastore.usedBytes()).toBe(before);
 
-    await Promise.all(stored.map((key) => guard.drop(key)));
-    expect(await guard.usedBytes()).toBe(0);
+    await Promise.all(stored.map((key) => datastore.drop(key)));
+    expect(await datastore.usedBytes()).toBe(0);
   });
 
   it('is not overrun by concurrent writes', async () => {
@@ -200,28 +206,28 @@ describe('the quota', () => {
       put(RULES.key('n', `key${i}`), sequence(`key${i}`, 1)),
     );
     await Promise.allSettled(writes);
-    expect(await guard.usedBytes()).toBeLessThanOrEqual(400);
+    expect(await datastore.usedBytes()).toBeLessThanOrEqual(400);
     let bytes = 0;
     for await (const [at, raw] of disk.store.db.iterator()) {
       if (at.startsWith('/dht/')) bytes += raw.length;
     }
-    expect(bytes).toBe(await guard.usedBytes());
+    expect(bytes).toBe(await datastore.usedBytes());
   });
 
   it('bounds provider records by number and size, and lets the peer store pass', async () => {
     reopen({ maxProviders: 2 });
     const provider = (name: string) => asKey(`/dht/provider/cid/${name}`);
-    await guard.put(provider('a'), Uint8Array.of(1));
-    await guard.put(provider('b'), Uint8Array.of(1));
-    await guard.put(provider('a'), Uint8Array.of(2));
-    await expect(guard.put(provider('c'), Uint8Array.of(1))).rejects.toThrow('provider');
-    await guard.delete(provider('b'));
-    await guard.put(provider('c'), Uint8Array.of(1));
-    await expect(guard.put(provider('a'), new Uint8Array(17))).rejects.toThrow('provider');
+    await datastore.put(provider('a'), Uint8Array.of(1));
+    await datastore.put(provider('b'), Uint8Array.of(1));
+    await datastore.put(provider('a'), Uint8Array.of(2));
+    await expect(datastore.put(provider('c'), Uint8Array.of(1))).rejects.toThrow('provider');
+    await datastore.delete(provider('b'));
+    await datastore.put(provider('c'), Uint8Array.of(1));
+    await expect(datastore.put(provider('a'), new Uint8Array(17))).rejects.toThrow('provider');
     reopen({ maxProviders: 2 });
-    await expect(guard.put(provider('d'), Uint8Array.of(1))).rejects.toThrow('provider');
+    await expect(datastore.put(provider('d'), Uint8Array.of(1))).rejects.toThrow('provider');
     expect(counters.get('providerRefused')).toBe(1);
-    await guard.put(asKey('/peers/x'), new Uint8Array(5_000));
+    await datastore.put(asKey('/peers/x'), new Uint8Array(5_000));
   });
 });
 
@@ -236,7 +242,7 @@ describe('life', () => {
     const key = RULES.key('c', suffix);
     await put(key, body);
     clock.advance(7 * 24 * 3_600_000);
-    const record = Libp2pRecord.deserialize(await guard.get(at(key)));
+    const record = Libp2pRecord.deserialize(await datastore.get(at(key)));
     expect(record.timeReceived.getTime()).toBe(clock.wallMs());
     expect(record.value).toEqual(body);
   });
@@ -244,18 +250,18 @@ describe('life', () => {
   it('of a probe ends after 60 s, on the monotonic clock', async () => {
     await put(probe(1), value);
     clock.advance(59_999);
-    expect(await guard.load(probe(1))).toEqual(value);
+    expect(await datastore.load(probe(1))).toEqual(value);
     clock.advance(1);
-    expect(await guard.load(probe(1))).toBeUndefined();
-    await expect(guard.get(at(probe(1)))).rejects.toMatchObject({ name: 'NotFoundError' });
-    expect(await guard.usedBytes()).toBe(0);
+    expect(await datastore.load(probe(1))).toBeUndefined();
+    await expect(datastore.get(at(probe(1)))).rejects.toMatchObject({ name: 'NotFoundError' });
+    expect(await datastore.usedBytes()).toBe(0);
   });
 
   it('of a probe does not outlast a restart', async () => {
     await put(probe(1), value);
     reopen();
-    expect(await guard.usedBytes()).toBe(0);
-    expect(await guard.load(probe(1))).toBeUndefined();
+    expect(await datastore.usedBytes()).toBe(0);
+    expect(await datastore.load(probe(1))).toBeUndefined();
   });
 
   it('leaves room for a bounded number of probes, whoever invents owners', async () => {
@@ -264,7 +270,7 @@ describe('life', () => {
     await expect(put(probe(4), value)).rejects.toThrow('too many probes');
     clock.advance(60_000);
     await put(probe(4), value);
-    expect(await guard.load(probe(4))).toEqual(value);
+    expect(await datastore.load(probe(4))).toEqual(value);
   });
 
   it('pages through the lasting records only, each once', async () => {
@@ -273,7 +279,7 @@ describe('life', () => {
     await put(probe(1), value);
     let from: string | undefined = '';
     while (from !== undefined) {
-      const page: Awaited<ReturnType<RecordGuard['page']>> = await guard.page(from, 3);
+      const page: Awaited<ReturnType<ValidatingDatastore['page']>> = await datastore.page(from, 3);
       for (const key of page.keys) {
         const text = Buffer.from(key).toString();
         expect(keys.has(text)).toBe(false);

@@ -5,7 +5,7 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { needOf, outcomeOf } from '../../src/dht/quorum.ts';
+import { outcomeOf, quorumSizes } from '../../src/dht/quorum.ts';
 import type { PutOutcome } from '../../src/dht/store.ts';
 import { type Mode, OTHERS, SELF } from './fake-kad.ts';
 import { type Lab, lab, settle } from './hybrid-support.ts';
@@ -91,7 +91,7 @@ class History {
       const held = this.at.network.held.get(holder)?.get(name);
       expect(seqOf(held!), `${name} held`).toBeGreaterThanOrEqual(seq);
     }
-    expect(outcome).toEqual(outcomeOf(needOf(5, 5), SELF, outcome.holders));
+    expect(outcome).toEqual(outcomeOf(quorumSizes(5, 5), SELF, outcome.holders));
   }
 
   /** What was not on the disk is gone; the network and what it holds stay. */

@@ -16,9 +16,9 @@ it('falls back and recovers, round after round, and every record arrives in the 
   const all = await cluster(3, { timeoutMs: 600, requestMs: 500, republishSoonMs: 600_000 });
   const [node, ...others] = all;
   const shared = { rules: RULES, clock: steadyClock, log: quietLogger };
-  const { id: self, journal, guard, counters, store: dht } = node!;
+  const { id: self, journal, datastore, counters, store: dht } = node!;
   const members = () => all.map(({ id }) => id);
-  const local = new LocalRecords({ ...shared, self, members, journal, guard, counters });
+  const local = new LocalRecords({ ...shared, self, members, journal, datastore, counters });
   const store = new HybridStore({}, { ...shared, dht, local });
   const events: HybridEvent[] = [];
   store.onChange((event) => void events.push(event));
@@ -46,7 +46,7 @@ it('falls back and recovers, round after round, and every record arrives in the 
     const healthy = steadyClock.now();
     await until(() => !store.hasFallenBack);
     recoveries.push(steadyClock.now() - healthy);
-    await until(() => dht.short === 0);
+    await until(() => dht.belowQuorum === 0);
     expect((await put(`${round} well`)).ack).toBe('quorum');
   }
   for (const text of new Set(written)) {

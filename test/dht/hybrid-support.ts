@@ -63,7 +63,7 @@ export async function lab(
   const journal = new Journal({ ...shared, disk: wrap(memoryKeyValue(map)).sub('journal') });
   const dht = new DhtStore(
     { repairAfterMs: 1e9 },
-    { ...shared, journal, kad: network.kad, understands: allOfToday.supports },
+    { ...shared, journal, kad: network.kad, supports: allOfToday.supports },
   );
   const local = new LocalRecords({ ...shared, journal });
   const store = new HybridStore(options, { dht, local, clock, log: quietLogger });

@@ -50,10 +50,10 @@ describe('while the network answers, the hybrid store', () => {
     await at.turn(500);
     expect(await waiting).toEqual(LOCAL);
     expect(at.store.hasFallenBack).toBe(false);
-    expect(at.dht.short).toBe(1);
+    expect(at.dht.belowQuorum).toBe(1);
     at.network.mode = 'up';
     await at.turn(6_000);
-    expect(at.dht.short).toBe(0);
+    expect(at.dht.belowQuorum).toBe(0);
     expect(copiesOf(at, 'a')).toBe(4);
     await at.stop();
   });
@@ -117,7 +117,7 @@ describe('when the network fails, the hybrid store', () => {
     expect(at.clock.now()).toBe(started);
     const reason = 'nobody answered a write';
     expect(at.events).toContainEqual({ type: 'fallback', ms: 0, reason });
-    expect(at.dht.short).toBe(7);
+    expect(at.dht.belowQuorum).toBe(7);
     await at.stop();
   });
 
@@ -309,7 +309,7 @@ it('100 failures: fallback within 100 ms of detection, recovery within 5 s of he
     while (at.store.hasFallenBack) await at.turn(50, 50);
     recoveries.push(at.clock.now() - healthy);
     await at.turn(1_000);
-    expect(at.dht.short).toBe(0);
+    expect(at.dht.belowQuorum).toBe(0);
     expect(copiesOf(at, `round ${round}`)).toBe(4);
   }
   const fallbacks = at.events.flatMap((event) => (event.type === 'fallback' ? [event.ms] : []));

@@ -38,14 +38,14 @@ it('keeps the newest results, also of those that an earlier version left', async
 });
 
 it('takes results but no new content when the record store is full', async () => {
-  let hasRoom = true;
-  const journal = open(memoryKeyValue(), { hasRoom: () => hasRoom });
+  let hasCapacity = true;
+  const journal = open(memoryKeyValue(), { hasCapacity: () => hasCapacity });
   const put = (text: string): Promise<Uint8Array> => {
     const { suffix, value: bytes } = content(text);
     return journal.write(RULES.key('c', suffix), bytes);
   };
   await put('old');
-  hasRoom = false;
+  hasCapacity = false;
   await put('old');
   await journal.write(keyOf('result'), value);
   await expect(put('next')).rejects.toMatchObject({ code: 'TOO_LARGE' });

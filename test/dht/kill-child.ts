@@ -9,7 +9,7 @@ import { DhtStore } from '../../src/dht/backends/dht-store.ts';
 import { HybridStore } from '../../src/dht/backends/hybrid-store.ts';
 import { LocalRecords } from '../../src/dht/backends/local-records.ts';
 import { Counters } from '../../src/dht/counters.ts';
-import { RecordGuard } from '../../src/dht/storage/guard.ts';
+import { ValidatingDatastore } from '../../src/dht/storage/guard.ts';
 import { Journal } from '../../src/dht/storage/journal.ts';
 import type { RecordStore } from '../../src/dht/store.ts';
 import { openStore } from '../../src/storage/store.ts';
@@ -23,8 +23,14 @@ flushCompileCache();
 const [folder = '', backend, round] = process.argv.slice(2);
 const { db, root } = await openStore(join(folder, 'db'), 'create');
 const base = { rules: KILL_RULES, clock: systemClock, log: quietLogger, counters: new Counters() };
-const guard = new RecordGuard(db, {}, base);
-const shared = { ...base, random: systemRandom, self: SELF, members: () => MEMBERS, guard };
+const datastore = new ValidatingDatastore(db, {}, base);
+const shared = {
+  ...base,
+  random: systemRandom,
+  self: SELF,
+  members: () => MEMBERS,
+  datastore,
+};
 const journal = new Journal({ ...shared, disk: root.sub('journal') });
 const local = new LocalRecords({ ...shared, journal });
 
@@ -32,7 +38,7 @@ async function hybrid(): Promise<RecordStore> {
   const network = new FakeNetwork(systemClock, KILL_RULES);
   network.mode = 'gone';
   const { supports: understands } = allOfToday;
-  const dht = new DhtStore({}, { ...shared, journal, kad: network.kad, understands });
+  const dht = new DhtStore({}, { ...shared, journal, kad: network.kad, supports: understands });
   const store = new HybridStore({ thresholdErrors: 1 }, { ...base, dht, local });
   await dht.start();
   await store.start();

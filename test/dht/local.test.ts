@@ -11,12 +11,12 @@ import { memoryKeyValue, quietLogger, testClock, testRandom } from '../support/w
 import { content, contentKey, NOTHING_HELD, openDisk, RULES, sequence } from './support.ts';
 
 const self = 'self' as PeerId;
-const make = (disk: KeyValue = memoryKeyValue(), guard = NOTHING_HELD) => {
+const make = (disk: KeyValue = memoryKeyValue(), datastore = NOTHING_HELD) => {
   const counters = new Counters();
   const shared = { rules: RULES, random: testRandom('x'), log: quietLogger, counters };
   const journal = new Journal({ disk, ...shared });
   const members = (): readonly PeerId[] => [self, 'other' as PeerId];
-  const deps = { self, members, journal, guard, clock: testClock() };
+  const deps = { self, members, journal, datastore, clock: testClock() };
   const store = new LocalRecords({ ...deps, ...shared });
   return { store, journal, counters };
 };

@@ -4,9 +4,9 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { deadline } from '../../src/base/deadline.ts';
 import { Backlog } from '../../src/dht/anti-entropy/backlog.ts';
-import { askPeers, type Question } from '../../src/dht/kad/ask-peers.ts';
-import { RequestSlots } from '../../src/dht/kad/request-slots.ts';
-import { meets, needOf, outcomeOf } from '../../src/dht/quorum.ts';
+import { type FanOutOptions, fanOut } from '../../src/dht/kad/ask-peers.ts';
+import { RequestLimiter } from '../../src/dht/kad/request-slots.ts';
+import { meets, outcomeOf, quorumSizes } from '../../src/dht/quorum.ts';
 import { testClock } from '../support/world.ts';
 
 const peer = (name: string): PeerId => name as PeerId;
@@ -24,15 +24,15 @@ describe('a quorum', () => {
     [5, 5, 3, 3],
     [9, 5, 3, 3],
   ])('of %i members: %i copies, %i are a quorum, %i meet every one', (members, r, q, blocking) => {
-    expect(needOf(5, members)).toEqual({ copies: r, quorum: q, blocking });
+    expect(quorumSizes(5, members)).toEqual({ replicas: r, quorum: q, readQuorum: blocking });
   });
 
   it('meets every set of blocking holders in at least one member', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.integer({ min: 1, max: 9 }), (r, members) => {
-        const need = needOf(r, members);
-        expect(need.quorum + need.blocking).toBe(need.copies + 1);
-        expect(2 * need.quorum).toBeGreaterThan(need.copies);
+        const need = quorumSizes(r, members);
+        expect(need.quorum + need.readQuorum).toBe(need.replicas + 1);
+        expect(2 * need.quorum).toBeGreaterThan(need.replicas);
       }),
     );
   });
@@ -40,7 +40,7 @@ describe('a quorum', () => {
   it('counts this node’s own copy: alone it is a quorum, of five it takes two others', () => {
     const me = peer('me');
     const grade = (members: number, ...holders: string[]) =>
-      outcomeOf(needOf(5, members), me, holders.map(peer));
+      outcomeOf(quorumSizes(5, members), me, holders.map(peer));
     expect(grade(1, 'me')).toMatchObject({ ack: 'quorum', pending: 0 });
     expect(grade(5, 'me')).toMatchObject({ ack: 'local', pending: 4 });
     expect(grade(5, 'me', 'a')).toMatchObject({ ack: 'one', pending: 3 });
@@ -67,7 +67,7 @@ describe('the backlog', () => {
     expect(backlog.add('a', key, 50, false)).toBe(false);
     expect(backlog.add('d', key, 50, true)).toBe(true);
     expect(backlog.due(1_000, 9).map(({ name }) => name)).toEqual(['b', 'c', 'd']);
-    expect(backlog.short).toBe(3);
+    expect(backlog.belowQuorum).toBe(3);
   });
 
   it('waits twice as long after each failure, up to the limit, with jitter', () => {
@@ -86,11 +86,11 @@ describe('the backlog', () => {
     expect(waits).toEqual([200, 400, 800, 1_000, 1_000]);
     backlog.postpone(note(), 0, 0, false);
     expect(backlog.nextAt()).toBe(500);
-    expect([note().attempts, backlog.short]).toEqual([6, 0]);
-    backlog.renew(40);
+    expect([note().attempts, backlog.belowQuorum]).toEqual([6, 0]);
+    backlog.retryBelowQuorumNow(40);
     expect([note().attempts, backlog.nextAt()]).toEqual([6, 500]);
     backlog.add('a', key, 0, true);
-    backlog.renew(40);
+    backlog.retryBelowQuorumNow(40);
     expect([note().attempts, backlog.nextAt()]).toEqual([0, 40]);
     backlog.remove(note());
     expect([backlog.nextAt(), backlog.size]).toEqual([undefined, 0]);
@@ -102,9 +102,9 @@ describe('the backlog', () => {
     const [before] = backlog.due(100, 1);
     backlog.add('a', key, 100, true);
     backlog.remove(before!);
-    expect(backlog.due(100, 1)).toMatchObject([{ name: 'a', isShort: true }]);
+    expect(backlog.due(100, 1)).toMatchObject([{ name: 'a', isBelowQuorum: true }]);
     backlog.postpone(before!, 100, 1, false);
-    expect(backlog.due(300, 1)).toMatchObject([{ name: 'a', attempts: 1, isShort: true }]);
+    expect(backlog.due(300, 1)).toMatchObject([{ name: 'a', attempts: 1, isBelowQuorum: true }]);
   });
 
   it('gives a few at a time', () => {
@@ -117,7 +117,7 @@ describe('the backlog', () => {
 describe('slots', () => {
   it('run so many at once, in order, and refuse what would wait too long a line (P3)', async () => {
     let busy = 0;
-    const slots = new RequestSlots(2, 2, () => busy++);
+    const slots = new RequestLimiter(2, 2, () => busy++);
     const { signal } = new AbortController();
     const log: string[] = [];
     const gates: (() => void)[] = [];
@@ -140,7 +140,7 @@ describe('slots', () => {
   });
 
   it('forget who gave up waiting, and free the place of work that failed', async () => {
-    const slots = new RequestSlots(1, 5, () => {});
+    const slots = new RequestLimiter(1, 5, () => {});
     const stop = new AbortController();
     let release = (): void => {};
     const first = slots.run(new AbortController().signal, async () => {
@@ -177,20 +177,22 @@ describe('a deadline', () => {
 });
 
 describe('a question to several peers', () => {
-  const ask = (given: Partial<Question<string>> & { replies: Record<string, string | number> }) => {
+  const ask = (
+    given: Partial<FanOutOptions<string>> & { replies: Record<string, string | number> },
+  ) => {
     const clock = testClock();
     const asked: string[] = [];
     const failed: string[] = [];
     const cut: string[] = [];
-    const result = askPeers<string>({
+    const result = fanOut<string>({
       peers: Object.keys(given.replies).map(peer),
       width: 2,
       timeoutMs: 1_000,
       graceMs: 50,
       clock,
       signal: new AbortController().signal,
-      rest: 'abort',
-      ask: (to, signal) => {
+      stragglers: 'abort',
+      request: (to, signal) => {
         asked.push(to);
         signal.addEventListener('abort', () => cut.push(to));
         const reply = given.replies[to]!;
@@ -202,8 +204,8 @@ describe('a question to several peers', () => {
         });
       },
       counts: (answer) => answer === 'yes',
-      judge: () => 'more',
-      failed: (who) => failed.push(who),
+      decide: () => 'more',
+      onError: (who) => failed.push(who),
       ...given,
     });
     return { clock, asked, failed, cut, result };
@@ -227,14 +229,14 @@ describe('a question to several peers', () => {
   });
 
   it('ends when it is answered, and cuts the others off', async () => {
-    const { result, cut, failed } = ask({ replies: { a: 500, b: 'yes' }, judge: () => 'done' });
+    const { result, cut, failed } = ask({ replies: { a: 500, b: 'yes' }, decide: () => 'done' });
     expect([...(await result).keys()]).toEqual(['b']);
     expect(cut).toContain('a');
     expect(failed).toEqual([]);
   });
 
   it('gives the slow ones a grace once it has enough', async () => {
-    const { clock, result } = ask({ replies: { a: 500, b: 'yes' }, judge: () => 'enough' });
+    const { clock, result } = ask({ replies: { a: 500, b: 'yes' }, decide: () => 'enough' });
     let over = false;
     void result.then(() => {
       over = true;
@@ -257,8 +259,8 @@ describe('a question to several peers', () => {
   it('can let the others go on, up to the deadline', async () => {
     const { clock, result, cut } = ask({
       replies: { a: 5_000, b: 'yes' },
-      judge: () => 'done',
-      rest: 'finish',
+      decide: () => 'done',
+      stragglers: 'finish',
     });
     await result;
     expect(cut).toEqual([]);

@@ -4,17 +4,17 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import {
+  initialRepairState,
   type RepairEffect,
   type RepairEvent,
-  type RepairPace,
-  repairStart,
+  type RepairTiming,
+  repairRank,
   repairStep,
-  turnAt,
 } from '../../src/dht/anti-entropy/repair-core.ts';
 import { nearest } from '../../src/dht/replica-set.ts';
 import { testSigner } from '../support/world.ts';
 
-const PACE: RepairPace = { patienceMs: 10, orderMs: 20, rankMs: 30, ranks: 3 };
+const PACE: RepairTiming = { graceMs: 10, orderMs: 20, rankMs: 30, ranks: 3 };
 const peers: readonly PeerId[] = await Promise.all(
   Array.from({ length: 9 }, async (_, i) => (await testSigner(`repair ${i}`)).peerId),
 );
@@ -29,7 +29,7 @@ const brief = (effect: RepairEffect): object =>
 
 /** A machine over three other members, fed by hand. */
 function machine(members: readonly PeerId[] = [a, b, c]) {
-  let state = repairStart(members);
+  let state = initialRepairState(members);
   const feed = (event: RepairEvent): readonly object[] => {
     const step = repairStep(PACE, state, event);
     state = step.state;
@@ -186,7 +186,7 @@ describe('the turn at a record', () => {
       const present = new Set(alive.filter((peer) => peer !== self));
       const before = new Set(peers.filter((peer) => peer !== self));
       const pass = { rank: 0, since: 0, changed: new Set(dead), before };
-      return turnAt(key, pass, { self, present, copies });
+      return repairRank(key, pass, { self, present, replicas: copies });
     });
   };
   /** Who should have had it, of those that live. */
@@ -214,7 +214,7 @@ describe('the turn at a record', () => {
         const present = new Set(alive.filter((peer) => peer !== self));
         const before = new Set(peers.filter((peer) => peer !== self));
         const pass = { rank: 0, since: 0, changed: new Set([one]), before };
-        return turnAt(key, pass, { self, present, copies: 5 }) === 0;
+        return repairRank(key, pass, { self, present, replicas: 5 }) === 0;
       });
       for (const first of firsts) expect(left(key, [one, two])).toContain(first);
     }

@@ -16,7 +16,7 @@ it('what came after the change is not looked at, in any rank', async () => {
   const looked: string[] = [];
   const keys = ['old', 'recent', 'later'];
   const repairer = new Repairer(
-    { patienceMs: 100, orderMs: 1_000, rankMs: 1_000, ranks: 3, tickMs: 10, pauseMs: 0 },
+    { graceMs: 100, orderMs: 1_000, rankMs: 1_000, ranks: 3, tickMs: 10, pauseMs: 0 },
     {
       self,
       clock,
@@ -24,7 +24,7 @@ it('what came after the change is not looked at, in any rank', async () => {
       counters: new Counters(),
       members: () => [self, other, gone],
       present: () => present,
-      copies: () => 3,
+      replicas: () => 3,
       page: async () => ({ keys: keys.map(utf8Bytes), next: undefined }),
       journalled: async function* () {},
       arrivedAt: (key) => came.get(Buffer.from(key).toString()),

@@ -3,13 +3,13 @@ import { describe, expect, it } from 'vitest';
 import { Republisher } from '../../src/dht/anti-entropy/republish.ts';
 import {
   type RepublishEvent,
-  type RepublishPace,
   type RepublishState,
+  type RepublishTiming,
   republishStep,
 } from '../../src/dht/anti-entropy/republish-core.ts';
 import { quietLogger, testClock, testRandom } from '../support/world.ts';
 
-const PACE: RepublishPace = { intervalMs: 1_000_000, soonMs: 1_000, pauseMs: 10 };
+const PACE: RepublishTiming = { intervalMs: 1_000_000, soonMs: 1_000, pauseMs: 10 };
 const step = (state: RepublishState, event: RepublishEvent, chance = 0) =>
   republishStep(PACE, state, event, chance);
 const waiting: RepublishState = { at: 'waiting' };
@@ -121,7 +121,7 @@ describe('the schedule', () => {
 describe('the republisher', () => {
   const make = (slice: (from: string) => Promise<string | undefined>) => {
     const clock = testClock();
-    const deps = { clock, random: testRandom('republish'), log: quietLogger, slice };
+    const deps = { clock, random: testRandom('republish'), log: quietLogger, runBatch: slice };
     return { clock, republisher: new Republisher(PACE, deps) };
   };
 
@@ -175,7 +175,7 @@ describe('the republisher', () => {
     republisher.start();
     clock.advance(2_000);
     await settle();
-    republisher.grown();
+    republisher.passSoon();
     clock.advance(2_000);
     await settle();
     expect(calls).toBe(2);

@@ -93,7 +93,7 @@ describe('record values', () => {
 describe('the probe', () => {
   it('takes 24 bytes under a peer id, whose life is limited', () => {
     const owner = `12D3KooW${'A'.repeat(44)}`;
-    expect(RULES.of(RULES.key('probe', owner)).lifeMs).toBe(60_000);
+    expect(RULES.of(RULES.key('probe', owner)).ttlMs).toBe(60_000);
     expect(refusal(() => RULES.check(RULES.key('probe', owner), new Uint8Array(24)))).toBe(
       undefined,
     );
@@ -102,7 +102,7 @@ describe('the probe', () => {
     );
     const long = new Uint8Array(25);
     expect(refusal(() => RULES.check(RULES.key('probe', owner), long))).toBe('size');
-    expect(RULES.of(RULES.key('c', 'abc')).lifeMs).toBeUndefined();
+    expect(RULES.of(RULES.key('c', 'abc')).ttlMs).toBeUndefined();
   });
 
   it('merges alike in both orders', () => {

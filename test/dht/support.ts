@@ -23,7 +23,11 @@ import { type DhtDeps, type DhtOptions, DhtStore } from '../../src/dht/backends/
 import { Counters } from '../../src/dht/counters.ts';
 import { kadInit } from '../../src/dht/kad/kad-init.ts';
 import { createRules, datastoreKey } from '../../src/dht/rules.ts';
-import { type GuardOptions, KAD_PREFIX, RecordGuard } from '../../src/dht/storage/guard.ts';
+import {
+  type DatastoreOptions,
+  KAD_PREFIX,
+  ValidatingDatastore,
+} from '../../src/dht/storage/guard.ts';
 import { Journal } from '../../src/dht/storage/journal.ts';
 import type { Namespace } from '../../src/dht/store.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
@@ -85,7 +89,7 @@ export const AGEING: Namespace = {
 };
 
 /** The guard of a node that holds nothing for others. */
-export const NOTHING_HELD: Pick<RecordGuard, 'load' | 'onStored'> = {
+export const NOTHING_HELD: Pick<ValidatingDatastore, 'load' | 'onStored'> = {
   load: async () => undefined,
   onStored: () => () => {},
 };
@@ -96,7 +100,7 @@ export const NEWER: Namespace = {
   maxBytes: 100,
   validate: () => {},
   merge: (_suffix, a) => a,
-  needs: () => 'keys/2',
+  requiredTag: () => 'keys/2',
 };
 
 export const NAMESPACES = [CONTENT, SEQUENCE, UNION, AGEING, NEWER];
@@ -141,7 +145,7 @@ export interface BareNode {
 export interface Node extends BareNode {
   readonly store: DhtStore;
   readonly journal: Journal;
-  readonly guard: RecordGuard;
+  readonly datastore: ValidatingDatastore;
   readonly counters: Counters;
 }
 
@@ -254,7 +258,7 @@ const PATIENT: DhtOptions = { timeoutMs: 20_000, requestMs: 10_000, graceMs: 10_
 export async function storeNode(
   members: () => readonly PeerId[],
   options: DhtOptions & {
-    guard?: GuardOptions;
+    datastore?: DatastoreOptions;
     tags?: TagSupport;
     refused?: DhtDeps['refused'];
   } = {},
@@ -262,9 +266,9 @@ export async function storeNode(
   const disk = await openDisk();
   const counters = new Counters();
   const deps = { rules: RULES, clock: steadyClock, log: quietLogger, counters };
-  const guard = new RecordGuard(disk.store.db, options.guard ?? {}, deps);
+  const datastore = new ValidatingDatastore(disk.store.db, options.datastore ?? {}, deps);
   const init = { ...kadInit('ours', NAMESPACES, counters), networkDialTimeout: UNHURRIED };
-  const bare = await start(init, disk, guard);
+  const bare = await start(init, disk, datastore);
   const journal = new Journal({
     ...deps,
     disk: disk.store.root.sub('journal'),
@@ -276,9 +280,9 @@ export async function storeNode(
       ...deps,
       self: bare.id,
       members,
-      understands: (options.tags ?? allOfToday).supports,
+      supports: (options.tags ?? allOfToday).supports,
       ...(options.refused === undefined ? {} : { refused: options.refused }),
-      guard,
+      datastore,
       journal,
       kad: bare.dht,
       random: systemRandom,
@@ -288,7 +292,7 @@ export async function storeNode(
     await store.stop();
     await bare.stop();
   };
-  return { ...bare, store, journal, guard, counters, stop };
+  return { ...bare, store, journal, datastore, counters, stop };
 }
 
 /** Connects everybody and waits until every table is full. */
@@ -302,7 +306,7 @@ export async function mesh(all: readonly BareNode[]): Promise<void> {
 /** A whole cluster of `n` nodes, its background work not started. */
 export async function cluster(
   n: number,
-  options: DhtOptions & { guard?: GuardOptions } = {},
+  options: DhtOptions & { datastore?: DatastoreOptions } = {},
 ): Promise<readonly Node[]> {
   const members: PeerId[] = [];
   const all: Node[] = [];

@@ -1,7 +1,7 @@
 /** Passes over what this node wrote itself, however much that is. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import { RecordUpkeep, type RecordUpkeepDeps } from '../../src/dht/anti-entropy/record-upkeep.ts';
+import { ReplicaSync, type ReplicaSyncDeps } from '../../src/dht/anti-entropy/record-upkeep.ts';
 import { Repairer } from '../../src/dht/anti-entropy/repair.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { Journal } from '../../src/dht/storage/journal.ts';
@@ -34,9 +34,9 @@ async function scene() {
     return true;
   };
   const page = async () => ({ keys: [], next: undefined });
-  const guard = { isStored, page, space: { isNearlyFull: false } };
-  const deps = { ...base, journal, guard, networkBack: () => undefined };
-  const upkeep = new RecordUpkeep(deps as unknown as RecordUpkeepDeps);
+  const datastore = { isStored, page, space: { isNearlyFull: false } };
+  const deps = { ...base, journal, datastore, networkBack: () => undefined };
+  const upkeep = new ReplicaSync(deps as unknown as ReplicaSyncDeps);
   return { upkeep, count, clock, base };
 }
 
@@ -63,13 +63,13 @@ it('a repair looks at them in slices, with a pause behind each', async () => {
     ['self', 'gone'].map(async (name) => (await testSigner(name)).peerId),
   )) as [PeerId, PeerId];
   const repairer = new Repairer(
-    { patienceMs: 10, orderMs: 1_000, rankMs: 1e6, ranks: 1, tickMs: 10, pauseMs: 100 },
+    { graceMs: 10, orderMs: 1_000, rankMs: 1e6, ranks: 1, tickMs: 10, pauseMs: 100 },
     {
       ...base,
       self,
       members: () => [self, gone],
       present: () => [],
-      copies: () => 2,
+      replicas: () => 2,
       arrivedAt: () => undefined,
       ensure: async () => 1,
       page: (after) => upkeep.page(after),

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
 import { contentCid } from '../../src/base/codec.ts';
 import type { Signer } from '../../src/base/ports.ts';
-import type { GuardOptions, RecordGuard } from '../../src/dht/storage/guard.ts';
+import type { DatastoreOptions, ValidatingDatastore } from '../../src/dht/storage/guard.ts';
 import { series } from '../../src/ucxl/address.ts';
 import { membershipAddress } from '../../src/ucxl/protocol-addresses.ts';
 import type { RecordRules } from '../../src/ucxl/records.ts';
@@ -24,9 +24,9 @@ beforeEach(async () => {
 });
 afterEach(() => disk.remove());
 
-const open = (options: GuardOptions) => guardOver(disk.store, kinds, clock, options);
-const put = (guard: RecordGuard, { key, value }: Storable) => guard.store(key, value);
-const content = (guard: RecordGuard, text: string): Promise<Uint8Array> => {
+const open = (options: DatastoreOptions) => guardOver(disk.store, kinds, clock, options);
+const put = (guard: ValidatingDatastore, { key, value }: Storable) => guard.store(key, value);
+const content = (guard: ValidatingDatastore, text: string): Promise<Uint8Array> => {
   const bytes = utf8Bytes(text);
   return guard.store(utf8Bytes(`/ucxl/m/${contentCid(bytes)}`), bytes);
 };

@@ -238,17 +238,17 @@ describe('discovery on its backends', () => {
     w.found.length = 0;
     w.clock.advance(1_500);
     await sleep(5);
-    expect([discovery.hybridArm, w.found]).toEqual(['real', []]);
+    expect([discovery.hybridBackend, w.found]).toEqual(['real', []]);
     w.clock.advance(30_000);
     await sleep(5);
-    expect([discovery.hybridArm, w.changes]).toEqual(['mock', ['fallback']]);
+    expect([discovery.hybridBackend, w.changes]).toEqual(['mock', ['fallback']]);
     expect(w.found).toEqual([[ben, true]]);
     // From then on it looks every 2 s.
     w.clock.advance(2_000);
     await sleep(5);
     expect(w.found).toHaveLength(2);
     discovery.record('mdns', cyd, [at(3)]);
-    expect([discovery.hybridArm, w.changes]).toEqual(['real', ['fallback', 'recovery']]);
+    expect([discovery.hybridBackend, w.changes]).toEqual(['real', ['fallback', 'recovery']]);
     expect(discovery.trouble).toBeUndefined();
     expect(discovery.meter.metrics()).toMatchObject({ fallback_events: 1, recovery_events: 1 });
     await discovery.stop();

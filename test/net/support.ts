@@ -7,7 +7,7 @@ import { yamux } from '@libp2p/yamux';
 import { multiaddr } from '@multiformats/multiaddr';
 import { MemoryDatastore } from 'datastore-core';
 import { createLibp2p } from 'libp2p';
-import type { Entrance } from '../../bootstrap/entrance.ts';
+import type { BootstrapPeer } from '../../bootstrap/entrance.ts';
 import type { ResolveSrv } from '../../bootstrap/services.ts';
 import type { PeerId } from '../../src/base/brands.ts';
 import { createSigner } from '../../src/base/envelope.ts';
@@ -36,7 +36,7 @@ export interface Node {
 }
 
 export interface NodeSettings {
-  readonly bootstrapPeers?: readonly Entrance[];
+  readonly bootstrapPeers?: readonly BootstrapPeer[];
   readonly invitation?: Invitation;
   readonly services?: readonly string[];
   readonly resolveSrv?: ResolveSrv;
@@ -181,7 +181,7 @@ export class Lab {
 }
 
 /** Where a started node listens, for another's bootstrap list. */
-export function bootstrapPeerOf(node: Node, options: { named?: boolean } = {}): Entrance {
+export function bootstrapPeerOf(node: Node, options: { named?: boolean } = {}): BootstrapPeer {
   const [full = ''] = node.network.addresses();
   const [addr = ''] = full.split('/p2p/');
   return options.named === true ? { addr, peerId: node.peerId } : { addr };

@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { ChunkReader } from '../../src/base/chunk-reader.ts';
 import { contentPin } from '../../src/base/codec.ts';
 import { addressOf } from '../../src/node/records/content.ts';
-import { Sealed } from '../../src/node/records/sealed.ts';
+import { EncryptedContent } from '../../src/node/records/sealed.ts';
 import type { KeyUnwrapper } from '../../src/ucxl/encrypted/keys.ts';
 import { newEncryptionKey } from '../../src/ucxl/encrypted/keys.ts';
 import { ENCRYPTED_TYPE } from '../../src/ucxl/encrypted/type.ts';
@@ -25,7 +25,7 @@ const daemonOf = (opener: KeyUnwrapper, stored: readonly (readonly [string, stri
   const versions = stored.map(([at, pin, type]) => ({ at, pin, type, author: eve.self }));
   const withContent = async (at: string, pin: string) =>
     versions.find((one) => one.at === at && one.pin === pin) as Version | undefined;
-  return new Sealed({
+  return new EncryptedContent({
     clusterId: CLUSTER,
     opener,
     resolver: { expand: (address) => address },

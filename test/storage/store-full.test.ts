@@ -46,7 +46,7 @@ describe.skipIf(reason !== undefined)('a store on a full disk', () => {
     const self = 'self' as PeerId;
     const members = (): readonly PeerId[] => [self, 'other' as PeerId];
     const deps = { ...shared, self, members, journal, counters, clock: steadyClock };
-    return new LocalRecords({ ...deps, guard: NOTHING_HELD });
+    return new LocalRecords({ ...deps, datastore: NOTHING_HELD });
   };
   /**
    * Writes `count` records of up to 20 KB from eight concurrent writers.

@@ -4,7 +4,7 @@ import { sha256, utf8Bytes } from '../../src/base/bytes.ts';
 import type { Clock, Signer } from '../../src/base/ports.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { createRules, type Rules } from '../../src/dht/rules.ts';
-import { type GuardOptions, RecordGuard } from '../../src/dht/storage/guard.ts';
+import { type DatastoreOptions, ValidatingDatastore } from '../../src/dht/storage/guard.ts';
 import { certificateKind } from '../../src/mpc/certificate/certificate.ts';
 import {
   resultAddress,
@@ -76,10 +76,10 @@ export function guardOver(
   { db }: Pick<Store, 'db'>,
   kinds: RecordRules,
   clock: Clock,
-  options: GuardOptions,
-): { readonly guard: RecordGuard; readonly rules: Rules; readonly counters: Counters } {
+  options: DatastoreOptions,
+): { readonly guard: ValidatingDatastore; readonly rules: Rules; readonly counters: Counters } {
   const rules = createRules(recordNamespaces(kinds));
   const counters = new Counters();
-  const guard = new RecordGuard(db, options, { rules, clock, log: quietLogger, counters });
+  const guard = new ValidatingDatastore(db, options, { rules, clock, log: quietLogger, counters });
   return { guard, rules, counters };
 }

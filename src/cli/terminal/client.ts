@@ -11,9 +11,9 @@ import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type SseEvent, SseParser } from '../../base/sse.ts';
-import { documentOf, errorOf, type QueryValues, queryText } from '../../client/answers.ts';
+import { decodeError, parseBody, type QueryValues, queryText } from '../../client/answers.ts';
 import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
-import type { Line } from '../../client/node/dialling.ts';
+import type { Connection } from '../../client/node/dialling.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
 import { checkRecipient } from '../../client/secrets.ts';
 import { noAccess } from '../../node/control-socket/find-socket.ts';
@@ -97,7 +97,7 @@ export class ControlClient {
    * @throws the daemon's error, DAEMON_UNREACHABLE, BUSY, UNAUTHORISED, TIMEOUT or INTERRUPTED.
    */
   async call<T>(method: Method, path: string, call: ClientCall = {}): Promise<T> {
-    return documentOf(await this.text(method, path, call)) as T;
+    return parseBody(await this.text(method, path, call)) as T;
   }
 
   /** Calls a route that returns text. Throws the same errors as `call`. */
@@ -108,7 +108,7 @@ export class ControlClient {
     try {
       const response = await this.#open(method, path, call, {}, signal);
       const text = await readText(response);
-      if ((response.statusCode ?? 0) >= 400) throw errorOf(response.statusCode ?? 0, text);
+      if ((response.statusCode ?? 0) >= 400) throw decodeError(response.statusCode ?? 0, text);
       return text;
     } catch (thrown) {
       throw this.#explain(thrown, timeout, `${method} ${path}`, limitMs);
@@ -129,7 +129,7 @@ export class ControlClient {
     try {
       const response = await this.#open(method, path, call, { accept: OCTETS }, signal);
       const status = response.statusCode ?? 0;
-      if (status >= 400) throw errorOf(status, await readText(response));
+      if (status >= 400) throw decodeError(status, await readText(response));
       if (response.headers['content-type'] !== OCTETS) {
         response.destroy();
         throw new BzzzError('UNSUPPORTED_MEDIA', 'the daemon cannot send this in pieces', {
@@ -222,7 +222,7 @@ export class ControlClient {
     const headers = seen.id === undefined ? {} : { 'last-event-id': seen.id };
     const response = await this.#open('GET', path, { query }, headers, signal);
     if (response.statusCode !== 200) {
-      throw errorOf(response.statusCode ?? 0, await readText(response));
+      throw decodeError(response.statusCode ?? 0, await readText(response));
     }
     const parser = new SseParser();
     response.setEncoding('utf8');
@@ -345,14 +345,14 @@ const isNotListening = (thrown: unknown): boolean =>
 
 const interrupted = (): BzzzError => new BzzzError('INTERRUPTED', 'interrupted');
 
-const lineTo = (path: string): Line => ({
+const lineTo = (path: string): Connection => ({
   socket: connect(path),
-  called: 'bzzz',
+  hostHeader: 'bzzz',
   bearer: undefined,
 });
 
 function send(
-  { socket, called: nameOf, bearer }: Line,
+  { socket, hostHeader: called: nameOf, bearer }: Connection,
   method: Method,
   path: string,
   call: ClientCall,

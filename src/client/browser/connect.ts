@@ -4,13 +4,13 @@
  * @module
  */
 import { bearerOf, parseToken } from '../../base/token-text.ts';
-import { PlatformConnector } from '../connector.ts';
+import { Client } from '../connector.ts';
 import type { Host } from '../host.ts';
 import { hostClock, hostRandom, idleClock } from '../host-clock.ts';
 import type { Connector, ConnectorOptions } from '../types.ts';
 import { memoryWrites } from '../write-store.ts';
 import { FetchHost } from './fetch-host.ts';
-import { world } from './world.ts';
+import { browser } from './world.ts';
 import { WriteDatabase } from './write-database.ts';
 
 export type * from '../types.ts';
@@ -22,12 +22,12 @@ export interface ConnectOptions extends ConnectorOptions {
 
 /** The mock is loaded lazily, because few pages need it. */
 function mockHost(): Host {
-  const made = import('../mock.ts').then(({ MockHost }) => new MockHost(idleClock));
+  const mock = import('../mock.ts').then(({ MockHost }) => new MockHost(idleClock));
   return {
     id: 'mock',
     name: 'the mock daemon',
-    send: async (request) => (await made).send(request),
-    close: () => void made.then((host) => host.close()),
+    send: async (request) => (await mock).send(request),
+    close: () => void mock.then((host) => host.close()),
   };
 }
 
@@ -40,12 +40,12 @@ export function connect(options: ConnectOptions = {}): Connector {
   const bearer = token === undefined ? undefined : bearerOf(parseToken(token));
   const isMock = options.backend === 'mock';
   // A page served over plain HTTP has neither Web Locks nor Web Crypto.
-  const isSafe = world.isSecureContext && !isMock;
-  return new PlatformConnector(options, {
+  const isPersistent = browser.isSecureContext && !isMock;
+  return new Client(options, {
     clock: hostClock,
     idleClock,
     random: hostRandom,
-    hosts: [isMock ? mockHost() : new FetchHost(world.location.origin, bearer)],
-    store: isSafe ? new WriteDatabase(world) : memoryWrites(),
+    hosts: [isMock ? mockHost() : new FetchHost(browser.location.origin, bearer)],
+    store: isPersistent ? new WriteDatabase(browser) : memoryWrites(),
   });
 }

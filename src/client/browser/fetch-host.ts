@@ -6,8 +6,8 @@
  */
 import { BzzzError } from '../../base/errors.ts';
 import { idOfBearer } from '../../base/token-text.ts';
-import type { Host, HostAnswer, HostRequest } from '../host.ts';
-import { world } from './world.ts';
+import type { Host, HostRequest, HostResponse } from '../host.ts';
+import { browser } from './world.ts';
 
 export class FetchHost implements Host {
   readonly id: string;
@@ -23,7 +23,7 @@ export class FetchHost implements Host {
     this.#bearer = bearer;
   }
 
-  async send({ method, path, headers, body, signal }: HostRequest): Promise<HostAnswer> {
+  async send({ method, path, headers, body, signal }: HostRequest): Promise<HostResponse> {
     const own = this.#bearer === undefined ? {} : { authorization: `Bearer ${this.#bearer}` };
     try {
       const response = await fetch(this.id + path, {
@@ -36,9 +36,9 @@ export class FetchHost implements Host {
         redirect: 'error',
       });
       const [type = ''] = (response.headers.get('content-type') ?? '').split(';');
-      return { status: response.status, type, parts: this.#read(response) };
+      return { status: response.status, type, chunks: this.#read(response) };
     } catch (thrown) {
-      throw this.#cut(thrown);
+      throw this.#unreachable(thrown);
     }
   }
 
@@ -50,12 +50,12 @@ export class FetchHost implements Host {
     const reader = body?.getReader();
     try {
       for (;;) {
-        const part = await reader?.read();
-        if (part?.value === undefined) return;
-        yield part.value;
+        const chunk = await reader?.read();
+        if (chunk?.value === undefined) return;
+        yield chunk.value;
       }
     } catch (thrown) {
-      throw this.#cut(thrown);
+      throw this.#unreachable(thrown);
     } finally {
       // Cancelling fails if the stream has already ended or broken, which is harmless.
       await reader?.cancel().catch(() => undefined);
@@ -66,11 +66,11 @@ export class FetchHost implements Host {
    * A browser does not report whether a request was sent, so assume that it was unless the browser
    * is offline.
    */
-  #cut(cause: unknown): BzzzError {
+  #unreachable(cause: unknown): BzzzError {
     return new BzzzError('DAEMON_UNREACHABLE', `${this.name} does not answer`, {
       why: cause instanceof Error ? cause.message : 'the connection ended',
       hint: 'see whether the daemon runs, and load the page again',
-      details: { sent: world.navigator.onLine },
+      details: { sent: browser.navigator.onLine },
     });
   }
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-interface Asked<T> {
+interface DatabaseRequest<T> {
   readonly result: T;
   readonly error: unknown;
   onsuccess: (() => void) | null;
@@ -12,10 +12,10 @@ interface Asked<T> {
 }
 
 export interface DatabaseStore {
-  get(key: string): Asked<unknown>;
-  getAll(): Asked<unknown>;
-  put(value: unknown, key: string): Asked<unknown>;
-  delete(key: string): Asked<unknown>;
+  get(key: string): DatabaseRequest<unknown>;
+  getAll(): DatabaseRequest<unknown>;
+  put(value: unknown, key: string): DatabaseRequest<unknown>;
+  delete(key: string): DatabaseRequest<unknown>;
 }
 
 interface Transaction {
@@ -36,7 +36,7 @@ export interface Database {
   ): Transaction;
 }
 
-export interface BrowserWorld {
+export interface BrowserGlobals {
   readonly isSecureContext: boolean;
   readonly location: { readonly origin: string };
   readonly navigator: {
@@ -50,8 +50,11 @@ export interface BrowserWorld {
     };
   };
   readonly indexedDB: {
-    open(name: string, version: number): Asked<Database> & { onupgradeneeded: (() => void) | null };
+    open(
+      name: string,
+      version: number,
+    ): DatabaseRequest<Database> & { onupgradeneeded: (() => void) | null };
   };
 }
 
-export const world = globalThis as unknown as BrowserWorld;
+export const browser = globalThis as unknown as BrowserGlobals;

@@ -6,7 +6,7 @@
 import { BzzzError, type ErrorShape } from '../../base/errors.ts';
 import type { QueuedWrite } from '../outbox.ts';
 import type { WriteStore } from '../write-store.ts';
-import type { BrowserWorld, Database, DatabaseStore } from './world.ts';
+import type { BrowserGlobals, Database, DatabaseStore } from './world.ts';
 
 const NAME = 'bzzz-outbox';
 /** Two object stores with the same keys, so that listing the writes does not read their content. */
@@ -15,44 +15,46 @@ const CONTENTS = 'contents';
 
 /** @param browser the browser's globals, which tests replace. */
 export class WriteDatabase implements WriteStore {
-  readonly #world: Pick<BrowserWorld, 'indexedDB' | 'navigator'>;
+  readonly #browser: Pick<BrowserGlobals, 'indexedDB' | 'navigator'>;
   #database: Promise<Database> | undefined;
 
-  constructor(world: Pick<BrowserWorld, 'indexedDB' | 'navigator'>) {
-    this.#world = world;
+  constructor(browser: Pick<BrowserGlobals, 'indexedDB' | 'navigator'>) {
+    this.#browser = browser;
   }
 
   async list(): Promise<readonly QueuedWrite[]> {
-    return this.#do('readonly', (writes) => writes.getAll());
+    return this.#transact('readonly', (writes) => writes.getAll());
   }
 
   content(id: string): Promise<Uint8Array | undefined> {
-    return this.#do('readonly', (_, contents) => contents.get(id));
+    return this.#transact('readonly', (_, contents) => contents.get(id));
   }
 
   async add(write: QueuedWrite, content: Uint8Array): Promise<void> {
-    await this.#do('readwrite', (writes, contents) => {
+    await this.#transact('readwrite', (writes, contents) => {
       contents.put(content, write.id);
       return writes.put(write, write.id);
     });
   }
 
   async mark(id: string, refused: ErrorShape | null): Promise<void> {
-    const write = await this.#do<QueuedWrite | undefined>('readonly', (writes) => writes.get(id));
+    const write = await this.#transact<QueuedWrite | undefined>('readonly', (writes) =>
+      writes.get(id),
+    );
     if (write !== undefined) {
-      await this.#do('readwrite', (writes) => writes.put({ ...write, refused }, id));
+      await this.#transact('readwrite', (writes) => writes.put({ ...write, refused }, id));
     }
   }
 
   async remove(id: string): Promise<void> {
-    await this.#do('readwrite', (writes, contents) => {
+    await this.#transact('readwrite', (writes, contents) => {
       contents.delete(id);
       return writes.delete(id);
     });
   }
 
   async exclusively(work: () => Promise<void>): Promise<boolean> {
-    return this.#world.navigator.locks.request(NAME, { ifAvailable: true }, async (lock) => {
+    return this.#browser.navigator.locks.request(NAME, { ifAvailable: true }, async (lock) => {
       if (lock !== null) await work();
       return lock !== null;
     });
@@ -60,36 +62,36 @@ export class WriteDatabase implements WriteStore {
 
   #open(): Promise<Database> {
     this.#database ??= new Promise((done, fail) => {
-      const asked = this.#world.indexedDB.open(NAME, 1);
-      asked.onupgradeneeded = () => {
-        for (const store of [WRITES, CONTENTS]) asked.result.createObjectStore(store);
+      const request = this.#browser.indexedDB.open(NAME, 1);
+      request.onupgradeneeded = () => {
+        for (const store of [WRITES, CONTENTS]) request.result.createObjectStore(store);
       };
       const forget = (): void => {
         this.#database = undefined;
       };
-      asked.onsuccess = () => {
-        asked.result.onclose = forget;
-        done(asked.result);
+      request.onsuccess = () => {
+        request.result.onclose = forget;
+        done(request.result);
       };
-      asked.onerror = () => {
+      request.onerror = () => {
         forget();
-        fail(failed(asked.error));
+        fail(failed(request.error));
       };
     });
     return this.#database;
   }
 
   /** Runs a transaction, and resolves when it is durable. */
-  async #do<T>(
+  async #transact<T>(
     mode: 'readonly' | 'readwrite',
     work: (writes: DatabaseStore, contents: DatabaseStore) => { readonly result: unknown },
   ): Promise<T> {
     const database = await this.#open();
     return new Promise((done, fail) => {
-      const change = database.transaction([WRITES, CONTENTS], mode, { durability: 'strict' });
-      const asked = work(change.objectStore(WRITES), change.objectStore(CONTENTS));
-      change.oncomplete = () => done(asked.result as T);
-      change.onabort = () => fail(failed(change.error));
+      const transaction = database.transaction([WRITES, CONTENTS], mode, { durability: 'strict' });
+      const request = work(transaction.objectStore(WRITES), transaction.objectStore(CONTENTS));
+      transaction.oncomplete = () => done(request.result as T);
+      transaction.onabort = () => fail(failed(transaction.error));
     });
   }
 }

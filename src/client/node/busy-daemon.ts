@@ -122,9 +122,9 @@ async function startingDaemon(dataDir: string, socket: string): Promise<number |
       // Confirm through the open files: inode numbers repeat across file systems, and on btrfs
       // /proc/locks shows a different device number.
       const fds = (await readdir(`/proc/${pid}/fd`)).map((fd) => `/proc/${pid}/fd/${fd}`);
-      const files = await whereOpen(fds.map((fd) => stat(fd, { bigint: true })));
+      const files = await fulfilled(fds.map((fd) => stat(fd, { bigint: true })));
       if (!files.some(({ dev, ino }) => dev === lock.dev && ino === lock.ino)) continue;
-      const links = await whereOpen(fds.map((fd) => readlink(fd)));
+      const links = await fulfilled(fds.map((fd) => readlink(fd)));
       const paths = listeningPaths(await readFile(`/proc/${pid}/net/unix`, 'utf8'), links);
       return paths.length === 0 || paths.includes(socket) ? Number(pid) : undefined;
     }
@@ -135,7 +135,7 @@ async function startingDaemon(dataDir: string, socket: string): Promise<number |
 }
 
 /** Skips the file descriptors that were closed after they were listed. */
-const whereOpen = async <T>(lookups: readonly Promise<T>[]): Promise<T[]> =>
+const fulfilled = async <T>(lookups: readonly Promise<T>[]): Promise<T[]> =>
   (await Promise.allSettled(lookups)).flatMap((one) =>
     one.status === 'fulfilled' ? [one.value] : [],
   );

@@ -6,7 +6,7 @@
 import { setMaxListeners } from 'node:events';
 import { existsSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
-import { PlatformConnector } from '../connector.ts';
+import { Client } from '../connector.ts';
 import { hostClock, hostRandom, idleClock } from '../host-clock.ts';
 import { MockHost } from '../mock.ts';
 import type { Connector, ConnectorOptions } from '../types.ts';
@@ -69,17 +69,17 @@ export function connect(options: ConnectOptions = {}): Connector {
   const ended = new AbortController();
   // Node 20 warns of a leak when more than ten calls listen to the signal.
   setMaxListeners(0, ended.signal);
-  const world = { clock: hostClock, idleClock, random: hostRandom, ended };
+  const platform = { clock: hostClock, idleClock, random: hostRandom, ended };
   if (backend === 'mock') {
-    return new PlatformConnector(options, {
-      ...world,
+    return new Client(options, {
+      ...platform,
       hosts: [new MockHost(idleClock)],
       store: memoryWrites(),
     });
   }
   const hosts = readEndpoints(endpoints, tokens, localSockets()).map((one) => new HttpHost(one));
-  return new PlatformConnector(options, {
-    ...world,
+  return new Client(options, {
+    ...platform,
     hosts,
     race: (race) => firstConnected(hosts, race),
     store: outboxStore(outbox),

@@ -12,14 +12,14 @@ import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { BzzzError, errorText, systemCode } from '../../base/errors.ts';
 import { hostClock } from '../host-clock.ts';
 import { onAbort } from '../signals.ts';
-import type { Endpoint, Way } from './endpoints.ts';
+import type { Endpoint, Target } from './endpoints.ts';
 import { attemptDelayMs, raceAttempts } from './happy-eyeballs.ts';
 
 /** An open connection, and the headers that its requests must carry. */
-export interface Line {
+export interface Connection {
   readonly socket: Socket;
   /** The value of the `Host` header. */
-  readonly called: string;
+  readonly hostHeader: string;
   readonly bearer: string | undefined;
 }
 
@@ -29,11 +29,11 @@ export interface DialOptions {
   readonly resolve?: (name: string) => Promise<readonly string[]>;
 }
 
-type TcpWay = Extract<Way, { readonly kind: 'tcp' }>;
+type TcpTarget = Extract<Target, { readonly kind: 'tcp' }>;
 
 /** The last successful connection to an endpoint. */
 interface Success {
-  readonly way: TcpWay;
+  readonly target: TcpTarget;
   readonly address: string;
   readonly tookMs: number;
 }
@@ -50,31 +50,36 @@ export const SET_ENDPOINTS =
   'set the option `endpoints`, RUSTLE_BZZZ_ENDPOINTS, or --endpoint on the command line';
 
 /** @throws DAEMON_UNREACHABLE, in which case nothing was sent; the reason of the signal. */
-export async function dial(endpoint: Endpoint, options: DialOptions = {}): Promise<Line> {
-  const paths = endpoint.ways.flatMap((way) => (way.kind === 'socket' ? [way.path] : []));
+export async function dial(endpoint: Endpoint, options: DialOptions = {}): Promise<Connection> {
+  const paths = endpoint.targets.flatMap((target) =>
+    target.kind === 'socket' ? [target.path] : [],
+  );
   if (paths.length > 0) return dialSockets(paths, endpoint.name, options.signal);
 
   const { signal, resolve = systemResolve } = options;
   const last = lastSuccess.get(endpoint);
   const headStartMs = Math.min(MAX_HEAD_START_MS, 2 * (last?.tookMs ?? 0));
-  const ways = endpoint.ways.filter((way) => way.kind === 'tcp');
-  const dialWay = async (way: TcpWay, lost: AbortSignal): Promise<Line & Success> => {
-    const { host } = way;
-    const addresses = isIP(host) === 0 ? await limited(resolve(host), lost) : [host];
+  const targets = endpoint.targets.filter((target) => target.kind === 'tcp');
+  const dialTarget = async (
+    target: TcpTarget,
+    lost: AbortSignal,
+  ): Promise<Connection & Success> => {
+    const { host } = target;
+    const addresses = isIP(host) === 0 ? await withTimeout(resolve(host), lost) : [host];
     return race(addresses, last?.address, headStartMs, lost, (address, stop) =>
-      dialAddress(way, address, endpoint, stop),
+      dialAddress(target, address, endpoint, stop),
     );
   };
   try {
-    const { way, address, tookMs, ...line } = await race(
-      ways,
-      last?.way,
+    const { target, address, tookMs, ...connection } = await race(
+      targets,
+      last?.target,
       headStartMs,
       signal,
-      dialWay,
+      dialTarget,
     );
-    lastSuccess.set(endpoint, { way, address, tookMs });
-    return line;
+    lastSuccess.set(endpoint, { target, address, tookMs });
+    return connection;
   } catch (thrown) {
     signal?.throwIfAborted();
     throw unreachable(endpoint.name, causesOf(thrown));
@@ -85,19 +90,19 @@ export async function dial(endpoint: Endpoint, options: DialOptions = {}): Promi
  * Races connections to the targets. `preferred` goes first, with a head start of at least
  * `headStartMs`.
  */
-function race<T, L extends Line>(
+function race<T, L extends Connection>(
   targets: readonly T[],
   preferred: T | undefined,
   headStartMs: number,
   signal: AbortSignal | undefined,
-  open: (target: T, lost: AbortSignal) => Promise<L>,
+  open: (destination: T, lost: AbortSignal) => Promise<L>,
 ): Promise<L> {
   const delayMs = attemptDelayMs(targets.length);
   const attempts = targets
     .toSorted((a, b) => Number(b === preferred) - Number(a === preferred))
-    .map((target) => ({
-      start: (lost: AbortSignal) => open(target, lost),
-      headStartMs: target === preferred ? Math.max(delayMs, headStartMs) : delayMs,
+    .map((destination) => ({
+      start: (lost: AbortSignal) => open(destination, lost),
+      headStartMs: destination === preferred ? Math.max(delayMs, headStartMs) : delayMs,
     }));
   return raceAttempts(attempts, {
     clock: hostClock,
@@ -131,12 +136,12 @@ async function dialSockets(
   paths: readonly string[],
   name: string,
   signal: AbortSignal | undefined,
-): Promise<Line> {
+): Promise<Connection> {
   const causes: unknown[] = [];
   for (const path of paths) {
     try {
       const socket = await opened(connect(path), 'connect', path, signal);
-      return { socket, called: 'bzzz', bearer: undefined };
+      return { socket, hostHeader: 'bzzz', bearer: undefined };
     } catch (thrown) {
       signal?.throwIfAborted();
       causes.push(thrown);
@@ -157,38 +162,42 @@ const withPort = (host: string, port: number): string =>
   `${host.includes(':') ? `[${host}]` : host}:${port}`;
 
 async function dialAddress(
-  way: TcpWay,
+  target: TcpTarget,
   address: string,
   { bearers }: Endpoint,
   signal: AbortSignal,
-): Promise<Line & Success> {
-  const { host, port, tls } = way;
+): Promise<Connection & Success> {
+  const { host, port, tls } = target;
   const isPinned = bearers.size > 0;
-  const target = withPort(address, port);
+  const destination = withPort(address, port);
   const since = hostClock.now();
-  const success = (socket: Socket, called: string, bearer?: string): Line & Success => {
+  const success = (socket: Socket, hostHeader: string, bearer?: string): Connection & Success => {
     socket.setNoDelay(true);
-    return { socket, called, bearer, way, address, tookMs: hostClock.now() - since };
+    return { socket, hostHeader, bearer, target, address, tookMs: hostClock.now() - since };
   };
-  const called = withPort(host, port);
+  const hostHeader = withPort(host, port);
   if (!isPinned && !tls) {
-    const socket = await opened(connect({ host: address, port }), 'connect', target, signal);
-    return success(socket, called);
+    const socket = await opened(connect({ host: address, port }), 'connect', destination, signal);
+    return success(socket, hostHeader);
   }
   // With tokens, the key pin authenticates the host. Without them, the certificate must be valid.
   const servername = isIP(host) === 0 ? { servername: host } : {};
   const options = { host: address, port, ...servername, rejectUnauthorized: !isPinned };
-  const socket = await opened(connectTls(options), 'secureConnect', target, signal);
-  if (!isPinned) return success(socket, called);
+  const socket = await opened(connectTls(options), 'secureConnect', destination, signal);
+  if (!isPinned) return success(socket, hostHeader);
   const bearer = bearers.get(pinOf(socket));
   // The key identifies the host, whichever name or tunnel led to it.
   if (bearer !== undefined) return success(socket, 'localhost', bearer);
   socket.destroy();
-  throw new BzzzError('DAEMON_UNREACHABLE', `${called} is not the host that the token is from`, {
-    why: 'it showed another key, so nothing was sent to it',
-    hint: `a reinstalled host needs new tokens; if the host has moved, ${SET_ENDPOINTS}`,
-    details: { sent: false, endpoint: called },
-  });
+  throw new BzzzError(
+    'DAEMON_UNREACHABLE',
+    `${hostHeader} is not the host that the token is from`,
+    {
+      why: 'it showed another key, so nothing was sent to it',
+      hint: `a reinstalled host needs new tokens; if the host has moved, ${SET_ENDPOINTS}`,
+      details: { sent: false, endpoint: hostHeader },
+    },
+  );
 }
 
 /** Returns the SHA-256 hash of the peer's public key, in the format of `curl --pinnedpubkey`. */
@@ -203,14 +212,14 @@ function pinOf(socket: TLSSocket): string {
 async function opened<S extends Socket>(
   socket: S,
   event: string,
-  target: string,
+  destination: string,
   signal: AbortSignal | undefined,
 ): Promise<S> {
   // The error listener is never removed. An idle socket has no other, and an unhandled error would
   // crash the program.
   const ready = new Promise((done, fail) => socket.once(event, done).on('error', fail));
   try {
-    await limited(ready, signal, target);
+    await withTimeout(ready, signal, destination);
     return socket;
   } catch (thrown) {
     socket.destroy();
@@ -219,13 +228,14 @@ async function opened<S extends Socket>(
 }
 
 /** Rejects after `DIAL_MS`, or when the signal aborts. */
-function limited<T>(
+function withTimeout<T>(
   work: Promise<T>,
   signal: AbortSignal | undefined,
-  target = 'the name server',
+  destination = 'the name server',
 ): Promise<T> {
   return new Promise((done, fail) => {
-    const late = (): void => fail(new Error(`${target}: no answer within ${DIAL_MS / 1_000} s`));
+    const late = (): void =>
+      fail(new Error(`${destination}: no answer within ${DIAL_MS / 1_000} s`));
     const cancelTimer = hostClock.after(DIAL_MS, late);
     const stopListening = onAbort(() => {
       cancelTimer();

@@ -15,7 +15,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { bearerOf, parseToken } from '../../base/token-text.ts';
 
 /** One address of a daemon. */
-export type Way =
+export type Target =
   | { readonly kind: 'socket'; readonly path: string }
   | {
       readonly kind: 'tcp';
@@ -32,7 +32,7 @@ export type Way =
 export interface Endpoint {
   readonly id: string;
   readonly name: string;
-  readonly ways: readonly Way[];
+  readonly targets: readonly Target[];
   /** Bearer tokens, by the pin of the host's key. */
   readonly bearers: ReadonlyMap<string, string>;
 }
@@ -45,7 +45,7 @@ const badEndpoint = (text: string): BzzzError =>
     hint: 'the option `endpoints` and --endpoint take /run/bzzz/control.sock or http://HOST:PORT',
   });
 
-function wayOf(text: string): Way {
+function parseTarget(text: string): Target {
   if (/^(?:unix:)?\//.test(text)) return { kind: 'socket', path: text.replace(/^unix:/, '') };
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url?.protocol !== 'http:' && url?.protocol !== 'https:') throw badEndpoint(text);
@@ -72,18 +72,23 @@ export function readEndpoints(
   const parsed = tokens.map(parseToken);
   const bearers = new Map(parsed.map((token) => [token.pin, bearerOf(token)]));
   if (endpoints.length > 0) {
-    const given = new Map(endpoints.map((text) => [text.replace(/\/$/, ''), wayOf(text)]));
-    return [...given].map(([text, way]) => ({ id: text, name: text, ways: [way], bearers }));
+    const given = new Map(endpoints.map((text) => [text.replace(/\/$/, ''), parseTarget(text)]));
+    return [...given].map(([text, target]) => ({
+      id: text,
+      name: text,
+      targets: [target],
+      bearers,
+    }));
   }
   if (parsed.length === 0) {
-    const ways = local.map((path): Way => ({ kind: 'socket', path }));
+    const targets = local.map((path): Target => ({ kind: 'socket', path }));
     // The id includes the paths, so that queued writes never go to another daemon on this host.
-    return [{ id: local.join(), name: 'the daemon of this host', ways, bearers }];
+    return [{ id: local.join(), name: 'the daemon of this host', targets, bearers }];
   }
   return parsed.map((token) => ({
     id: token.pin,
     name: token.endpoints[0] ?? '',
-    ways: token.endpoints.map((place) => wayOf(`http://${place}`)),
+    targets: token.endpoints.map((hostPort) => parseTarget(`http://${hostPort}`)),
     // Accept only the token's own host, even if another host has taken over one of its addresses.
     bearers: new Map([[token.pin, bearerOf(token)]]),
   }));

@@ -19,22 +19,22 @@ import type { HttpHost } from './http-host.ts';
  */
 export async function firstConnected(
   hosts: readonly HttpHost[],
-  { candidates, takeBest, limitMs, signals, track }: HostRace,
+  { candidates, pickBest, limitMs, signals, track }: HostRace,
 ): Promise<number> {
   const left = new Set(candidates);
   const delayMs = attemptDelayMs(left.size);
   const attempts: Attempt<number>[] = [];
-  for (let place = takeBest(left); place !== undefined; place = takeBest(left)) {
-    const [index, host] = [place, hosts[place]];
+  for (let best = pickBest(left); best !== undefined; best = pickBest(left)) {
+    const [index, host] = [best, hosts[best]];
     left.delete(index);
     if (host === undefined) continue;
     attempts.push({
       start: () => track(index, host.connect()).then(() => index),
-      headStartMs: Math.max(0, delayMs - host.unansweredMs),
+      headStartMs: Math.max(0, delayMs - host.pendingMs),
     });
   }
   const abort = new AbortController();
-  const cancelTimer = hostClock.after(limitMs, () => abort.abort(tooLate(limitMs)));
+  const cancelTimer = hostClock.after(limitMs, () => abort.abort(timeoutError(limitMs)));
   const interrupt = (): void => abort.abort(new BzzzError('INTERRUPTED', 'interrupted'));
   const stopListening = onAbort(interrupt, ...signals);
   try {
@@ -48,7 +48,7 @@ export async function firstConnected(
   }
 }
 
-const tooLate = (ms: number): BzzzError =>
+const timeoutError = (ms: number): BzzzError =>
   new BzzzError('TIMEOUT', `no daemon accepted a connection within ${Math.round(ms)} ms`, {
     hint: `raise the option \`timeoutMs\` or RUSTLE_TIMEOUT_MS; for other addresses, ${SET_ENDPOINTS}`,
     details: { silent: true, sent: false },

@@ -8,9 +8,9 @@ import type { Socket } from 'node:net';
 import { dirname } from 'node:path';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { idOfBearer } from '../../base/token-text.ts';
-import type { Host, HostAnswer, HostRequest } from '../host.ts';
+import type { Host, HostRequest, HostResponse } from '../host.ts';
 import { busyError } from './busy-daemon.ts';
-import { dial, type Line } from './dialling.ts';
+import { type Connection, dial } from './dialling.ts';
 import type { Endpoint } from './endpoints.ts';
 
 /** Per pool. A daemon accepts 256 connections from all clients together. */
@@ -20,7 +20,7 @@ const MAX_IDLE = 16;
 const IDLE_MS = 4_000;
 
 /** An HTTP agent that pools the connections that `dial` opens. */
-class LineAgent extends Agent {
+class DialAgent extends Agent {
   readonly #open: () => Promise<Socket>;
 
   constructor(open: () => Promise<Socket>, keepAlive: boolean) {
@@ -46,17 +46,17 @@ class LineAgent extends Agent {
  */
 class Pool {
   readonly headers: Readonly<Record<string, string>>;
-  readonly #kept: LineAgent;
-  readonly #single: LineAgent;
-  readonly #long: LineAgent;
+  readonly #keepAlive: DialAgent;
+  readonly #single: DialAgent;
+  readonly #long: DialAgent;
   /** A connection that was opened to identify the host and has not been used yet. */
   #spare: Socket | undefined;
   #spareTimer: NodeJS.Timeout | undefined;
 
   /** @param open opens another connection to the same host. */
-  constructor({ called, bearer }: Line, open: () => Promise<Socket>) {
+  constructor({ hostHeader, bearer }: Connection, open: () => Promise<Socket>) {
     this.headers = {
-      host: called,
+      host: hostHeader,
       ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }),
     };
     const take = async (): Promise<Socket> => {
@@ -65,9 +65,9 @@ class Pool {
       clearTimeout(this.#spareTimer);
       return spare?.readyState === 'open' ? spare.ref() : open();
     };
-    this.#kept = new LineAgent(take, true);
-    this.#single = new LineAgent(take, false);
-    this.#long = new LineAgent(take, true);
+    this.#keepAlive = new DialAgent(take, true);
+    this.#single = new DialAgent(take, false);
+    this.#long = new DialAgent(take, true);
   }
 
   add(socket: Socket): void {
@@ -80,11 +80,11 @@ class Pool {
 
   agentFor({ isRepeatable, isLong = false }: HostRequest): Agent {
     if (!isRepeatable) return this.#single;
-    return isLong ? this.#long : this.#kept;
+    return isLong ? this.#long : this.#keepAlive;
   }
 
   close(): void {
-    for (const one of [this.#spare, this.#kept, this.#single, this.#long]) one?.destroy();
+    for (const one of [this.#spare, this.#keepAlive, this.#single, this.#long]) one?.destroy();
   }
 }
 
@@ -101,13 +101,13 @@ export class HttpHost implements Host {
   /**
    * When the first connection attempt since the last success started, or -Infinity after a failure.
    */
-  #unansweredSince: number | undefined;
+  #pendingSince: number | undefined;
   readonly #closed = new AbortController();
 
   constructor(endpoint: Endpoint) {
     this.id = endpoint.id;
     this.name = endpoint.name;
-    const isRemote = endpoint.ways.some(({ kind }) => kind === 'tcp');
+    const isRemote = endpoint.targets.some(({ kind }) => kind === 'tcp');
     this.tokens = isRemote ? [...endpoint.bearers.values()].map(idOfBearer) : [];
     this.#endpoint = endpoint;
     setMaxListeners(0, this.#closed.signal);
@@ -118,8 +118,8 @@ export class HttpHost implements Host {
   }
 
   /** How long a connection attempt has been pending. Infinite after a failure. */
-  get unansweredMs(): number {
-    return this.#unansweredSince === undefined ? 0 : performance.now() - this.#unansweredSince;
+  get pendingMs(): number {
+    return this.#pendingSince === undefined ? 0 : performance.now() - this.#pendingSince;
   }
 
   /** Resolves when the host is known to accept connections. @throws DAEMON_UNREACHABLE. */
@@ -127,10 +127,13 @@ export class HttpHost implements Host {
     if (this.#current === undefined) await this.#identify();
   }
 
-  async send(asked: HostRequest): Promise<HostAnswer> {
-    const response = await this.#exchange(asked, this.#current ?? (await this.#identify()));
+  async send(outgoingRequest: HostRequest): Promise<HostResponse> {
+    const response = await this.#exchange(
+      outgoingRequest,
+      this.#current ?? (await this.#identify()),
+    );
     const [type = ''] = (response.headers['content-type'] ?? '').split(';');
-    return { status: response.statusCode ?? 0, type, parts: this.#read(response) };
+    return { status: response.statusCode ?? 0, type, chunks: this.#read(response) };
   }
 
   close(): void {
@@ -140,15 +143,15 @@ export class HttpHost implements Host {
 
   /** Connects to find out which host is at the endpoint. Concurrent calls share one attempt. */
   #identify(): Promise<Pool> {
-    this.#unansweredSince ??= performance.now();
+    this.#pendingSince ??= performance.now();
     this.#opening ??= this.#dial()
-      .then((line) => {
-        const { bearer, socket } = line;
-        const pool = this.#pools.get(bearer) ?? new Pool(line, () => this.#open(bearer));
+      .then((connection) => {
+        const { bearer, socket } = connection;
+        const pool = this.#pools.get(bearer) ?? new Pool(connection, () => this.#open(bearer));
         pool.add(socket);
         this.#pools.set(bearer, pool);
         this.#current = pool;
-        this.#unansweredSince = undefined;
+        this.#pendingSince = undefined;
         return pool;
       })
       .finally(() => {
@@ -157,7 +160,7 @@ export class HttpHost implements Host {
     return this.#opening;
   }
 
-  async #dial(): Promise<Line> {
+  async #dial(): Promise<Connection> {
     try {
       return await dial(this.#endpoint, { signal: this.#closed.signal });
     } catch (thrown) {
@@ -168,28 +171,28 @@ export class HttpHost implements Host {
 
   #noteFailure(): void {
     this.#current = undefined;
-    this.#unansweredSince = Number.NEGATIVE_INFINITY;
+    this.#pendingSince = Number.NEGATIVE_INFINITY;
   }
 
   async #open(bearer: string | undefined): Promise<Socket> {
-    const line = await this.#dial();
-    if (line.bearer === bearer) return line.socket;
+    const connection = await this.#dial();
+    if (connection.bearer === bearer) return connection.socket;
     // Another host has taken over the address. The next call will select that host's token.
     this.#current = undefined;
-    line.socket.destroy();
+    connection.socket.destroy();
     throw new BzzzError('DAEMON_UNREACHABLE', `${this.name} is another host than before`, {
       details: { sent: false, endpoint: this.name },
     });
   }
 
-  #exchange(asked: HostRequest, pool: Pool, isAgain = false): Promise<IncomingMessage> {
-    const { method, path, headers, body, signal } = asked;
+  #exchange(outgoingRequest: HostRequest, pool: Pool, isRetry = false): Promise<IncomingMessage> {
+    const { method, path, headers, body, signal } = outgoingRequest;
     return new Promise((done, fail) => {
       const outgoing: ClientRequest = request({
         method,
         path,
         signal,
-        agent: pool.agentFor(asked),
+        agent: pool.agentFor(outgoingRequest),
         headers: {
           ...pool.headers,
           ...headers,
@@ -203,11 +206,11 @@ export class HttpHost implements Host {
         }
         // The daemon closed a kept-alive connection. Only a new connection shows whether it is
         // still running.
-        if (outgoing.reusedSocket && !isAgain && !signal.aborted) {
-          this.#exchange(asked, pool, true).then(done, fail);
+        if (outgoing.reusedSocket && !isRetry && !signal.aborted) {
+          this.#exchange(outgoingRequest, pool, true).then(done, fail);
         } else if (error instanceof BzzzError) fail(error);
-        else if (signal.aborted) fail(cut(this.name, error));
-        else void this.#explain(cut(this.name, error)).then(fail);
+        else if (signal.aborted) fail(brokenConnectionError(this.name, error));
+        else void this.#explain(brokenConnectionError(this.name, error)).then(fail);
       });
       outgoing.end(body);
     });
@@ -217,11 +220,11 @@ export class HttpHost implements Host {
   async #explain(thrown: unknown): Promise<unknown> {
     if (!(thrown instanceof BzzzError) || thrown.code !== 'DAEMON_UNREACHABLE') return thrown;
     const sent = thrown.details.sent === true;
-    for (const way of this.#endpoint.ways) {
-      if (way.kind !== 'socket') continue;
+    for (const target of this.#endpoint.targets) {
+      if (target.kind !== 'socket') continue;
       // By default the socket is in the data directory.
-      const dataDir = dirname(way.path);
-      const busy = await busyError({ socket: way.path, sent, dataDir, cause: thrown.cause });
+      const dataDir = dirname(target.path);
+      const busy = await busyError({ socket: target.path, sent, dataDir, cause: thrown.cause });
       if (busy !== undefined) return busy;
     }
     return thrown;
@@ -229,16 +232,17 @@ export class HttpHost implements Host {
 
   async *#read(response: IncomingMessage): AsyncGenerator<Uint8Array> {
     try {
-      for await (const part of response) yield part as Buffer;
+      for await (const chunk of response) yield chunk as Buffer;
     } catch (thrown) {
-      throw cut(this.name, thrown);
+      throw brokenConnectionError(this.name, thrown);
     }
-    if (!response.complete) throw cut(this.name, new Error('the answer broke off'));
+    if (!response.complete)
+      throw brokenConnectionError(this.name, new Error('the answer broke off'));
   }
 }
 
 /** The error for a connection that broke after the daemon may have received the request. */
-const cut = (name: string, cause: unknown): BzzzError =>
+const brokenConnectionError = (name: string, cause: unknown): BzzzError =>
   new BzzzError('DAEMON_UNREACHABLE', `${name} gave no whole answer`, {
     why: errorText(cause),
     hint: 'try again; `bzzz status` on that host shows whether the daemon is still running',

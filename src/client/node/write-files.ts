@@ -71,7 +71,7 @@ export class WriteFiles implements WriteStore {
       if (this.#isDefault && UNREACHABLE.includes(systemCode(thrown))) return [];
       throw thrown;
     });
-    const names = new Set(await whereThere(listing, []));
+    const names = new Set(await ifExists(listing, []));
     const ids = [...names]
       .filter((name) => name.endsWith('.write'))
       .map((name) => name.slice(0, -6));
@@ -97,13 +97,13 @@ export class WriteFiles implements WriteStore {
   }
 
   async mark(id: string, refused: ErrorShape | null): Promise<void> {
-    if (refused === null) await whereThere(unlink(join(this.#dir, `${id}.refused`)), undefined);
+    if (refused === null) await ifExists(unlink(join(this.#dir, `${id}.refused`)), undefined);
     else await this.#put(`${id}.refused`, Buffer.from(JSON.stringify(refused)));
   }
 
   async remove(id: string): Promise<void> {
-    await whereThere(unlink(join(this.#dir, `${id}.write`)), undefined);
-    await whereThere(unlink(join(this.#dir, `${id}.refused`)), undefined);
+    await ifExists(unlink(join(this.#dir, `${id}.write`)), undefined);
+    await ifExists(unlink(join(this.#dir, `${id}.refused`)), undefined);
     this.#headers.delete(id);
   }
 
@@ -120,7 +120,7 @@ export class WriteFiles implements WriteStore {
       return true;
     } finally {
       clearInterval(timer);
-      await whereThere(unlink(path), undefined);
+      await ifExists(unlink(path), undefined);
     }
   }
 
@@ -152,7 +152,7 @@ export class WriteFiles implements WriteStore {
   }
 
   async #read(id: string): Promise<{ header: QueuedWrite; content: Uint8Array } | undefined> {
-    const bytes = await whereThere(readFile(join(this.#dir, `${id}.write`)), undefined);
+    const bytes = await ifExists(readFile(join(this.#dir, `${id}.write`)), undefined);
     if (bytes === undefined) return undefined;
     const end = bytes.indexOf(NEWLINE);
     const header = headerOf(id, bytes.subarray(0, end).toString());
@@ -161,7 +161,7 @@ export class WriteFiles implements WriteStore {
   }
 
   async #refusal(id: string): Promise<ErrorShape | null> {
-    const text = await whereThere(readFile(join(this.#dir, `${id}.refused`), 'utf8'), undefined);
+    const text = await ifExists(readFile(join(this.#dir, `${id}.refused`), 'utf8'), undefined);
     return text === undefined ? null : (JSON.parse(text) as ErrorShape);
   }
 
@@ -174,7 +174,7 @@ export class WriteFiles implements WriteStore {
         const code = await link(own, path).then(() => undefined, systemCode);
         if (code === undefined) return true;
         if (code !== 'EEXIST' || !(await isStale(path))) return false;
-        await whereThere(unlink(path), undefined);
+        await ifExists(unlink(path), undefined);
       }
       return false;
     } finally {
@@ -185,9 +185,9 @@ export class WriteFiles implements WriteStore {
 
 /** Whether the lock's holder exited without releasing it. */
 async function isStale(path: string): Promise<boolean> {
-  const found = await whereThere(stat(path), undefined);
+  const found = await ifExists(stat(path), undefined);
   if (found === undefined || Date.now() - found.mtimeMs > STALE_MS) return true;
-  const pid = Number(await whereThere(readFile(path, 'utf8'), '0'));
+  const pid = Number(await ifExists(readFile(path, 'utf8'), '0'));
   try {
     if (pid > 0) process.kill(pid, 0);
     return false;
@@ -208,11 +208,11 @@ function headerOf(id: string, text: string): QueuedWrite {
 }
 
 /** Returns the result of a file operation, or `fallback` if the file does not exist. */
-async function whereThere<T>(work: Promise<T>, instead: T): Promise<T> {
+async function ifExists<T>(work: Promise<T>, fallback: T): Promise<T> {
   try {
     return await work;
   } catch (thrown) {
-    if (systemCode(thrown) === 'ENOENT') return instead;
+    if (systemCode(thrown) === 'ENOENT') return fallback;
     throw new BzzzError('DISK_FAILED', 'the outbox cannot be used', {
       hint: SET_OUTBOX,
       cause: thrown,

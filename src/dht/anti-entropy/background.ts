@@ -30,19 +30,19 @@ import type { PeerId } from '../../base/brands.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, Logger, Random, Service } from '../../base/ports.ts';
 import type { Counters } from '../counters.ts';
-import { type Copies, isShort, isWhole } from '../kad/copies.ts';
+import { isBelowQuorum, isFullyReplicated, type Replicas } from '../kad/copies.ts';
 import type { PeerRequests } from '../kad/peer-requests.ts';
 import type { Rules } from '../rules.ts';
-import type { RecordGuard } from '../storage/guard.ts';
+import type { ValidatingDatastore } from '../storage/guard.ts';
 import type { Journal } from '../storage/journal.ts';
-import type { OwnCopies } from '../storage/own-copies.ts';
-import { RecordUpkeep } from './record-upkeep.ts';
+import type { LocalReplicas } from '../storage/own-copies.ts';
+import { ReplicaSync } from './record-upkeep.ts';
 import { Repairer } from './repair.ts';
 import { type BacklogEvent, Replicator } from './replicate.ts';
 import { Republisher } from './republish.ts';
 
 /** All in ms; see `DhtOptions`. */
-export interface BackgroundOptions {
+export interface AntiEntropyOptions {
   readonly timeoutMs: number;
   readonly retryMs: number;
   readonly republishMs: number;
@@ -51,25 +51,25 @@ export interface BackgroundOptions {
   readonly repairRankMs: number;
 }
 
-export interface BackgroundDeps {
+export interface AntiEntropyDeps {
   readonly self: PeerId;
   readonly members: () => readonly PeerId[];
   readonly rules: Rules;
-  readonly guard: RecordGuard;
+  readonly datastore: ValidatingDatastore;
   readonly journal: Journal;
-  readonly own: OwnCopies;
-  readonly copies: Copies;
+  readonly own: LocalReplicas;
+  readonly replicas: Replicas;
   readonly requests: PeerRequests;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Logger;
   readonly counters: Counters;
   /** Called when replication fails because no other host is connected. */
-  readonly disconnected: () => void;
+  readonly onDisconnected: () => void;
 }
 
 /** Pause between two batches of a pass over all records. */
-const SLICE_PAUSE_MS = 100;
+const BATCH_PAUSE_MS = 100;
 /** How often the repairer checks which members are reachable. */
 const CHECK_MS = 1_000;
 /** How long members wait for the leader to order a repair. */
@@ -77,7 +77,7 @@ const ORDER_MS = 20_000;
 /** Number of holders that try to repair a record, one after the other. */
 const RANKS = 3;
 
-export class Background implements Service {
+export class AntiEntropy implements Service {
   readonly name = 'copies';
   readonly repairer: Repairer;
   readonly #replicator: Replicator;
@@ -87,17 +87,17 @@ export class Background implements Service {
   /** Resolves when the state `waiting` ends. Undefined in the other states. */
   #waiting: PromiseWithResolvers<void> | undefined;
 
-  constructor(options: BackgroundOptions, deps: BackgroundDeps) {
+  constructor(options: AntiEntropyOptions, deps: AntiEntropyDeps) {
     const { clock, random, log, counters, requests } = deps;
     const { timeoutMs, retryMs, republishMs: intervalMs, republishSoonMs: soonMs } = options;
     this.#listeners = new Listeners(log);
-    const upkeep = new RecordUpkeep({
+    const replicaSync = new ReplicaSync({
       ...deps,
       timeoutMs,
       replicator: () => this.#replicator,
-      networkBack: () => this.#waiting?.promise,
-      missed: () => {
-        if (requests.size() === 0) deps.disconnected();
+      untilNetworkResumes: () => this.#waiting?.promise,
+      onUnderReplicated: () => {
+        if (requests.size() === 0) deps.onDisconnected();
       },
     });
     this.#replicator = new Replicator(
@@ -110,17 +110,17 @@ export class Background implements Service {
         emit: (event) => this.#listeners.emit(event),
         async ensure(key, signal) {
           // The backlog holds only recent writes, so assume an age of 0.
-          const made = await upkeep.ensure(key, signal, 0);
-          if (made === undefined || isWhole(made)) return true;
-          return isShort(made) ? 'short' : false;
+          const result = await replicaSync.ensure(key, signal, 0);
+          if (result === undefined || isFullyReplicated(result)) return true;
+          return isBelowQuorum(result) ? 'belowQuorum' : false;
         },
       },
     );
     this.#republisher = new Republisher(
-      { intervalMs, soonMs, pauseMs: SLICE_PAUSE_MS },
-      { clock, random, log, slice: this.#slicesOf(upkeep) },
+      { intervalMs, soonMs, pauseMs: BATCH_PAUSE_MS },
+      { clock, random, log, runBatch: this.#batchRunner(replicaSync) },
     );
-    this.repairer = repairerOver(upkeep, options, deps);
+    this.repairer = createRepairer(replicaSync, options, deps);
   }
 
   async start(): Promise<void> {
@@ -148,7 +148,7 @@ export class Background implements Service {
       this.#state = 'working';
       this.#resume();
       this.#replicator.start();
-      if (this.#replicator.isIncomplete) this.#republisher.grown();
+      if (this.#replicator.isIncomplete) this.#republisher.passSoon();
     } else if (!isUsed && this.#state === 'working') {
       this.#state = 'waiting';
       this.#waiting = Promise.withResolvers();
@@ -157,17 +157,17 @@ export class Background implements Service {
   }
 
   /** Queues an under-replicated record for retry. */
-  add(name: string, key: Uint8Array, isShort: boolean): void {
-    this.#replicator.add(name, key, isShort);
+  add(name: string, key: Uint8Array, isBelowQuorum: boolean): void {
+    this.#replicator.add(name, key, isBelowQuorum);
   }
 
   /** Schedules a pass over all records, to find under-replicated ones that the backlog lacks. */
   passSoon(): void {
-    this.#republisher.grown();
+    this.#republisher.passSoon();
   }
 
   /** The number of records in the backlog, and how many of them are below quorum. */
-  get backlog(): { readonly size: number; readonly short: number } {
+  get backlog(): { readonly size: number; readonly belowQuorum: number } {
     return this.#replicator;
   }
 
@@ -176,43 +176,45 @@ export class Background implements Service {
   }
 
   /** A complete pass covers the records that the backlog dropped before the pass began. */
-  #slicesOf(upkeep: RecordUpkeep) {
+  #batchRunner(replicaSync: ReplicaSync) {
     let dropped = 0;
     return async (from: string, signal: AbortSignal): Promise<string | undefined> => {
       if (from === '') dropped = this.#replicator.dropped;
-      const next = await upkeep.republish(from, signal);
-      if (next === undefined && !signal.aborted) this.#replicator.passed(dropped);
+      const next = await replicaSync.republish(from, signal);
+      if (next === undefined && !signal.aborted) this.#replicator.passFinished(dropped);
       return next;
     };
   }
 }
 
-function repairerOver(
-  upkeep: RecordUpkeep,
-  options: BackgroundOptions,
-  deps: BackgroundDeps,
+function createRepairer(
+  replicaSync: ReplicaSync,
+  options: AntiEntropyOptions,
+  deps: AntiEntropyDeps,
 ): Repairer {
-  const { members, self, requests, copies, guard } = deps;
-  const { repairAfterMs: patienceMs, repairRankMs: rankMs } = options;
-  const tickMs = Math.min(CHECK_MS, patienceMs / 4);
-  const pace = { patienceMs, rankMs, orderMs: ORDER_MS, ranks: RANKS, tickMs };
+  const { members, self, requests, replicas, datastore } = deps;
+  const { repairAfterMs: graceMs, repairRankMs: rankMs } = options;
+  const tickMs = Math.min(CHECK_MS, graceMs / 4);
+  const timing = { graceMs, rankMs, orderMs: ORDER_MS, ranks: RANKS, tickMs };
   return new Repairer(
-    { ...pace, pauseMs: SLICE_PAUSE_MS },
+    { ...timing, pauseMs: BATCH_PAUSE_MS },
     {
       ...deps,
       // The routing table reflects reachability, because the peering code removes unresponsive
       // peers from it.
       present: () => {
-        const inside = new Set(members());
-        return requests.peers().filter((peer) => peer !== self && inside.has(peer));
+        const memberSet = new Set(members());
+        return requests.peers().filter((peer) => peer !== self && memberSet.has(peer));
       },
-      copies: () => copies.need().copies,
-      page: (after) => upkeep.page(after),
-      journalled: () => upkeep.journalled(),
-      arrivedAt: (key) => guard.arrivedAt(key),
+      replicas: () => replicas.sizes().replicas,
+      page: (after) => replicaSync.page(after),
+      journalled: () => replicaSync.journalled(),
+      arrivedAt: (key) => datastore.arrivedAt(key),
       ensure: async (key, signal) => {
-        const made = await upkeep.ensure(key, signal);
-        return made === undefined || isWhole(made) ? Number.MAX_VALUE : made.holders.length;
+        const result = await replicaSync.ensure(key, signal);
+        return result === undefined || isFullyReplicated(result)
+          ? Number.MAX_VALUE
+          : result.holders.length;
       },
     },
   );

@@ -11,7 +11,7 @@ export interface BacklogEntry {
   /** Number of consecutive failed attempts. */
   readonly attempts: number;
   readonly dueAt: number;
-  readonly isShort: boolean;
+  readonly isBelowQuorum: boolean;
 }
 
 /** Times in ms. */
@@ -38,18 +38,18 @@ export class Backlog {
   }
 
   /** Number of records below quorum. */
-  get short(): number {
-    return [...this.#entries.values()].filter(({ isShort }) => isShort).length;
+  get belowQuorum(): number {
+    return [...this.#entries.values()].filter(({ isBelowQuorum }) => isBelowQuorum).length;
   }
 
   /**
    * Adds a record. A record that is already queued keeps the time of its next attempt.
    * @returns whether the oldest entry was dropped to make space.
    */
-  add(name: string, key: Uint8Array, now: number, isShort: boolean): boolean {
+  add(name: string, key: Uint8Array, now: number, isBelowQuorum: boolean): boolean {
     const known = this.#entries.get(name);
     if (known !== undefined) {
-      this.#entries.set(name, { ...known, isShort });
+      this.#entries.set(name, { ...known, isBelowQuorum });
       return false;
     }
     const full = this.#entries.size >= this.#options.limit;
@@ -58,7 +58,7 @@ export class Backlog {
       if (oldest !== undefined) this.#entries.delete(oldest);
     }
     const dueAt = now + this.#options.firstMs;
-    this.#entries.set(name, { name, key, attempts: 0, dueAt, isShort });
+    this.#entries.set(name, { name, key, attempts: 0, dueAt, isBelowQuorum });
     return full;
   }
 
@@ -91,25 +91,25 @@ export class Backlog {
    * @param jitter a random number from 0 to 1, so that nodes that failed together do not retry
    * together.
    */
-  postpone(entry: BacklogEntry, now: number, chance: number, isShort: boolean): void {
+  postpone(entry: BacklogEntry, now: number, jitter: number, isBelowQuorum: boolean): void {
     const current = this.#entries.get(entry.name);
     if (current === undefined) return;
     const { firstMs, maxMs } = this.#options;
     const attempts = entry.attempts + 1;
     const wait = Math.min(maxMs, firstMs * 2 ** Math.min(attempts, 30));
-    const dueAt = now + wait * (0.5 + chance / 2);
+    const dueAt = now + wait * (0.5 + jitter / 2);
     // If the record was written again during the attempt, the newer entry's flag wins.
-    const isStillShort = current === entry ? isShort : current.isShort;
-    this.#entries.set(entry.name, { ...entry, attempts, dueAt, isShort: isStillShort });
+    const isStillBelowQuorum = current === entry ? isBelowQuorum : current.isBelowQuorum;
+    this.#entries.set(entry.name, { ...entry, attempts, dueAt, isBelowQuorum: isStillBelowQuorum });
   }
 
   /**
    * Call when the network recovers. Records below quorum become due at once, and their back-off is
    * reset. Other records keep their schedule, to avoid overloading a flapping network.
    */
-  renew(now: number): void {
+  retryBelowQuorumNow(now: number): void {
     for (const entry of this.#entries.values()) {
-      if (entry.isShort) this.#entries.set(entry.name, { ...entry, attempts: 0, dueAt: now });
+      if (entry.isBelowQuorum) this.#entries.set(entry.name, { ...entry, attempts: 0, dueAt: now });
     }
   }
 }

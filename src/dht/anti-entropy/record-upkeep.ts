@@ -9,18 +9,23 @@
  */
 
 import type { Counters } from '../counters.ts';
-import { type Copies, type CopiesMade, isShort, isWhole } from '../kad/copies.ts';
+import {
+  isBelowQuorum,
+  isFullyReplicated,
+  type Replicas,
+  type ReplicationResult,
+} from '../kad/copies.ts';
 import { nameOf, type Rules } from '../rules.ts';
-import type { Page, RecordGuard } from '../storage/guard.ts';
+import type { Page, ValidatingDatastore } from '../storage/guard.ts';
 import type { Journal } from '../storage/journal.ts';
-import type { OwnCopies } from '../storage/own-copies.ts';
+import type { LocalReplicas } from '../storage/own-copies.ts';
 import type { Replicator } from './replicate.ts';
 
-export interface RecordUpkeepDeps {
-  readonly guard: RecordGuard;
+export interface ReplicaSyncDeps {
+  readonly datastore: ValidatingDatastore;
   readonly journal: Journal;
-  readonly own: OwnCopies;
-  readonly copies: Copies;
+  readonly own: LocalReplicas;
+  readonly replicas: Replicas;
   readonly rules: Rules;
   readonly counters: Counters;
   /** Receives the records that are still under-replicated after an attempt. */
@@ -31,28 +36,28 @@ export interface RecordUpkeepDeps {
    * While the network is suspended, returns a promise that resolves when it resumes. Otherwise
    * returns undefined.
    */
-  readonly networkBack: () => Promise<void> | undefined;
+  readonly untilNetworkResumes: () => Promise<void> | undefined;
   /** Called for each record that is still under-replicated after an attempt. */
-  readonly missed: () => void;
+  readonly onUnderReplicated: () => void;
 }
 
 /** Datastore records per batch. */
-const SLICE = 32;
+const BATCH_SIZE = 32;
 /** Journal records per batch. Most of them are also in the datastore and are skipped. */
-const JOURNAL_SLICE = 128;
+const JOURNAL_BATCH_SIZE = 128;
 /** The cursor of a pass that is still reading the journal. Datastore cursors begin with `/`. */
 const JOURNAL = 'journal';
 /** Assumed age of a record that is only in the journal. Full stores may reject records this old. */
-const LONG_AGO_MS = 24 * 3_600_000;
+const ASSUMED_AGE_MS = 24 * 3_600_000;
 
-export class RecordUpkeep {
-  readonly #deps: RecordUpkeepDeps;
+export class ReplicaSync {
+  readonly #deps: ReplicaSyncDeps;
   /** The journal batches that the current pass has not read yet. */
   #journalRest: AsyncGenerator<readonly Uint8Array[]> | undefined;
   /** Whether the network was suspended during the current pass. */
   #isInterrupted = false;
 
-  constructor(deps: RecordUpkeepDeps) {
+  constructor(deps: ReplicaSyncDeps) {
     this.#deps = deps;
   }
 
@@ -64,15 +69,15 @@ export class RecordUpkeep {
   async ensure(
     key: Uint8Array,
     signal: AbortSignal,
-    journalledMs = LONG_AGO_MS,
-  ): Promise<CopiesMade | undefined> {
-    const { own, copies, guard, timeoutMs } = this.#deps;
+    journalledMs = ASSUMED_AGE_MS,
+  ): Promise<ReplicationResult | undefined> {
+    const { own, replicas, datastore, timeoutMs } = this.#deps;
     const value = await own.read(key);
     if (value === undefined) return undefined;
-    const ageMs = (await guard.ageOf(key)) ?? journalledMs;
-    const made = await copies.make(key, value, { first: 'ask', ageMs }, timeoutMs, signal);
-    if (!isWhole(made)) this.#deps.missed();
-    return made;
+    const ageMs = (await datastore.ageOf(key)) ?? journalledMs;
+    const result = await replicas.replicate(key, value, { first: 'ask', ageMs }, timeoutMs, signal);
+    if (!isFullyReplicated(result)) this.#deps.onUnderReplicated();
+    return result;
   }
 
   /**
@@ -82,36 +87,36 @@ export class RecordUpkeep {
    * @returns the next cursor, or undefined after the last batch.
    */
   async republish(from: string, signal: AbortSignal): Promise<string | undefined> {
-    const back = this.#deps.networkBack();
-    const isInterrupted = this.#isInterrupted || back !== undefined;
+    const resumed = this.#deps.untilNetworkResumes();
+    const isInterrupted = this.#isInterrupted || resumed !== undefined;
     if (isInterrupted) {
       // An open iterator prevents LevelDB from removing deleted rows from the disk.
       await this.#journalRest?.return(undefined);
-      await back;
+      await resumed;
       if (signal.aborted) return undefined;
       this.#isInterrupted = false;
     }
-    const next = await this.#slice(isInterrupted ? '' : from, signal);
+    const next = await this.#runBatch(isInterrupted ? '' : from, signal);
     return this.#isInterrupted ? JOURNAL : next;
   }
 
-  async #slice(from: string, signal: AbortSignal): Promise<string | undefined> {
+  async #runBatch(from: string, signal: AbortSignal): Promise<string | undefined> {
     if (from === '') this.#journalRest = this.journalled();
     if (from === '' || from === JOURNAL) {
-      const slice = await this.#journalRest?.next();
-      if (slice?.done === false) {
-        await this.#all(slice.value, signal);
+      const batch = await this.#journalRest?.next();
+      if (batch?.done === false) {
+        await this.#syncAll(batch.value, signal);
         return JOURNAL;
       }
       this.#journalRest = undefined;
     }
     const { keys, next } = await this.page(from === JOURNAL ? '' : from);
-    await this.#all(keys, signal);
+    await this.#syncAll(keys, signal);
     return next;
   }
 
   page(after: string): Promise<Page> {
-    return this.#deps.guard.page(after, SLICE);
+    return this.#deps.datastore.page(after, BATCH_SIZE);
   }
 
   /**
@@ -120,32 +125,33 @@ export class RecordUpkeep {
    * @returns batches, which may be empty. The caller should pause between them.
    */
   async *journalled(): AsyncGenerator<readonly Uint8Array[]> {
-    const { journal, guard, rules } = this.#deps;
+    const { journal, datastore, rules } = this.#deps;
     let missing: Uint8Array[] = [];
-    let looked = 0;
+    let checkedCount = 0;
     for await (const key of journal.keys()) {
-      const hasHolders = guard.space.isNearlyFull && rules.of(key).namespace.isEvictable === true;
-      if (!hasHolders && !(await guard.isStored(key))) missing.push(key);
-      if (++looked < JOURNAL_SLICE) continue;
+      const hasHolders =
+        datastore.space.isNearlyFull && rules.of(key).namespace.isEvictable === true;
+      if (!hasHolders && !(await datastore.isStored(key))) missing.push(key);
+      if (++checkedCount < JOURNAL_BATCH_SIZE) continue;
       yield missing;
       missing = [];
-      looked = 0;
+      checkedCount = 0;
     }
-    if (looked > 0) yield missing;
+    if (checkedCount > 0) yield missing;
   }
 
-  async #all(keys: readonly Uint8Array[], signal: AbortSignal): Promise<void> {
-    const { counters, rules, replicator, guard, networkBack } = this.#deps;
+  async #syncAll(keys: readonly Uint8Array[], signal: AbortSignal): Promise<void> {
+    const { counters, rules, replicator, datastore, untilNetworkResumes: networkBack } = this.#deps;
     for (const key of keys) {
       this.#isInterrupted ||= networkBack() !== undefined;
       if (signal.aborted || this.#isInterrupted) return;
       const rule = rules.of(key);
       // A member with a full store may have evicted the record, so leave the retry to the next
       // pass.
-      const isPatient = rule.namespace.isEvictable === true && guard.space.isNearlyFull;
-      const made = await this.ensure(key, signal);
-      if (made === undefined || isWhole(made)) counters.add('republished');
-      else if (!isPatient) replicator().add(nameOf(rule), key, isShort(made));
+      const waitsForNextPass = rule.namespace.isEvictable === true && datastore.space.isNearlyFull;
+      const result = await this.ensure(key, signal);
+      if (result === undefined || isFullyReplicated(result)) counters.add('republished');
+      else if (!waitsForNextPass) replicator().add(nameOf(rule), key, isBelowQuorum(result));
     }
   }
 }

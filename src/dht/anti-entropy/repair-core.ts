@@ -27,15 +27,15 @@
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import { byRank, nearest } from '../replica-set.ts';
+import { nearest, repairOrder } from '../replica-set.ts';
 
 /** Times in ms. */
-export interface RepairPace {
+export interface RepairTiming {
   /**
    * How long a member must be away, or back, to count as changed. It must exceed the duration of a
    * restart, so that restarts move no replicas.
    */
-  readonly patienceMs: number;
+  readonly graceMs: number;
   /** How long to wait for the leader's order. */
   readonly orderMs: number;
   /** Time between the passes of two ranks. */
@@ -54,7 +54,7 @@ export interface RepairPass {
   readonly before: ReadonlySet<PeerId>;
 }
 
-interface Later {
+interface ScheduledPass {
   readonly at: number;
   readonly pass: RepairPass;
 }
@@ -68,7 +68,7 @@ export interface RepairState {
   readonly leftAgain: ReadonlyMap<PeerId, number>;
   /** Members for which this node, as the leader, has ordered a repair. */
   readonly ordered: ReadonlySet<PeerId>;
-  readonly later: readonly Later[];
+  readonly scheduled: readonly ScheduledPass[];
 }
 
 export type RepairEvent =
@@ -92,26 +92,30 @@ export interface RepairStep {
 }
 
 /** Maximum number of scheduled passes of later ranks. Any more are dropped. */
-const MAX_LATER = 64;
+const MAX_SCHEDULED = 64;
 
 /**
  * Returns the initial state.
  * @param members the other members, which are assumed to be present.
  */
-export const repairStart = (members: readonly PeerId[]): RepairState => ({
+export const initialRepairState = (members: readonly PeerId[]): RepairState => ({
   settled: new Set(members),
   since: new Map(),
   leftAgain: new Map(),
   ordered: new Set(),
-  later: [],
+  scheduled: [],
 });
 
 /** Computes the next state and its effects, as in the table above. */
-export function repairStep(pace: RepairPace, state: RepairState, event: RepairEvent): RepairStep {
+export function repairStep(
+  timing: RepairTiming,
+  state: RepairState,
+  event: RepairEvent,
+): RepairStep {
   if (event.type === 'ordered') {
     const { since, leftAgain } = state;
     const changed = event.changed.filter((peer) => since.has(peer) || leftAgain.has(peer));
-    return begin(pace, state, changed, event.now);
+    return begin(timing, state, changed, event.now);
   }
   const { now, present, leader } = event;
   const since = new Map<PeerId, number>();
@@ -122,20 +126,20 @@ export function repairStep(pace: RepairPace, state: RepairState, event: RepairEv
   const leftAgain = leftAgainOf(state, present, now);
   const waiting = new Map([...leftAgain, ...since]);
   const ordered = new Set([...state.ordered].filter((peer) => waiting.has(peer)));
-  const lasting = (ms: number): PeerId[] =>
+  const changedFor = (ms: number): PeerId[] =>
     [...waiting].filter(([, from]) => now - from >= ms).map(([peer]) => peer);
-  const { patienceMs, orderMs } = pace;
-  const order = leader === 'self' ? lasting(patienceMs).filter((peer) => !ordered.has(peer)) : [];
+  const { graceMs, orderMs } = timing;
+  const order = leader === 'self' ? changedFor(graceMs).filter((peer) => !ordered.has(peer)) : [];
   for (const peer of order) ordered.add(peer);
-  const due = state.later.filter(({ at }) => at <= now);
-  const later = state.later.filter(({ at }) => at > now);
-  const alone = lasting(leader === 'none' ? patienceMs : patienceMs + orderMs);
-  const begun = begin(pace, { ...state, since, leftAgain, ordered, later }, alone, now);
+  const due = state.scheduled.filter(({ at }) => at <= now);
+  const scheduled = state.scheduled.filter(({ at }) => at > now);
+  const unordered = changedFor(leader === 'none' ? graceMs : graceMs + orderMs);
+  const started = begin(timing, { ...state, since, leftAgain, ordered, scheduled }, unordered, now);
   return {
-    state: begun.state,
+    state: started.state,
     effects: [
       ...(order.length === 0 ? [] : [{ type: 'order' as const, changed: order }]),
-      ...begun.effects,
+      ...started.effects,
       ...due.map(({ pass }) => ({ type: 'pass' as const, pass })),
     ],
   };
@@ -146,9 +150,9 @@ function leftAgainOf(
   present: ReadonlySet<PeerId>,
   now: number,
 ): ReadonlyMap<PeerId, number> {
-  const went = [...since.keys()].filter((peer) => !settled.has(peer));
+  const departed = [...since.keys()].filter((peer) => !settled.has(peer));
   return new Map(
-    [...leftAgain, ...went.map((peer) => [peer, now] as const)].filter(
+    [...leftAgain, ...departed.map((peer) => [peer, now] as const)].filter(
       ([peer]) => !present.has(peer),
     ),
   );
@@ -156,7 +160,7 @@ function leftAgainOf(
 
 /** Starts a repair for the members in `changed`. */
 function begin(
-  pace: RepairPace,
+  timing: RepairTiming,
   state: RepairState,
   changed: readonly PeerId[],
   now: number,
@@ -169,8 +173,8 @@ function begin(
   const left = <V>(entries: Iterable<readonly [PeerId, V]>): (readonly [PeerId, V])[] =>
     [...entries].filter(([peer]) => !changed.includes(peer));
   const first = { rank: 0, since: now, changed: new Set(changed), before: state.settled };
-  const next = Array.from({ length: pace.ranks - 1 }, (_, i) => {
-    return { at: now + (i + 1) * pace.rankMs, pass: { ...first, rank: i + 1 } };
+  const next = Array.from({ length: timing.ranks - 1 }, (_, i) => {
+    return { at: now + (i + 1) * timing.rankMs, pass: { ...first, rank: i + 1 } };
   });
   return {
     state: {
@@ -178,18 +182,18 @@ function begin(
       since: new Map(left(state.since)),
       leftAgain: new Map(left(state.leftAgain)),
       ordered: new Set([...state.ordered].filter((peer) => !changed.includes(peer))),
-      later: [...state.later, ...next].slice(0, MAX_LATER),
+      scheduled: [...state.scheduled, ...next].slice(0, MAX_SCHEDULED),
     },
     effects: [{ type: 'pass', pass: first }],
   };
 }
 
-export interface Surroundings {
+export interface ClusterView {
   readonly self: PeerId;
   /** The other reachable members. */
   readonly present: ReadonlySet<PeerId>;
   /** The target number of replicas per record. */
-  readonly copies: number;
+  readonly replicas: number;
 }
 
 /**
@@ -199,17 +203,17 @@ export interface Surroundings {
  * @returns undefined if the change does not affect the record's replica set, or if this node has no
  * rank.
  */
-export function turnAt(
+export function repairRank(
   key: Uint8Array,
   { changed, before }: RepairPass,
-  { self, present, copies }: Surroundings,
+  { self, present, replicas }: ClusterView,
 ): number | undefined {
-  const after = nearest(key, [...new Set([self, ...before, ...changed])], copies);
+  const after = nearest(key, [...new Set([self, ...before, ...changed])], replicas);
   if (!after.some((peer) => changed.has(peer))) return undefined;
-  const holders = nearest(key, [self, ...before], copies).filter(
+  const holders = nearest(key, [self, ...before], replicas).filter(
     (peer) => peer === self || (present.has(peer) && !changed.has(peer)),
   );
   if (holders.length === 0) return 0;
-  const rank = byRank(key, holders).indexOf(self);
+  const rank = repairOrder(key, holders).indexOf(self);
   return rank >= 0 ? rank : undefined;
 }

@@ -12,14 +12,14 @@ import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import type { Counters } from '../counters.ts';
 import type { Page } from '../storage/guard.ts';
 import {
+  initialRepairState,
   type RepairEffect,
   type RepairEvent,
-  type RepairPace,
   type RepairPass,
   type RepairState,
-  repairStart,
+  type RepairTiming,
+  repairRank,
   repairStep,
-  turnAt,
 } from './repair-core.ts';
 
 /** The topic on which the leader orders repairs. */
@@ -43,7 +43,7 @@ export interface RepairReport {
   readonly whole: number;
 }
 
-export interface RepairOptions extends RepairPace {
+export interface RepairOptions extends RepairTiming {
   /** Polling interval for reachable members. */
   readonly tickMs: number;
   /** Pause between two batches of a pass. */
@@ -57,7 +57,7 @@ export interface RepairerDeps {
   /** The other members that are currently reachable. */
   readonly present: () => readonly PeerId[];
   /** The target number of replicas per record. */
-  readonly copies: () => number;
+  readonly replicas: () => number;
   readonly clock: Clock;
   readonly log: Logger;
   readonly counters: Counters;
@@ -88,9 +88,9 @@ const NO_LEADER: RepairOrders = { leader: () => 'none', order: () => {} };
 export class Repairer {
   readonly #options: RepairOptions;
   readonly #deps: RepairerDeps;
-  readonly #begun: Listeners<ReadonlySet<PeerId>>;
+  readonly #startListeners: Listeners<ReadonlySet<PeerId>>;
   #orders = NO_LEADER;
-  #state: RepairState = repairStart([]);
+  #state: RepairState = initialRepairState([]);
   #stop = new AbortController();
   #cancel: Cancel | undefined;
   #tail: Promise<unknown> = Promise.resolve();
@@ -99,7 +99,7 @@ export class Repairer {
   constructor(options: RepairOptions, deps: RepairerDeps) {
     this.#options = options;
     this.#deps = deps;
-    this.#begun = new Listeners(deps.log);
+    this.#startListeners = new Listeners(deps.log);
   }
 
   /** Connects the repairer to leader election. Until then, each node starts repairs itself. */
@@ -111,15 +111,15 @@ export class Repairer {
    * Calls `listener` once per repair, at its start, so that other kinds of data can be repaired
    * too.
    */
-  onBegun(listener: (changed: ReadonlySet<PeerId>) => void): Cancel {
-    return this.#begun.add(listener);
+  onStart(listener: (changed: ReadonlySet<PeerId>) => void): Cancel {
+    return this.#startListeners.add(listener);
   }
 
   start(): void {
     this.#stop = new AbortController();
     const { self, members } = this.#deps;
-    this.#state = repairStart(members().filter((peer) => peer !== self));
-    this.#arm();
+    this.#state = initialRepairState(members().filter((peer) => peer !== self));
+    this.#schedule();
   }
 
   async stop(): Promise<void> {
@@ -130,19 +130,19 @@ export class Repairer {
 
   /** Runs the leader's order for those members that this node also sees as changed. */
   async ordered(changed: readonly PeerId[]): Promise<RepairReport> {
-    const reports = this.#feed({ type: 'ordered', now: this.#deps.clock.now(), changed });
+    const reports = this.#step({ type: 'ordered', now: this.#deps.clock.now(), changed });
     const [report = { checked: 0, whole: 0 }] = await Promise.all(reports);
     return report;
   }
 
-  #arm(): void {
+  #schedule(): void {
     const { clock, self } = this.#deps;
     this.#cancel = clock.after(this.#options.tickMs, () => {
       if (this.#stop.signal.aborted) return;
       const present = new Set(this.#deps.present().filter((peer) => peer !== self));
       const leader = this.#orders.leader();
-      this.#feed({ type: 'tick', now: clock.now(), present, leader });
-      this.#arm();
+      this.#step({ type: 'tick', now: clock.now(), present, leader });
+      this.#schedule();
     });
   }
 
@@ -150,7 +150,7 @@ export class Repairer {
    * Steps the state machine.
    * @returns the passes that the event started. They never reject.
    */
-  #feed(event: RepairEvent): readonly Promise<RepairReport>[] {
+  #step(event: RepairEvent): readonly Promise<RepairReport>[] {
     const { state, effects } = repairStep(this.#options, this.#state, event);
     this.#state = state;
     return effects.flatMap((effect) => this.#run(effect));
@@ -163,7 +163,7 @@ export class Repairer {
       this.#orders.order(effect.changed);
       return [];
     }
-    if (effect.pass.rank === 0) this.#begun.emit(effect.pass.changed);
+    if (effect.pass.rank === 0) this.#startListeners.emit(effect.pass.changed);
     if (this.#waiting >= MAX_WAITING) {
       counters.add('repairDropped');
       return [];
@@ -184,18 +184,18 @@ export class Repairer {
     let checked = 0;
     let failed: Uint8Array[] = [];
     const add = async (keys: readonly Uint8Array[]): Promise<number> => {
-      const mine = this.#mine(keys, pass);
-      checked += mine.length;
+      const assigned = this.#assignedKeys(keys, pass);
+      checked += assigned.length;
       // Append in place: copying the list for each page would take quadratic time.
-      for (const key of await this.#look(mine, signal)) failed.push(key);
-      return mine.length;
+      for (const key of await this.#repairAll(assigned, signal)) failed.push(key);
+      return assigned.length;
     };
     counters.add('repairPass');
     for (let from: string | undefined = ''; from !== undefined && !signal.aborted; ) {
       const { keys, next }: Page = await page(from);
       from = next;
-      const looked = await add(keys);
-      if (next !== undefined && looked > 0) await pause(clock, this.#options.pauseMs, signal);
+      const checkedCount = await add(keys);
+      if (next !== undefined && checkedCount > 0) await pause(clock, this.#options.pauseMs, signal);
     }
     // Check the journal last, because it has many records and few of them are under-replicated.
     for await (const keys of journalled()) {
@@ -206,7 +206,7 @@ export class Repairer {
     // Members that timed out are probably busy, especially just after others were lost.
     for (let n = 0; n < RETRIES && failed.length > 0 && !signal.aborted; n++) {
       await pause(clock, RETRY_MS * 2 ** n, signal);
-      failed = await this.#look(failed, signal);
+      failed = await this.#repairAll(failed, signal);
     }
     const report: RepairReport = { checked, whole: checked - failed.length };
     if (checked > 0) {
@@ -217,12 +217,12 @@ export class Repairer {
   }
 
   /** Returns the keys that this node is responsible for in this pass. */
-  #mine(keys: readonly Uint8Array[], pass: RepairPass): readonly Uint8Array[] {
-    const { self, present, copies, arrivedAt } = this.#deps;
-    const around = { self, present: new Set(present()), copies: copies() };
+  #assignedKeys(keys: readonly Uint8Array[], pass: RepairPass): readonly Uint8Array[] {
+    const { self, present, replicas, arrivedAt } = this.#deps;
+    const view = { self, present: new Set(present()), replicas: replicas() };
     return keys.filter((key) => {
-      const stood = (arrivedAt(key) ?? pass.since) <= pass.since;
-      return stood && turnAt(key, pass, around) === pass.rank;
+      const isOldEnough = (arrivedAt(key) ?? pass.since) <= pass.since;
+      return isOldEnough && repairRank(key, pass, view) === pass.rank;
     });
   }
 
@@ -230,16 +230,16 @@ export class Repairer {
    * Creates missing replicas.
    * @returns the keys that are still under-replicated.
    */
-  async #look(keys: readonly Uint8Array[], signal: AbortSignal): Promise<Uint8Array[]> {
-    const { present, copies, counters, ensure } = this.#deps;
+  async #repairAll(keys: readonly Uint8Array[], signal: AbortSignal): Promise<Uint8Array[]> {
+    const { present, replicas, counters, ensure } = this.#deps;
     const failed: Uint8Array[] = [];
     const queue = keys.values();
     const work = async (): Promise<void> => {
       for (const key of queue) {
-        const wanted = Math.min(copies(), present().length + 1);
-        const whole = !signal.aborted && (await ensure(key, signal)) >= wanted;
-        counters.add(whole ? 'repaired' : 'repairFailed');
-        if (!whole) failed.push(key);
+        const wanted = Math.min(replicas(), present().length + 1);
+        const isReplicated = !signal.aborted && (await ensure(key, signal)) >= wanted;
+        counters.add(isReplicated ? 'repaired' : 'repairFailed');
+        if (!isReplicated) failed.push(key);
       }
     };
     await Promise.all(Array.from({ length: PARALLEL }, work));

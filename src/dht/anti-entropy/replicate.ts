@@ -28,7 +28,7 @@ export interface ReplicatorDeps {
    * @returns whether the record is now fully replicated, or `belowQuorum` if it does not even have
    * a quorum.
    */
-  ensure(key: Uint8Array, signal: AbortSignal): Promise<boolean | 'short'>;
+  ensure(key: Uint8Array, signal: AbortSignal): Promise<boolean | 'belowQuorum'>;
   emit?(event: BacklogEvent): void;
 }
 
@@ -42,7 +42,7 @@ const MAX_FACTOR = 60;
  * Cooldown after a batch, as a multiple of the batch's duration. It is longer after a failure,
  * because members that time out are busy and retries must not add to their load.
  */
-const REST = { done: 1, failed: 4 } as const;
+const COOLDOWN_FACTOR = { done: 1, failed: 4 } as const;
 /**
  * A record that is still below quorum after this many attempts counts as refused. The attempts take
  * at least two minutes.
@@ -55,9 +55,9 @@ export class Replicator {
   readonly #backlog: Backlog;
   #cancel: Cancel | undefined;
   #stop: AbortController | undefined;
-  #round: Promise<void> | undefined;
+  #batch: Promise<void> | undefined;
   /** The earliest time for the next batch. */
-  #restsUntil: Millis = 0 as Millis;
+  #cooldownUntil: Millis = 0 as Millis;
   #dropped = 0;
   /** Number of dropped entries that a later pass has covered. */
   #covered = 0;
@@ -73,8 +73,8 @@ export class Replicator {
   }
 
   /** Number of records below quorum. */
-  get short(): number {
-    return this.#backlog.short;
+  get belowQuorum(): number {
+    return this.#backlog.belowQuorum;
   }
 
   /** Number of entries that the backlog has dropped since the start. */
@@ -91,7 +91,7 @@ export class Replicator {
    * Call after a complete pass over all records.
    * @param dropped the value of `dropped` when the pass began.
    */
-  passed(dropped: number): void {
+  passFinished(dropped: number): void {
     this.#covered = dropped;
     this.#checkCaughtUp();
   }
@@ -99,91 +99,91 @@ export class Replicator {
   /** Starts retrying, beginning with the records below quorum. */
   start(): void {
     this.#stop = new AbortController();
-    this.#restsUntil = 0 as Millis;
-    this.#backlog.renew(this.#deps.clock.now());
-    this.#arm();
+    this.#cooldownUntil = 0 as Millis;
+    this.#backlog.retryBelowQuorumNow(this.#deps.clock.now());
+    this.#schedule();
   }
 
   async stop(): Promise<void> {
     this.#stop?.abort();
     this.#stop = undefined;
     this.#cancel?.();
-    await this.#round;
+    await this.#batch;
   }
 
   /** Queues an under-replicated record. */
-  add(name: string, key: Uint8Array, isShort = false): void {
+  add(name: string, key: Uint8Array, isBelowQuorum = false): void {
     const { clock, counters } = this.#deps;
-    if (this.#backlog.add(name, key, clock.now(), isShort)) {
+    if (this.#backlog.add(name, key, clock.now(), isBelowQuorum)) {
       this.#dropped++;
       counters.add('replicateDropped');
       this.#deps.emit?.({ type: 'dropped' });
     }
-    this.#arm();
+    this.#schedule();
   }
 
   /** Schedules the next batch. A running batch does this itself when it ends. */
-  #arm(): void {
-    if (this.#stop === undefined || this.#round !== undefined) return;
+  #schedule(): void {
+    if (this.#stop === undefined || this.#batch !== undefined) return;
     const at = this.#backlog.nextAt();
     this.#cancel?.();
     if (at === undefined) return;
     const { clock } = this.#deps;
-    const from = Math.max(at, this.#restsUntil);
+    const from = Math.max(at, this.#cooldownUntil);
     this.#cancel = clock.after(Math.max(0, from - clock.now()), () => {
       const signal = this.#stop?.signal;
-      if (signal === undefined || this.#round !== undefined) return;
-      this.#round = this.#work(signal).finally(() => {
-        this.#round = undefined;
-        this.#arm();
+      if (signal === undefined || this.#batch !== undefined) return;
+      this.#batch = this.#runBatch(signal).finally(() => {
+        this.#batch = undefined;
+        this.#schedule();
       });
     });
   }
 
-  async #work(signal: AbortSignal): Promise<void> {
+  async #runBatch(signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps;
     const since = clock.now();
     const due = this.#backlog.due(since, PARALLEL);
-    const done = await Promise.all(due.map((entry) => this.#one(entry, signal)));
+    const done = await Promise.all(due.map((entry) => this.#retry(entry, signal)));
     // The duration of an aborted batch says nothing about the members' load.
     if (signal.aborted) return;
-    const { done: short, failed: long } = REST;
-    const lengths = done.every((one) => one) ? short : long;
-    this.#restsUntil = (clock.now() + lengths * (clock.now() - since)) as Millis;
+    const { done: short, failed: long } = COOLDOWN_FACTOR;
+    const factor = done.every((one) => one) ? short : long;
+    this.#cooldownUntil = (clock.now() + factor * (clock.now() - since)) as Millis;
   }
 
   /**
    * Retries one record.
    * @returns whether it is now fully replicated.
    */
-  async #one(entry: BacklogEntry, signal: AbortSignal): Promise<boolean> {
+  async #retry(entry: BacklogEntry, signal: AbortSignal): Promise<boolean> {
     const { clock, counters, log, random, ensure } = this.#deps;
     const { name, key } = entry;
-    let isShort = entry.isShort;
+    let isBelowQuorum = entry.isBelowQuorum;
     try {
-      const copies = await ensure(key, signal);
-      if (copies === true) {
+      const replicas = await ensure(key, signal);
+      if (replicas === true) {
         this.#backlog.remove(entry);
         counters.add('replicated');
-        if (entry.isShort) this.#checkCaughtUp();
+        if (entry.isBelowQuorum) this.#checkCaughtUp();
         return true;
       }
-      isShort = copies === 'short';
+      isBelowQuorum = replicas === 'belowQuorum';
     } catch (err) {
       log.warn({ err, record: name }, 'a record has too few copies; it is tried again');
     }
     if (signal.aborted) return false;
     counters.add('replicateFailed');
-    this.#backlog.postpone(entry, clock.now(), chanceOf(random), isShort);
-    if (entry.isShort && !isShort) this.#checkCaughtUp();
+    this.#backlog.postpone(entry, clock.now(), chanceOf(random), isBelowQuorum);
+    if (entry.isBelowQuorum && !isBelowQuorum) this.#checkCaughtUp();
     const attempts = entry.attempts + 1;
-    if (isShort && attempts === REFUSED_AFTER) {
+    if (isBelowQuorum && attempts === REFUSED_AFTER) {
       this.#deps.emit?.({ type: 'refused', name, attempts });
     }
     return false;
   }
 
   #checkCaughtUp(): void {
-    if (!this.isIncomplete && this.short === 0) this.#deps.emit?.({ type: 'caughtUp' });
+    if (!this.isIncomplete && this.belowQuorum === 0) this.#deps.emit?.({ type: 'caughtUp' });
   }
 }

@@ -36,7 +36,7 @@ type RepublishEffect =
   | { readonly type: 'slice'; readonly from: string };
 
 /** Times in ms. */
-export interface RepublishPace {
+export interface RepublishTiming {
   /** Time between passes, +-10 %. */
   readonly intervalMs: number;
   /** Shortest time from `start` or `grown` to the pass. The longest is twice as much. */
@@ -54,48 +54,48 @@ export const REPUBLISH_START: RepublishState = { at: 'waiting' };
 
 /**
  * Computes the next state and its effects.
- * @param chance a new random number from 0 to 1, so that nodes that started together do not work at
+ * @param jitter a new random number from 0 to 1, so that nodes that started together do not work at
  *   the same time.
  */
 export function republishStep(
-  pace: RepublishPace,
+  timing: RepublishTiming,
   state: RepublishState,
   event: RepublishEvent,
-  chance: number,
+  jitter: number,
 ): RepublishStep {
-  const soon = { type: 'timer', ms: pace.soonMs * (1 + chance) } as const;
+  const soon = { type: 'timer', ms: timing.soonMs * (1 + jitter) } as const;
   switch (state.at) {
     case 'waiting':
       if (event.type === 'start' || event.type === 'grown') return { state, effects: [soon] };
-      if (event.type === 'timer') return slice('', false);
+      if (event.type === 'timer') return batch('', false);
       break;
     case 'slicing':
       if (event.type === 'grown') return { state: { ...state, again: true }, effects: [] };
-      if (event.type === 'sliced') return afterSlice(pace, state.again, event.next, chance);
+      if (event.type === 'sliced') return afterSlice(timing, state.again, event.next, jitter);
       break;
     case 'pausing':
       if (event.type === 'grown') return { state: { ...state, again: true }, effects: [] };
-      if (event.type === 'timer') return slice(state.from, state.again);
+      if (event.type === 'timer') return batch(state.from, state.again);
       break;
   }
   return { state, effects: [] };
 }
 
-const slice = (from: string, again: boolean): RepublishStep => ({
+const batch = (from: string, again: boolean): RepublishStep => ({
   state: { at: 'slicing', again },
   effects: [{ type: 'slice', from }],
 });
 
 function afterSlice(
-  pace: RepublishPace,
+  timing: RepublishTiming,
   again: boolean,
   next: string | undefined,
-  chance: number,
+  jitter: number,
 ): RepublishStep {
   if (next !== undefined) {
     const state = { at: 'pausing', from: next, again } as const;
-    return { state, effects: [{ type: 'timer', ms: pace.pauseMs }] };
+    return { state, effects: [{ type: 'timer', ms: timing.pauseMs }] };
   }
-  const wait = again ? pace.soonMs * (1 + chance) : pace.intervalMs * (0.9 + chance / 5);
+  const wait = again ? timing.soonMs * (1 + jitter) : timing.intervalMs * (0.9 + jitter / 5);
   return { state: { at: 'waiting' }, effects: [{ type: 'timer', ms: wait }] };
 }

@@ -7,8 +7,8 @@ import type { Cancel, Clock, Logger, Random } from '../../base/ports.ts';
 import {
   REPUBLISH_START,
   type RepublishEvent,
-  type RepublishPace,
   type RepublishState,
+  type RepublishTiming,
   republishStep,
 } from './republish-core.ts';
 
@@ -20,32 +20,32 @@ export interface RepublisherDeps {
    * Completes the copies of the records in one slice.
    * @returns the position of the next slice; undefined after the last one.
    */
-  slice(from: string, signal: AbortSignal): Promise<string | undefined>;
+  runBatch(from: string, signal: AbortSignal): Promise<string | undefined>;
 }
 
 /** Works between `start` and `stop`. */
 export class Republisher {
-  readonly #pace: RepublishPace;
+  readonly #timing: RepublishTiming;
   readonly #deps: RepublisherDeps;
   #state: RepublishState = REPUBLISH_START;
   #cancel: Cancel | undefined;
   #stop = new AbortController();
   #slicing: Promise<void> = Promise.resolve();
 
-  constructor(pace: RepublishPace, deps: RepublisherDeps) {
-    this.#pace = pace;
+  constructor(timing: RepublishTiming, deps: RepublisherDeps) {
+    this.#timing = timing;
     this.#deps = deps;
   }
 
   start(): void {
     this.#stop = new AbortController();
     this.#state = REPUBLISH_START;
-    this.#feed({ type: 'start' });
+    this.#step({ type: 'start' });
   }
 
   /** Soon begins a pass, because members were added or records may lack copies. */
-  grown(): void {
-    this.#feed({ type: 'grown' });
+  passSoon(): void {
+    this.#step({ type: 'grown' });
   }
 
   async stop(): Promise<void> {
@@ -54,24 +54,24 @@ export class Republisher {
     await this.#slicing;
   }
 
-  #feed(event: RepublishEvent): void {
+  #step(event: RepublishEvent): void {
     if (this.#stop.signal.aborted) return;
-    const chance = chanceOf(this.#deps.random);
-    const { state, effects } = republishStep(this.#pace, this.#state, event, chance);
+    const jitter = chanceOf(this.#deps.random);
+    const { state, effects } = republishStep(this.#timing, this.#state, event, jitter);
     this.#state = state;
     for (const effect of effects) {
-      if (effect.type === 'slice') this.#slicing = this.#slice(effect.from);
+      if (effect.type === 'slice') this.#slicing = this.#runBatch(effect.from);
       else {
         this.#cancel?.();
-        this.#cancel = this.#deps.clock.after(effect.ms, () => this.#feed({ type: 'timer' }));
+        this.#cancel = this.#deps.clock.after(effect.ms, () => this.#step({ type: 'timer' }));
       }
     }
   }
 
-  async #slice(from: string): Promise<void> {
+  async #runBatch(from: string): Promise<void> {
     let next: string | undefined;
     try {
-      next = await this.#deps.slice(from, this.#stop.signal);
+      next = await this.#deps.runBatch(from, this.#stop.signal);
     } catch (err) {
       // This ends the pass. The next one begins after the interval.
       this.#deps.log.warn(
@@ -79,7 +79,7 @@ export class Republisher {
         'not all records of this host were published again; the next round tries anew',
       );
     }
-    this.#feed({ type: 'sliced', next });
+    this.#step({ type: 'sliced', next });
   }
 }
 

@@ -42,7 +42,7 @@ type BreakerEffect =
   | { readonly type: 'closed' };
 
 /** Times in ms. */
-export interface BreakerPace {
+export interface BreakerOptions {
   /** Number of consecutive failures that open the breaker. At least 1. */
   readonly thresholdErrors: number;
   /** Delay between opening and the first probe. */
@@ -62,27 +62,27 @@ export const BREAKER_START: BreakerState = { at: 'closed', errors: 0 };
 
 /** Computes the next state and its effects. Never throws. */
 export function breakerStep(
-  pace: BreakerPace,
+  options: BreakerOptions,
   state: BreakerState,
   event: BreakerEvent,
 ): BreakerStep {
-  if (state.at === 'closed') return stepClosed(pace, state, event);
-  if (event.type === 'start') return open(pace.backoffMs, []);
+  if (state.at === 'closed') return stepClosed(options, state, event);
+  if (event.type === 'start') return open(options.backoffMs, []);
   if (state.at === 'open' && event.type === 'timer') {
     return { state: { ...state, at: 'halfOpen' }, effects: [{ type: 'probe' }] };
   }
   if (state.at === 'halfOpen' && event.type === 'probed') {
-    return event.ok ? close(pace) : reopen(pace, state.waitMs);
+    return event.ok ? close(options) : reopen(options, state.waitMs);
   }
   return { state, effects: [] };
 }
 
 function stepClosed(
-  pace: BreakerPace,
+  options: BreakerOptions,
   state: Extract<BreakerState, { readonly at: 'closed' }>,
   event: BreakerEvent,
 ): BreakerStep {
-  const healthy = { type: 'timer', ms: pace.intervalMs } as const;
+  const healthy = { type: 'timer', ms: options.intervalMs } as const;
   switch (event.type) {
     case 'start':
       return { state: BREAKER_START, effects: [healthy] };
@@ -91,17 +91,21 @@ function stepClosed(
     case 'timer':
       return { state, effects: [{ type: 'probe' }] };
     case 'failed':
-      return fail(pace, state.errors + 1, []);
+      return fail(options, state.errors + 1, []);
     case 'probed':
       if (event.ok) return { state: BREAKER_START, effects: [healthy] };
       // An idle node makes no calls that would reveal a failing network, so probe again soon.
-      return fail(pace, state.errors + 1, [{ type: 'timer', ms: pace.backoffMs }]);
+      return fail(options, state.errors + 1, [{ type: 'timer', ms: options.backoffMs }]);
   }
 }
 
-function fail(pace: BreakerPace, errors: number, effects: readonly BreakerEffect[]): BreakerStep {
-  if (errors < pace.thresholdErrors) return { state: { at: 'closed', errors }, effects };
-  return open(pace.backoffMs, [{ type: 'opened' }]);
+function fail(
+  options: BreakerOptions,
+  errors: number,
+  effects: readonly BreakerEffect[],
+): BreakerStep {
+  if (errors < options.thresholdErrors) return { state: { at: 'closed', errors }, effects };
+  return open(options.backoffMs, [{ type: 'opened' }]);
 }
 
 const open = (waitMs: number, effects: readonly BreakerEffect[]): BreakerStep => ({
@@ -109,12 +113,12 @@ const open = (waitMs: number, effects: readonly BreakerEffect[]): BreakerStep =>
   effects: [...effects, { type: 'timer', ms: waitMs }],
 });
 
-function reopen(pace: BreakerPace, waitedMs: number): BreakerStep {
-  const cap = Math.max(pace.backoffMs, pace.maxBackoffMs);
+function reopen(options: BreakerOptions, waitedMs: number): BreakerStep {
+  const cap = Math.max(options.backoffMs, options.maxBackoffMs);
   return open(Math.min(cap, waitedMs * 2), []);
 }
 
-const close = (pace: BreakerPace): BreakerStep => ({
+const close = (options: BreakerOptions): BreakerStep => ({
   state: BREAKER_START,
-  effects: [{ type: 'closed' }, { type: 'timer', ms: pace.intervalMs }],
+  effects: [{ type: 'closed' }, { type: 'timer', ms: options.intervalMs }],
 });

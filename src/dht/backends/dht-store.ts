@@ -20,22 +20,22 @@ import { LIMITS } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, Logger, Random, Service } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
-import { Background } from '../anti-entropy/background.ts';
+import { AntiEntropy } from '../anti-entropy/background.ts';
 import type { Repairer } from '../anti-entropy/repair.ts';
 import type { BacklogEvent } from '../anti-entropy/replicate.ts';
 import type { Counters } from '../counters.ts';
 import type { HealthStatus } from '../health.ts';
 import { toHealthStatus } from '../health.ts';
-import { Copies } from '../kad/copies.ts';
+import { Replicas } from '../kad/copies.ts';
 import { attributeWrites, createPeerRequests, type PeerRequests } from '../kad/peer-requests.ts';
 import { Providers } from '../kad/providers.ts';
 import { readNetwork } from '../kad/read-network.ts';
 import { PROBE, probeValue } from '../probe.ts';
-import { type Need, outcomeOf, requireAck } from '../quorum.ts';
+import { outcomeOf, type QuorumSizes, requireAck } from '../quorum.ts';
 import { nameOf, type Rules, refusalOf } from '../rules.ts';
-import type { RecordGuard } from '../storage/guard.ts';
+import type { ValidatingDatastore } from '../storage/guard.ts';
 import type { Journal } from '../storage/journal.ts';
-import { OwnCopies } from '../storage/own-copies.ts';
+import { LocalReplicas } from '../storage/own-copies.ts';
 import type {
   Found,
   GetOptions,
@@ -83,9 +83,9 @@ export interface DhtDeps {
   /** The roster's members, including this node once it is admitted. */
   readonly members: () => readonly PeerId[];
   /** Whether a member supports a feature tag. Records go only to members that can read them. */
-  readonly understands: TagSupport['supports'];
+  readonly supports: TagSupport['supports'];
   readonly rules: Rules;
-  readonly guard: RecordGuard;
+  readonly datastore: ValidatingDatastore;
   /** Shared with the other backends. */
   readonly journal: Journal;
   /** Created from `kadInit`, on top of `datastore`. */
@@ -108,12 +108,12 @@ export interface NetworkEvent {
 }
 
 /** Extra call options for the `hybrid` backend. */
-export interface NetworkUse {
+export interface BreakerCallOptions {
   /**
    * Aborted while the circuit breaker is open. The call then returns with the replicas or responses
    * that it has so far, and anti-entropy creates the missing replicas.
    */
-  readonly givenUp?: AbortSignal;
+  readonly breakerOpen?: AbortSignal;
 }
 
 const DEFAULTS: Required<DhtOptions> = {
@@ -139,12 +139,12 @@ export class DhtStore implements RecordStore, Service {
   readonly counters: Counters;
   readonly #options: Required<DhtOptions>;
   readonly #deps: DhtDeps;
-  readonly #own: OwnCopies;
+  readonly #localReplicas: LocalReplicas;
   readonly #requests: PeerRequests;
-  readonly #copies: Copies;
+  readonly #replicas: Replicas;
   /** Provider records, both for records and for large content. */
   readonly providers: Providers;
-  readonly #background: Background;
+  readonly #antiEntropy: AntiEntropy;
   readonly #network: Listeners<NetworkEvent>;
   readonly repairer: Repairer;
   #stop = new AbortController();
@@ -158,7 +158,7 @@ export class DhtStore implements RecordStore, Service {
     this.#options = { ...DEFAULTS, ...options };
     this.#deps = deps;
     this.counters = counters;
-    this.#own = new OwnCopies(deps);
+    this.#localReplicas = new LocalReplicas(deps);
     this.#network = new Listeners(log);
     this.#requests = createPeerRequests(
       deps.kad,
@@ -166,48 +166,48 @@ export class DhtStore implements RecordStore, Service {
       { clock, onBusy: () => counters.add('busy') },
     );
     attributeWrites(deps.kad, {
-      sentBy: (peer, work, ageMs) => deps.guard.sentBy(peer, work, ageMs),
+      sentBy: (peer, work, ageMs) => deps.datastore.sentBy(peer, work, ageMs),
       refused: (peer, thrown) => {
         if (refusalOf(thrown) === 'invalid') deps.refused?.(peer, toBzzzError(thrown).message);
       },
     });
-    this.#copies = new Copies(this.#options, { ...deps, requests: this.#requests });
+    this.#replicas = new Replicas(this.#options, { ...deps, requests: this.#requests });
     this.providers = new Providers(deps, this.#options);
-    deps.guard.beforeEviction((dropped) => deps.journal.drop(dropped));
-    this.#background = new Background(this.#options, {
+    deps.datastore.beforeEviction((dropped) => deps.journal.drop(dropped));
+    this.#antiEntropy = new AntiEntropy(this.#options, {
       ...deps,
-      own: this.#own,
-      copies: this.#copies,
+      own: this.#localReplicas,
+      replicas: this.#replicas,
       requests: this.#requests,
-      disconnected: () => this.#reportNetwork(clock.now(), 'no other member is connected'),
+      onDisconnected: () => this.#reportNetwork(clock.now(), 'no other member is connected'),
     });
-    this.repairer = this.#background.repairer;
+    this.repairer = this.#antiEntropy.repairer;
     this.#health = this.#status('degraded', 0, 'not probed yet');
   }
 
   async start(): Promise<void> {
     this.#stop = new AbortController();
     this.#known = new Set(this.#deps.members());
-    await this.#background.start();
+    await this.#antiEntropy.start();
   }
 
   /** Stops anti-entropy and aborts all running calls. */
   async stop(): Promise<void> {
     this.#stop.abort();
-    await this.#background.stop();
+    await this.#antiEntropy.stop();
   }
 
   /** Call after each roster change, so that new members receive their replicas soon. */
   membersChanged(): void {
     const now = new Set(this.#deps.members());
-    const grown = [...now].some((member) => !this.#known.has(member));
+    const hasNewMember = [...now].some((member) => !this.#known.has(member));
     this.#known = now;
-    if (grown) this.#background.passSoon();
+    if (hasNewMember) this.#antiEntropy.passSoon();
   }
 
   /** Schedules a pass over all records, to replicate those written through another backend. */
   republishSoon(): void {
-    this.#background.passSoon();
+    this.#antiEntropy.passSoon();
   }
 
   /**
@@ -220,21 +220,21 @@ export class DhtStore implements RecordStore, Service {
 
   /** Suspends or resumes anti-entropy. */
   useNetwork(isUsed: boolean): void {
-    this.#background.useNetwork(isUsed);
+    this.#antiEntropy.useNetwork(isUsed);
   }
 
   onBacklog(listener: (event: BacklogEvent) => void): Cancel {
-    return this.#background.onBacklog(listener);
+    return this.#antiEntropy.onBacklog(listener);
   }
 
   /** Number of under-replicated records that are queued for retry. */
   get backlog(): number {
-    return this.#background.backlog.size;
+    return this.#antiEntropy.backlog.size;
   }
 
   /** Number of queued records that are below quorum. */
-  get short(): number {
-    return this.#background.backlog.short;
+  get belowQuorum(): number {
+    return this.#antiEntropy.backlog.belowQuorum;
   }
 
   /**
@@ -244,38 +244,44 @@ export class DhtStore implements RecordStore, Service {
     namespace: string,
     suffix: string,
     value: Uint8Array,
-    options: PutOptions & NetworkUse = {},
+    options: PutOptions & BreakerCallOptions = {},
   ): Promise<PutOutcome> {
     this.#requireOpen();
-    const { rules, self, counters, guard, clock } = this.#deps;
+    const { rules, self, counters, datastore, clock } = this.#deps;
     const key = rules.key(namespace, suffix);
     const name = nameOf(rules.of(key));
     await this.#deps.journal.write(key, value);
     counters.add('put');
-    if (options.background === true && options.givenUp?.aborted !== true) {
-      this.#background.add(name, key, true);
-      return outcomeOf(this.#copies.needFor(key, value), self, [self]);
+    if (options.background === true && options.breakerOpen?.aborted !== true) {
+      this.#antiEntropy.add(name, key, true);
+      return outcomeOf(this.#replicas.sizesFor(key, value), self, [self]);
     }
     // Merge in this node's existing replica, so that all members receive the union.
-    const whole = (await this.#own.read(key)) ?? value;
+    const merged = (await this.#localReplicas.read(key)) ?? value;
     const timeoutMs = options.timeoutMs ?? this.#options.timeoutMs;
     const started = clock.now();
     const first = options.shared === true ? 'ask' : 'write';
-    const how = { first, ageMs: (await guard.ageOf(key)) ?? 0 } as const;
-    const made = await this.#copies.make(key, whole, how, timeoutMs, this.#signalOf(options));
-    const { need } = made;
-    let { holders } = made;
-    if (options.givenUp?.aborted === true) {
+    const replicateOptions = { first, ageMs: (await datastore.ageOf(key)) ?? 0 } as const;
+    const result = await this.#replicas.replicate(
+      key,
+      merged,
+      replicateOptions,
+      timeoutMs,
+      this.#signalOf(options),
+    );
+    const { sizes } = result;
+    let { holders } = result;
+    if (options.breakerOpen?.aborted === true) {
       // Also store it in the datastore: if the store is nearly full, a pass after a restart looks
       // for evictable records only there.
-      const isServed = await this.#copies.storeOwn(key, whole);
+      const isServed = await this.#replicas.storeOwn(key, merged);
       if (isServed || holders.length === 0) holders = [...new Set([self, ...holders])];
-    } else if (!made.isAlone) this.#reportNetwork(started, unanswered(holders, self));
-    const outcome = outcomeOf(need, self, holders);
-    if (outcome.pending > 0) this.#background.add(name, key, outcome.ack !== 'quorum');
+    } else if (!result.isAlone) this.#reportNetwork(started, noResponseReason(holders, self));
+    const outcome = outcomeOf(sizes, self, holders);
+    if (outcome.pending > 0) this.#antiEntropy.add(name, key, outcome.ack !== 'quorum');
     if (outcome.ack !== 'quorum') counters.add('putBelowQuorum');
-    const { copies, quorum } = need;
-    const why = `${holders.length} of ${copies} copies were read back, ${quorum} are a quorum`;
+    const { replicas, quorum } = sizes;
+    const why = `${holders.length} of ${replicas} copies were read back, ${quorum} are a quorum`;
     return requireAck(`record ${name}`, outcome, options.require, why, { quorum });
   }
 
@@ -283,37 +289,37 @@ export class DhtStore implements RecordStore, Service {
   async get(
     namespace: string,
     suffix: string,
-    options: GetOptions & NetworkUse = {},
+    options: GetOptions & BreakerCallOptions = {},
   ): Promise<Found | Uncertain | undefined> {
     this.#requireOpen();
-    const { rules, self, counters, guard } = this.#deps;
+    const { rules, self, counters, datastore } = this.#deps;
     const key = rules.key(namespace, suffix);
     const rule = rules.of(key);
     counters.add('get');
-    const local = await this.#own.read(key);
+    const local = await this.#localReplicas.read(key);
     if (options.localOnly === true || (local !== undefined && options.merge !== true)) {
       return local && { value: local, source: 'local', holders: [self] };
     }
     const merge = options.merge === true;
     const started = this.#deps.clock.now();
-    const seen = await readNetwork(
+    const read = await readNetwork(
       { key, rule, local, merge, signal: this.#signalOf(options) },
       {
         timeoutMs: options.timeoutMs ?? this.#options.timeoutMs,
         graceMs: merge ? this.#options.graceMs : this.#options.missMs,
       },
-      { ...this.#deps, copies: this.#copies, requests: this.#requests },
+      { ...this.#deps, replicas: this.#replicas, requests: this.#requests },
     );
-    const reason = seen.hasAnswer ? undefined : 'nobody answered a read';
-    if (options.givenUp?.aborted !== true) this.#reportNetwork(started, reason);
-    if (seen.value === undefined) {
+    const reason = read.hasResponse ? undefined : 'nobody answered a read';
+    if (options.breakerOpen?.aborted !== true) this.#reportNetwork(started, reason);
+    if (read.value === undefined) {
       counters.add('getMiss');
-      return seen.certain ? undefined : UNCERTAIN;
+      return read.certain ? undefined : UNCERTAIN;
     }
-    if (seen.repair) {
+    if (read.repair) {
       counters.add('readRepair');
-      await guard.store(key, seen.value).then(
-        () => this.#background.add(nameOf(rule), key, false),
+      await datastore.store(key, read.value).then(
+        () => this.#antiEntropy.add(nameOf(rule), key, false),
         // The read succeeds even if the store is full or the disk fails.
         (err) =>
           this.#deps.log.warn(
@@ -322,9 +328,9 @@ export class DhtStore implements RecordStore, Service {
           ),
       );
     }
-    const source = local !== undefined && equalBytes(local, seen.value) ? 'local' : 'dht';
-    const holders = local === undefined ? seen.holders : [self, ...seen.holders];
-    return { value: seen.value, source, holders, ...(merge ? { majority: seen.majority } : {}) };
+    const source = local !== undefined && equalBytes(local, read.value) ? 'local' : 'dht';
+    const holders = local === undefined ? read.holders : [self, ...read.holders];
+    return { value: read.value, source, holders, ...(merge ? { majority: read.majority } : {}) };
   }
 
   /**
@@ -354,7 +360,7 @@ export class DhtStore implements RecordStore, Service {
    * Succeeds even if no other member is reachable.
    * @throws BAD_MESSAGE, DISK_FAILED, DRAINING.
    */
-  async provide(cid: string, options: ProviderOptions & NetworkUse = {}): Promise<void> {
+  async provide(cid: string, options: ProviderOptions & BreakerCallOptions = {}): Promise<void> {
     this.#requireOpen();
     const limit = this.#limit(options);
     try {
@@ -367,7 +373,7 @@ export class DhtStore implements RecordStore, Service {
   /** @throws BAD_MESSAGE, DRAINING. */
   async *findProviders(
     cid: string,
-    options: ProviderOptions & NetworkUse = {},
+    options: ProviderOptions & BreakerCallOptions = {},
   ): AsyncGenerator<PeerId> {
     this.#requireOpen();
     const limit = this.#limit(options);
@@ -379,7 +385,7 @@ export class DhtStore implements RecordStore, Service {
   }
 
   subscribe(listener: (stored: Stored) => void): Cancel {
-    return this.#own.subscribe(listener);
+    return this.#localReplicas.subscribe(listener);
   }
 
   async close(): Promise<void> {
@@ -396,29 +402,35 @@ export class DhtStore implements RecordStore, Service {
     if (this.#closed) throw closedError();
   }
 
-  #limit(options: ProviderOptions & NetworkUse): ReturnType<typeof deadline> {
+  #limit(options: ProviderOptions & BreakerCallOptions): ReturnType<typeof deadline> {
     const ms = options.timeoutMs ?? this.#options.timeoutMs;
     return deadline(this.#deps.clock, ms, this.#signalOf(options));
   }
 
-  #signalOf({ givenUp }: NetworkUse): AbortSignal {
+  #signalOf({ breakerOpen }: BreakerCallOptions): AbortSignal {
     const { signal } = this.#stop;
-    return givenUp === undefined ? signal : AbortSignal.any([signal, givenUp]);
+    return breakerOpen === undefined ? signal : AbortSignal.any([signal, breakerOpen]);
   }
 
   async #probeNetwork(): Promise<string | undefined> {
-    const { rules, self, clock, random, guard } = this.#deps;
+    const { rules, self, clock, random, datastore } = this.#deps;
     const key = rules.key(PROBE.name, self);
     const value = probeValue(clock.wallMs(), random.bytes(16));
     const { timeoutMs } = this.#options;
-    const ownTaken = await this.#copies.storeOwn(key, value);
+    const isStoredLocally = await this.#replicas.storeOwn(key, value);
     const started = clock.now();
-    const how = { first: 'write', ageMs: 0 } as const;
-    const { holders } = await this.#copies.make(key, value, how, timeoutMs, this.#stop.signal);
-    await guard.drop(key);
-    const reason = tooFew(this.#copies.need(), holders);
-    this.#reportNetwork(started, unanswered(holders, self));
-    return ownTaken ? reason : 'this node cannot store records for others';
+    const replicateOptions = { first: 'write', ageMs: 0 } as const;
+    const { holders } = await this.#replicas.replicate(
+      key,
+      value,
+      replicateOptions,
+      timeoutMs,
+      this.#stop.signal,
+    );
+    await datastore.drop(key);
+    const reason = belowQuorumReason(this.#replicas.sizes(), holders);
+    this.#reportNetwork(started, noResponseReason(holders, self));
+    return isStoredLocally ? reason : 'this node cannot store records for others';
   }
 
   /** @param reason why the call failed, or undefined if it succeeded. */
@@ -451,11 +463,14 @@ export class DhtStore implements RecordStore, Service {
  * network to count as working, because anti-entropy needs a closed breaker to create the remaining
  * replicas.
  */
-const unanswered = (holders: readonly PeerId[], self: PeerId): string | undefined =>
+const noResponseReason = (holders: readonly PeerId[], self: PeerId): string | undefined =>
   holders.some((holder) => holder !== self) ? undefined : 'nobody answered a write';
 
 /** Returns a failure reason unless the holders form a quorum. */
-function tooFew({ copies, quorum }: Need, holders: readonly PeerId[]): string | undefined {
+function belowQuorumReason(
+  { replicas, quorum }: QuorumSizes,
+  holders: readonly PeerId[],
+): string | undefined {
   if (holders.length >= quorum) return undefined;
-  return `${holders.length} of ${copies} copies reached, ${quorum} needed`;
+  return `${holders.length} of ${replicas} copies reached, ${quorum} needed`;
 }

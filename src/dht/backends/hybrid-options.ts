@@ -3,7 +3,7 @@
  * circuit breaker and falls back to the local disk.
  * @module
  */
-import type { BreakerPace } from './breaker.ts';
+import type { BreakerOptions } from './breaker.ts';
 
 /** Times in ms. */
 export interface HybridOptions {
@@ -19,10 +19,10 @@ export interface HybridOptions {
   readonly probeMs?: number;
 }
 
-export type WatchPace = BreakerPace & { readonly probeMs: number };
+export type MonitorOptions = BreakerOptions & { readonly probeMs: number };
 
 /** Fills in the defaults. */
-export function paceOf(options: HybridOptions): WatchPace {
+export function withDefaults(options: HybridOptions): MonitorOptions {
   const { thresholdErrors = 3, backoffMs = 1_000, probeMs = 2_000 } = options;
   const { openIntervalMs = 2_000, intervalMs = 30_000 } = options;
   const maxBackoffMs = Math.min(openIntervalMs, intervalMs);

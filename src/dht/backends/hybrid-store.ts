@@ -37,8 +37,8 @@ import type {
 } from '../store.ts';
 import { closedError } from '../store.ts';
 import type { DhtStore } from './dht-store.ts';
-import { type HybridEvent, type HybridOptions, paceOf } from './hybrid-options.ts';
-import { NetworkWatch } from './network-watch.ts';
+import { type HybridEvent, type HybridOptions, withDefaults } from './hybrid-options.ts';
+import { NetworkMonitor } from './network-watch.ts';
 
 export interface HybridDeps {
   readonly dht: DhtStore;
@@ -55,10 +55,10 @@ const OPEN_READ_MS = 1_000;
 export class HybridStore implements RecordStore, Service {
   readonly name = 'hybrid';
   readonly #deps: HybridDeps;
-  readonly #watch: NetworkWatch;
+  readonly #monitor: NetworkMonitor;
   readonly #listeners: Listeners<HybridEvent>;
   /** Calls served from the disk count as `mock`, and calls that needed the network as `real`. */
-  readonly #arms = new RequestCounts();
+  readonly #requestCounts = new RequestCounts();
   /** Running calls. */
   readonly #calls = new Set<Promise<unknown>>();
   #unsubscribe: Cancel | undefined;
@@ -76,33 +76,33 @@ export class HybridStore implements RecordStore, Service {
     const { dht, clock, log } = deps;
     this.#deps = deps;
     this.#listeners = new Listeners(log);
-    this.#watch = new NetworkWatch(paceOf(options), {
+    this.#monitor = new NetworkMonitor(withDefaults(options), {
       network: dht,
       clock,
       log,
-      opened: (reason) => this.#onOpened(reason),
-      closed: (ms, downMs) => this.#onClosed(ms, downMs),
+      onOpened: (reason) => this.#onOpened(reason),
+      onClosed: (ms, downMs) => this.#onClosed(ms, downMs),
     });
     this.#health = this.#status('degraded', 0, 'not probed yet');
   }
 
   /** Changes the breaker's thresholds and timing. */
   configure(options: HybridOptions): void {
-    this.#watch.configure(paceOf(options));
+    this.#monitor.configure(withDefaults(options));
   }
 
   async start(): Promise<void> {
     const { dht } = this.#deps;
     this.#unsubscribe ??= dht.onBacklog((event) => this.#onBacklog(event));
-    this.#watch.start();
-    dht.useNetwork(!this.#watch.isOpen);
+    this.#monitor.start();
+    dht.useNetwork(!this.#monitor.isOpen);
   }
 
   /** Stops the breaker and lets anti-entropy use the network, even if the breaker was open. */
   async stop(): Promise<void> {
     this.#unsubscribe?.();
     this.#unsubscribe = undefined;
-    this.#watch.stop();
+    this.#monitor.stop();
     this.#deps.dht.useNetwork(true);
   }
 
@@ -120,8 +120,8 @@ export class HybridStore implements RecordStore, Service {
     value: Uint8Array,
     options: PutOptions = {},
   ): Promise<PutOutcome> {
-    return this.#call((givenUp) =>
-      this.#deps.dht.put(namespace, suffix, value, { ...options, givenUp }),
+    return this.#call((breakerOpen) =>
+      this.#deps.dht.put(namespace, suffix, value, { ...options, breakerOpen }),
     );
   }
 
@@ -135,13 +135,13 @@ export class HybridStore implements RecordStore, Service {
     options: GetOptions = {},
   ): Promise<Found | Uncertain | undefined> {
     const { dht } = this.#deps;
-    const { givenUp } = this.#watch;
+    const { breakerOpen } = this.#monitor;
     const { localOnly = false, merge = false, timeoutMs = OPEN_READ_MS } = options;
     const found = await this.#call(
-      () => dht.get(namespace, suffix, { ...options, givenUp }),
-      (answer) => !localOnly && (merge || answer?.source !== 'local'),
+      () => dht.get(namespace, suffix, { ...options, breakerOpen }),
+      (response) => !localOnly && (merge || response?.source !== 'local'),
     );
-    if (found?.value !== undefined || localOnly || !givenUp.aborted) return found;
+    if (found?.value !== undefined || localOnly || !breakerOpen.aborted) return found;
     // The breaker is open, but other members may still be reachable and have the record.
     return dht.get(namespace, suffix, { ...options, timeoutMs: Math.min(timeoutMs, OPEN_READ_MS) });
   }
@@ -151,13 +151,16 @@ export class HybridStore implements RecordStore, Service {
    * @throws BAD_MESSAGE, DRAINING.
    */
   provide(cid: string, options: ProviderOptions = {}): Promise<void> {
-    return this.#call((givenUp) => this.#deps.dht.provide(cid, { ...options, givenUp }));
+    return this.#call((breakerOpen) => this.#deps.dht.provide(cid, { ...options, breakerOpen }));
   }
 
   /** @throws BAD_MESSAGE, DRAINING. */
   async *findProviders(cid: string, options: ProviderOptions = {}): AsyncGenerator<PeerId> {
     this.#requireOpen();
-    yield* this.#deps.dht.findProviders(cid, { ...options, givenUp: this.#watch.givenUp });
+    yield* this.#deps.dht.findProviders(cid, {
+      ...options,
+      breakerOpen: this.#monitor.breakerOpen,
+    });
   }
 
   subscribe(listener: (stored: Stored) => void): Cancel {
@@ -178,10 +181,10 @@ export class HybridStore implements RecordStore, Service {
     const { clock, local } = this.#deps;
     const started = clock.now();
     const disk = await local.probe();
-    const answers = await this.#watch.check();
+    const responses = await this.#monitor.check();
     const ms = clock.now() - started;
     if (disk.status !== 'healthy') this.#health = this.#status('failed', ms, disk.reason);
-    else if (answers && !this.#watch.isOpen) this.#health = this.#status('healthy', ms);
+    else if (responses && !this.#monitor.isOpen) this.#health = this.#status('healthy', ms);
     else this.#health = this.#status('degraded', ms, this.#reason());
     if (this.#health.status !== 'healthy') this.#errors++;
     return this.#health;
@@ -189,18 +192,22 @@ export class HybridStore implements RecordStore, Service {
 
   /** The result of the last probe, downgraded to `degraded` while the breaker is open. */
   get health(): HealthStatus {
-    if (!this.#watch.isOpen || this.#health.status === 'failed') return this.#health;
+    if (!this.#monitor.isOpen || this.#health.status === 'failed') return this.#health;
     return { ...this.#health, status: 'degraded', reason: this.#reason() };
   }
 
   /** Whether the breaker is open. */
   get hasFallenBack(): boolean {
-    return this.#watch.isOpen;
+    return this.#monitor.isOpen;
   }
 
   /** Returns the counts since the start. */
   counts(): HybridCounts {
-    return { byBackend: this.#arms, fallbacks: this.#fallbacks, recoveries: this.#recoveries };
+    return {
+      byBackend: this.#requestCounts,
+      fallbacks: this.#fallbacks,
+      recoveries: this.#recoveries,
+    };
   }
 
   /**
@@ -208,24 +215,24 @@ export class HybridStore implements RecordStore, Service {
    * @param needsNetwork tells whether a result came from the network.
    */
   async #call<T>(
-    work: (givenUp: AbortSignal) => Promise<T>,
-    needsNetwork: (answer: T) => boolean = () => true,
+    work: (breakerOpen: AbortSignal) => Promise<T>,
+    needsNetwork: (response: T) => boolean = () => true,
   ): Promise<T> {
     this.#requireOpen();
     const { clock } = this.#deps;
-    const { givenUp, isOpen } = this.#watch;
+    const { breakerOpen, isOpen } = this.#monitor;
     const started = clock.now();
-    const call = work(givenUp);
+    const call = work(breakerOpen);
     this.#calls.add(call);
     const count = (isNeeded: boolean): void => {
       const ms = clock.now() - started;
-      if (isNeeded && !isOpen) this.#arms.add('real', ms, !givenUp.aborted);
-      if (!isNeeded || givenUp.aborted) this.#arms.add('mock', ms, true);
+      if (isNeeded && !isOpen) this.#requestCounts.add('real', ms, !breakerOpen.aborted);
+      if (!isNeeded || breakerOpen.aborted) this.#requestCounts.add('mock', ms, true);
     };
     try {
-      const answer = await call;
-      count(needsNetwork(answer));
-      return answer;
+      const response = await call;
+      count(needsNetwork(response));
+      return response;
     } catch (thrown) {
       const { code } = toBzzzError(thrown);
       if (code === 'NO_QUORUM') count(true);
@@ -233,7 +240,7 @@ export class HybridStore implements RecordStore, Service {
         // Any other error comes from the disk. An invalid value is the caller's mistake and is not
         // counted.
         this.#errors++;
-        this.#arms.add('mock', clock.now() - started, false);
+        this.#requestCounts.add('mock', clock.now() - started, false);
       }
       throw thrown;
     } finally {
@@ -259,7 +266,7 @@ export class HybridStore implements RecordStore, Service {
     const { clock, dht } = this.#deps;
     this.#recoveries++;
     this.#listeners.emit({ type: 'recovery', ms, downMs });
-    this.#catchingUpSince = dht.short > 0 ? clock.now() : undefined;
+    this.#catchingUpSince = dht.belowQuorum > 0 ? clock.now() : undefined;
     dht.useNetwork(true);
   }
 
@@ -268,10 +275,10 @@ export class HybridStore implements RecordStore, Service {
     if (event.type === 'refused') return void this.#checkRefused(event.name, event.attempts);
     if (event.type === 'dropped') {
       this.#dropped++;
-      if (!this.#watch.isOpen || this.#isFullReported) return;
+      if (!this.#monitor.isOpen || this.#isFullReported) return;
       this.#isFullReported = true;
       this.#listeners.emit({ type: 'queue_full', dropped: this.#dropped });
-    } else if (this.#catchingUpSince !== undefined && !this.#watch.isOpen) {
+    } else if (this.#catchingUpSince !== undefined && !this.#monitor.isOpen) {
       this.#listeners.emit({ type: 'replayed', ms: clock.now() - this.#catchingUpSince });
       this.#catchingUpSince = undefined;
     }
@@ -294,8 +301,8 @@ export class HybridStore implements RecordStore, Service {
   }
 
   #reason(): string {
-    const { reason } = this.#watch;
-    return `the network does not answer (${reason}); ${this.#deps.dht.short} records wait for it`;
+    const { reason } = this.#monitor;
+    return `the network does not answer (${reason}); ${this.#deps.dht.belowQuorum} records wait for it`;
   }
 
   #requireOpen(): void {

@@ -11,7 +11,7 @@ import type { Cancel, Clock } from '../../base/ports.ts';
 import type { HealthStatus } from '../health.ts';
 import { toHealthStatus } from '../health.ts';
 import { requireAck } from '../quorum.ts';
-import { OwnCopies, type OwnCopiesDeps } from '../storage/own-copies.ts';
+import { LocalReplicas, type LocalReplicasDeps } from '../storage/own-copies.ts';
 import { providableCid } from '../storage/provider-records.ts';
 import type {
   Found,
@@ -25,7 +25,7 @@ import type {
 } from '../store.ts';
 import { closedError, UNCERTAIN } from '../store.ts';
 
-export interface LocalDeps extends OwnCopiesDeps {
+export interface LocalDeps extends LocalReplicasDeps {
   readonly self: PeerId;
   readonly members: () => readonly PeerId[];
   readonly clock: Clock;
@@ -36,7 +36,7 @@ const MAX_PROVIDED = 4_096;
 
 export class LocalRecords implements RecordStore {
   readonly #deps: LocalDeps;
-  readonly #own: OwnCopies;
+  readonly #localReplicas: LocalReplicas;
   /** Keyed by multihash, because the same content can have several CIDs. */
   readonly #provided = new BoundedMap<string, true>(MAX_PROVIDED);
   #errors = 0;
@@ -44,7 +44,7 @@ export class LocalRecords implements RecordStore {
 
   constructor(deps: LocalDeps) {
     this.#deps = deps;
-    this.#own = new OwnCopies(deps);
+    this.#localReplicas = new LocalReplicas(deps);
   }
 
   /** @throws BAD_MESSAGE, DISK_FAILED, BUSY, NO_QUORUM (`require` above `local`), DRAINING. */
@@ -70,7 +70,7 @@ export class LocalRecords implements RecordStore {
     options: GetOptions = {},
   ): Promise<Found | Uncertain | undefined> {
     this.#requireOpen();
-    const value = await this.#own.read(this.#deps.rules.key(namespace, suffix));
+    const value = await this.#localReplicas.read(this.#deps.rules.key(namespace, suffix));
     if (value === undefined) {
       return options.localOnly === true || this.#isOnlyMember() ? undefined : UNCERTAIN;
     }
@@ -91,7 +91,7 @@ export class LocalRecords implements RecordStore {
   }
 
   subscribe(listener: (stored: Stored) => void): Cancel {
-    return this.#own.subscribe(listener);
+    return this.#localReplicas.subscribe(listener);
   }
 
   /** The status is `failed` if the disk fails. */

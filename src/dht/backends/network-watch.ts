@@ -10,29 +10,29 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { BREAKER_START, type BreakerEvent, type BreakerState, breakerStep } from './breaker.ts';
 import type { DhtStore } from './dht-store.ts';
-import type { WatchPace } from './hybrid-options.ts';
+import type { MonitorOptions } from './hybrid-options.ts';
 
-export interface WatchDeps {
+export interface MonitorDeps {
   readonly network: Pick<DhtStore, 'onNetwork' | 'probe'>;
   readonly clock: Clock;
   readonly log: Logger;
   /** Called when the breaker opens, just before the running calls are aborted. */
-  opened(reason: string): void;
+  onOpened(reason: string): void;
   /**
    * Called when the breaker closes.
    * @param ms the time since the successful probe started.
    * @param downMs how long the breaker was open.
    */
-  closed(ms: number, downMs: number): void;
+  onClosed(ms: number, downMs: number): void;
 }
 
 /** The breaker keeps its state across `stop` and `start`. */
-export class NetworkWatch {
-  #pace: WatchPace;
-  readonly #deps: WatchDeps;
+export class NetworkMonitor {
+  #options: MonitorOptions;
+  readonly #deps: MonitorDeps;
   #state: BreakerState = BREAKER_START;
   /** Aborted while the breaker is open. Replaced when it closes. */
-  #givenUp = new AbortController();
+  #breakerOpen = new AbortController();
   #reason = '';
   #openedAt = 0;
   #probeBegan = 0;
@@ -42,14 +42,14 @@ export class NetworkWatch {
   /** Result of the last network call or probe. Reset to undefined when a probe starts. */
   #lastOk: boolean | undefined;
 
-  constructor(pace: WatchPace, deps: WatchDeps) {
-    this.#pace = pace;
+  constructor(options: MonitorOptions, deps: MonitorDeps) {
+    this.#options = options;
     this.#deps = deps;
   }
 
   /** Applies new options. A running timer keeps its delay. */
-  configure(pace: WatchPace): void {
-    this.#pace = pace;
+  configure(options: MonitorOptions): void {
+    this.#options = options;
   }
 
   get isOpen(): boolean {
@@ -57,8 +57,8 @@ export class NetworkWatch {
   }
 
   /** A signal that aborts when the breaker opens. It is replaced when the breaker closes. */
-  get givenUp(): AbortSignal {
-    return this.#givenUp.signal;
+  get breakerOpen(): AbortSignal {
+    return this.#breakerOpen.signal;
   }
 
   /** Why the breaker last opened. */
@@ -69,9 +69,9 @@ export class NetworkWatch {
   start(): void {
     this.#unsubscribe = this.#deps.network.onNetwork(({ ok, reason }) => {
       this.#lastOk = ok;
-      this.#feed({ type: ok ? 'ok' : 'failed' }, reason ?? 'too few members answered');
+      this.#step({ type: ok ? 'ok' : 'failed' }, reason ?? 'too few members answered');
     });
-    this.#feed({ type: 'start' }, '');
+    this.#step({ type: 'start' }, '');
   }
 
   stop(): void {
@@ -89,15 +89,15 @@ export class NetworkWatch {
   async check(): Promise<boolean> {
     const ok = await this.#probe();
     // An open breaker accepts only the results of its own probes.
-    if (!this.isOpen) this.#feed({ type: 'probed', ok }, 'a probe failed');
+    if (!this.isOpen) this.#step({ type: 'probed', ok }, 'a probe failed');
     return ok;
   }
 
-  #feed(event: BreakerEvent, reason: string): void {
+  #step(event: BreakerEvent, reason: string): void {
     if (event.type === 'failed' || (event.type === 'probed' && !event.ok)) {
       if (!this.isOpen) this.#reason = reason;
     }
-    const { state, effects } = breakerStep(this.#pace, this.#state, event);
+    const { state, effects } = breakerStep(this.#options, this.#state, event);
     this.#state = state;
     for (const effect of effects) {
       if (effect.type === 'timer') this.#arm(effect.ms);
@@ -109,27 +109,27 @@ export class NetworkWatch {
 
   #arm(ms: number): void {
     this.#cancel?.();
-    this.#cancel = this.#deps.clock.after(ms, () => this.#feed({ type: 'timer' }, ''));
+    this.#cancel = this.#deps.clock.after(ms, () => this.#step({ type: 'timer' }, ''));
   }
 
   #open(): void {
     this.#openedAt = this.#deps.clock.now();
-    this.#deps.opened(this.#reason);
-    this.#givenUp.abort();
+    this.#deps.onOpened(this.#reason);
+    this.#breakerOpen.abort();
   }
 
   #close(): void {
-    this.#givenUp = new AbortController();
+    this.#breakerOpen = new AbortController();
     const now = this.#deps.clock.now();
-    this.#deps.closed(now - this.#probeBegan, now - this.#openedAt);
+    this.#deps.onClosed(now - this.#probeBegan, now - this.#openedAt);
   }
 
   async #probeForBreaker(): Promise<void> {
-    const mine = ++this.#probes;
+    const probeId = ++this.#probes;
     this.#probeBegan = this.#deps.clock.now();
     const ok = await this.#probe();
     // Only the newest probe counts.
-    if (mine === this.#probes) this.#feed({ type: 'probed', ok }, 'a probe failed');
+    if (probeId === this.#probes) this.#step({ type: 'probed', ok }, 'a probe failed');
   }
 
   /**
@@ -140,15 +140,15 @@ export class NetworkWatch {
     const { network, clock, log } = this.#deps;
     this.#lastOk = undefined;
     let cancel: Cancel = () => {};
-    const late = new Promise<never>((_resolve, reject) => {
-      cancel = clock.after(this.#pace.probeMs, () =>
-        reject(new BzzzError('TIMEOUT', `no probe within ${this.#pace.probeMs} ms`)),
+    const timeout = new Promise<never>((_resolve, reject) => {
+      cancel = clock.after(this.#options.probeMs, () =>
+        reject(new BzzzError('TIMEOUT', `no probe within ${this.#options.probeMs} ms`)),
       );
     });
     const probing = network.probe();
     probing.catch(() => {});
     try {
-      const { status } = await Promise.race([probing, late]);
+      const { status } = await Promise.race([probing, timeout]);
       return status === 'healthy' || this.#lastOk === true;
     } catch (err) {
       log.debug({ err }, 'the network was probed in vain');

@@ -19,12 +19,12 @@ import type { TagSupport } from '../../base/tags.ts';
 import { Replicator } from '../anti-entropy/replicate.ts';
 import { Republisher } from '../anti-entropy/republish.ts';
 import { Counters } from '../counters.ts';
-import { type Need, needOf, outcomeOf } from '../quorum.ts';
+import { outcomeOf, type QuorumSizes, quorumSizes } from '../quorum.ts';
 import type { PutOutcome } from '../store.ts';
 import { BlockClient, type BlockClientOptions } from './client.ts';
 import { BlockCounters } from './counters.ts';
 import { ContentFetcher } from './fetcher.ts';
-import type { GivenUp } from './give-up.ts';
+import type { UnpinResult } from './give-up.ts';
 import { holderOrder } from './holder-order.ts';
 import { Holders } from './holders.ts';
 import { heldFor } from './keep-statement.ts';
@@ -34,7 +34,7 @@ import { OwnContents, type OwnContentsDeps } from './own-contents.ts';
 import { Retention, type RetentionDeps } from './retention.ts';
 import { BlockServer, type ServerDeps, type ServerOptions } from './server.ts';
 import { StatementStore } from './statement-store.ts';
-import { type BlockRoom, BlockStore, type BlockStoreOptions } from './store.ts';
+import { BlockStore, type BlockStoreOptions, type BlockUsage } from './store.ts';
 import type { BlockNet, BlockRequest, BlockStream } from './wire.ts';
 
 /** All times are in ms. */
@@ -43,8 +43,8 @@ export interface BlocksOptions {
   readonly replication?: number;
   /** Disk quotas. */
   readonly store?: BlockStoreOptions;
-  readonly ask?: Partial<BlockClientOptions>;
-  readonly serve?: Partial<ServerOptions>;
+  readonly client?: Partial<BlockClientOptions>;
+  readonly server?: Partial<ServerOptions>;
   /** How long to wait for slow holders after a quorum has the content. @default 1000 */
   readonly graceMs?: number;
   /** Interval between passes over all pinned content. @default 3600000 */
@@ -105,11 +105,16 @@ export interface BlocksStatus {
   readonly damaged: number;
 }
 
-const ASK: BlockClientOptions = { requestMs: 30_000, parallel: 4, holds: 2, waiting: 256 };
-const SERVE: ServerOptions = { perPeer: 8, total: 64, serveMs: 60_000 };
+const CLIENT_OPTIONS: BlockClientOptions = {
+  requestMs: 30_000,
+  parallel: 4,
+  holds: 2,
+  waiting: 256,
+};
+const SERVER_OPTIONS: ServerOptions = { perPeer: 8, total: 64, serveMs: 60_000 };
 /** Number of pins checked between two pauses. */
-const CONTENTS_PER_SLICE = 16;
-const SLICE_PAUSE_MS = 100;
+const PINS_PER_BATCH = 16;
+const BATCH_PAUSE_MS = 100;
 
 /** Call `start` first, then `accept` for every inbound stream of the block protocol. */
 export class Blocks implements Service {
@@ -159,7 +164,7 @@ export class Blocks implements Service {
       drop: (root) => this.drop(root),
     });
     this.#client = new BlockClient(
-      { ...ASK, ...options.ask },
+      { ...CLIENT_OPTIONS, ...options.client },
       {
         net: deps.net,
         clock,
@@ -174,7 +179,7 @@ export class Blocks implements Service {
       client: this.#client,
     });
     this.#server = new BlockServer(
-      { ...SERVE, ...options.serve },
+      { ...SERVER_OPTIONS, ...options.server },
       {
         clock,
         log,
@@ -182,11 +187,12 @@ export class Blocks implements Service {
         load: (cid) => this.#store.get(cid),
         loadFor: deps.loadFor,
         hold: (peer, request, progress, signal) => this.#hold(peer, request, progress, signal),
-        onStatement: (peer, word) => this.#retention.onStatement(peer, word, this.#stop.signal),
+        onStatement: (peer, statement) =>
+          this.#retention.onStatement(peer, statement, this.#stop.signal),
       },
     );
     this.#fetcher = new ContentFetcher(
-      { homeSize: options.replication ?? LIMITS.replication },
+      { replication: options.replication ?? LIMITS.replication },
       {
         ...deps,
         counters,
@@ -207,16 +213,16 @@ export class Blocks implements Service {
         random,
         log,
         counters: this.#background,
-        ensure: (key, signal) => this.#ensured(textOf(key), signal),
+        ensure: (key, signal) => this.#maintain(textOf(key), signal),
       },
     );
     this.#republisher = new Republisher(
       {
         intervalMs: options.republishMs ?? 3_600_000,
         soonMs: options.republishSoonMs ?? 5_000,
-        pauseMs: SLICE_PAUSE_MS,
+        pauseMs: BATCH_PAUSE_MS,
       },
-      { clock, random, log, slice: (from, signal) => this.#pass(from, signal) },
+      { clock, random, log, runBatch: (from, signal) => this.#runBatch(from, signal) },
     );
   }
 
@@ -229,7 +235,7 @@ export class Blocks implements Service {
     await this.#store.open();
     await this.#statements.open();
     await this.#localRemovals.open();
-    await this.own.claimOlder();
+    await this.own.signLegacyStatements();
     this.#server.start();
     this.#replicator.start();
     this.#republisher.start();
@@ -250,7 +256,7 @@ export class Blocks implements Service {
 
   /** Call when members have joined, left or become unreachable. Schedules a pass over all pins. */
   membersChanged(): void {
-    this.#republisher.grown();
+    this.#republisher.passSoon();
   }
 
   status(): BlocksStatus {
@@ -279,13 +285,13 @@ export class Blocks implements Service {
     const chunks: string[] = [];
     let size = 0;
     try {
-      for await (const piece of splitIntoBlocks(source)) {
-        size += piece.length;
+      for await (const block of splitIntoBlocks(source)) {
+        size += block.length;
         if (size > LIMITS.chunkedBytes) throw contentTooLarge();
-        const cid = contentPin(piece);
-        this.#store.claim(cid, piece.length);
+        const cid = contentPin(block);
+        this.#store.reserve(cid, block.length);
         chunks.push(cid);
-        await this.#store.put(cid, piece);
+        await this.#store.put(cid, block);
       }
       const list = encodeBlockList({ size, chunks });
       const root = rootOf(list);
@@ -307,7 +313,7 @@ export class Blocks implements Service {
    * @throws NOT_FOUND if the content is not pinned here and `list` is missing; BAD_MESSAGE.
    */
   async ensure(root: string, list?: Uint8Array): Promise<PutOutcome> {
-    const outcome = await this.#place(
+    const outcome = await this.#replicate(
       root,
       requireList(root, this.#store.pinned(root)?.list ?? list),
       'put',
@@ -345,7 +351,7 @@ export class Blocks implements Service {
         yield* transfer.fetch(missing, until);
       }
     } catch (thrown) {
-      throw this.#retention.isGone(root) ? givenUp(root, thrown) : thrown;
+      throw this.#retention.isGone(root) ? unpinnedError(root, thrown) : thrown;
     } finally {
       await transfer.end();
     }
@@ -357,20 +363,20 @@ export class Blocks implements Service {
   }
 
   /** How full the block store is. */
-  get room(): BlockRoom {
-    return this.#store.room;
+  get usage(): BlockUsage {
+    return this.#store.usage;
   }
 
   /** Unpins content across the cluster; see `OwnContents.unpin`. */
-  giveUp(root: string): Promise<GivenUp> {
-    return this.own.giveUp(root, this.#stop.signal);
+  unpin(root: string): Promise<UnpinResult> {
+    return this.own.unpin(root, this.#stop.signal);
   }
 
   /** Deletes content from this node, including all blocks that no other pin uses. */
   async drop(root: string): Promise<void> {
     await this.#deps.providers.withdraw(root);
     await this.#store.unpin(root);
-    await this.#statements.dropKeeping(root);
+    await this.#statements.dropKeepStatements(root);
     this.own.forget(root);
   }
 
@@ -393,7 +399,7 @@ export class Blocks implements Service {
       await this.#fetcher.hold(peer, list, owner, progress, signal);
       await this.#localRemovals.delete(root);
     } finally {
-      if (this.#store.pinned(root) === undefined) await this.#statements.dropKeeping(root);
+      if (this.#store.pinned(root) === undefined) await this.#statements.dropKeepStatements(root);
     }
     return undefined;
   }
@@ -406,16 +412,16 @@ export class Blocks implements Service {
     this.#replicator.add(root, utf8Bytes(root));
   }
 
-  async #place(
+  async #replicate(
     root: string,
     list: Uint8Array,
     during: 'put' | 'pass',
     signal: AbortSignal,
   ): Promise<PutOutcome> {
     const { self, members } = this.#deps;
-    const needWithout = (gone: readonly PeerId[]): Need =>
-      needOf(this.#options.replication ?? LIMITS.replication, members().length - gone.length);
-    const need = needWithout([]);
+    const sizesWithout = (gone: readonly PeerId[]): QuorumSizes =>
+      quorumSizes(this.#options.replication ?? LIMITS.replication, members().length - gone.length);
+    const sizes = sizesWithout([]);
     const pin = this.#store.pinned(root);
     if (pin !== undefined)
       await this.#fetcher.pull(pin, undefined, this.#stop.signal).catch(ignored);
@@ -424,8 +430,8 @@ export class Blocks implements Service {
     const { held, gone } = await this.#holders.find({
       list,
       peers: holderOrder(root, members()).filter((peer) => peer !== self),
-      wanted: need.copies - own.length,
-      enough: need.quorum - own.length,
+      wanted: sizes.replicas - own.length,
+      quorum: sizes.quorum - own.length,
       signal,
       check: during === 'pass' ? 'ends' : own.length > 0 ? 'all' : 'samples',
       own: (cid) => this.#store.get(cid),
@@ -435,14 +441,14 @@ export class Blocks implements Service {
     const holders = [...own, ...held];
     this.own.setHolders(root, holders);
     // Members that deleted orphaned content do not count as missing holders.
-    const isLeft = pin !== undefined && this.#retention.orphanedBy(pin) !== undefined;
-    return outcomeOf(isLeft ? needWithout(gone) : need, self, holders);
+    const isOrphaned = pin !== undefined && this.#retention.orphanedBy(pin) !== undefined;
+    return outcomeOf(isOrphaned ? sizesWithout(gone) : sizes, self, holders);
   }
 
-  async #ensured(root: string, signal: AbortSignal): Promise<boolean> {
+  async #maintain(root: string, signal: AbortSignal): Promise<boolean> {
     const pin = this.#store.pinned(root);
     if (pin === undefined) return true;
-    const { pending } = await this.#place(root, pin.list, 'pass', signal);
+    const { pending } = await this.#replicate(root, pin.list, 'pass', signal);
     return pending === 0 || this.#store.pinned(root) === undefined;
   }
 
@@ -457,25 +463,25 @@ export class Blocks implements Service {
   }
 
   /** Checks the next batch of pins, in the order of their roots, starting after `from`. */
-  async #pass(from: string, signal: AbortSignal): Promise<string | undefined> {
+  async #runBatch(from: string, signal: AbortSignal): Promise<string | undefined> {
     const roots = this.#store.pins().map(({ root }) => root);
-    const slice = roots
+    const batch = roots
       .filter((root) => root > from)
       .sort()
-      .slice(0, CONTENTS_PER_SLICE);
-    for (const root of slice) {
+      .slice(0, PINS_PER_BATCH);
+    for (const root of batch) {
       if (signal.aborted) return undefined;
-      if (!(await this.#ensured(root, signal))) this.#retry(root);
-      await this.#giveUp(root);
+      if (!(await this.#maintain(root, signal))) this.#retry(root);
+      await this.#dropIfStalled(root);
     }
-    return slice.length < CONTENTS_PER_SLICE ? undefined : slice.at(-1);
+    return batch.length < PINS_PER_BATCH ? undefined : batch.at(-1);
   }
 
   /**
    * Drops incomplete content that this node holds only for others if no block has arrived since the
    * previous pass.
    */
-  async #giveUp(root: string): Promise<void> {
+  async #dropIfStalled(root: string): Promise<void> {
     const pin = this.#store.pinned(root);
     const missing = pin === undefined ? 0 : this.#store.missing(pin).length;
     const stalled = missing > 0 && this.#stalled.get(root) === missing;
@@ -499,7 +505,7 @@ function createStopController(): AbortController {
   return controller;
 }
 
-const givenUp = (root: string, cause: unknown): BzzzError =>
+const unpinnedError = (root: string, cause: unknown): BzzzError =>
   new BzzzError('NOT_FOUND', `the content ${root} was given up`, {
     why: 'the host that stored it ran `bzzz rm`',
     hint: 'store it again',

@@ -10,7 +10,7 @@ import { contentPin } from '../../base/codec.ts';
 import { deadline } from '../../base/deadline.ts';
 import { BzzzError, isBadMessage } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
-import { RequestSlots } from '../kad/request-slots.ts';
+import { RequestLimiter } from '../kad/request-slots.ts';
 import type { BlockCounters } from './counters.ts';
 import { rootOf } from './list.ts';
 import {
@@ -57,7 +57,7 @@ export type FetchResult =
   | 'mixed';
 
 /** The response to a request to hold content. `gone` means that the content has been unpinned. */
-export type HoldAnswer = 'held' | 'refused' | 'gone';
+export type HoldResponse = 'held' | 'refused' | 'gone';
 
 export interface BlockClientOptions {
   /** Timeout of one request for blocks, in ms. */
@@ -83,14 +83,18 @@ export interface BlockClientDeps {
   onStatements(root: string, statements: readonly Uint8Array[]): Promise<void>;
 }
 
-const misfit = (peer: PeerId, asked: BlockRequest['t'], { t }: BlockResponse): BzzzError =>
-  new BzzzError('BAD_MESSAGE', `${peer} answered "${t}" to "${asked}", which does not fit`);
+const unexpectedResponse = (
+  peer: PeerId,
+  requested: BlockRequest['t'],
+  { t }: BlockResponse,
+): BzzzError =>
+  new BzzzError('BAD_MESSAGE', `${peer} answered "${t}" to "${requested}", which does not fit`);
 
 export class BlockClient {
   readonly #options: BlockClientOptions;
   readonly #deps: BlockClientDeps;
-  readonly #lines = new Map<PeerId, RequestSlots>();
-  readonly #holds = new Map<PeerId, RequestSlots>();
+  readonly #fetchLimiters = new Map<PeerId, RequestLimiter>();
+  readonly #holdLimiters = new Map<PeerId, RequestLimiter>();
 
   constructor(options: BlockClientOptions, deps: BlockClientDeps) {
     this.#options = options;
@@ -104,22 +108,22 @@ export class BlockClient {
    */
   async fetchBlocks(
     peer: PeerId,
-    pieces: readonly PartialBlock[],
-    take: (piece: PartialBlock) => Promise<void>,
+    blocks: readonly PartialBlock[],
+    onBlock: (block: PartialBlock) => Promise<void>,
     outer: AbortSignal,
   ): Promise<FetchResult> {
     const { clock, counters } = this.#deps;
     const limit = deadline(clock, this.#options.requestMs, outer);
     try {
-      return await this.#line(this.#lines, peer, this.#options.parallel).run(
+      return await this.#limiter(this.#fetchLimiters, peer, this.#options.parallel).run(
         limit.signal,
         async () => {
-          const blocks = pieces.map(({ cid, filled }) => ({ cid: CID.parse(cid), from: filled }));
-          return this.#talk(peer, { t: 'want', blocks }, limit.signal, async (read) => {
-            for (const [i, piece] of pieces.entries()) {
-              const ending = await this.#fill(peer, i, piece, read);
-              if (ending !== 'done') return ending;
-              await take(piece);
+          const wants = blocks.map(({ cid, filled }) => ({ cid: CID.parse(cid), from: filled }));
+          return this.#exchange(peer, { t: 'want', blocks: wants }, limit.signal, async (read) => {
+            for (const [i, block] of blocks.entries()) {
+              const result = await this.#fill(peer, i, block, read);
+              if (result !== 'done') return result;
+              await onBlock(block);
             }
             return 'done';
           });
@@ -140,7 +144,7 @@ export class BlockClient {
    * Asks a member to hold content, and waits for as long as the member reports progress.
    * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE.
    */
-  async hold(peer: PeerId, list: Uint8Array, signal: AbortSignal): Promise<HoldAnswer> {
+  async hold(peer: PeerId, list: Uint8Array, signal: AbortSignal): Promise<HoldResponse> {
     const root = rootOf(list);
     const statements = this.#deps.statementsFor(peer, root);
     const request = {
@@ -148,16 +152,16 @@ export class BlockClient {
       list,
       ...(statements === undefined ? {} : { words: statements }),
     } as const;
-    const line = this.#line(this.#holds, peer, this.#options.holds);
-    return line.run(signal, () =>
-      this.#talk(peer, request, signal, async (read) => {
+    const limiter = this.#limiter(this.#holdLimiters, peer, this.#options.holds);
+    return limiter.run(signal, () =>
+      this.#exchange(peer, request, signal, async (read) => {
         for (;;) {
-          const answer = await read();
-          if (answer.t === 'progress') continue;
-          if (answer.t === 'gone') await this.#deps.onStatements(root, answer.words);
-          if (answer.t === 'held' || answer.t === 'gone') return answer.t;
-          if (answer.t === 'refused' || answer.t === 'busy') return 'refused';
-          throw misfit(peer, 'hold', answer);
+          const response = await read();
+          if (response.t === 'progress') continue;
+          if (response.t === 'gone') await this.#deps.onStatements(root, response.words);
+          if (response.t === 'held' || response.t === 'gone') return response.t;
+          if (response.t === 'refused' || response.t === 'busy') return 'refused';
+          throw unexpectedResponse(peer, 'hold', response);
         }
       }),
     );
@@ -169,14 +173,14 @@ export class BlockClient {
    * @throws PEER_UNREACHABLE, TIMEOUT, BUSY, BAD_MESSAGE.
    */
   async sendStatement(peer: PeerId, statement: Uint8Array, signal: AbortSignal): Promise<boolean> {
-    const line = this.#line(this.#holds, peer, this.#options.holds);
-    return line.run(signal, () =>
-      this.#talk(peer, { t: 'wish', word: statement }, signal, async (read) => {
-        const answer = await read();
-        if (answer.t === 'held') return true;
-        if (answer.t === 'gone') return false;
-        if (answer.t === 'busy') throw new BzzzError('BUSY', `${peer} has too much to do`);
-        throw misfit(peer, 'wish', answer);
+    const limiter = this.#limiter(this.#holdLimiters, peer, this.#options.holds);
+    return limiter.run(signal, () =>
+      this.#exchange(peer, { t: 'wish', word: statement }, signal, async (read) => {
+        const response = await read();
+        if (response.t === 'held') return true;
+        if (response.t === 'gone') return false;
+        if (response.t === 'busy') throw new BzzzError('BUSY', `${peer} has too much to do`);
+        throw unexpectedResponse(peer, 'wish', response);
       }),
     );
   }
@@ -192,18 +196,18 @@ export class BlockClient {
     nonce: Uint8Array,
     signal: AbortSignal,
   ): Promise<Uint8Array | undefined> {
-    const line = this.#line(this.#holds, peer, this.#options.holds);
-    return line.run(signal, () =>
-      this.#talk(peer, { t: 'prove', list, nonce }, signal, async (read) => {
-        const answer = await read();
-        if (answer.t === 'proof') return answer.hash;
-        if (answer.t === 'missing' || answer.t === 'busy') return undefined;
-        throw misfit(peer, 'prove', answer);
+    const limiter = this.#limiter(this.#holdLimiters, peer, this.#options.holds);
+    return limiter.run(signal, () =>
+      this.#exchange(peer, { t: 'prove', list, nonce }, signal, async (read) => {
+        const response = await read();
+        if (response.t === 'proof') return response.hash;
+        if (response.t === 'missing' || response.t === 'busy') return undefined;
+        throw unexpectedResponse(peer, 'prove', response);
       }),
     );
   }
 
-  async #talk<T>(
+  async #exchange<T>(
     peer: PeerId,
     request: BlockRequest,
     signal: AbortSignal,
@@ -234,42 +238,42 @@ export class BlockClient {
   async #fill(
     peer: PeerId,
     i: number,
-    piece: PartialBlock,
+    block: PartialBlock,
     read: () => Promise<BlockResponse>,
   ): Promise<FetchResult> {
     const { counters } = this.#deps;
-    while (piece.filled < piece.bytes.length) {
-      const answer = await read();
-      if (answer.t === 'busy') return 'busy';
-      if (answer.t === 'missing' && answer.i === i) {
+    while (block.filled < block.bytes.length) {
+      const response = await read();
+      if (response.t === 'busy') return 'busy';
+      if (response.t === 'missing' && response.i === i) {
         counters.add('missing');
         return 'missing';
       }
       const fits =
-        answer.t === 'data' &&
-        answer.i === i &&
-        answer.from === piece.filled &&
-        answer.bytes.length <= piece.bytes.length - piece.filled;
+        response.t === 'data' &&
+        response.i === i &&
+        response.from === block.filled &&
+        response.bytes.length <= block.bytes.length - block.filled;
       if (!fits) {
         throw new BzzzError('BAD_MESSAGE', `${peer} sent other bytes than those of the piece`);
       }
-      piece.bytes.set(answer.bytes, piece.filled);
-      piece.filled += answer.bytes.length;
-      piece.from.add(peer);
-      counters.add('receivedBytes', answer.bytes.length);
+      block.bytes.set(response.bytes, block.filled);
+      block.filled += response.bytes.length;
+      block.from.add(peer);
+      counters.add('receivedBytes', response.bytes.length);
     }
-    if (contentPin(piece.bytes) === piece.cid) return 'done';
+    if (contentPin(block.bytes) === block.cid) return 'done';
     counters.add('wrong');
-    const alone = piece.from.size === 1;
-    piece.filled = 0;
-    piece.from.clear();
+    const alone = block.from.size === 1;
+    block.filled = 0;
+    block.from.clear();
     return alone ? 'wrong' : 'mixed';
   }
 
-  #line(lines: Map<PeerId, RequestSlots>, peer: PeerId, parallel: number): RequestSlots {
+  #limiter(limiters: Map<PeerId, RequestLimiter>, peer: PeerId, parallel: number): RequestLimiter {
     const busy = (): void => this.#deps.counters.add('busy');
-    const line = lines.get(peer) ?? new RequestSlots(parallel, this.#options.waiting, busy);
-    lines.set(peer, line);
-    return line;
+    const limiter = limiters.get(peer) ?? new RequestLimiter(parallel, this.#options.waiting, busy);
+    limiters.set(peer, limiter);
+    return limiter;
   }
 }

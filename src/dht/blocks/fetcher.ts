@@ -6,7 +6,7 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import type { Clock, Random } from '../../base/ports.ts';
-import { RequestSlots } from '../kad/request-slots.ts';
+import { RequestLimiter } from '../kad/request-slots.ts';
 import type { BlockClient } from './client.ts';
 import type { BlockCounters } from './counters.ts';
 import { holderOrder } from './holder-order.ts';
@@ -19,7 +19,7 @@ export interface FetcherOptions {
    * The replication factor. This many expected holders are tried before looking up provider
    * records.
    */
-  readonly homeSize: number;
+  readonly replication: number;
 }
 
 export interface FetcherDeps {
@@ -48,14 +48,14 @@ const PROGRESS_MS = 1_000;
 export class ContentFetcher {
   readonly #options: FetcherOptions;
   readonly #deps: FetcherDeps;
-  readonly #slots: RequestSlots;
+  readonly #slots: RequestLimiter;
   /** Running transfers by root CID. */
   readonly #running = new Map<string, Promise<void>>();
 
   constructor(options: FetcherOptions, deps: FetcherDeps) {
     this.#options = options;
     this.#deps = deps;
-    this.#slots = new RequestSlots(PARALLEL_CONTENTS, WAITING_CONTENTS, () =>
+    this.#slots = new RequestLimiter(PARALLEL_CONTENTS, WAITING_CONTENTS, () =>
       deps.counters.add('busy'),
     );
   }
@@ -84,7 +84,7 @@ export class ContentFetcher {
     if (store.complete(pin.root)) return;
     const missing = (): number => store.missing(pin).length;
     const before = missing();
-    const still = this.#beat(async () => progress(pin.chunks.length - missing()));
+    const stopReporting = this.#reportProgress(async () => progress(pin.chunks.length - missing()));
     try {
       await this.#slots.run(signal, () => this.pull(pin, peer, signal));
       onComplete(pin.root);
@@ -95,7 +95,7 @@ export class ContentFetcher {
       else onIncomplete(pin.root);
       throw thrown;
     } finally {
-      still();
+      stopReporting();
     }
   }
 
@@ -140,23 +140,23 @@ export class ContentFetcher {
     first: PeerId | undefined,
   ): AsyncGenerator<PeerId> {
     const { self, members, providers } = this.#deps;
-    const { homeSize } = this.#options;
+    const { replication } = this.#options;
     if (first !== undefined) yield first;
     const order = holderOrder(root, members()).filter((peer) => peer !== self);
-    yield* order.slice(0, homeSize);
+    yield* order.slice(0, replication);
     for await (const peer of providers.find(root, signal)) if (peer !== self) yield peer;
-    yield* order.slice(homeSize, MAX_PEERS_ASKED);
+    yield* order.slice(replication, MAX_PEERS_ASKED);
   }
 
   /** Calls `report` every `PROGRESS_MS` until the returned function is called. */
-  #beat(tell: () => Promise<void>): () => void {
+  #reportProgress(report: () => Promise<void>): () => void {
     let over = false;
     let cancel = (): void => {};
     const next = (): void => {
       if (over) return;
       cancel = this.#deps.clock.after(PROGRESS_MS, () => {
         // A failure means that the peer closed the stream, which ends the request.
-        tell().then(next, () => {});
+        report().then(next, () => {});
       });
     };
     next();

@@ -10,7 +10,7 @@ import { type BlockClient, partialBlock } from './client.ts';
 import { chunkSize, decodeBlockList } from './list.ts';
 
 /** The members, grouped by what they did with the unpinned content. */
-export interface GivenUp {
+export interface UnpinResult {
   /** Members that deleted it, possibly including this node. */
   readonly gone: readonly PeerId[];
   /** Members that keep it because another member stored it as well. */
@@ -50,13 +50,13 @@ export async function notifyMembers(
   { members, holders }: { readonly members: readonly PeerId[]; readonly holders: Set<PeerId> },
   deps: NotifyDeps,
   signal: AbortSignal,
-): Promise<GivenUp> {
+): Promise<UnpinResult> {
   const out = { gone: [], kept: [], old: [], away: [], held: [] } as {
-    [K in keyof GivenUp]: PeerId[];
+    [K in keyof UnpinResult]: PeerId[];
   };
-  const ask = async (peer: PeerId): Promise<keyof GivenUp | undefined> => {
+  const ask = async (peer: PeerId): Promise<keyof UnpinResult | undefined> => {
     const limit = deadline(deps.clock, NOTIFY_MS, signal);
-    const presumed = (what: keyof GivenUp) => (holders.has(peer) ? what : undefined);
+    const presumed = (what: keyof UnpinResult) => (holders.has(peer) ? what : undefined);
     try {
       if (request.statement === undefined || !deps.supportsRemoval(peer)) {
         if (request.list === undefined) return presumed('old');
@@ -74,8 +74,10 @@ export async function notifyMembers(
       limit.end();
     }
   };
-  const answers = await Promise.all(members.map(async (peer) => [peer, await ask(peer)] as const));
-  for (const [peer, what] of answers) if (what !== undefined) out[what].push(peer);
+  const responses = await Promise.all(
+    members.map(async (peer) => [peer, await ask(peer)] as const),
+  );
+  for (const [peer, what] of responses) if (what !== undefined) out[what].push(peer);
   return out;
 }
 
@@ -91,12 +93,12 @@ async function holds(
 ): Promise<boolean | undefined> {
   const list = decodeBlockList(bytes);
   const last = list.chunks.length - 1;
-  const piece = partialBlock(list.chunks[last] ?? '', chunkSize(list, last));
-  const known = await own(piece.cid);
+  const block = partialBlock(list.chunks[last] ?? '', chunkSize(list, last));
+  const known = await own(block.cid);
   if (known !== undefined) {
-    piece.filled = known.length - 1;
-    piece.bytes.set(known.subarray(0, piece.filled));
+    block.filled = known.length - 1;
+    block.bytes.set(known.subarray(0, block.filled));
   }
-  const ending = await client.fetchBlocks(peer, [piece], async () => {}, signal);
-  return ending === 'silent' ? undefined : ending === 'done' || ending === 'busy';
+  const result = await client.fetchBlocks(peer, [block], async () => {}, signal);
+  return result === 'silent' ? undefined : result === 'done' || result === 'busy';
 }

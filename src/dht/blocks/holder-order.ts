@@ -16,9 +16,9 @@ import type { PeerId } from '../../base/brands.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { type Ranking, rankPeers } from '../../base/rendezvous.ts';
 
-const HOME: Ranking = { tag: 'bzzz/blocks/home/1', first: 'smallest' };
+const HOLDER_RANKING: Ranking = { tag: 'bzzz/blocks/home/1', first: 'smallest' };
 
 /** Sorts the members by their priority as holders of the content. Pure. */
 export function holderOrder(root: string, members: readonly PeerId[]): readonly PeerId[] {
-  return rankPeers(HOME, utf8Bytes(root), members);
+  return rankPeers(HOLDER_RANKING, utf8Bytes(root), members);
 }

@@ -6,8 +6,8 @@
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import type { Clock, Random } from '../../base/ports.ts';
-import { askPeers } from '../kad/ask-peers.ts';
-import { type BlockClient, type HoldAnswer, type PartialBlock, partialBlock } from './client.ts';
+import { fanOut } from '../kad/ask-peers.ts';
+import { type BlockClient, type HoldResponse, type PartialBlock, partialBlock } from './client.ts';
 import type { BlockCounters } from './counters.ts';
 import { chunkSize, decodeBlockList } from './list.ts';
 import { NONCE_BYTES, storageProof } from './storage-proof.ts';
@@ -24,14 +24,14 @@ export interface HoldersDeps {
   readonly counters: BlockCounters;
 }
 
-export interface HoldersWanted {
+export interface HolderSearch {
   /** The content's encoded block list. */
   readonly list: Uint8Array;
   /** The candidates in order of preference. Those that refuse or fail are skipped. */
   readonly peers: readonly PeerId[];
   /** The target number of holders and the number needed for a quorum, both excluding this node. */
   readonly wanted: number;
-  readonly enough: number;
+  readonly quorum: number;
   readonly signal: AbortSignal;
   /**
    * How to verify a holder.
@@ -70,70 +70,70 @@ export class Holders {
     this.#deps = deps;
   }
 
-  async find(aim: HoldersWanted): Promise<HoldersFound> {
-    const { list, peers, wanted, enough, signal } = aim;
+  async find(search: HolderSearch): Promise<HoldersFound> {
+    const { list, peers, wanted, quorum, signal } = search;
     if (wanted <= 0) return { held: [], gone: [] };
     const { size } = decodeBlockList(list);
-    const look = await this.#lookFor(aim);
-    const answers = await askPeers<HoldAnswer>({
+    const verify = await this.#createCheck(search);
+    const responses = await fanOut<HoldResponse>({
       peers,
       width: wanted,
       timeoutMs: FETCH_START_MS + size / MIN_FETCH_BYTES_PER_MS,
       graceMs: this.#options.graceMs,
       clock: this.#deps.clock,
       signal,
-      rest: 'finish',
-      ask: (peer, until) => this.#ask(peer, aim, look, until),
-      counts: (answer) => answer === 'held',
-      judge(soFar) {
-        const count = [...soFar.values()].filter((answer) => answer === 'held').length;
+      stragglers: 'finish',
+      request: (peer, until) => this.#ask(peer, search, verify, until),
+      counts: (response) => response === 'held',
+      decide(soFar) {
+        const count = [...soFar.values()].filter((response) => response === 'held').length;
         if (count >= wanted) return 'done';
-        return count >= enough ? 'enough' : 'more';
+        return count >= quorum ? 'enough' : 'more';
       },
-      failed: () => this.#deps.counters.add('silent'),
+      onError: () => this.#deps.counters.add('silent'),
     });
-    const who = (said: HoldAnswer): readonly PeerId[] =>
-      [...answers].filter(([, answer]) => answer === said).map(([peer]) => peer);
-    return { held: who('held'), gone: who('gone') };
+    const peersWith = (fields: HoldResponse): readonly PeerId[] =>
+      [...responses].filter(([, response]) => response === fields).map(([peer]) => peer);
+    return { held: peersWith('held'), gone: peersWith('gone') };
   }
 
   async #ask(
     peer: PeerId,
-    { list }: HoldersWanted,
-    look: HolderCheck,
+    { list }: HolderSearch,
+    verify: HolderCheck,
     signal: AbortSignal,
-  ): Promise<HoldAnswer> {
-    const answer = await this.#deps.client.hold(peer, list, signal);
-    if (answer !== 'held' || (await look(peer, signal))) return answer;
+  ): Promise<HoldResponse> {
+    const response = await this.#deps.client.hold(peer, list, signal);
+    if (response !== 'held' || (await verify(peer, signal))) return response;
     this.#deps.counters.add('falseHold');
     return 'refused';
   }
 
-  async #lookFor({ list, check, own }: HoldersWanted): Promise<HolderCheck> {
+  async #createCheck({ list, check, own }: HolderSearch): Promise<HolderCheck> {
     const { client, random } = this.#deps;
     if (check === 'all') {
       const nonce = random.bytes(NONCE_BYTES);
       const expected = await storageProof(nonce, decodeBlockList(list).chunks, own);
       if (expected !== undefined) {
         return async (peer, signal) => {
-          const shown = await client.prove(peer, list, nonce, signal);
-          return shown !== undefined && equalBytes(shown, expected);
+          const proof = await client.prove(peer, list, nonce, signal);
+          return proof !== undefined && equalBytes(proof, expected);
         };
       }
     }
     // Fetch random blocks, which are verified by their CIDs.
     return async (peer, signal) => {
-      let back = 0;
-      const take = async (): Promise<void> => void back++;
+      let received = 0;
+      const onBlock = async (): Promise<void> => void received++;
       const samples = await this.#samples(list, check === 'ends' ? own : undefined);
-      await client.fetchBlocks(peer, samples, take, signal);
-      return back === samples.length;
+      await client.fetchBlocks(peer, samples, onBlock, signal);
+      return received === samples.length;
     };
   }
 
   async #samples(
     list: Uint8Array,
-    known: HoldersWanted['own'] | undefined,
+    known: HolderSearch['own'] | undefined,
   ): Promise<readonly PartialBlock[]> {
     const blocks = decodeBlockList(list);
     const { chunks } = blocks;

@@ -49,13 +49,13 @@ const schema = z.strictObject({
 const domain = (clusterId: ClusterId): string => `bzzz/${clusterId}/content/1`;
 
 /** Signs a statement of this node. */
-export function sealStatement(
+export function signStatement(
   clusterId: ClusterId,
   signer: Signer,
-  said: Pick<KeepStatement, 'root' | 'keep' | 'at'>,
+  fields: Pick<KeepStatement, 'root' | 'keep' | 'at'>,
 ): KeepStatement {
-  const payload = encode({ v: 1, ...said, root: CID.parse(said.root) });
-  return { ...said, by: signer.peerId, bytes: signer.seal(domain(clusterId), payload) };
+  const payload = encode({ v: 1, ...fields, root: CID.parse(fields.root) });
+  return { ...fields, by: signer.peerId, bytes: signer.seal(domain(clusterId), payload) };
 }
 
 /** @throws BAD_MESSAGE. */
@@ -78,5 +78,5 @@ export function heldFor(statements: readonly KeepStatement[], owner?: PeerId): r
 }
 
 /** Whether there is at least one statement and all statements unpin the content. */
-export const isGivenUp = (statements: readonly KeepStatement[]): boolean =>
+export const isUnpinned = (statements: readonly KeepStatement[]): boolean =>
   statements.length > 0 && statements.every(({ keep }) => !keep);

@@ -25,7 +25,7 @@ export interface BlockList {
 
 const SHA2_256 = 0x12;
 const HASH_BYTES = 32;
-const FORM = 'bzzz/blocks';
+const LIST_TYPE = 'bzzz/blocks';
 /** First byte of a CBOR map with four entries (RFC 8949, section 3.1). */
 const MAP_OF_FOUR = 0xa4;
 
@@ -43,7 +43,7 @@ const schemaUpTo = (maxBytes: number) =>
   z
     .strictObject({
       v: z.literal(1),
-      list: z.literal(FORM),
+      list: z.literal(LIST_TYPE),
       size: z.int().min(1).max(maxBytes),
       chunks: z
         .array(blockLink)
@@ -64,7 +64,7 @@ export function encodeBlockList({ size, chunks }: BlockList): Uint8Array {
   if (chunks.length === 0) {
     throw new BzzzError('BAD_REQUEST', 'the content is empty', { hint: 'give a file that is not' });
   }
-  return encode({ v: 1, list: FORM, size, chunks: chunks.map((cid) => CID.parse(cid)) });
+  return encode({ v: 1, list: LIST_TYPE, size, chunks: chunks.map((cid) => CID.parse(cid)) });
 }
 
 /** @throws BAD_MESSAGE. */

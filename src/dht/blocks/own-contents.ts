@@ -8,7 +8,7 @@ import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { BlockClient } from './client.ts';
-import { type GivenUp, notifyMembers } from './give-up.ts';
+import { notifyMembers, type UnpinResult } from './give-up.ts';
 import { holderOrder } from './holder-order.ts';
 import type { Retention } from './retention.ts';
 import type { StatementStore } from './statement-store.ts';
@@ -62,7 +62,7 @@ export class OwnContents {
    * Signs the missing keep statements for content stored by the first release.
    * @throws DISK_FAILED.
    */
-  async claimOlder(): Promise<void> {
+  async signLegacyStatements(): Promise<void> {
     const { self, store, statements, wasStoredHere } = this.#deps;
     for (const { root, owner } of store.pins()) {
       const known = statements.about(root);
@@ -121,28 +121,28 @@ export class OwnContents {
    * @throws REFUSED_BY_POLICY if other members stored it; NOT_FOUND if this node neither stored it
    * nor has it; DISK_FAILED.
    */
-  async giveUp(root: string, signal: AbortSignal): Promise<GivenUp> {
+  async unpin(root: string, signal: AbortSignal): Promise<UnpinResult> {
     const { self, members, store, statements, retention } = this.#deps;
     const statement = this.#isOwn(root) ? (await statements.add(root, false)).bytes : undefined;
     const pin = store.pinned(root);
-    const isLeft = pin !== undefined && retention.orphanedBy(pin) !== undefined;
+    const isOrphaned = pin !== undefined && retention.orphanedBy(pin) !== undefined;
     const others = members().filter((peer) => peer !== self);
-    const home = holderOrder(root, others).slice(0, this.#replication);
-    const holders = new Set([...home, ...(this.#holders.get(root) ?? [])]);
+    const expected = holderOrder(root, others).slice(0, this.#replication);
+    const holders = new Set([...expected, ...(this.#holders.get(root) ?? [])]);
     const request = { statement, list: pin?.list };
     const own = (cid: string): Promise<Uint8Array | undefined> => store.get(cid);
-    const answers = await notifyMembers(
+    const responses = await notifyMembers(
       request,
       { members: others, holders },
       { ...this.#deps, own },
       signal,
     );
-    const isHere = await (isLeft
+    const isHere = await (isOrphaned
       ? retention.dropOrphaned(root)
       : retention.dropIfUnwanted(root, signal, self));
     const mine = isHere ? 'kept' : 'gone';
-    const all = { ...answers, [mine]: [self, ...answers[mine]] };
-    if (!isLeft || isHere) return all;
+    const all = { ...responses, [mine]: [self, ...responses[mine]] };
+    if (!isOrphaned || isHere) return all;
     return { ...all, kept: [], old: [], away: [], held: [...all.kept, ...all.old, ...all.away] };
   }
 

@@ -18,7 +18,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { MemberStatus } from '../../roster/types.ts';
 import type { BlockClient } from './client.ts';
-import { heldFor, isGivenUp, type KeepStatement, openStatement } from './keep-statement.ts';
+import { heldFor, isUnpinned, type KeepStatement, openStatement } from './keep-statement.ts';
 import type { LocalRemovals } from './local-removals.ts';
 import type { StatementStore, StatementStoreDeps } from './statement-store.ts';
 import type { BlockStore, Pin } from './store.ts';
@@ -114,7 +114,7 @@ export class Retention {
       const isWanted = statements.about(root).some(({ by, keep }) => keep && by === self);
       // This node signed that statement before it lost its disk. Supersede it with the current one.
       if (statement.by === self && isWanted) await statements.add(root, true, statement.at);
-      else if (this.#counts(statement, size)) await statements.addForeign(statement);
+      else if (this.#accepts(statement, size)) await statements.addForeign(statement);
     }
   }
 
@@ -128,14 +128,14 @@ export class Retention {
     const isHere = await this.dropIfUnwanted(root, signal, from);
     // Discard keep statements about content that this node does not have, since anyone could invent
     // them.
-    if (!isHere) await this.#deps.statements.dropKeeping(root);
+    if (!isHere) await this.#deps.statements.dropKeepStatements(root);
     return isHere;
   }
 
   /** Whether every member that stored the content has unpinned it. */
   isGone(root: string): boolean {
     return (
-      this.#deps.store.pinned(root) === undefined && isGivenUp(this.#deps.statements.about(root))
+      this.#deps.store.pinned(root) === undefined && isUnpinned(this.#deps.statements.about(root))
     );
   }
 
@@ -171,9 +171,13 @@ export class Retention {
     const pin = store.pinned(root);
     if (pin === undefined) return false;
     const known = statements.about(root);
-    if (!isGivenUp(known)) return true;
+    if (!isUnpinned(known)) return true;
     const [owner] = heldFor(known, pin.owner);
-    if (owner !== undefined && owner !== without && (await this.#wants(owner, known, signal))) {
+    if (
+      owner !== undefined &&
+      owner !== without &&
+      (await this.#ownerWants(owner, known, signal))
+    ) {
       return true;
     }
     await drop(root);
@@ -184,7 +188,7 @@ export class Retention {
    * Asks the owner whether it still wants the content. An owner without a statement may have been
    * relaying for a member that has since unpinned it.
    */
-  async #wants(
+  async #ownerWants(
     owner: PeerId,
     [statement]: readonly KeepStatement[],
     signal: AbortSignal,
@@ -202,13 +206,13 @@ export class Retention {
    * of statements; otherwise someone could fill the disks by admitting and removing many hosts.
    * Content beyond that quota counts as relayed for an unknown author.
    */
-  #counts({ root, by, keep }: KeepStatement, size: number): boolean {
+  #accepts({ root, by, keep }: KeepStatement, size: number): boolean {
     const { standing, store, statements } = this.#deps;
     const pin = store.pinned(root);
     if (!this.#isMember(by)) {
-      const isOther = (peer: PeerId): boolean => !this.#isMember(peer);
-      if (keep) return standing(by) === 'removed' && store.hasShareForAll(isOther, size);
-      return pin !== undefined && statements.countRemovals(isOther) < LIMITS.removalStatements;
+      const isNonMember = (peer: PeerId): boolean => !this.#isMember(peer);
+      if (keep) return standing(by) === 'removed' && store.hasShareForAll(isNonMember, size);
+      return pin !== undefined && statements.countRemovals(isNonMember) < LIMITS.removalStatements;
     }
     // Content that several members store counts against each of their quotas.
     return !keep || pin === undefined || store.hasShareFor(by, size);

@@ -55,7 +55,7 @@ export interface ServerDeps {
    * Handles a keep statement.
    * @returns whether this node still has the content.
    */
-  onStatement(peer: PeerId, word: Uint8Array): Promise<boolean>;
+  onStatement(peer: PeerId, statement: Uint8Array): Promise<boolean>;
 }
 
 export class BlockServer {
@@ -84,16 +84,16 @@ export class BlockServer {
     const mine = this.#perPeer.get(peer) ?? 0;
     const signal = this.#stop.signal;
     if (signal.aborted) return stream.abort(new BzzzError('DRAINING', 'this node is stopping'));
-    const room = mine < perPeer && this.#total < total;
+    const hasCapacity = mine < perPeer && this.#total < total;
     // Sending `busy` also takes resources, so reset the stream when too many are in progress.
-    if (!room && this.#total >= total * 2) return this.#cutOff(stream);
+    if (!hasCapacity && this.#total >= total * 2) return this.#reset(stream);
     this.#perPeer.set(peer, mine + 1);
     this.#total++;
     const abort = (): void => stream.abort(new BzzzError('TIMEOUT', 'it was not done in time'));
     const limit = deadline(this.#deps.clock, this.#options.serveMs, signal);
     limit.signal.addEventListener('abort', abort, { once: true });
     try {
-      if (!room) await this.#sendAway(stream);
+      if (!hasCapacity) await this.#respondBusy(stream);
       else await this.#serve(peer, stream, limit.end);
       // Not awaited, so that a peer that keeps the stream open does not occupy a slot.
       void stream.close();
@@ -109,12 +109,12 @@ export class BlockServer {
     }
   }
 
-  async #serve(peer: PeerId, stream: BlockStream, unlimited: () => void): Promise<void> {
+  async #serve(peer: PeerId, stream: BlockStream, cancelTimeout: () => void): Promise<void> {
     const { counters } = this.#deps;
     const request = decodeBlockRequest(await stream.read());
     counters.add('served');
     const write = (frame: BlockResponse): Promise<void> => stream.write(encodeBlockFrame(frame));
-    if (request.t === 'want') return this.#give(peer, request, write);
+    if (request.t === 'want') return this.#sendBlocks(peer, request, write);
     if (request.t === 'wish') {
       const isHere = await this.#deps.onStatement(peer, request.word);
       return write(isHere ? { t: 'held' } : { t: 'gone', words: [] });
@@ -125,7 +125,7 @@ export class BlockServer {
       return write(hash === undefined ? { t: 'missing', i: 0 } : { t: 'proof', hash });
     }
     // Cancel the overall timeout. Fetching large content is slow and has its own timeouts.
-    unlimited();
+    cancelTimeout();
     const stop = this.#stop.signal;
     const abort = (): void => stream.abort(new BzzzError('DRAINING', 'this node is stopping'));
     stop.addEventListener('abort', abort, { once: true });
@@ -145,7 +145,7 @@ export class BlockServer {
     }
   }
 
-  async #give(
+  async #sendBlocks(
     peer: PeerId,
     { blocks }: Extract<BlockRequest, { t: 'want' }>,
     write: (frame: BlockResponse) => Promise<void>,
@@ -165,12 +165,12 @@ export class BlockServer {
     }
   }
 
-  async #sendAway(stream: BlockStream): Promise<void> {
+  async #respondBusy(stream: BlockStream): Promise<void> {
     this.#deps.counters.add('busy');
     await stream.write(encodeBlockFrame({ t: 'busy' }));
   }
 
-  #cutOff(stream: BlockStream): void {
+  #reset(stream: BlockStream): void {
     this.#deps.counters.add('busy');
     stream.abort(new BzzzError('BUSY', 'too many requests for pieces'));
   }

@@ -32,7 +32,7 @@ export interface SpoolFile {
  * Yields the verified blocks of a list in order. The consumer owns each block's buffer.
  * @throws NOT_FOUND, TIMEOUT.
  */
-export type FetchPieces = (
+export type FetchBlocks = (
   list: BlockList,
   from: readonly PeerId[],
   signal: AbortSignal,
@@ -41,7 +41,7 @@ export type FetchPieces = (
 export interface SpoolDeps {
   /** @throws DISK_FAILED. */
   readonly open: () => Promise<SpoolFile>;
-  readonly fetch: FetchPieces;
+  readonly fetch: FetchBlocks;
 }
 
 /** A message on this host's disk. */
@@ -59,9 +59,9 @@ export interface Spooled {
 }
 
 /** Receives each chunk of a message as it is stored. */
-export type Take = (part: Uint8Array) => void;
+export type ChunkListener = (part: Uint8Array) => void;
 
-interface Place {
+interface Extent {
   readonly at: number;
   readonly length: number;
 }
@@ -71,9 +71,9 @@ interface Entry {
   readonly file: SpoolFile;
   readonly mayRead: (peer: PeerId) => boolean;
   /** The blocks that are on disk, by CID. */
-  readonly pieces: Map<string, Place>;
+  readonly blocks: Map<string, Extent>;
   /** Bytes reserved against the spool's limit. */
-  claimed: number;
+  reservedBytes: number;
 }
 
 export class Spool {
@@ -88,7 +88,7 @@ export class Spool {
   }
 
   get usedBytes(): number {
-    return [...this.#entries].reduce((sum, { claimed }) => sum + claimed, 0);
+    return [...this.#entries].reduce((sum, { reservedBytes: claimed }) => sum + claimed, 0);
   }
 
   /**
@@ -100,20 +100,20 @@ export class Spool {
   add(
     source: AsyncIterable<Uint8Array>,
     mayRead: (peer: PeerId) => boolean,
-    take: Take,
+    onBlock: ChunkListener,
   ): Promise<Spooled> {
     return this.#fill(mayRead, async (entry) => {
       let size = 0;
       const chunks: string[] = [];
-      for await (const piece of splitIntoBlocks(source)) {
-        size += piece.length;
+      for await (const block of splitIntoBlocks(source)) {
+        size += block.length;
         if (size > LIMITS.largeMessageBytes) throw tooLarge();
-        this.#claim(entry, piece.length);
-        const cid = contentPin(piece);
+        this.#reserve(entry, block.length);
+        const cid = contentPin(block);
         chunks.push(cid);
-        await store(entry, cid, piece, size - piece.length);
-        take(piece);
-        free(piece);
+        await store(entry, cid, block, size - block.length);
+        onBlock(block);
+        free(block);
       }
       return { size, list: encodeBlockList({ size, chunks }) };
     });
@@ -129,18 +129,18 @@ export class Spool {
     list: Uint8Array,
     from: readonly PeerId[],
     mayRead: (peer: PeerId) => boolean,
-    take: Take,
+    onBlock: ChunkListener,
     signal: AbortSignal,
   ): Promise<Spooled> {
     return this.#fill(mayRead, async (entry) => {
       const blocks = decodeMessageList(list);
-      this.#claim(entry, blocks.size);
+      this.#reserve(entry, blocks.size);
       let index = 0;
-      for await (const piece of this.#deps.fetch(blocks, from, signal)) {
+      for await (const block of this.#deps.fetch(blocks, from, signal)) {
         const cid = blocks.chunks[index] ?? '';
-        await store(entry, cid, piece, index * LIMITS.chunkBytes);
-        take(piece);
-        free(piece);
+        await store(entry, cid, block, index * LIMITS.chunkBytes);
+        onBlock(block);
+        free(block);
         index++;
       }
       return { size: blocks.size, list };
@@ -149,9 +149,9 @@ export class Spool {
 
   /** Returns a block if `peer` may read it. */
   async load(peer: PeerId, cid: string): Promise<Uint8Array | undefined> {
-    for (const { file, pieces, mayRead } of this.#entries) {
-      const place = pieces.get(cid);
-      if (place !== undefined && mayRead(peer)) return file.read(place.at, place.length);
+    for (const { file, blocks, mayRead } of this.#entries) {
+      const extent = blocks.get(cid);
+      if (extent !== undefined && mayRead(peer)) return file.read(extent.at, extent.length);
     }
     return undefined;
   }
@@ -161,7 +161,7 @@ export class Spool {
     fill: (entry: Entry) => Promise<Pick<Spooled, 'list' | 'size'>>,
   ): Promise<Spooled> {
     const file = await this.#deps.open();
-    const entry: Entry = { file, mayRead, pieces: new Map(), claimed: 0 };
+    const entry: Entry = { file, mayRead, blocks: new Map(), reservedBytes: 0 };
     this.#entries.add(entry);
     const release = async (): Promise<void> => {
       if (this.#entries.delete(entry)) await file.close();
@@ -175,25 +175,25 @@ export class Spool {
     }
   }
 
-  #claim(entry: Entry, bytes: number): void {
+  #reserve(entry: Entry, bytes: number): void {
     if (this.usedBytes + bytes > this.#maxBytes) {
       throw new BzzzError('BUSY', 'the room for large messages on this host is full', {
         why: `messages that are being signed have ${this.#maxBytes} bytes together at most`,
         hint: 'ask again when the other requests are done',
       });
     }
-    entry.claimed += bytes;
+    entry.reservedBytes += bytes;
   }
 }
 
 async function store(
-  { file, pieces }: Entry,
+  { file, blocks }: Entry,
   cid: string,
-  piece: Uint8Array,
+  block: Uint8Array,
   at: number,
 ): Promise<void> {
-  await file.write(piece, at);
-  pieces.set(cid, { at, length: piece.length });
+  await file.write(block, at);
+  blocks.set(cid, { at, length: block.length });
 }
 
 async function* parts(file: SpoolFile, size: number): AsyncGenerator<Uint8Array> {
@@ -215,7 +215,7 @@ const tooLarge = (): BzzzError =>
     hint: 'sign a digest of it instead, for instance its SHA-256',
   });
 
-export interface PieceFetchDeps {
+export interface BlockFetcherDeps {
   readonly net: BlockNet;
   readonly clock: Clock;
   readonly random: Random;
@@ -226,11 +226,11 @@ export interface PieceFetchDeps {
  * Concurrency is low, so that these requests and those for stored content together stay within a
  * member's limit.
  */
-const ASK = { requestMs: 30_000, parallel: 2, holds: 1, waiting: 64 };
+const CLIENT_OPTIONS = { requestMs: 30_000, parallel: 2, holds: 1, waiting: 64 };
 
 /** Returns a function that fetches blocks over the block protocol. */
-export function pieceFetcher({ net, clock, random, counters }: PieceFetchDeps): FetchPieces {
-  const client = new BlockClient(ASK, {
+export function blockFetcher({ net, clock, random, counters }: BlockFetcherDeps): FetchBlocks {
+  const client = new BlockClient(CLIENT_OPTIONS, {
     net,
     clock,
     counters,
@@ -238,7 +238,7 @@ export function pieceFetcher({ net, clock, random, counters }: PieceFetchDeps): 
     statementsFor: () => undefined,
     onStatements: async () => {},
   });
-  return async function* fetchPieces(list, from, signal) {
+  return async function* fetchBlocks(list, from, signal) {
     const transfer = new Transfer(list, each(from), { client, clock, random });
     try {
       yield* transfer.fetch([...list.chunks.keys()], signal);

@@ -16,7 +16,7 @@ import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, KeyValue, Logger, Signer } from '../../base/ports.ts';
-import { type KeepStatement, openStatement, sealStatement } from './keep-statement.ts';
+import { type KeepStatement, openStatement, signStatement } from './keep-statement.ts';
 
 export interface StatementStoreDeps {
   /** Shared with the block store, which uses other keys. */
@@ -65,9 +65,9 @@ export class StatementStore {
   }
 
   /** Counts the stored unpin statements of the peers that match. */
-  countRemovals(isOne: (peer: PeerId) => boolean): number {
+  countRemovals(matches: (peer: PeerId) => boolean): number {
     let count = 0;
-    for (const [by, roots] of this.#removals) if (isOne(by)) count += roots.size;
+    for (const [by, roots] of this.#removals) if (matches(by)) count += roots.size;
     return count;
   }
 
@@ -82,7 +82,7 @@ export class StatementStore {
     const last = this.#about.get(root)?.get(signer.peerId);
     if (last?.keep === keep && last.at > above) return last;
     const at = Math.max(clock.wallMs(), (last?.at ?? 0) + 1, above + 1);
-    const statement = sealStatement(clusterId, signer, { root, keep, at });
+    const statement = signStatement(clusterId, signer, { root, keep, at });
     await this.#write(statement, true);
     return statement;
   }
@@ -104,7 +104,7 @@ export class StatementStore {
    * Deletes the statements that keep the content. Call after deleting the content.
    * @throws DISK_FAILED.
    */
-  async dropKeeping(root: string): Promise<void> {
+  async dropKeepStatements(root: string): Promise<void> {
     for (const statement of this.about(root)) if (statement.keep) await this.#forget(statement);
   }
 

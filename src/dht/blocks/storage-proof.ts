@@ -20,9 +20,9 @@ export async function storageProof(
 ): Promise<Uint8Array | undefined> {
   const hash = createHash('sha256').update(nonce);
   for (const cid of chunks) {
-    const piece = await load(cid);
-    if (piece === undefined) return undefined;
-    hash.update(piece);
+    const block = await load(cid);
+    if (block === undefined) return undefined;
+    hash.update(block);
   }
   return new Uint8Array(hash.digest());
 }

@@ -59,7 +59,7 @@ export interface Share {
 }
 
 /** How full the block store is. */
-export interface BlockRoom {
+export interface BlockUsage {
   /** The used fraction (0 to 1) of the bytes or of the pins, whichever is higher. */
   readonly part: number;
   /** The member that uses the most bytes. */
@@ -117,8 +117,8 @@ export class BlockStore {
     return this.#damaged;
   }
 
-  get room(): BlockRoom {
-    let largest: BlockRoom['largest'];
+  get usage(): BlockUsage {
+    let largest: BlockUsage['largest'];
     for (const [owner, share] of this.#shares()) {
       if (share.bytes > (largest?.bytes ?? 0)) largest = { owner, ...share };
     }
@@ -195,7 +195,7 @@ export class BlockStore {
     const known = this.#pins.get(root);
     if (known !== undefined) return known;
     const pin: Pin = { root, list, owner, ...decodeBlockList(list) };
-    this.#requireRoom(pin);
+    this.#requireCapacity(pin);
     this.#adopt(pin);
     try {
       await this.#deps.disk.put(`p/${root}`, encode({ owner, list }), { sync: true });
@@ -266,7 +266,7 @@ export class BlockStore {
    * afterwards, even if the content was pinned.
    * @throws TOO_LARGE if the store is full.
    */
-  claim(cid: string, size: number): void {
+  reserve(cid: string, size: number): void {
     if (!this.has(cid) && this.#usedBytes + size > this.#maxBytes)
       throw full(`${this.#maxBytes} bytes`);
     this.#entry(cid).refs++;
@@ -287,7 +287,7 @@ export class BlockStore {
     }
   }
 
-  #requireRoom(pin: Pin): void {
+  #requireCapacity(pin: Pin): void {
     if (this.#pins.size >= this.#maxPins) {
       throw full(`${this.#maxPins} contents`);
     }
@@ -316,10 +316,10 @@ export class BlockStore {
   }
 
   /** Like {@link hasShareFor}, for several peers that share one quota. */
-  hasShareForAll(isOne: (peer: PeerId) => boolean, size: number): boolean {
+  hasShareForAll(matches: (peer: PeerId) => boolean, size: number): boolean {
     let [bytes, contents] = [0, 0];
     for (const [peer, share] of this.#shares()) {
-      if (!isOne(peer)) continue;
+      if (!matches(peer)) continue;
       bytes += share.bytes;
       contents += share.contents;
     }
@@ -398,8 +398,8 @@ function pinOf(root: string, bytes: Uint8Array): Pin {
   return { root, list, owner, ...decodeBlockList(list) };
 }
 
-const full = (most: string): BzzzError =>
+const full = (limit: string): BzzzError =>
   new BzzzError('TOO_LARGE', 'the room for large content on this host is full', {
-    why: `at most ${most} are kept`,
+    why: `at most ${limit} are kept`,
     hint: '`bzzz status` names who stored most; there `bzzz rm --list`, then `bzzz rm PIN`',
   });

@@ -27,14 +27,14 @@ export interface TransferDeps {
 const MAX_STRIKES = 2;
 /** A busy provider is retried after 25 to 50 ms, up to `MAX_BUSY_RESPONSES` times in a row. */
 const BUSY_MS = 50;
-const MAX_BUSY_ANSWERS = 100;
+const MAX_BUSY_RESPONSES = 100;
 
-const isBegun = ({ filled, bytes }: PartialBlock): boolean => filled > 0 && filled < bytes.length;
+const isPartial = ({ filled, bytes }: PartialBlock): boolean => filled > 0 && filled < bytes.length;
 
 export class Transfer {
   readonly #deps: TransferDeps;
   readonly #list: BlockList;
-  readonly #more: AsyncIterator<PeerId>;
+  readonly #providers: AsyncIterator<PeerId>;
   /** The providers, in the order in which they are tried. */
   readonly #peers: PeerId[] = [];
   readonly #strikes = new Map<PeerId, number>();
@@ -44,7 +44,7 @@ export class Transfer {
   /** @param providers in order of preference. They are consumed lazily. */
   constructor(list: BlockList, providers: AsyncIterable<PeerId>, deps: TransferDeps) {
     this.#list = list;
-    this.#more = providers[Symbol.asyncIterator]();
+    this.#providers = providers[Symbol.asyncIterator]();
     this.#deps = deps;
   }
 
@@ -55,34 +55,38 @@ export class Transfer {
   async *fetch(indexes: readonly number[], signal: AbortSignal): AsyncGenerator<Uint8Array> {
     for (let at = 0; at < indexes.length; ) {
       const wanted = indexes.slice(at, at + LIMITS.blockWants);
-      const came: Uint8Array[] = [];
-      await this.#round(wanted, came, signal);
-      at += came.length;
-      yield* came;
+      const received: Uint8Array[] = [];
+      await this.#fetchSome(wanted, received, signal);
+      at += received.length;
+      yield* received;
     }
   }
 
   /** Ends the search for providers. */
   async end(): Promise<void> {
-    await this.#more.return?.();
+    await this.#providers.return?.();
   }
 
   /** Tries one provider after another until at least one block has arrived. */
-  async #round(indexes: readonly number[], came: Uint8Array[], signal: AbortSignal): Promise<void> {
+  async #fetchSome(
+    indexes: readonly number[],
+    received: Uint8Array[],
+    signal: AbortSignal,
+  ): Promise<void> {
     const { client, clock, random } = this.#deps;
-    for (let busy = 0; came.length === 0; ) {
+    for (let busy = 0; received.length === 0; ) {
       signal.throwIfAborted();
       const peer = this.#peers[0] ?? (await this.#next());
-      if (peer === undefined) throw this.#nobody(indexes);
-      const pieces = this.#pieces(indexes);
-      const take = async (piece: PartialBlock): Promise<void> => void came.push(piece.bytes);
-      const ending = await client.fetchBlocks(peer, pieces, take, signal);
+      if (peer === undefined) throw this.#noProviderError(indexes);
+      const blocks = this.#partialBlocks(indexes);
+      const onBlock = async (block: PartialBlock): Promise<void> => void received.push(block.bytes);
+      const result = await client.fetchBlocks(peer, blocks, onBlock, signal);
       // Keep a partial block for the next provider, unless this provider sent corrupt data.
-      this.#unfinished = ending === 'wrong' ? undefined : pieces.find(isBegun);
-      if (ending === 'busy' && ++busy < MAX_BUSY_ANSWERS) {
+      this.#unfinished = result === 'wrong' ? undefined : blocks.find(isPartial);
+      if (result === 'busy' && ++busy < MAX_BUSY_RESPONSES) {
         await pause(clock, BUSY_MS * (0.5 + chanceOf(random) / 2), signal);
-      } else if (ending !== 'done' && ending !== 'mixed') {
-        await this.#strike(peer, ending);
+      } else if (result !== 'done' && result !== 'mixed') {
+        await this.#strike(peer, result);
       }
     }
   }
@@ -91,21 +95,21 @@ export class Transfer {
    * Creates the buffers for a request. The unfinished block is resumed only once, even if its CID
    * occurs several times.
    */
-  #pieces(indexes: readonly number[]): readonly PartialBlock[] {
+  #partialBlocks(indexes: readonly number[]): readonly PartialBlock[] {
     let unfinished = this.#unfinished;
     return indexes.map((index) => {
       const cid = this.#list.chunks[index] ?? '';
       if (unfinished?.cid !== cid) return partialBlock(cid, chunkSize(this.#list, index));
-      const piece = unfinished;
+      const block = unfinished;
       unfinished = undefined;
-      return piece;
+      return block;
     });
   }
 
   /** Moves a failed provider to the end of the list, or drops it. */
-  async #strike(peer: PeerId, ending: FetchResult): Promise<void> {
+  async #strike(peer: PeerId, result: FetchResult): Promise<void> {
     this.#peers.shift();
-    const strikes = (this.#strikes.get(peer) ?? 0) + (ending === 'wrong' ? MAX_STRIKES : 1);
+    const strikes = (this.#strikes.get(peer) ?? 0) + (result === 'wrong' ? MAX_STRIKES : 1);
     this.#strikes.set(peer, strikes);
     if (strikes < MAX_STRIKES) this.#peers.push(peer);
     // Prefer an untried provider to those that have failed.
@@ -121,7 +125,7 @@ export class Transfer {
    */
   async #next(): Promise<PeerId | undefined> {
     while (!this.#exhausted) {
-      const { value, done } = await this.#more.next();
+      const { value, done } = await this.#providers.next();
       if (done === true) this.#exhausted = true;
       else if (!this.#strikes.has(value) && !this.#peers.includes(value)) {
         this.#peers.push(value);
@@ -131,16 +135,17 @@ export class Transfer {
     return undefined;
   }
 
-  #nobody([index = 0]: readonly number[]): BzzzError {
+  #noProviderError([index = 0]: readonly number[]): BzzzError {
     const { chunks } = this.#list;
-    const asked = this.#strikes.size;
+    const requested = this.#strikes.size;
     return new BzzzError(
       'NOT_FOUND',
       `piece ${index + 1} of ${chunks.length} could not be fetched`,
       {
-        why: asked === 0 ? 'nobody is known to have it' : `asked: ${counted(asked, 'member')}`,
+        why:
+          requested === 0 ? 'nobody is known to have it' : `asked: ${counted(requested, 'member')}`,
         hint: 'start the hosts that hold it, and try again',
-        details: { piece: chunks[index], asked, certain: false },
+        details: { piece: chunks[index], asked: requested, certain: false },
       },
     );
   }

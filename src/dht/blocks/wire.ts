@@ -46,8 +46,8 @@ const offset = z
   .min(0)
   .max(LIMITS.chunkBytes - 1);
 
-const word = field.bytesUpTo(LIMITS.pinStatementBytes);
-const words = z.array(word).max(LIMITS.statementsPerContent);
+const statement = field.bytesUpTo(LIMITS.pinStatementBytes);
+const words = z.array(statement).max(LIMITS.statementsPerContent);
 
 const requestSchema = z.discriminatedUnion('t', [
   wireObject({
@@ -62,7 +62,7 @@ const requestSchema = z.discriminatedUnion('t', [
     list: field.bytesUpTo(LIMITS.contentBytes),
     words: words.exactOptional(),
   }),
-  wireObject({ t: z.literal('wish'), word }),
+  wireObject({ t: z.literal('wish'), word: statement }),
   wireObject({
     t: z.literal('prove'),
     list: field.bytesUpTo(LIMITS.contentBytes),

@@ -12,9 +12,9 @@ import type { Cancel, Clock } from '../../base/ports.ts';
  * What to do after a response. `done`: return now. `enough`: wait at most `graceMs` for more
  * responses. `more`: wait until all peers have responded or the timeout expires.
  */
-export type Verdict = 'done' | 'enough' | 'more';
+export type FanOutDecision = 'done' | 'enough' | 'more';
 
-export interface Question<T> {
+export interface FanOutOptions<T> {
   /** The candidates, in order of preference. */
   readonly peers: readonly PeerId[];
   /**
@@ -27,59 +27,59 @@ export interface Question<T> {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   /** What happens to requests that are still running when `fanOut` returns. */
-  readonly rest: 'abort' | 'finish';
+  readonly stragglers: 'abort' | 'finish';
   /** Rejects if the peer does not respond. */
-  ask(peer: PeerId, signal: AbortSignal): Promise<T>;
+  request(peer: PeerId, signal: AbortSignal): Promise<T>;
   /** Whether a response counts towards `width`. */
-  counts(answer: T): boolean;
+  counts(response: T): boolean;
   /** Called after each response, with all responses so far. */
-  judge(answers: ReadonlyMap<PeerId, T>): Verdict;
+  decide(responses: ReadonlyMap<PeerId, T>): FanOutDecision;
   /** Called for each failed request, except those that `fanOut` aborted when it returned. */
-  failed(peer: PeerId, thrown: unknown): void;
+  onError(peer: PeerId, thrown: unknown): void;
 }
 
 /** @returns the responses that arrived in time, in order of arrival. Never rejects. */
-export function askPeers<T>(question: Question<T>): Promise<ReadonlyMap<PeerId, T>> {
-  const { peers, width, clock } = question;
+export function fanOut<T>(options: FanOutOptions<T>): Promise<ReadonlyMap<PeerId, T>> {
+  const { peers, width, clock } = options;
   return new Promise((resolve) => {
-    const limit = deadline(clock, question.timeoutMs, question.signal);
-    const answers = new Map<PeerId, T>();
+    const limit = deadline(clock, options.timeoutMs, options.signal);
+    const responses = new Map<PeerId, T>();
     let asked = 0;
     let running = 0;
     let counted = 0;
-    let over = false;
+    let isFinished = false;
     let grace: Cancel | undefined;
 
     const finish = (): void => {
-      if (over) return;
-      over = true;
+      if (isFinished) return;
+      isFinished = true;
       grace?.();
-      if (question.rest === 'abort') limit.abort();
-      resolve(answers);
+      if (options.stragglers === 'abort') limit.abort();
+      resolve(responses);
     };
     const refill = (): void => {
-      while (!over && running + counted < width) {
+      while (!isFinished && running + counted < width) {
         const peer = peers[asked++];
         if (peer === undefined) break;
         running++;
-        void one(peer);
+        void query(peer);
       }
       if (running > 0) return;
       finish();
       limit.end();
     };
-    const one = async (peer: PeerId): Promise<void> => {
+    const query = async (peer: PeerId): Promise<void> => {
       try {
-        const answer = await question.ask(peer, limit.signal);
-        if (over) return;
-        answers.set(peer, answer);
-        if (question.counts(answer)) counted++;
-        const verdict = question.judge(answers);
-        if (verdict === 'done') finish();
-        else if (verdict === 'enough') grace ??= clock.after(question.graceMs, finish);
+        const response = await options.request(peer, limit.signal);
+        if (isFinished) return;
+        responses.set(peer, response);
+        if (options.counts(response)) counted++;
+        const decision = options.decide(responses);
+        if (decision === 'done') finish();
+        else if (decision === 'enough') grace ??= clock.after(options.graceMs, finish);
       } catch (thrown) {
         // An aborted request is not the peer's fault.
-        if (!over || question.rest === 'finish') question.failed(peer, thrown);
+        if (!isFinished || options.stragglers === 'finish') options.onError(peer, thrown);
       } finally {
         running--;
         refill();

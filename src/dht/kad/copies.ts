@@ -8,51 +8,53 @@ import type { PeerId } from '../../base/brands.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import type { Counters } from '../counters.ts';
-import { type Need, needOf } from '../quorum.ts';
+import { type QuorumSizes, quorumSizes } from '../quorum.ts';
 import { nearest } from '../replica-set.ts';
 import type { Rule, Rules } from '../rules.ts';
-import type { RecordGuard } from '../storage/guard.ts';
-import { askPeers } from './ask-peers.ts';
-import type { PeerRequests, Sent } from './peer-requests.ts';
+import type { ValidatingDatastore } from '../storage/guard.ts';
+import { fanOut } from './ask-peers.ts';
+import type { OutgoingRecord, PeerRequests } from './peer-requests.ts';
 
-export interface CopiesOptions {
+export interface ReplicasOptions {
   readonly replication: number;
   /** How long to wait for more members after a quorum has responded, in ms. */
   readonly graceMs: number;
 }
 
-export interface CopiesDeps {
+export interface ReplicasDeps {
   readonly self: PeerId;
   /** The roster's members, including this node once it is admitted. */
   readonly members: () => readonly PeerId[];
   /** Whether a member supports a feature tag. Records go only to members that can read them. */
-  readonly understands: TagSupport['supports'];
+  readonly supports: TagSupport['supports'];
   readonly rules: Rules;
-  readonly guard: RecordGuard;
+  readonly datastore: ValidatingDatastore;
   readonly requests: PeerRequests;
   readonly clock: Clock;
   readonly counters: Counters;
 }
 
 /** A peer's replica of a record. A `valid` one has passed all checks of its namespace. */
-export type PeerCopy =
-  | { readonly kind: 'none' | 'rubbish' }
+export type PeerReplica =
+  | { readonly kind: 'none' | 'invalid' }
   | { readonly kind: 'valid'; readonly value: Uint8Array };
 
-export interface CopiesMade {
+export interface ReplicationResult {
   readonly holders: readonly PeerId[];
-  readonly need: Need;
+  readonly sizes: QuorumSizes;
   /**
    * Whether no other member can store the record. Missing replicas then do not indicate a fault.
    */
   readonly isAlone: boolean;
 }
 
-export const isWhole = ({ holders, need }: CopiesMade): boolean => holders.length >= need.copies;
+export const isFullyReplicated = ({ holders, sizes }: ReplicationResult): boolean =>
+  holders.length >= sizes.replicas;
 
-export const isShort = ({ holders, need }: CopiesMade): boolean => holders.length < need.quorum;
+export const isBelowQuorum = ({ holders, sizes }: ReplicationResult): boolean =>
+  holders.length < sizes.quorum;
 
-export interface MakeOptions {
+export interface ReplicateOptions {
   /**
    * `write` sends the value right away. `ask` reads first, for when most holders probably have it.
    */
@@ -65,105 +67,109 @@ export interface MakeOptions {
 }
 
 /** Maximum number of candidates for a record: Kademlia's bucket size k. */
-const REACH = 20;
+const BUCKET_SIZE = 20;
 
-export class Copies {
-  readonly #options: CopiesOptions;
-  readonly #deps: CopiesDeps;
+export class Replicas {
+  readonly #options: ReplicasOptions;
+  readonly #deps: ReplicasDeps;
 
-  constructor(options: CopiesOptions, deps: CopiesDeps) {
+  constructor(options: ReplicasOptions, deps: ReplicasDeps) {
     this.#options = options;
     this.#deps = deps;
   }
 
-  need(): Need {
-    return needOf(this.#options.replication, this.#deps.members().length);
+  sizes(): QuorumSizes {
+    return quorumSizes(this.#options.replication, this.#deps.members().length);
   }
 
   /** Like `sizes`, but ignores hosts of earlier versions that cannot store this record. */
-  needFor(key: Uint8Array, value: Uint8Array): Need {
-    const able = this.#deps.members().filter(this.#canHold(key, value));
-    return needOf(this.#options.replication, able.length);
+  sizesFor(key: Uint8Array, value: Uint8Array): QuorumSizes {
+    const capable = this.#deps.members().filter(this.#canHold(key, value));
+    return quorumSizes(this.#options.replication, capable.length);
   }
 
   #canHold(key: Uint8Array, value: Uint8Array): (peer: PeerId) => boolean {
-    const { rules, understands } = this.#deps;
-    const tag = rules.of(key).namespace.needs?.(value);
-    return (peer) => tag === undefined || understands(peer, tag);
+    const { rules, supports } = this.#deps;
+    const tag = rules.of(key).namespace.requiredTag?.(value);
+    return (peer) => tag === undefined || supports(peer, tag);
   }
 
   /** Returns the other members in the routing table, nearest to `key` first. */
   candidates(key: Uint8Array): readonly PeerId[] {
     const { members, self, requests } = this.#deps;
-    const inside = new Set(members());
-    return requests.closest(key, REACH).filter((peer) => peer !== self && inside.has(peer));
+    const memberSet = new Set(members());
+    return requests
+      .closest(key, BUCKET_SIZE)
+      .filter((peer) => peer !== self && memberSet.has(peer));
   }
 
   /** Returns the members that should hold `key`, whether or not they are reachable. */
   replicaSet(key: Uint8Array): readonly PeerId[] {
     const { members, self } = this.#deps;
     const roster = members();
-    return nearest(key, roster.length === 0 ? [self] : roster, this.need().copies);
+    return nearest(key, roster.length === 0 ? [self] : roster, this.sizes().replicas);
   }
 
   /**
    * Writes replicas to the nearest members that accept the record. This node is among them if it is
    * near enough to the key, or if too few others are reachable.
    */
-  async make(
+  async replicate(
     key: Uint8Array,
     value: Uint8Array,
-    { first, ageMs }: MakeOptions,
+    { first, ageMs }: ReplicateOptions,
     timeoutMs: number,
     signal: AbortSignal,
-  ): Promise<CopiesMade> {
+  ): Promise<ReplicationResult> {
     const { rules, clock, self } = this.#deps;
     const rule = rules.of(key);
     const canHold = this.#canHold(key, value);
-    const need = this.needFor(key, value);
-    const sent = { key, value, ageMs };
-    const held = await askPeers<boolean>({
+    const sizes = this.sizesFor(key, value);
+    const outgoing = { key, value, ageMs };
+    const held = await fanOut<boolean>({
       peers: nearest(key, [self, ...this.candidates(key).filter(canHold)]),
-      width: need.copies,
+      width: sizes.replicas,
       timeoutMs,
       // `ask` runs in the background, where no caller is waiting, so wait for all replicas.
       graceMs: first === 'ask' ? timeoutMs : this.#options.graceMs,
       clock,
       signal,
-      rest: 'finish',
-      ask: (peer, limit) =>
-        peer === self ? this.storeOwn(key, value) : this.#makeAt(peer, sent, rule, first, limit),
+      stragglers: 'finish',
+      request: (peer, limit) =>
+        peer === self
+          ? this.storeOwn(key, value)
+          : this.#replicateTo(peer, outgoing, rule, first, limit),
       counts: (covered) => covered,
-      judge(answers) {
-        const confirmed = [...answers.values()].filter((covered) => covered).length;
-        if (confirmed >= need.copies) return 'done';
-        return confirmed >= need.quorum ? 'enough' : 'more';
+      decide(responses) {
+        const confirmed = [...responses.values()].filter((covered) => covered).length;
+        if (confirmed >= sizes.replicas) return 'done';
+        return confirmed >= sizes.quorum ? 'enough' : 'more';
       },
-      failed: () => this.#deps.counters.add('peerError'),
+      onError: () => this.#deps.counters.add('peerError'),
     });
     const holders = [...held].filter(([, covered]) => covered).map(([peer]) => peer);
     const isAlone = !this.#deps.members().some((peer) => peer !== self && canHold(peer));
-    return { holders, need, isAlone };
+    return { holders, sizes, isAlone };
   }
 
   /**
    * Reads and validates a peer's replica.
    * @throws PEER_UNREACHABLE, TIMEOUT.
    */
-  async fetch(peer: PeerId, key: Uint8Array, signal: AbortSignal): Promise<PeerCopy> {
+  async fetch(peer: PeerId, key: Uint8Array, signal: AbortSignal): Promise<PeerReplica> {
     const { requests, rules, counters } = this.#deps;
-    const answer = await requests.fetch(peer, key, signal);
-    if (answer.kind === 'none') return answer;
+    const response = await requests.fetch(peer, key, signal);
+    if (response.kind === 'none') return response;
     try {
-      if (answer.kind === 'value') {
-        rules.check(key, answer.value);
-        return { kind: 'valid', value: answer.value };
+      if (response.kind === 'value') {
+        rules.check(key, response.value);
+        return { kind: 'valid', value: response.value };
       }
     } catch {
       // Fall through: an invalid value is counted like a record with the wrong key.
     }
     counters.add('rubbish');
-    return { kind: 'rubbish' };
+    return { kind: 'invalid' };
   }
 
   /**
@@ -171,12 +177,12 @@ export class Copies {
    * @returns false if the datastore rejects it.
    */
   async storeOwn(key: Uint8Array, value: Uint8Array): Promise<boolean> {
-    const { guard, rules } = this.#deps;
+    const { datastore, rules } = this.#deps;
     try {
       const rule = rules.of(key);
-      await guard.store(key, value);
-      const back = await guard.load(key);
-      return back !== undefined && rules.covers(rule, back, value);
+      await datastore.store(key, value);
+      const readBack = await datastore.load(key);
+      return readBack !== undefined && rules.covers(rule, readBack, value);
     } catch {
       // The datastore has counted the rejection, and the value is still in the journal.
       return false;
@@ -188,21 +194,21 @@ export class Copies {
    */
   async #storeReceived(key: Uint8Array, value: Uint8Array): Promise<void> {
     try {
-      await this.#deps.guard.store(key, value);
+      await this.#deps.datastore.store(key, value);
     } catch {
       // The datastore has counted the rejection. This node's value is still sent to the peer.
     }
   }
 
-  async #makeAt(
+  async #replicateTo(
     peer: PeerId,
-    sent: Sent,
+    outgoing: OutgoingRecord,
     rule: Rule,
     first: 'write' | 'ask',
     signal: AbortSignal,
   ): Promise<boolean> {
     const { requests, rules, counters } = this.#deps;
-    const { key, value } = sent;
+    const { key, value } = outgoing;
     if (first === 'ask') {
       const seen = await this.fetch(peer, key, signal);
       if (seen.kind === 'valid') {
@@ -210,9 +216,9 @@ export class Copies {
         if (!rules.covers(rule, value, seen.value)) await this.#storeReceived(key, seen.value);
       }
     }
-    await requests.store(peer, sent, signal);
-    const back = await this.fetch(peer, key, signal);
-    const covered = back.kind === 'valid' && rules.covers(rule, back.value, value);
+    await requests.store(peer, outgoing, signal);
+    const readBack = await this.fetch(peer, key, signal);
+    const covered = readBack.kind === 'valid' && rules.covers(rule, readBack.value, value);
     if (!covered) counters.add('falseAck');
     return covered;
   }

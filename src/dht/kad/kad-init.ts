@@ -74,9 +74,9 @@ function selectBest(rules: Rules, key: Uint8Array, records: readonly Uint8Array[
   const rule = rules.of(key);
   let best = 0;
   for (const [i, record] of records.entries()) {
-    const leader = records[best];
-    if (leader !== undefined && i !== best && rules.covers(rule, record, leader)) {
-      if (!rules.covers(rule, leader, record)) best = i;
+    const bestRecord = records[best];
+    if (bestRecord !== undefined && i !== best && rules.covers(rule, record, bestRecord)) {
+      if (!rules.covers(rule, bestRecord, record)) best = i;
     }
   }
   return best;

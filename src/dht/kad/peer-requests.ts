@@ -17,24 +17,24 @@ import { deadline } from '../../base/deadline.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { viewStored } from '../storage/stored-record.ts';
-import { RequestSlots } from './request-slots.ts';
+import { RequestLimiter } from './request-slots.ts';
 
 /**
  * A peer's response to a read. The value is not validated yet. `invalid` means a record with the
  * wrong key.
  */
-type Answer =
+type FetchResponse =
   | { readonly kind: 'none' }
-  | { readonly kind: 'rubbish' }
+  | { readonly kind: 'invalid' }
   | { readonly kind: 'value'; readonly value: Uint8Array };
 
-interface FoundCopy {
+interface FoundReplica {
   readonly from: PeerId;
   readonly value: Uint8Array;
 }
 
 /** A record to send to a peer. */
-export interface Sent {
+export interface OutgoingRecord {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /** How long this node has had the record, in ms. A full store evicts the oldest records. */
@@ -50,14 +50,14 @@ export interface PeerRequests {
   /** The `count` peers nearest to `key`, nearest first (Kademlia paper, section 2.1). */
   closest(key: Uint8Array, count: number): readonly PeerId[];
   /** Resolves when the peer acknowledges the record. Only `fetch` shows whether it stored it. */
-  store(peer: PeerId, record: Sent, signal: AbortSignal): Promise<void>;
-  fetch(peer: PeerId, key: Uint8Array, signal: AbortSignal): Promise<Answer>;
+  store(peer: PeerId, record: OutgoingRecord, signal: AbortSignal): Promise<void>;
+  fetch(peer: PeerId, key: Uint8Array, signal: AbortSignal): Promise<FetchResponse>;
   /**
    * Looks for replicas with an iterative Kademlia query, until no peers are left or `signal`
    * aborts. Each hop must get nearer to the key, so the query can miss replicas that are farther
    * away. Never throws.
    */
-  walk(key: Uint8Array, signal: AbortSignal): AsyncIterable<FoundCopy>;
+  walk(key: Uint8Array, signal: AbortSignal): AsyncIterable<FoundReplica>;
 }
 
 export interface PeerRequestOptions {
@@ -73,7 +73,7 @@ interface Handler {
   handle(peer: Libp2pPeerId, message: unknown): Promise<unknown>;
 }
 
-interface Writes {
+interface WriteHooks {
   /** Runs a write in a context that tells the datastore its sender and age. */
   sentBy<T>(peer: PeerId, work: () => T, ageMs: number): T;
   /** Called with the error of each failed write. */
@@ -84,8 +84,8 @@ interface Writes {
  * Patches kad-dht to attribute each write to the peer that sent it.
  * @throws INTERNAL if `dht` is an unsupported version of kad-dht.
  */
-export function attributeWrites(dht: KadDHT, { sentBy, refused }: Writes): void {
-  const { handlers } = insideOf(dht).rpc;
+export function attributeWrites(dht: KadDHT, { sentBy, refused }: WriteHooks): void {
+  const { handlers } = internalsOf(dht).rpc;
   const stored = handlers[MessageType.PUT_VALUE];
   assert(stored !== undefined, 'this kad-dht takes values');
   handlers[MessageType.PUT_VALUE] = {
@@ -115,7 +115,7 @@ function ageIn(message: unknown): number {
  * Private members of the class that implements `KadDHT`. The library's version is pinned, and a
  * test checks that they exist.
  */
-interface KadInside {
+interface KadInternals {
   readonly routingTable: {
     readonly size: number;
     closestPeers(kadId: Uint8Array, options: { count: number }): Iterable<Libp2pPeerId>;
@@ -135,7 +135,7 @@ interface KadInside {
 /** Ten years. Larger values are Unix timestamps, not ages. */
 const MAX_AGE_MS = 10 * 365 * 24 * 3_600_000;
 /** An arbitrary ID. The library can only list peers by their distance from some ID. */
-const NOWHERE = new Uint8Array(32);
+const ANY_ID = new Uint8Array(32);
 /** The library requires a query path, but these requests are not part of a query. */
 const NO_PATH = { index: -1, queued: 0, running: 0, total: 0 } as const;
 
@@ -145,14 +145,14 @@ export function createPeerRequests(
   options: PeerRequestOptions,
   deps: { readonly clock: Clock; readonly onBusy: () => void },
 ): PeerRequests {
-  const inside = insideOf(dht);
+  const internals = internalsOf(dht);
   // Each peer has its own limiter, so that a slow peer does not delay requests to others.
-  const slotsByPeer = new Map<PeerId, RequestSlots>();
-  const slotsOf = (peer: PeerId): RequestSlots => {
-    const slots =
-      slotsByPeer.get(peer) ?? new RequestSlots(options.parallel, options.waiting, deps.onBusy);
-    slotsByPeer.set(peer, slots);
-    return slots;
+  const limiters = new Map<PeerId, RequestLimiter>();
+  const limiterOf = (peer: PeerId): RequestLimiter => {
+    const limiter =
+      limiters.get(peer) ?? new RequestLimiter(options.parallel, options.waiting, deps.onBusy);
+    limiters.set(peer, limiter);
+    return limiter;
   };
 
   const send = async (
@@ -160,12 +160,12 @@ export function createPeerRequests(
     message: { type: MessageType; key: Uint8Array; record?: Uint8Array },
     outer: AbortSignal,
   ): Promise<Libp2pRecord | undefined> =>
-    slotsOf(peer).run(outer, async () => {
+    limiterOf(peer).run(outer, async () => {
       const limit = deadline(deps.clock, options.requestMs, outer);
       try {
         const path = NO_PATH;
         const to = peerIdFromString(peer);
-        for await (const event of inside.network.sendRequest(to, message, {
+        for await (const event of internals.network.sendRequest(to, message, {
           signal: limit.signal,
           path,
         })) {
@@ -179,14 +179,14 @@ export function createPeerRequests(
     });
 
   return {
-    size: () => inside.routingTable.size,
+    size: () => internals.routingTable.size,
     peers() {
-      const count = inside.routingTable.size;
-      const all = inside.routingTable.closestPeers(NOWHERE, { count });
+      const count = internals.routingTable.size;
+      const all = internals.routingTable.closestPeers(ANY_ID, { count });
       return [...all].map((peer) => peer.toString() as PeerId);
     },
     closest(key, count) {
-      const peers = inside.routingTable.closestPeers(sha256(key), { count });
+      const peers = internals.routingTable.closestPeers(sha256(key), { count });
       return [...peers].map((peer) => peer.toString() as PeerId);
     },
     async store(peer, { key, value, ageMs }, signal) {
@@ -200,11 +200,11 @@ export function createPeerRequests(
     async fetch(peer, key, signal) {
       const record = await send(peer, { type: MessageType.GET_VALUE, key }, signal);
       if (record === undefined) return { kind: 'none' };
-      if (!equalBytes(record.key, key)) return { kind: 'rubbish' };
+      if (!equalBytes(record.key, key)) return { kind: 'invalid' };
       return { kind: 'value', value: new Uint8Array(record.value) };
     },
     async *walk(key, signal) {
-      if (inside.routingTable.size === 0) return;
+      if (internals.routingTable.size === 0) return;
       try {
         for await (const event of dht.get(key, { signal })) {
           if (event.name !== 'PEER_RESPONSE' || event.record === undefined) continue;
@@ -220,9 +220,9 @@ export function createPeerRequests(
   };
 }
 
-function insideOf(dht: KadDHT): KadInside {
-  const inside = dht as unknown as Partial<KadInside>;
-  const { routingTable, network, rpc } = inside;
+function internalsOf(dht: KadDHT): KadInternals {
+  const internals = dht as unknown as Partial<KadInternals>;
+  const { routingTable, network, rpc } = internals;
   assert(
     typeof routingTable?.closestPeers === 'function' &&
       typeof network?.sendRequest === 'function' &&

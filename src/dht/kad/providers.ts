@@ -29,9 +29,9 @@ import { pause } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
 import { BoundedQueue } from '../../base/queue.ts';
 import type { Counters } from '../counters.ts';
-import { needOf } from '../quorum.ts';
+import { quorumSizes } from '../quorum.ts';
 import { providableCid } from '../storage/provider-records.ts';
-import { askPeers } from './ask-peers.ts';
+import { fanOut } from './ask-peers.ts';
 
 export interface ProvidersDeps {
   readonly self: PeerId;
@@ -56,7 +56,7 @@ export interface ProvidersOptions {
 }
 
 /** Private members of the class that implements `KadDHT`. A test checks that they exist. */
-interface KadInside {
+interface KadInternals {
   readonly routingTable: {
     closestPeers(kadId: Uint8Array, options: { count: number }): Iterable<Libp2pPeerId>;
   };
@@ -83,9 +83,9 @@ type Send = (
 
 const NO_PATH = { index: -1, queued: 0, running: 0, total: 0 } as const;
 /** Maximum number of peers to contact: Kademlia's bucket size k. */
-const REACH = 20;
+const BUCKET_SIZE = 20;
 /** TTL of a provider record (libp2p kad-dht specification, "Content provider records"). */
-const LIFE_MS = 48 * 3_600_000;
+const TTL_MS = 48 * 3_600_000;
 /** Delays before each attempt to read a record back. The peer may still be writing it. */
 const READ_BACK_MS = [0, 30, 150, 500];
 
@@ -93,14 +93,14 @@ const READ_BACK_MS = [0, 30, 150, 500];
 export class Providers {
   readonly #options: Required<ProvidersOptions>;
   readonly #deps: ProvidersDeps;
-  readonly #kad: KadInside;
+  readonly #kad: KadInternals;
 
   /** @throws INTERNAL if `deps.kad` is an unsupported version of kad-dht. */
   constructor(deps: ProvidersDeps, options: ProvidersOptions = {}) {
     const { replication = LIMITS.replication, requestMs = 1_000, timeoutMs = 3_000 } = options;
     this.#options = { replication, requestMs, timeoutMs };
     this.#deps = deps;
-    this.#kad = insideOf(deps.kad);
+    this.#kad = internalsOf(deps.kad);
     this.#kad.providers.getProviders = (cid) => this.#knownProviders(cid);
   }
 
@@ -121,25 +121,25 @@ export class Providers {
     const target = providableCid(cid);
     const { self, members, clock, counters } = this.#deps;
     await this.#kad.providers.addProvider(target, this.#kad.components.peerId);
-    const others = needOf(this.#options.replication, members().length).copies - 1;
+    const others = quorumSizes(this.#options.replication, members().length).replicas - 1;
     if (others === 0) return [self];
     const limit = deadline(clock, this.#options.timeoutMs, signal);
     try {
-      const took = await askPeers<boolean>({
+      const stored = await fanOut<boolean>({
         peers: this.#nearest(target),
         width: others,
         timeoutMs: this.#options.timeoutMs,
         graceMs: 0,
         clock,
         signal: limit.signal,
-        rest: 'abort',
-        ask: (peer, until) => this.#announceTo(peer, target, until),
-        counts: (taken) => taken,
-        judge: (answers) =>
-          [...answers.values()].filter((taken) => taken).length >= others ? 'done' : 'more',
-        failed: () => counters.add('peerError'),
+        stragglers: 'abort',
+        request: (peer, until) => this.#announceTo(peer, target, until),
+        counts: (isStored) => isStored,
+        decide: (responses) =>
+          [...responses.values()].filter((isStored) => isStored).length >= others ? 'done' : 'more',
+        onError: () => counters.add('peerError'),
       });
-      return [self, ...[...took].filter(([, taken]) => taken).map(([peer]) => peer)];
+      return [self, ...[...stored].filter(([, isStored]) => isStored).map(([peer]) => peer)];
     } finally {
       limit.end();
     }
@@ -169,18 +169,18 @@ export class Providers {
     };
     take(await this.#knownProviders(target));
     const limit = deadline(clock, this.#options.timeoutMs, signal);
-    const asked = askPeers<void>({
+    const asked = fanOut<void>({
       peers: this.#nearest(target),
       width: this.#options.replication,
       timeoutMs: this.#options.timeoutMs,
       graceMs: 0,
       clock,
       signal: limit.signal,
-      rest: 'abort',
-      ask: async (peer, until) => take(await this.#fetchProviders(peer, target, until)),
+      stragglers: 'abort',
+      request: async (peer, until) => take(await this.#fetchProviders(peer, target, until)),
       counts: () => false,
-      judge: () => 'more',
-      failed: () => counters.add('peerError'),
+      decide: () => 'more',
+      onError: () => counters.add('peerError'),
     }).then(() => found.close());
     try {
       for await (const item of found) if (item.kind === 'item') yield item.value;
@@ -193,9 +193,9 @@ export class Providers {
 
   #nearest(cid: CID): readonly PeerId[] {
     const id = sha256(cid.multihash.bytes);
-    return this.#membersAmong(this.#kad.routingTable.closestPeers(id, { count: REACH })).filter(
-      (peer) => peer !== this.#deps.self,
-    );
+    return this.#membersAmong(
+      this.#kad.routingTable.closestPeers(id, { count: BUCKET_SIZE }),
+    ).filter((peer) => peer !== this.#deps.self);
   }
 
   #membersAmong(peers: Iterable<Libp2pPeerId>): readonly PeerId[] {
@@ -210,7 +210,7 @@ export class Providers {
     const named: Libp2pPeerId[] = [];
     for (const [peer, written] of await this.#kad.providers.loadProviders(cid)) {
       const id = peer.toString();
-      if (clock.wallMs() - written.getTime() >= LIFE_MS && id !== self) continue;
+      if (clock.wallMs() - written.getTime() >= TTL_MS && id !== self) continue;
       const known = inside.has(id) || id === self;
       if (known && (await this.#kad.components.peerStore.has(peer))) named.push(peer);
     }
@@ -224,17 +224,17 @@ export class Providers {
     const provider = { id: peerId.toMultihash().bytes, multiaddrs };
     const message = { type: MessageType.ADD_PROVIDER, key: cid.multihash.bytes };
     await this.#run(signal, async (until) => {
-      const sent = this.#kad.network.sendMessage(
+      const outgoing = this.#kad.network.sendMessage(
         peerIdFromString(peer),
         { ...message, providers: [provider] },
         { signal: until, path: NO_PATH },
       );
-      for await (const event of sent) if (event.name === 'QUERY_ERROR') throw event.error;
+      for await (const event of outgoing) if (event.name === 'QUERY_ERROR') throw event.error;
     });
     for (const wait of READ_BACK_MS) {
       await pause(this.#deps.clock, wait, signal);
-      const back = await this.#fetchProviders(peer, cid, signal);
-      if (back.some((one) => one.equals(peerId))) return true;
+      const readBack = await this.#fetchProviders(peer, cid, signal);
+      if (readBack.some((one) => one.equals(peerId))) return true;
     }
     this.#deps.counters.add('falseAck');
     return false;
@@ -246,12 +246,12 @@ export class Providers {
     signal: AbortSignal,
   ): Promise<readonly Libp2pPeerId[]> {
     return this.#run(signal, async (until) => {
-      const answer = this.#kad.network.sendRequest(
+      const response = this.#kad.network.sendRequest(
         peerIdFromString(peer),
         { type: MessageType.GET_PROVIDERS, key: cid.multihash.bytes },
         { signal: until, path: NO_PATH },
       );
-      for await (const event of answer) {
+      for await (const event of response) {
         if (event.name === 'QUERY_ERROR') throw event.error;
         if (event.name === 'PEER_RESPONSE') return event.providers.map(({ id }) => id);
       }
@@ -269,9 +269,9 @@ export class Providers {
   }
 }
 
-function insideOf(dht: KadDHT): KadInside {
-  const inside = dht as unknown as KadInside & {
-    readonly providers?: Partial<KadInside['providers']>;
+function internalsOf(dht: KadDHT): KadInternals {
+  const inside = dht as unknown as KadInternals & {
+    readonly providers?: Partial<KadInternals['providers']>;
   };
   assert(
     typeof inside.routingTable?.closestPeers === 'function' &&

@@ -13,11 +13,11 @@ import { deadline } from '../../base/deadline.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { Counters } from '../counters.ts';
 import type { Rule, Rules } from '../rules.ts';
-import { askPeers, type Verdict } from './ask-peers.ts';
-import type { Copies, PeerCopy } from './copies.ts';
+import { type FanOutDecision, fanOut } from './ask-peers.ts';
+import type { PeerReplica, Replicas } from './copies.ts';
 import type { PeerRequests } from './peer-requests.ts';
 
-export interface Reading {
+export interface ReadRequest {
   readonly key: Uint8Array;
   readonly rule: Rule;
   /** This node's own validated replica. */
@@ -30,7 +30,7 @@ export interface Reading {
   readonly signal: AbortSignal;
 }
 
-export interface ReadTimes {
+export interface ReadTiming {
   readonly timeoutMs: number;
   /** How long to wait for more members after enough have responded. */
   readonly graceMs: number;
@@ -38,7 +38,7 @@ export interface ReadTimes {
 
 export interface ReadDeps {
   readonly self: PeerId;
-  readonly copies: Copies;
+  readonly replicas: Replicas;
   readonly requests: PeerRequests;
   readonly rules: Rules;
   readonly clock: Clock;
@@ -62,7 +62,7 @@ export interface ReadResult {
    */
   readonly certain: boolean;
   /** Whether any other member responded. */
-  readonly hasAnswer: boolean;
+  readonly hasResponse: boolean;
 }
 
 /** Timeout of the iterative Kademlia query. */
@@ -70,88 +70,92 @@ const WALK_MS = 1_500;
 
 /** Never throws. If no member responds, the result has no value. */
 export async function readNetwork(
-  reading: Reading,
-  times: ReadTimes,
+  request: ReadRequest,
+  timing: ReadTiming,
   deps: ReadDeps,
 ): Promise<ReadResult> {
-  const { copies, clock, counters, self } = deps;
-  const { key, signal, merge } = reading;
+  const { replicas, clock, counters, self } = deps;
+  const { key, signal, merge } = request;
   const started = clock.now();
-  const need = copies.need();
-  const replicaSet = new Set(copies.replicaSet(key));
+  const sizes = replicas.sizes();
+  const replicaSet = new Set(replicas.replicaSet(key));
   const own = replicaSet.has(self) ? 1 : 0;
-  const hasAnswered = ({ kind }: PeerCopy): boolean => kind !== 'rubbish';
-  const countAnswers = (all: ReadonlyMap<PeerId, PeerCopy>) => {
-    const answered = [...all].filter(([, copy]) => hasAnswered(copy));
-    const inSet = own + answered.filter(([peer]) => replicaSet.has(peer)).length;
-    return { answered: answered.length, inSet };
+  const hasResponded = ({ kind }: PeerReplica): boolean => kind !== 'invalid';
+  const countResponses = (all: ReadonlyMap<PeerId, PeerReplica>) => {
+    const responded = [...all].filter(([, replica]) => hasResponded(replica));
+    const inSet = own + responded.filter(([peer]) => replicaSet.has(peer)).length;
+    return { answered: responded.length, inSet };
   };
-  const answers = await askPeers<PeerCopy>({
-    peers: copies.candidates(key),
+  const responses = await fanOut<PeerReplica>({
+    peers: replicas.candidates(key),
     // Query as many members as the replica set has, so that a sole survivor is among them.
-    width: need.copies,
-    timeoutMs: times.timeoutMs,
-    graceMs: times.graceMs,
+    width: sizes.replicas,
+    timeoutMs: timing.timeoutMs,
+    graceMs: timing.graceMs,
     clock,
     signal,
-    rest: 'abort',
-    ask: (peer, limit) => copies.fetch(peer, key, limit),
+    stragglers: 'abort',
+    request: (peer, limit) => replicas.fetch(peer, key, limit),
     // Without `merge`, no response counts, so farther members are tried until one has a replica.
-    counts: (copy) => merge && hasAnswered(copy),
-    judge(all): Verdict {
-      const { answered, inSet } = countAnswers(all);
+    counts: (replica) => merge && hasResponded(replica),
+    decide(all): FanOutDecision {
+      const { answered: responded, inSet } = countResponses(all);
       if (!merge) {
         if ([...all.values()].some(({ kind }) => kind === 'valid')) return 'done';
-        return inSet >= need.blocking ? 'enough' : 'more';
+        return inSet >= sizes.readQuorum ? 'enough' : 'more';
       }
-      if (answered + own >= need.copies) return 'done';
-      return inSet >= need.quorum ? 'enough' : 'more';
+      if (responded + own >= sizes.replicas) return 'done';
+      return inSet >= sizes.quorum ? 'enough' : 'more';
     },
-    failed: () => counters.add('peerError'),
+    onError: () => counters.add('peerError'),
   });
-  const { value, holders, repair } = union(reading, answers, deps.rules);
-  const { answered, inSet } = countAnswers(answers);
+  const { value, holders, repair } = union(request, responses, deps.rules);
+  const { answered: responded, inSet } = countResponses(responses);
   const result: ReadResult = {
     value,
     holders,
     repair,
-    majority: inSet >= need.quorum,
-    certain: inSet >= need.blocking,
-    hasAnswer: answered > 0,
+    majority: inSet >= sizes.quorum,
+    certain: inSet >= sizes.readQuorum,
+    hasResponse: responded > 0,
   };
   if (value !== undefined || result.certain || signal.aborted) return result;
-  const leftMs = times.timeoutMs - (clock.now() - started);
-  const walked = await walk(reading, Math.min(leftMs, WALK_MS), deps);
+  const leftMs = timing.timeoutMs - (clock.now() - started);
+  const walked = await walk(request, Math.min(leftMs, WALK_MS), deps);
   return walked === undefined ? result : { ...result, ...walked };
 }
 
 type Union = Pick<ReadResult, 'value' | 'holders' | 'repair'>;
 
-function union(reading: Reading, answers: ReadonlyMap<PeerId, PeerCopy>, rules: Rules): Union {
-  const { rule, local, merge } = reading;
+function union(
+  request: ReadRequest,
+  responses: ReadonlyMap<PeerId, PeerReplica>,
+  rules: Rules,
+): Union {
+  const { rule, local, merge } = request;
   let value = local;
   const holders: PeerId[] = [];
-  for (const [peer, seen] of answers) {
+  for (const [peer, seen] of responses) {
     if (seen.kind !== 'valid') continue;
     holders.push(peer);
     value = value === undefined ? seen.value : rules.join(rule, value, seen.value);
   }
   if (value === undefined || !merge) return { value, holders, repair: false };
-  const whole = value;
-  const lacks = (seen: PeerCopy): boolean =>
-    seen.kind === 'none' || (seen.kind === 'valid' && !equalBytes(seen.value, whole));
-  const selfLacks = local !== undefined && !equalBytes(local, whole);
-  return { value, holders, repair: selfLacks || [...answers.values()].some(lacks) };
+  const merged = value;
+  const lacks = (seen: PeerReplica): boolean =>
+    seen.kind === 'none' || (seen.kind === 'valid' && !equalBytes(seen.value, merged));
+  const selfLacks = local !== undefined && !equalBytes(local, merged);
+  return { value, holders, repair: selfLacks || [...responses.values()].some(lacks) };
 }
 
 /** Falls back to an iterative query, for when this node's routing table has too few members. */
-async function walk(reading: Reading, ms: number, deps: ReadDeps): Promise<Union | undefined> {
+async function walk(request: ReadRequest, ms: number, deps: ReadDeps): Promise<Union | undefined> {
   if (ms <= 0 || deps.requests.size() === 0) return undefined;
-  const limit = deadline(deps.clock, ms, reading.signal);
+  const limit = deadline(deps.clock, ms, request.signal);
   try {
-    for await (const { from, value } of deps.requests.walk(reading.key, limit.signal)) {
+    for await (const { from, value } of deps.requests.walk(request.key, limit.signal)) {
       try {
-        deps.rules.check(reading.key, value);
+        deps.rules.check(request.key, value);
         return { value, holders: [from], repair: false };
       } catch {
         deps.counters.add('rubbish');

@@ -6,7 +6,7 @@
 import { BzzzError } from '../../base/errors.ts';
 import { Semaphore } from '../../base/semaphore.ts';
 
-export class RequestSlots {
+export class RequestLimiter {
   readonly #slots: Semaphore;
   readonly #onBusy: () => void;
 

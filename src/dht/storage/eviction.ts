@@ -26,12 +26,12 @@ export interface EvictorDeps {
    * value.
    * @returns the number of deleted records.
    */
-  remove(group: readonly Aged[]): Promise<number>;
+  remove(group: readonly EvictionCandidate[]): Promise<number>;
 }
 
-export interface Aged {
+export interface EvictionCandidate {
   /** Key in the datastore. */
-  readonly at: string;
+  readonly path: string;
   readonly arrivedMs: number;
 }
 
@@ -50,13 +50,13 @@ export class Evictor {
    * @throws DISK_FAILED.
    */
   run(): Promise<number> {
-    this.#running ??= this.#round().finally(() => {
+    this.#running ??= this.#evict().finally(() => {
       this.#running = undefined;
     });
     return this.#running;
   }
 
-  async #round(): Promise<number> {
+  async #evict(): Promise<number> {
     const { totals, counters, log, remove } = this.#deps;
     const largest = totals.largest();
     if (largest === undefined) return 0;
@@ -64,31 +64,35 @@ export class Evictor {
     const count = Math.ceil(largest.records * EVICTED_PART);
     const oldest = await this.#oldest(largest, count + 1);
     const next = oldest[count];
-    const going = oldest.slice(0, count);
-    let gone = 0;
-    for (let i = 0; i < going.length; i += GROUP) gone += await remove(going.slice(i, i + GROUP));
+    const victims = oldest.slice(0, count);
+    let evicted = 0;
+    for (let i = 0; i < victims.length; i += GROUP)
+      evicted += await remove(victims.slice(i, i + GROUP));
     if (next !== undefined) totals.setOldest(largest, next.arrivedMs);
-    counters.add('evicted', gone);
-    log.info({ writer, results: gone }, 'the record store is full: its oldest results went');
-    return gone;
+    counters.add('evicted', evicted);
+    log.info({ writer, results: evicted }, 'the record store is full: its oldest results went');
+    return evicted;
   }
 
   /**
    * Returns a writer's `count` oldest records, oldest first. Holds at most twice that many in
    * memory.
    */
-  async #oldest({ namespace, writer }: WriterTotal, count: number): Promise<readonly Aged[]> {
-    const found: Aged[] = [];
+  async #oldest(
+    { namespace, writer }: WriterTotal,
+    count: number,
+  ): Promise<readonly EvictionCandidate[]> {
+    const found: EvictionCandidate[] = [];
     let newestMs = Number.POSITIVE_INFINITY;
     const cut = (): void => {
       found.sort((a, b) => a.arrivedMs - b.arrivedMs);
       found.length = Math.min(found.length, count);
       if (found.length === count) newestMs = found.at(-1)?.arrivedMs ?? newestMs;
     };
-    for await (const [at, record] of this.#deps.records()) {
+    for await (const [path, record] of this.#deps.records()) {
       if (record === undefined || record.arrivedMs >= newestMs) continue;
       if (record.namespace !== namespace || !record.writers.includes(writer)) continue;
-      found.push({ at, arrivedMs: record.arrivedMs });
+      found.push({ path, arrivedMs: record.arrivedMs });
       if (found.length >= 2 * count) cut();
     }
     cut();

@@ -29,9 +29,9 @@ import { datastoreKey, type Rule, type Rules, refusalOf, refused } from '../rule
 import type { Stored } from '../store.ts';
 import { ChargeLedger } from './charge-ledger.ts';
 import type { EvictableRecord } from './evictable.ts';
-import { type Aged, Evictor } from './eviction.ts';
+import { type EvictionCandidate, Evictor } from './eviction.ts';
 import { ProviderLimit } from './provider-records.ts';
-import { isStoreFull, isWriterLimit, type RoomLimits, StoreSpace } from './store-space.ts';
+import { type CapacityLimits, isStoreFull, isWriterLimit, StoreSpace } from './store-space.ts';
 import { readStored, type StoredRecord, viewStored } from './stored-record.ts';
 
 /** The datastore prefix under which kad-dht keeps records and provider records. */
@@ -46,13 +46,13 @@ const DAY_MS = 24 * 3_600_000;
 /** The quota account for repaired replicas of records that name no writer. */
 const UNSIGNED_REPLICAS = 'unsigned replicas' as PeerId;
 
-export interface GuardOptions {
+export interface DatastoreOptions {
   /** Maximum total size of the stored records. @default LIMITS.recordStoreBytes */
   readonly maxBytes?: number;
   /** Maximum number of stored records. @default LIMITS.recordStoreRecords */
   readonly maxRecords?: number;
   /** Additional capacity for reserved records. @default LIMITS.reservedStore... */
-  readonly reserved?: RoomLimits['reserved'];
+  readonly reserved?: CapacityLimits['reserved'];
   /**
    * Maximum number of health check records, of which each node has one. @default
    * LIMITS.rosterMembers
@@ -62,7 +62,7 @@ export interface GuardOptions {
   readonly maxProviders?: number;
 }
 
-export interface GuardDeps {
+export interface DatastoreDeps {
   readonly rules: Rules;
   readonly clock: Clock;
   readonly log: Logger;
@@ -84,16 +84,16 @@ export interface Page {
 }
 
 /** Pass this to libp2p as `datastore`. It does not close the database. */
-export class RecordGuard extends LevelDatastore {
-  readonly #options: Required<GuardOptions>;
-  readonly #deps: GuardDeps;
-  readonly #turns = new KeyQueue();
+export class ValidatingDatastore extends LevelDatastore {
+  readonly #options: Required<DatastoreOptions>;
+  readonly #deps: DatastoreDeps;
+  readonly #keyQueue = new KeyQueue();
   /** The arrival time of each expiring record, by the monotonic clock. */
   readonly #expiring = new Map<string, number>();
   /** The first arrival time of the most recent other records, by the monotonic clock. */
   readonly #arrivals = new BoundedMap<string, Millis>(MAX_ARRIVALS);
   readonly #providers: ProviderLimit;
-  readonly #measured: Promise<void>;
+  readonly #scanned: Promise<void>;
   readonly #listeners: Listeners<Stored>;
   readonly #space: StoreSpace;
   readonly #ledger: ChargeLedger;
@@ -103,7 +103,7 @@ export class RecordGuard extends LevelDatastore {
   #beforeEviction: ((dropped: readonly Stored[]) => Promise<void>) | undefined;
 
   /** @param db an open database with keys of type `utf8` and values of type `view`. */
-  constructor(db: LevelDatastore['db'], options: GuardOptions, deps: GuardDeps) {
+  constructor(db: LevelDatastore['db'], options: DatastoreOptions, deps: DatastoreDeps) {
     super(db);
     this.#options = {
       maxBytes: options.maxBytes ?? LIMITS.recordStoreBytes,
@@ -126,10 +126,10 @@ export class RecordGuard extends LevelDatastore {
       remove: (group) => this.#evict(group),
     });
     this.#listeners = new Listeners(deps.log);
-    this.#measured = this.#measure();
+    this.#scanned = this.#scan();
     // Every write awaits the scan and reports its error. This avoids an unhandled rejection if
     // there are no writes.
-    this.#measured.catch(() => {});
+    this.#scanned.catch(() => {});
   }
 
   /** Calls `listener` whenever any host changes a record, except for health checks. */
@@ -146,18 +146,18 @@ export class RecordGuard extends LevelDatastore {
 
   /** Total size of all stored records. */
   async usedBytes(): Promise<number> {
-    await this.#measured;
+    await this.#scanned;
     return this.#space.bytes;
   }
 
   /** Number of stored records, health checks included. */
   async records(): Promise<number> {
-    await this.#measured;
+    await this.#scanned;
     return this.#space.records;
   }
 
   /** How full the store is. The numbers are too low until the startup scan has finished. */
-  get space(): Pick<StoreSpace, 'bytes' | 'records' | 'fullness' | 'hasRoom' | 'isNearlyFull'> {
+  get space(): Pick<StoreSpace, 'bytes' | 'records' | 'fullness' | 'hasCapacity' | 'isNearlyFull'> {
     return this.#space;
   }
 
@@ -202,7 +202,7 @@ export class RecordGuard extends LevelDatastore {
    * @throws DISK_FAILED.
    */
   async load(key: Uint8Array): Promise<Uint8Array | undefined> {
-    return this.#withOthers(key, await this.stored(key));
+    return this.#withExternalValue(key, await this.stored(key));
   }
 
   /**
@@ -236,28 +236,28 @@ export class RecordGuard extends LevelDatastore {
     let seen = 0;
     let next: string | undefined;
     const range = { gt: after === '' ? RECORDS : after, lt: `${RECORDS}\xff`, limit };
-    for await (const [at, raw] of this.db.iterator(range)) {
+    for await (const [path, raw] of this.db.iterator(range)) {
       const record = readStored(raw);
-      const stays = record !== undefined && !this.#expires(record.key) && !this.#isOld(raw);
-      if (stays) keys.push(record.key);
-      next = at;
+      const needsReplicas = record !== undefined && !this.#expires(record.key) && !this.#isOld(raw);
+      if (needsReplicas) keys.push(record.key);
+      next = path;
       seen++;
     }
     return { keys, next: seen < limit ? undefined : next };
   }
 
   override async put(key: Key, value: Uint8Array): Promise<Key> {
-    const at = key.toString();
-    if (at.startsWith(RECORDS)) {
+    const path = key.toString();
+    if (path.startsWith(RECORDS)) {
       const record = readStored(value);
       if (record === undefined) throw this.#refuse(refused('key', 'malformed record'));
-      if (datastoreKey(KAD_PREFIX, record.key) !== at) {
+      if (datastoreKey(KAD_PREFIX, record.key) !== path) {
         throw this.#refuse(refused('key', 'the key inside the record is another one'));
       }
-      await this.#write(at, record.key, record.value);
+      await this.#write(path, record.key, record.value);
       return key;
     }
-    if (at.startsWith(PROVIDERS)) await this.#admitProvider(at, value);
+    if (path.startsWith(PROVIDERS)) await this.#admitProvider(path, value);
     return super.put(key, value);
   }
 
@@ -266,24 +266,24 @@ export class RecordGuard extends LevelDatastore {
     key: Key,
     options?: Parameters<LevelDatastore['get']>[1],
   ): Promise<Uint8Array> {
-    const at = key.toString();
-    if (!at.startsWith(RECORDS)) return super.get(key, options);
-    const record = await this.#read(at);
-    const asked = record?.key ?? fromBase32(at.slice(RECORDS.length));
-    const value = await this.#withOthers(asked, record?.value);
+    const path = key.toString();
+    if (!path.startsWith(RECORDS)) return super.get(key, options);
+    const record = await this.#read(path);
+    const recordKey = record?.key ?? fromBase32(path.slice(RECORDS.length));
+    const value = await this.#withExternalValue(recordKey, record?.value);
     // The record is expired, corrupt or missing. `super.get` throws the error that callers expect.
     if (value === undefined) {
-      await this.#remove(at);
+      await this.#remove(path);
       return super.get(key, options);
     }
     const now = new Date(this.#deps.clock.wallMs());
-    return new Libp2pRecord(asked, value, now).serialize();
+    return new Libp2pRecord(recordKey, value, now).serialize();
   }
 
   override async delete(key: Key): Promise<void> {
-    const at = key.toString();
-    if (at.startsWith(RECORDS)) return void (await this.#remove(at));
-    this.#providers.removed(at);
+    const path = key.toString();
+    if (path.startsWith(RECORDS)) return void (await this.#remove(path));
+    this.#providers.removed(path);
     await super.delete(key);
   }
 
@@ -308,11 +308,11 @@ export class RecordGuard extends LevelDatastore {
     };
   }
 
-  async #write(at: string, key: Uint8Array, value: Uint8Array): Promise<Uint8Array> {
-    await this.#measured;
+  async #write(path: string, key: Uint8Array, value: Uint8Array): Promise<Uint8Array> {
+    await this.#scanned;
     try {
       const rule = this.#deps.rules.check(key, value);
-      const write = () => this.#turns.run(at, () => this.#mergeInto(at, rule, key, value));
+      const write = () => this.#keyQueue.run(path, () => this.#mergeInto(path, rule, key, value));
       const stored = await this.#withEviction(write);
       if (this.#space.needsEviction)
         this.#evictor.run().catch(() => this.#deps.counters.add('evictFailed'));
@@ -337,23 +337,26 @@ export class RecordGuard extends LevelDatastore {
   }
 
   async #mergeInto(
-    at: string,
+    path: string,
     rule: Rule,
     key: Uint8Array,
     value: Uint8Array,
   ): Promise<Uint8Array> {
-    const raw = await this.#raw(at);
-    const current = this.#checked(key, (await this.#read(at))?.value);
+    const raw = await this.#raw(path);
+    const current = this.#checked(key, (await this.#read(path))?.value);
     const merged = current === undefined ? value : this.#deps.rules.merge(rule, current, value);
     if (current !== undefined && equalBytes(merged, current)) {
       this.#deps.counters.add('absorbed');
       return current;
     }
-    this.#admitExpiring(at, rule);
-    const writers = rule.lifeMs === undefined ? this.#writersOf(rule, value) : [];
+    this.#admitExpiring(path, rule);
+    const writers = rule.ttlMs === undefined ? this.#writersOf(rule, value) : [];
     const arrivedMs = this.#deps.clock.wallMs() - (this.#sender.getStore()?.ageMs ?? 0);
-    const isCopy = rule.namespace.isEvictable === true && raw === undefined;
-    if (isCopy && this.#space.wasEvicted({ namespace: rule.namespace.name, writers, arrivedMs })) {
+    const isNewEvictable = rule.namespace.isEvictable === true && raw === undefined;
+    if (
+      isNewEvictable &&
+      this.#space.wasEvicted({ namespace: rule.namespace.name, writers, arrivedMs })
+    ) {
       throw refused('quota', 'older than the results that this full store has kept');
     }
     const time = new Date(Math.max(arrivedMs, (raw && viewStored(raw)?.arrivedMs) ?? 0));
@@ -361,22 +364,22 @@ export class RecordGuard extends LevelDatastore {
     // Reserve the space before the next await, so that two writes cannot both take the last free
     // bytes.
     const write = { rule, writers, before: raw, after };
-    const undo = this.#space.take(write);
+    const undo = this.#space.reserve(write);
     try {
-      await this.db.put(at, after);
+      await this.db.put(path, after);
     } catch (cause) {
       undo();
       throw new BzzzError('DISK_FAILED', 'a record could not be stored', { cause });
     }
     this.#space.written({ before: raw, after });
     const now = this.#deps.clock.now();
-    if (rule.lifeMs !== undefined) {
-      this.#expiring.set(at, now);
+    if (rule.ttlMs !== undefined) {
+      this.#expiring.set(path, now);
       return merged;
     }
-    if (raw === undefined) this.#arrivals.set(at, now);
+    if (raw === undefined) this.#arrivals.set(path, now);
     this.#listeners.emit({ namespace: rule.namespace.name, suffix: rule.suffix });
-    const charge = this.#space.lastingCharge(write);
+    const charge = this.#space.persistentCharge(write);
     if (charge !== undefined) await this.#ledger.add(charge);
     return merged;
   }
@@ -404,8 +407,8 @@ export class RecordGuard extends LevelDatastore {
   }
 
   /** Limits the number of health check records, because a peer can write them under any peer id. */
-  #admitExpiring(at: string, rule: Rule): void {
-    if (rule.lifeMs === undefined || this.#expiring.has(at)) return;
+  #admitExpiring(path: string, rule: Rule): void {
+    if (rule.ttlMs === undefined || this.#expiring.has(path)) return;
     if (this.#expiring.size < this.#options.maxExpiring) return;
     const expired = [...this.#expiring].filter(([, since]) => this.#isExpired(since, rule));
     if (expired.length === 0) throw refused('quota', 'too many probes at once');
@@ -418,21 +421,21 @@ export class RecordGuard extends LevelDatastore {
     }
   }
 
-  #isExpired(since: number, { lifeMs }: Rule): boolean {
-    return lifeMs !== undefined && this.#deps.clock.now() - since >= lifeMs;
+  #isExpired(since: number, { ttlMs }: Rule): boolean {
+    return ttlMs !== undefined && this.#deps.clock.now() - since >= ttlMs;
   }
 
-  async #read(at: string): Promise<StoredRecord | undefined> {
-    const raw = await this.#raw(at);
+  async #read(path: string): Promise<StoredRecord | undefined> {
+    const raw = await this.#raw(path);
     const record = raw === undefined ? undefined : readStored(raw);
-    if (record === undefined || datastoreKey(KAD_PREFIX, record.key) !== at) return undefined;
-    const since = this.#expiring.get(at);
+    if (record === undefined || datastoreKey(KAD_PREFIX, record.key) !== path) return undefined;
+    const since = this.#expiring.get(path);
     if (since === undefined) return record;
     return this.#isExpired(since, this.#deps.rules.of(record.key)) ? undefined : record;
   }
 
   /** Combines the stored value with any value that this node has outside the datastore. */
-  async #withOthers(key: Uint8Array, stored?: Uint8Array): Promise<Uint8Array | undefined> {
+  async #withExternalValue(key: Uint8Array, stored?: Uint8Array): Promise<Uint8Array | undefined> {
     const { unpublished, elsewhere, rules } = this.#deps;
     const rule = this.#ruleOf(key);
     const more = rule && unpublished?.(rule);
@@ -449,41 +452,44 @@ export class RecordGuard extends LevelDatastore {
     }
   }
 
-  async #raw(at: string): Promise<Uint8Array | undefined> {
+  async #raw(path: string): Promise<Uint8Array | undefined> {
     try {
-      return await this.db.get(at);
+      return await this.db.get(path);
     } catch (cause) {
       throw new BzzzError('DISK_FAILED', 'a record could not be read', { cause });
     }
   }
 
   /** Deletes a record unless it arrived after `until`. @returns whether one was deleted. */
-  async #remove(at: string, until = Number.POSITIVE_INFINITY): Promise<boolean> {
-    await this.#measured;
-    return this.#turns.run(at, async () => {
-      const raw = await this.#raw(at);
+  async #remove(path: string, until = Number.POSITIVE_INFINITY): Promise<boolean> {
+    await this.#scanned;
+    return this.#keyQueue.run(path, async () => {
+      const raw = await this.#raw(path);
       if (raw === undefined || (viewStored(raw)?.arrivedMs ?? 0) > until) return false;
-      await this.db.del(at);
+      await this.db.del(path);
       this.#space.removed(raw);
-      this.#expiring.delete(at);
+      this.#expiring.delete(path);
       return true;
     });
   }
 
-  async #evict(group: readonly Aged[]): Promise<number> {
-    const dropped = group.map(({ at }) =>
-      this.#deps.rules.of(fromBase32(at.slice(RECORDS.length))),
+  async #evict(group: readonly EvictionCandidate[]): Promise<number> {
+    const dropped = group.map(({ path }) =>
+      this.#deps.rules.of(fromBase32(path.slice(RECORDS.length))),
     );
     await this.#beforeEviction?.(
       dropped.map(({ namespace, suffix }) => ({ namespace: namespace.name, suffix })),
     );
-    const gone = await Promise.all(group.map(({ at, arrivedMs }) => this.#remove(at, arrivedMs)));
-    return gone.filter((went) => went).length;
+    const evicted = await Promise.all(
+      group.map(({ path, arrivedMs }) => this.#remove(path, arrivedMs)),
+    );
+    return evicted.filter((wasDeleted) => wasDeleted).length;
   }
 
   async *#evictableRecords(): AsyncGenerator<readonly [string, EvictableRecord | undefined]> {
     const range = { gt: RECORDS, lt: `${RECORDS}\xff`, highWaterMarkBytes: SCAN_BYTES };
-    for await (const [at, raw] of this.db.iterator(range)) yield [at, this.#space.evictableOf(raw)];
+    for await (const [path, raw] of this.db.iterator(range))
+      yield [path, this.#space.evictableOf(raw)];
   }
 
   /**
@@ -498,10 +504,10 @@ export class RecordGuard extends LevelDatastore {
     return isNext && this.#deps.clock.wallMs() - record.arrivedMs > DAY_MS;
   }
 
-  async #admitProvider(at: string, value: Uint8Array): Promise<void> {
-    await this.#measured;
+  async #admitProvider(path: string, value: Uint8Array): Promise<void> {
+    await this.#scanned;
     try {
-      this.#providers.admit(at, value);
+      this.#providers.admit(path, value);
     } catch (thrown) {
       this.#deps.counters.add('providerRefused');
       throw thrown;
@@ -517,24 +523,24 @@ export class RecordGuard extends LevelDatastore {
   }
 
   /** The startup scan: counts the stored records and deletes old health checks. */
-  async #measure(): Promise<void> {
+  async #scan(): Promise<void> {
     for (const entry of await this.#ledger.load()) this.#space.restore(entry);
     const range = {
       gt: `${KAD_PREFIX}/`,
       lt: `${KAD_PREFIX}/\xff`,
       highWaterMarkBytes: SCAN_BYTES,
     };
-    for await (const [at, raw] of this.db.iterator(range)) {
-      if (at.startsWith(PROVIDERS)) this.#providers.found(at);
-      if (!at.startsWith(RECORDS)) continue;
+    for await (const [path, raw] of this.db.iterator(range)) {
+      if (path.startsWith(PROVIDERS)) this.#providers.found(path);
+      if (!path.startsWith(RECORDS)) continue;
       const record = viewStored(raw);
-      if (record !== undefined && this.#expires(record.key)) await this.db.del(at);
+      if (record !== undefined && this.#expires(record.key)) await this.db.del(path);
       else this.#space.found(raw);
     }
   }
 
   #expires(key: Uint8Array): boolean {
     // Records of unknown namespaces are kept.
-    return this.#ruleOf(key)?.lifeMs !== undefined;
+    return this.#ruleOf(key)?.ttlMs !== undefined;
   }
 }

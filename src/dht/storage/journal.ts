@@ -32,7 +32,7 @@ export interface JournalDeps {
    */
   readonly results?: { readonly order: KeyValue; readonly limit: number };
   /** Whether the record store can take new content. Defaults to always. */
-  readonly hasRoom?: () => boolean;
+  readonly hasCapacity?: () => boolean;
 }
 
 /** The key that the disk check uses. It is not a valid record name. */
@@ -45,7 +45,7 @@ const GROUP = 256;
 /** Writes to the same key are serialized. Writes to different keys run concurrently. */
 export class Journal {
   readonly #deps: JournalDeps;
-  readonly #turns = new KeyQueue();
+  readonly #keyQueue = new KeyQueue();
   readonly #listeners: Listeners<Stored>;
   /** The evictable records, in the order in which they were written. */
   readonly #order: Promise<EvictionOrder> | undefined;
@@ -77,7 +77,7 @@ export class Journal {
     // Copy the value, because the caller could modify its buffer after validation.
     const checked = new Uint8Array(value);
     try {
-      return await this.#turns.run(nameOf(rule), () => this.#mergeInto(rule, checked));
+      return await this.#keyQueue.run(nameOf(rule), () => this.#mergeInto(rule, checked));
     } finally {
       this.#waitingBytes -= value.length;
     }
@@ -111,18 +111,18 @@ export class Journal {
   async drop(records: readonly Stored[]): Promise<void> {
     const names = records.map(({ namespace, suffix }) => `${namespace}/${suffix}`);
     const { disk } = this.#deps;
-    await Promise.all(names.map((name) => this.#turns.run(name, () => disk.del(name))));
+    await Promise.all(names.map((name) => this.#keyQueue.run(name, () => disk.del(name))));
   }
 
   /** Checks the disk by writing, reading and deleting a value with fsync. @throws DISK_FAILED. */
   async checkDisk(): Promise<void> {
     const { disk, random } = this.#deps;
-    await this.#turns.run(CHECK_KEY, async () => {
+    await this.#keyQueue.run(CHECK_KEY, async () => {
       const value = random.bytes(16);
       await disk.put(CHECK_KEY, value, { sync: true });
-      const back = await disk.get(CHECK_KEY);
+      const readBack = await disk.get(CHECK_KEY);
       await disk.del(CHECK_KEY);
-      requireSame(value, back);
+      requireSame(value, readBack);
     });
   }
 
@@ -153,7 +153,7 @@ export class Journal {
     const current = this.#valid(rules.key(namespace.name, suffix), raw);
     const merged = current === undefined ? value : rules.merge(rule, current, value);
     if (current !== undefined && equalBytes(merged, current)) return current;
-    if (raw === undefined) this.#requireRoom(namespace, merged);
+    if (raw === undefined) this.#requireCapacity(namespace, merged);
     await disk.put(nameOf(rule), merged, { sync: true });
     requireSame(merged, await disk.get(nameOf(rule)));
     this.#listeners.emit({ namespace: namespace.name, suffix });
@@ -165,8 +165,12 @@ export class Journal {
    * Evictable records always fit, because they displace older ones. Reserved records are always
    * accepted too.
    */
-  #requireRoom({ isEvictable, isReserved }: Namespace, value: Uint8Array): void {
-    if (isEvictable === true || isReserved?.(value) === true || this.#deps.hasRoom?.() !== false)
+  #requireCapacity({ isEvictable, isReserved }: Namespace, value: Uint8Array): void {
+    if (
+      isEvictable === true ||
+      isReserved?.(value) === true ||
+      this.#deps.hasCapacity?.() !== false
+    )
       return;
     throw new BzzzError('TOO_LARGE', 'the record store of this host is full', {
       why: 'small content stays for good, and no results of signatures are left that could go',
@@ -212,10 +216,11 @@ export class Journal {
   }
 }
 
-function requireSame(written: Uint8Array, back: Uint8Array | undefined): void {
-  if (back !== undefined && equalBytes(back, written)) return;
-  const shown = (bytes: Uint8Array): string => `${bytes.length} bytes ${toHex(bytes.slice(0, 16))}`;
+function requireSame(written: Uint8Array, readBack: Uint8Array | undefined): void {
+  if (readBack !== undefined && equalBytes(readBack, written)) return;
+  const describe = (bytes: Uint8Array): string =>
+    `${bytes.length} bytes ${toHex(bytes.slice(0, 16))}`;
   throw new BzzzError('DISK_FAILED', 'the disk gave back other bytes than were written', {
-    why: `wrote ${shown(written)}, read ${back === undefined ? 'nothing' : shown(back)}`,
+    why: `wrote ${describe(written)}, read ${readBack === undefined ? 'nothing' : describe(readBack)}`,
   });
 }

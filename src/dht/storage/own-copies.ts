@@ -9,20 +9,20 @@ import type { Cancel } from '../../base/ports.ts';
 import type { Counters } from '../counters.ts';
 import type { Rules } from '../rules.ts';
 import type { Stored } from '../store.ts';
-import type { RecordGuard } from './guard.ts';
+import type { ValidatingDatastore } from './guard.ts';
 import type { Journal } from './journal.ts';
 
-export interface OwnCopiesDeps {
+export interface LocalReplicasDeps {
   readonly journal: Journal;
-  readonly guard: Pick<RecordGuard, 'load' | 'onStored'>;
+  readonly datastore: Pick<ValidatingDatastore, 'load' | 'onStored'>;
   readonly rules: Rules;
   readonly counters: Counters;
 }
 
-export class OwnCopies {
-  readonly #deps: OwnCopiesDeps;
+export class LocalReplicas {
+  readonly #deps: LocalReplicasDeps;
 
-  constructor(deps: OwnCopiesDeps) {
+  constructor(deps: LocalReplicasDeps) {
     this.#deps = deps;
   }
 
@@ -31,8 +31,8 @@ export class OwnCopies {
    * @throws DISK_FAILED.
    */
   async read(key: Uint8Array): Promise<Uint8Array | undefined> {
-    const { rules, journal, guard, counters } = this.#deps;
-    const [own, held] = await Promise.all([journal.read(key), guard.load(key)]);
+    const { rules, journal, datastore, counters } = this.#deps;
+    const [own, held] = await Promise.all([journal.read(key), datastore.load(key)]);
     if (held === undefined || (own !== undefined && equalBytes(own, held))) return own;
     let rule: ReturnType<Rules['check']>;
     try {
@@ -46,7 +46,7 @@ export class OwnCopies {
 
   /** Calls `listener` whenever either replica changes. */
   subscribe(listener: (stored: Stored) => void): Cancel {
-    const ends = [this.#deps.journal.onStored(listener), this.#deps.guard.onStored(listener)];
+    const ends = [this.#deps.journal.onStored(listener), this.#deps.datastore.onStored(listener)];
     return () => {
       for (const end of ends) end();
     };

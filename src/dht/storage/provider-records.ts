@@ -50,7 +50,7 @@ const VALUE_BYTES = 16;
 const KEY_BYTES = 256;
 
 /** The key of a provider record ends with the provider, whom kad-dht has authenticated. */
-const providerIn = (at: string): string => at.slice(at.lastIndexOf('/') + 1);
+const providerIn = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 
 /**
  * Limits the number and size of provider records in the datastore. A provider's records must be
@@ -68,14 +68,14 @@ export class ProviderLimit {
 
   /**
    * Counts a new record.
-   * @param at its datastore key.
+   * @param path its datastore key.
    * @throws BAD_MESSAGE if the record is too large or the quota is full.
    */
-  admit(at: string, value: Uint8Array): void {
-    const fits = value.length <= VALUE_BYTES && at.length <= KEY_BYTES;
-    const own = this.#counts.get(providerIn(at)) ?? 0;
-    const room = this.#keys.has(at) || own < this.#limit - this.#keys.size;
-    if (!fits || !room) {
+  admit(path: string, value: Uint8Array): void {
+    const fits = value.length <= VALUE_BYTES && path.length <= KEY_BYTES;
+    const own = this.#counts.get(providerIn(path)) ?? 0;
+    const hasCapacity = this.#keys.has(path) || own < this.#limit - this.#keys.size;
+    if (!fits || !hasCapacity) {
       throw new BzzzError(
         'BAD_MESSAGE',
         'a note on who has a content was refused (provider record)',
@@ -87,18 +87,18 @@ export class ProviderLimit {
         },
       );
     }
-    this.found(at);
+    this.found(path);
   }
 
   /** Counts a record without checking the limit, for example during the startup scan. */
-  found(at: string): void {
-    if (this.#keys.has(at)) return;
-    this.#keys.add(at);
-    this.#count(providerIn(at), 1);
+  found(path: string): void {
+    if (this.#keys.has(path)) return;
+    this.#keys.add(path);
+    this.#count(providerIn(path), 1);
   }
 
-  removed(at: string): void {
-    if (this.#keys.delete(at)) this.#count(providerIn(at), -1);
+  removed(path: string): void {
+    if (this.#keys.delete(path)) this.#count(providerIn(path), -1);
   }
 
   #count(provider: string, change: number): void {

@@ -36,17 +36,17 @@ export interface Charge {
   readonly records: 0 | 1;
 }
 
-interface Held {
+interface Usage {
   readonly bytes: number;
   readonly records: number;
 }
 
-const NOTHING: Held = { bytes: 0, records: 0 };
+const NOTHING: Usage = { bytes: 0, records: 0 };
 
 /** Tracks the used space, in total and per writer. */
 export class Quota {
   readonly #limits: QuotaLimits;
-  readonly #writers = new Map<string, Held>();
+  readonly #writers = new Map<string, Usage>();
   readonly #name: QuotaName;
   #total = NOTHING;
 
@@ -64,11 +64,11 @@ export class Quota {
   }
 
   /** Sets a writer's usage from earlier runs. The total is restored separately with `adjust`. */
-  restore(writer: string, { bytes, records }: Held): void {
+  restore(writer: string, { bytes, records }: Usage): void {
     this.#writers.set(writer, { bytes, records });
   }
 
-  heldBy(writer: string): Held {
+  usageOf(writer: string): Usage {
     return this.#writers.get(writer) ?? NOTHING;
   }
 
@@ -79,7 +79,7 @@ export class Quota {
    * @returns a function that releases the space.
    * @throws BAD_MESSAGE with `details.refusal` set to `quota`, and `details.quota`.
    */
-  take(charge: Charge, evictable: Held = NOTHING): () => void {
+  reserve(charge: Charge, evictable: Usage = NOTHING): () => void {
     const { maxBytes, maxRecords } = this.#limits;
     const { bytes, records } = this.#total;
     if (charge.bytes > 0 && bytes + charge.bytes > maxBytes) {
@@ -104,25 +104,25 @@ export class Quota {
   }
 
   /** Returns the writers that are within quota. They split the charge. */
-  #payers({ writers, bytes, records }: Charge, evictable: Held): readonly string[] {
+  #payers({ writers, bytes, records }: Charge, evictable: Usage): readonly string[] {
     if (writers.length === 0 || (bytes <= 0 && records === 0)) return writers;
     const free = {
       bytes: this.#limits.maxBytes - this.#total.bytes + evictable.bytes - bytes,
       records: this.#limits.maxRecords - this.#total.records + evictable.records - records,
     };
-    let met: QuotaKind = 'writerBytes';
+    let exceededKind: QuotaKind = 'writerBytes';
     const payers = writers.filter((writer) => {
-      const held = this.heldBy(writer);
+      const held = this.usageOf(writer);
       const fits = held.bytes + bytes <= free.bytes;
-      met = fits ? 'writerRecords' : 'writerBytes';
+      exceededKind = fits ? 'writerRecords' : 'writerBytes';
       return fits && held.records + records <= free.records;
     });
     if (payers.length > 0) return payers;
-    const unit = met === 'writerBytes' ? 'bytes' : 'records';
+    const unit = exceededKind === 'writerBytes' ? 'bytes' : 'records';
     const [writer = ''] = writers;
-    const held = this.heldBy(writer)[unit];
+    const held = this.usageOf(writer)[unit];
     throw exceeded(
-      met,
+      exceededKind,
       `no more records of ${writer} fit here: it has ${held} ${unit}, ${free[unit]} are free`,
     );
   }
@@ -130,7 +130,7 @@ export class Quota {
   #add(payers: readonly string[], { bytes, records }: Charge, sign: 1 | -1): void {
     this.adjust(sign * bytes, sign * records);
     for (const writer of payers) {
-      const held = this.heldBy(writer);
+      const held = this.usageOf(writer);
       this.#writers.set(writer, {
         bytes: Math.max(0, held.bytes + (sign * bytes) / payers.length),
         records: Math.max(0, held.records + (sign * records) / payers.length),

@@ -27,7 +27,7 @@ const MIN_FREE = 1 / 64;
 /** The fraction of a writer's evictable records that one eviction deletes. */
 export const EVICTED_PART = 1 / 10;
 
-export interface RoomLimits extends QuotaLimits {
+export interface CapacityLimits extends QuotaLimits {
   readonly reserved: QuotaLimits;
 }
 
@@ -48,13 +48,13 @@ export interface Write {
 }
 
 export class StoreSpace {
-  readonly #limits: RoomLimits;
+  readonly #limits: CapacityLimits;
   readonly #rules: Rules;
   readonly #shared: Quota;
   readonly #reserved: Quota;
   readonly #evictable = new EvictableTotals();
 
-  constructor(limits: RoomLimits, rules: Rules) {
+  constructor(limits: CapacityLimits, rules: Rules) {
     this.#limits = limits;
     this.#rules = rules;
     this.#shared = new Quota(limits);
@@ -85,7 +85,7 @@ export class StoreSpace {
   }
 
   /** Whether a write can fit, after an eviction if necessary. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.fullness.part < 1 || this.#evictable.total.records > 0;
   }
 
@@ -98,8 +98,8 @@ export class StoreSpace {
     if (part <= 1 - MIN_FREE || largest === undefined) return false;
     const { maxBytes, maxRecords } = this.#limits;
     const { records, bytes } = this.#evictable.total;
-    const gone = largest.records * EVICTED_PART;
-    return gone > MIN_FREE * maxRecords || (gone / records) * bytes > MIN_FREE * maxBytes;
+    const evicted = largest.records * EVICTED_PART;
+    return evicted > MIN_FREE * maxRecords || (evicted / records) * bytes > MIN_FREE * maxBytes;
   }
 
   /**
@@ -107,10 +107,10 @@ export class StoreSpace {
    * @returns a function that releases the space if the write fails.
    * @throws the same errors as `Quota.reserve`.
    */
-  take({ rule, writers, before, after }: Write): () => void {
+  reserve({ rule, writers, before, after }: Write): () => void {
     const bytes = after.length - (before?.length ?? 0);
     const records = before === undefined ? 1 : 0;
-    if (this.#isReserved(after)) return this.#reserved.take({ writers, bytes, records });
+    if (this.#isReserved(after)) return this.#reserved.reserve({ writers, bytes, records });
     const { isEvictable, isCharged } = rule.namespace;
     const payers = isEvictable === true && isCharged !== true ? [] : writers;
     // A charged namespace's own records do not count as free, or one writer could fill the store
@@ -118,7 +118,7 @@ export class StoreSpace {
     const evictable = isCharged
       ? this.#evictable.totalWithout(rule.namespace.name)
       : this.#evictable.total;
-    return this.#shared.take({ writers: payers, bytes, records }, evictable);
+    return this.#shared.reserve({ writers: payers, bytes, records }, evictable);
   }
 
   /** Call after each write. */
@@ -129,7 +129,7 @@ export class StoreSpace {
   }
 
   /** Returns the charge to persist across restarts, if the record is never evicted. */
-  lastingCharge({ rule, writers: [writer], before, after }: Write): LedgerEntry | undefined {
+  persistentCharge({ rule, writers: [writer], before, after }: Write): LedgerEntry | undefined {
     const bytes = after.length - (before?.length ?? 0);
     if (writer === undefined || bytes === 0 || rule.namespace.isEvictable === true)
       return undefined;

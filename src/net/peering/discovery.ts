@@ -128,7 +128,7 @@ export class Discovery {
   }
 
   /** The backend that `hybrid` is currently using. */
-  get hybridArm(): ServingBackend {
+  get hybridBackend(): ServingBackend {
     return this.live.failed ? 'mock' : 'real';
   }
 

@@ -8,7 +8,7 @@
 import type { AbortOptions, Connection, PeerId as LibPeerId } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
-import type { Entrance } from '../../../bootstrap/entrance.ts';
+import type { BootstrapPeer } from '../../../bootstrap/entrance.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
@@ -26,7 +26,7 @@ import {
 
 export interface PeeringOptions {
   readonly self: PeerId;
-  readonly bootstrapPeers: readonly Entrance[];
+  readonly bootstrapPeers: readonly BootstrapPeer[];
   /** Delay before a duplicate connection is closed, in ms. */
   readonly duplicateMs?: number;
 }
@@ -87,7 +87,7 @@ export class Peering {
   readonly #deps: PeeringDeps;
   readonly #dialling = new Set<PeerId>();
   /** Bootstrap peers discovered at run time, from DNS SRV records. */
-  #found: readonly Entrance[] = [];
+  #found: readonly BootstrapPeer[] = [];
   /** The peer found at each address that was configured without a peer id. May be this node. */
   readonly #owners = new Map<TargetKey, PeerId>();
   readonly #onOpen = (event: CustomEvent<Connection>): void => this.#opened(event.detail);
@@ -146,7 +146,7 @@ export class Peering {
   }
 
   /** Replaces the bootstrap peers that were discovered at run time. */
-  setDiscoveredBootstrapPeers(found: readonly Entrance[]): void {
+  setDiscoveredBootstrapPeers(found: readonly BootstrapPeer[]): void {
     this.#found = found;
     this.refresh();
   }

@@ -25,7 +25,7 @@ import type { ResolveDocument, VersionDocument } from '../schemas/schemas.ts';
 import type { AddressServices, ContentStream, ReadRequest } from '../schemas/services.ts';
 import { addressOf, contentsOf, removeContent } from './content.ts';
 import type { Records } from './records.ts';
-import { requireSealedFor, Sealed, type SealedDeps } from './sealed.ts';
+import { EncryptedContent, type EncryptedContentDeps, requireEncryptedFor } from './sealed.ts';
 import { writeVersion } from './sync-backends.ts';
 
 /**
@@ -35,60 +35,61 @@ import { writeVersion } from './sync-backends.ts';
 export function addressServices(
   records: Records,
   cluster: () => string,
-  identity: Pick<SealedDeps, 'clusterId' | 'opener'>,
+  identity: Pick<EncryptedContentDeps, 'clusterId' | 'opener'>,
 ): AddressServices {
   const { resolver, versions, announcements, content, reads, sync, backends, links } = records;
-  const sealed = new Sealed({ ...identity, resolver, versions });
-  const open = (what: string, how?: ReadRequest): Promise<Opened> =>
-    reads.open(addressOf(what, cluster()), readOptions(how));
+  const encrypted = new EncryptedContent({ ...identity, resolver, versions });
+  const open = (target: string, options?: ReadRequest): Promise<Opened> =>
+    reads.open(addressOf(target, cluster()), readOptions(options));
   const seriesOf = (address: string): string => series(resolver.writable(address));
   return {
     seriesOf,
     resolve: async (address) => metaOf(await open(address)),
-    async read(address, signal, how) {
-      const found = await open(address, how);
+    async read(address, signal, options) {
+      const found = await open(address, options);
       const bytes = found.read(signal);
       if (found.version !== null) return typed(found.type, found.size, bytes);
-      const portions = new ChunkReader(bytes);
-      const type = await sealed.typeOf(found.address, portions);
-      return typed(type ?? found.type, found.size, portions.rest());
+      const reader = new ChunkReader(bytes);
+      const type = await encrypted.typeOf(found.address, reader);
+      return typed(type ?? found.type, found.size, reader.rest());
     },
-    async get(address, how) {
-      const found = await open(address, how);
+    async get(address, options) {
+      const found = await open(address, options);
       if (found.size > LIMITS.jsonContentBytes) throw tooLargeForJson(found.size);
       const bytes = await readAll(found.read(), found.size);
       const meta = metaOf(found);
       if (found.version !== null) return { meta, bytes };
-      const type = await sealed.typeOf(found.address, new ChunkReader(streamOf(bytes)));
+      const type = await encrypted.typeOf(found.address, new ChunkReader(streamOf(bytes)));
       return { meta: { ...meta, type: type ?? found.type }, bytes };
     },
-    unseal: (address, preamble) => sealed.unseal(addressOf(address, cluster()), preamble),
+    unseal: (address, preamble) => encrypted.unseal(addressOf(address, cluster()), preamble),
     async put(address, bytes, options) {
       const at = seriesOf(address);
-      const isSealed = options.readers === 'some' || options.type === ENCRYPTED_TYPE;
-      const asked = isSealed ? ({ ...options, readers: 'some' } as const) : options;
-      const isDecision = !isSealed && options.type === DECISION_TYPE;
+      const isEncrypted = options.readers === 'some' || options.type === ENCRYPTED_TYPE;
+      const requested = isEncrypted ? ({ ...options, readers: 'some' } as const) : options;
+      const isDecision = !isEncrypted && options.type === DECISION_TYPE;
       const source = isDecision ? await checkDecision(bytes) : bytes;
-      const checked = isSealed ? await requireSealedFor(at, source) : source;
-      const write = (how: VersionPutOptions) => versions.put(resolver, address, checked, how);
-      const { merged, ...put } = await writeVersion(sync, at, asked, write);
+      const checked = isEncrypted ? await requireEncryptedFor(at, source) : source;
+      const write = (options: VersionPutOptions) =>
+        versions.put(resolver, address, checked, options);
+      const { merged, ...put } = await writeVersion(sync, at, requested, write);
       return { ...put, ...(merged.length === 0 ? {} : { merged: merged.map(versionOf) }) };
     },
     async removeVersion(address, options) {
-      const remove = (how: VersionPutOptions) => versions.remove(resolver, address, how);
+      const remove = (options: VersionPutOptions) => versions.remove(resolver, address, options);
       return writeVersion(sync, seriesOf(address), options, remove);
     },
     async history(address, { limit, before }) {
       const entries = await reads.history(address, limit, before);
-      const shown = async (one: Version) => {
+      const entryView = async (one: Version) => {
         const isDropped = one.pin !== null && (await versions.prunedVersion(one.pin)) !== undefined;
         const dropped = isDropped ? ({ dropped: true } as const) : {};
         return { ...versionOf(one), id: one.id, parents: one.parents, ...dropped };
       };
       return Promise.all(
         entries.map(async ({ version, siblings }) => ({
-          ...(await shown(version)),
-          siblings: await Promise.all(siblings.map(shown)),
+          ...(await entryView(version)),
+          siblings: await Promise.all(siblings.map(entryView)),
         })),
       );
     },
@@ -135,14 +136,14 @@ export function addressServices(
       return stored;
     },
     async announcers(address) {
-      const { address: asked, pin } = await open(address);
+      const { address: requested, pin } = await open(address);
       const holders: PeerId[] = [];
       for await (const peer of backends.store.findProviders(pin)) holders.push(peer);
-      return { address: asked, pin, holders };
+      return { address: requested, pin, holders };
     },
     query: (address, query) => links.find(address, query),
     contents: () => contentsOf(content),
-    remove: (what) => removeContent(content, what),
+    remove: (target) => removeContent(content, target),
   };
 }
 

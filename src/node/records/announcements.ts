@@ -69,12 +69,12 @@ export interface FoundAnnouncement {
 
 export interface AnnouncementsDeps {
   readonly kind: HeadKind;
-  readonly words: Pick<AnnouncementLookup, 'find' | 'known'>;
+  readonly lookup: Pick<AnnouncementLookup, 'find' | 'known'>;
   readonly roster: Pick<RosterService, 'view' | 'self'>;
   readonly clock: Clock;
 }
 
-const WHERE: Readonly<Record<Backend, LookupLevel>> = {
+const SEARCH_SCOPE: Readonly<Record<Backend, LookupLevel>> = {
   mock: 'local',
   real: 'quorum',
   hybrid: 'fresh',
@@ -101,40 +101,40 @@ export class Announcements {
    * @throws NOT_FOUND if none of the queried hosts has it; TEMPORAL_OUT_OF_RANGE; NO_QUORUM.
    */
   async open(address: ConcreteAddress, backend: Backend): Promise<Opened> {
-    const { kind, words, roster } = this.#deps;
+    const { kind, lookup, roster } = this.#deps;
     const peer = [...roster.view.members.keys()].find((one) => selfAgent(one) === address.agent);
     if (peer === undefined) throw notFound(address, `${address.agent} is no member`);
-    const word = await words.find(peer, WHERE[backend]);
-    if (word === undefined) throw notFound(address, 'no member that answered has heard it');
-    const copy = verifyBody(kind, address, word.entry.signed);
-    selectCopy(address, [copy], kind);
+    const found = await lookup.find(peer, SEARCH_SCOPE[backend]);
+    if (found === undefined) throw notFound(address, 'no member that answered has heard it');
+    const replica = verifyBody(kind, address, found.entry.signed);
+    selectCopy(address, [replica], kind);
     const { self } = roster;
     return {
       address: format({ ...address, fragment: '' }),
       version: null,
-      pin: copy.pin,
-      type: copy.type,
-      size: copy.bytes.length,
-      writer: copy.writer,
-      time: this.#time(word),
-      source: peer === self ? 'local' : word.holder === self ? 'cache' : 'sync',
-      stale: word.isExpired,
-      holders: [word.holder],
-      read: () => streamOf(new Uint8Array(copy.bytes)),
+      pin: replica.pin,
+      type: replica.type,
+      size: replica.bytes.length,
+      writer: replica.writer,
+      time: this.#time(found),
+      source: peer === self ? 'local' : found.holder === self ? 'cache' : 'sync',
+      stale: found.isExpired,
+      holders: [found.holder],
+      read: () => streamOf(new Uint8Array(replica.bytes)),
     };
   }
 
   /** Lists the matching announcements that this host has received, including its own. */
   find(wanted: Address): readonly FoundAnnouncement[] {
-    const { words, roster } = this.#deps;
-    return words.known().flatMap((word) => {
-      const { announcement, signed: sealed } = word.entry;
+    const { lookup, roster } = this.#deps;
+    return lookup.known().flatMap((found) => {
+      const { announcement, signed: sealed } = found.entry;
       const address = registryAddress(roster.view.clusterName, announcement.peerId);
       if (!matchesPattern(wanted, address)) return [];
       // The announcement was verified when it was received.
       const pin = contentPin(sealed);
       const writer = announcement.peerId;
-      return [{ address: series(address), pin, writer, time: this.#time(word) }];
+      return [{ address: series(address), pin, writer, time: this.#time(found) }];
     });
   }
 

@@ -22,7 +22,7 @@ export interface SwitchedComponent {
   readonly choice: Switch;
   readonly meter: BackendMeter;
   /** The backend that `hybrid` is currently using. */
-  readonly hybridArm: ServingBackend;
+  readonly hybridBackend: ServingBackend;
 }
 
 /** Who made a change. */
@@ -35,7 +35,7 @@ export interface BackendsDeps {
 }
 
 /** Names the state for events. */
-const wordOf = (state: SwitchChange['after']): string =>
+const stateName = (state: SwitchChange['after']): string =>
   state.isolated ? 'isolated' : state.chosen.backend;
 
 export class Backends {
@@ -52,7 +52,7 @@ export class Backends {
   }
 
   list(): readonly BackendDocument[] {
-    return [...this.#components.values()].map(documentOf);
+    return [...this.#components.values()].map(viewOf);
   }
 
   metrics(): readonly BackendMetrics[] {
@@ -95,7 +95,7 @@ export class Backends {
     }
     this.#by = by;
     found.choice.apply(command);
-    return documentOf(found);
+    return viewOf(found);
   }
 
   #report({ component, command, before, after }: SwitchChange): void {
@@ -107,8 +107,8 @@ export class Backends {
     }
     const data = {
       command,
-      from: wordOf(before),
-      to: wordOf(after),
+      from: stateName(before),
+      to: stateName(after),
       percent: after.chosen.percent,
       by: this.#by,
     };
@@ -118,7 +118,7 @@ export class Backends {
   }
 }
 
-function documentOf(one: SwitchedComponent): BackendDocument {
+function viewOf(one: SwitchedComponent): BackendDocument {
   const { choice } = one;
   const { component, state } = choice;
   const { chosen, isolated, generation, previous } = state;
@@ -126,7 +126,7 @@ function documentOf(one: SwitchedComponent): BackendDocument {
   return {
     component,
     backend: chosen.backend,
-    active: main === 'hybrid' ? one.hybridArm : main,
+    active: main === 'hybrid' ? one.hybridBackend : main,
     percent: chosen.percent,
     isolated,
     generation,

@@ -9,7 +9,7 @@ import type { Service } from '../../base/ports.ts';
 import { requireExactAddress } from '../../base/write-address.ts';
 import type { Repairer } from '../../dht/anti-entropy/repair.ts';
 import { Blocks, type BlocksDeps, type BlocksOptions } from '../../dht/blocks/blocks.ts';
-import { pieceFetcher, Spool, type SpoolDeps } from '../../dht/blocks/spool.ts';
+import { blockFetcher, Spool, type SpoolDeps } from '../../dht/blocks/spool.ts';
 import type { Providers } from '../../dht/kad/providers.ts';
 import { BlockStreams, type BlockStreamsDeps } from '../../net/block-streams.ts';
 import type { Address } from '../../ucxl/address.ts';
@@ -23,7 +23,7 @@ export interface ContentDeps extends Omit<BlocksDeps, 'net' | 'loadFor'> {
   /** Shared with the record store, because a DHT has one set of provider records. */
   readonly providers: Providers;
   /** The record store's repairer, which detects lost members. */
-  readonly repairer: Pick<Repairer, 'onBegun'>;
+  readonly repairer: Pick<Repairer, 'onStart'>;
   readonly streams: BlockStreamsDeps;
   /** The block protocol's name, from `protocolNames`. */
   readonly protocol: string;
@@ -44,10 +44,10 @@ export class Content implements Service {
     const loadFor: BlocksDeps['loadFor'] = (peer, cid) => this.spool.load(peer, cid);
     this.blocks = new Blocks(options, { ...deps, net, loadFor });
     const { counters } = this.blocks;
-    this.spool = new Spool({ open, fetch: pieceFetcher({ net, clock, random, counters }) });
+    this.spool = new Spool({ open, fetch: blockFetcher({ net, clock, random, counters }) });
     // A lost member needs replacing as a holder of blocks as well as of records. This works without
     // a leader.
-    deps.repairer.onBegun(() => this.blocks.membersChanged());
+    deps.repairer.onStart(() => this.blocks.membersChanged());
   }
 
   /** @throws DISK_FAILED. */
@@ -83,28 +83,28 @@ export const contentsOf = ({ blocks }: Pick<Content, 'blocks'>): readonly Conten
  */
 export async function removeContent(
   { blocks }: Pick<Content, 'blocks'>,
-  what: string,
+  target: string,
 ): Promise<RemovedDocument> {
-  requireExactAddress(what);
-  const pin = pinOf(what);
-  return { pin, ...(await blocks.giveUp(pin)) };
+  requireExactAddress(target);
+  const pin = pinOf(target);
+  return { pin, ...(await blocks.unpin(pin)) };
 }
 
-const isBarePin = (what: string): boolean => /^bafkrei/i.test(what);
+const isBarePin = (target: string): boolean => /^bafkrei/i.test(target);
 
 /** Expands a bare pin (CID) into an address. Any other text is returned unchanged. */
-export const addressOf = (what: string, cluster: string): string =>
-  isBarePin(what) ? `ucxl://self:content@${cluster}:pinned/*=${what}` : what;
+export const addressOf = (target: string, cluster: string): string =>
+  isBarePin(target) ? `ucxl://self:content@${cluster}:pinned/*=${target}` : target;
 
 /** Whether the address is one that {@link addressOf} builds for a bare pin. */
-export const standsForBarePin = ({ role, task, path }: Address): boolean =>
+export const isBarePinAddress = ({ role, task, path }: Address): boolean =>
   role === 'content' && task === 'pinned' && path === '';
 
-function pinOf(what: string): string {
-  const bare = isBarePin(what) ? parseTemporal(`*=${what}`, 0) : undefined;
-  const temporal = what.includes(':') ? parseConcrete(what).temporal : bare;
+function pinOf(target: string): string {
+  const bare = isBarePin(target) ? parseTemporal(`*=${target}`, 0) : undefined;
+  const temporal = target.includes(':') ? parseConcrete(target).temporal : bare;
   if (temporal?.form === 'pin') return temporal.cid;
-  throw new BzzzError('BAD_REQUEST', `${what} names no content`, {
+  throw new BzzzError('BAD_REQUEST', `${target} names no content`, {
     why: 'only a pin, or an address with one (*=CID), says which bytes are meant',
     hint: 'give the address that `bzzz put` answered with, or a pin of `bzzz rm --list`',
   });

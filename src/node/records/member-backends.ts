@@ -19,12 +19,12 @@ export interface MemberBackendsOptions {
   /** The initial backend. */
   readonly backend: Backend;
   /** Returns any other reason why the component is degraded. */
-  readonly trouble?: () => string | undefined;
+  readonly degradedReason?: () => string | undefined;
   /**
    * For each backend, the consequence of having too few members connected. It appears in the health
    * status.
    */
-  readonly without: Readonly<Record<Exclude<Backend, 'mock'>, string>>;
+  readonly consequence: Readonly<Record<Exclude<Backend, 'mock'>, string>>;
 }
 
 export interface MemberBackendsDeps {
@@ -44,13 +44,13 @@ export class MemberBackends implements SwitchedComponent {
    * Whether a majority has been reachable since the start. A host that is still starting has not
    * fallen back.
    */
-  #wasReached = false;
+  #hadMajority = false;
   #hasFallen = false;
   #fallbacks = 0;
   #recoveries = 0;
   #errors = 0;
   #lastMs = 0;
-  #ends: readonly Cancel[] = [];
+  #subscriptions: readonly Cancel[] = [];
 
   constructor(options: MemberBackendsOptions, deps: MemberBackendsDeps) {
     const { component, backend } = options;
@@ -64,36 +64,36 @@ export class MemberBackends implements SwitchedComponent {
   }
 
   start(): void {
-    this.#ends = [
-      this.#deps.direct.onPeer(() => this.#look()),
-      this.#deps.roster.onChange(() => this.#look()),
-      this.choice.onChange(() => this.#look()),
+    this.#subscriptions = [
+      this.#deps.direct.onPeer(() => this.#update()),
+      this.#deps.roster.onChange(() => this.#update()),
+      this.choice.onChange(() => this.#update()),
     ];
-    this.#look();
+    this.#update();
   }
 
   stop(): void {
-    for (const end of this.#ends) end();
+    for (const end of this.#subscriptions) end();
   }
 
   /** Whether this host and its connected members form a majority. */
-  get isReached(): boolean {
+  get hasMajority(): boolean {
     const all = this.#deps.roster.view.members.size;
     return this.#deps.direct.connected().length + 1 >= majority(all);
   }
 
   /** Describes the number of connected members, for error messages. */
-  get reach(): string {
+  get connectivity(): string {
     const others = this.#deps.roster.view.members.size - 1;
     return `${this.#deps.direct.connected().length} of ${others} other members are connected`;
   }
 
-  get hybridArm(): ServingBackend {
-    return this.isReached ? 'real' : 'mock';
+  get hybridBackend(): ServingBackend {
+    return this.hasMajority ? 'real' : 'mock';
   }
 
   get health(): HealthStatus {
-    const { component, without } = this.#options;
+    const { component, consequence } = this.#options;
     const backend = mainBackend(this.choice.state);
     const part = {
       component,
@@ -102,13 +102,17 @@ export class MemberBackends implements SwitchedComponent {
       ms: this.#lastMs,
       errors: this.#errors,
     };
-    if (backend === 'mock' || this.isReached) {
-      const reason = this.#options.trouble?.();
+    if (backend === 'mock' || this.hasMajority) {
+      const reason = this.#options.degradedReason?.();
       if (reason === undefined) return toHealthStatus({ ...part, status: 'healthy' });
       return toHealthStatus({ ...part, status: 'degraded', reason });
     }
     const status = backend === 'real' ? 'failed' : 'degraded';
-    return toHealthStatus({ ...part, status, reason: `${this.reach}: ${without[backend]}` });
+    return toHealthStatus({
+      ...part,
+      status,
+      reason: `${this.connectivity}: ${consequence[backend]}`,
+    });
   }
 
   /**
@@ -134,16 +138,16 @@ export class MemberBackends implements SwitchedComponent {
       return result;
     } catch (thrown) {
       // Errors below 500 are the caller's mistakes or valid results such as NOT_FOUND.
-      count(this.hybridArm, toBzzzError(thrown).http < 500);
+      count(this.hybridBackend, toBzzzError(thrown).http < 500);
       throw thrown;
     }
   }
 
-  #look(): void {
-    const { isReached } = this;
-    this.#wasReached ||= isReached;
+  #update(): void {
+    const { hasMajority } = this;
+    this.#hadMajority ||= hasMajority;
     const isHybrid = mainBackend(this.choice.state) === 'hybrid';
-    const hasFallen = this.#wasReached && !isReached && (isHybrid || this.#hasFallen);
+    const hasFallen = this.#hadMajority && !hasMajority && (isHybrid || this.#hasFallen);
     if (hasFallen === this.#hasFallen) return;
     this.#hasFallen = hasFallen;
     if (hasFallen) this.#fallbacks++;

@@ -14,9 +14,9 @@ import type { Change } from '../../roster/entry.ts';
 /** How long a voter is reported if it is not demoted. */
 const REPORTED_MS = 3_600_000;
 /** Detections within this window count as the same rollback. */
-const SAME_MS = 60_000;
+const SAME_ROLLBACK_MS = 60_000;
 
-export interface OlderDisksDeps {
+export interface DiskRollbacksDeps {
   readonly clock: Clock;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   readonly voters: () => readonly PeerId[];
@@ -24,22 +24,22 @@ export interface OlderDisksDeps {
 
 type Times = BoundedMap<PeerId, Millis>;
 
-export class OlderDisks {
-  readonly #deps: OlderDisksDeps;
+export class DiskRollbacks {
+  readonly #deps: DiskRollbacksDeps;
   readonly #noticed: Times = new BoundedMap(LIMITS.rosterMembers);
   readonly #demoted: Times = new BoundedMap(LIMITS.rosterMembers);
   readonly #voters = new Set<PeerId>();
 
-  constructor(deps: OlderDisksDeps) {
+  constructor(deps: DiskRollbacksDeps) {
     this.#deps = deps;
   }
 
   noticed(peerId: PeerId): void {
     const { clock, emit } = this.#deps;
-    if (this.#since(this.#noticed, peerId) < SAME_MS) return;
+    if (this.#since(this.#noticed, peerId) < SAME_ROLLBACK_MS) return;
     this.#noticed.set(peerId, clock.now());
     // A host that was offline can learn of the rollback and the demotion in either order.
-    const wasDemoted = this.#since(this.#demoted, peerId) < SAME_MS;
+    const wasDemoted = this.#since(this.#demoted, peerId) < SAME_ROLLBACK_MS;
     if (this.#canBeDemoted(peerId) && !wasDemoted) this.#voters.add(peerId);
     emit('disk.older', { peerId });
   }

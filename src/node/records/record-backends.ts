@@ -22,7 +22,7 @@ import type { Counters } from '../../dht/counters.ts';
 import type { HealthStatus } from '../../dht/health.ts';
 import { toHealthStatus } from '../../dht/health.ts';
 import type { Rules } from '../../dht/rules.ts';
-import type { RecordGuard } from '../../dht/storage/guard.ts';
+import type { ValidatingDatastore } from '../../dht/storage/guard.ts';
 import type { Journal } from '../../dht/storage/journal.ts';
 import type { SwitchedComponent } from './backends.ts';
 
@@ -35,7 +35,7 @@ export interface RecordBackendsDeps {
   readonly self: PeerId;
   readonly members: () => readonly PeerId[];
   readonly rules: Rules;
-  readonly guard: RecordGuard;
+  readonly datastore: ValidatingDatastore;
   readonly journal: Journal;
   readonly counters: Counters;
   readonly clock: Clock;
@@ -62,7 +62,7 @@ export class RecordBackends implements Service, SwitchedComponent {
   #running = false;
   #isHybridStarted = false;
   /** Serializes the starts and stops of the hybrid backend. */
-  #turns: Promise<void> = Promise.resolve();
+  #transitions: Promise<void> = Promise.resolve();
 
   constructor(options: RecordBackendsOptions, deps: RecordBackendsDeps) {
     const { clock, log } = deps;
@@ -96,7 +96,7 @@ export class RecordBackends implements Service, SwitchedComponent {
     return this.store.usesNetwork ? members() : [self];
   }
 
-  get hybridArm(): ServingBackend {
+  get hybridBackend(): ServingBackend {
     return this.hybrid.hasFallenBack ? 'mock' : 'real';
   }
 
@@ -104,13 +104,13 @@ export class RecordBackends implements Service, SwitchedComponent {
     this.#running = true;
     await this.dht.start();
     this.#switchHybrid();
-    await this.#turns;
+    await this.#transitions;
   }
 
   async stop(): Promise<void> {
     this.#running = false;
     this.#switchHybrid();
-    await this.#turns;
+    await this.#transitions;
     await this.store.close();
     await this.dht.stop();
   }
@@ -144,7 +144,7 @@ export class RecordBackends implements Service, SwitchedComponent {
 
   /** Starts or stops the hybrid backend, so that it runs only while it is selected. */
   #switchHybrid(): void {
-    this.#turns = this.#turns.then(async () => {
+    this.#transitions = this.#transitions.then(async () => {
       const wanted = this.#running && mainBackend(this.choice.state) === 'hybrid';
       if (wanted === this.#isHybridStarted) return;
       this.#isHybridStarted = wanted;

@@ -20,7 +20,7 @@ import type { HybridOptions } from '../../dht/backends/hybrid-options.ts';
 import { Counters } from '../../dht/counters.ts';
 import { kadInit } from '../../dht/kad/kad-init.ts';
 import { createRules, type Rule } from '../../dht/rules.ts';
-import { RecordGuard } from '../../dht/storage/guard.ts';
+import { ValidatingDatastore } from '../../dht/storage/guard.ts';
 import { Journal } from '../../dht/storage/journal.ts';
 import { leaderKind } from '../../election/record/kind.ts';
 import { certificateKind } from '../../mpc/certificate/certificate.ts';
@@ -48,10 +48,10 @@ import { Announcements, announcementKind } from './announcements.ts';
 import { Content, type ContentDeps } from './content.ts';
 import { DecisionLinks } from './decision-links.ts';
 import type { MemberBackends } from './member-backends.ts';
-import type { OlderDisks } from './older-disks.ts';
+import type { DiskRollbacks } from './older-disks.ts';
 import { RecordBackends } from './record-backends.ts';
 import { ResolverBackends } from './resolver-backends.ts';
-import { joinVersions, type VersionRows } from './versions.ts';
+import { createVersions, type VersionStorage } from './versions.ts';
 
 export interface RecordsOptions {
   readonly dht: DhtOptions;
@@ -76,14 +76,14 @@ export interface RecordsDeps {
   readonly random: Random;
   readonly log: Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
-  readonly versions: VersionRows;
+  readonly versions: VersionStorage;
   /** Returns the current retention rule for the content of old versions. */
   readonly keepVersions: () => RetentionRule;
   /** Called when a peer sends an invalid record. */
   readonly refused: (by: PeerId, why: string) => void;
   readonly openSpoolFile: ContentDeps['openSpoolFile'];
   /** Whether this host was restored from a backup and must not act as a voter. */
-  readonly isSilent: boolean;
+  readonly isRestored: boolean;
   /**
    * Looks up a signing result that is not published yet, so that peers can already read it.
    * @param seriesId the `seriesId` of its address.
@@ -107,7 +107,7 @@ type RecordsNetwork = BlockStreamsDeps & {
 /** The settings and the datastore that libp2p needs to create the DHT. */
 export interface RecordsPlan {
   readonly kad: KadDHTInit;
-  readonly guard: RecordGuard;
+  readonly datastore: ValidatingDatastore;
   open(kad: KadDHT, network: RecordsNetwork): Records;
 }
 
@@ -123,13 +123,13 @@ export interface Records {
   /** Replicates versions with the other members while it is running. */
   readonly exchange: Pick<Exchange, 'start' | 'stop'>;
   readonly sync: MemberBackends;
-  readonly olderDisks: OlderDisks;
+  readonly diskRollbacks: DiskRollbacks;
   /** The backend switches of the components `resolver` and `sync`. */
   readonly switched: readonly MemberBackends[];
   /** Reads addresses on behalf of operators. */
   readonly reads: ResolverBackends;
   /** How full this host's record store is. */
-  readonly space: RecordGuard['space'];
+  readonly space: ValidatingDatastore['space'];
   /** See `RecordsPort.keep`. */
   readonly keep: RecordsPort['keep'];
 }
@@ -154,18 +154,18 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
   const elsewhere = async ({ namespace, suffix }: Rule): Promise<Uint8Array | undefined> =>
     namespace.name === NAMESPACES.content ? deps.versions.contents.get(suffix) : undefined;
   const own = { unpublished, elsewhere };
-  const guard = new RecordGuard(store.db, {}, { rules, clock, log, counters, ...own });
+  const datastore = new ValidatingDatastore(store.db, {}, { rules, clock, log, counters, ...own });
   return {
     kad: kadInit(roster.view.tag, namespaces, counters),
-    guard,
+    datastore,
     open(kad, network) {
       const { self } = roster;
-      const shared = { self, rules, guard, clock, random, log, counters };
+      const shared = { self, rules, datastore, clock, random, log, counters };
       const ownWrites = new Journal({
         ...shared,
         disk: journal,
         results: { order: store.root.sub('records-order'), limit: LIMITS.recordStoreRecords },
-        hasRoom: () => guard.space.hasRoom,
+        hasCapacity: () => datastore.space.hasCapacity,
       });
       const replication = options.dht.replication ?? LIMITS.replication;
       const backends = new RecordBackends(
@@ -182,7 +182,7 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
               kad,
               members,
               refused: deps.refused,
-              understands: network.tags.supports,
+              supports: network.tags.supports,
             }),
         },
       );
@@ -212,8 +212,14 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
       );
       backends.choice.onChange(() => content.membersChanged());
       const { direct, tags } = network;
-      const { versions, exchange, sync, olderDisks, retention } = joinVersions({
-        rows: deps.versions,
+      const {
+        versions,
+        exchange,
+        sync,
+        olderDisks: diskRollbacks,
+        retention,
+      } = createVersions({
+        storage: deps.versions,
         roster,
         signer: deps.signer,
         clock,
@@ -222,7 +228,7 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
         tags,
         emit: deps.emit,
         refused: deps.refused,
-        isSilent: deps.isSilent,
+        isRestored: deps.isRestored,
         backend: options.syncBackend,
         keep: deps.keepVersions,
         blocks: content.blocks,
@@ -231,7 +237,7 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
       const announced = announcementKind(roster.view.clusterId, roster.view.clusterName);
       const announcements = new Announcements({
         kind: announced,
-        words: network.announcementLookup,
+        lookup: network.announcementLookup,
         roster,
         clock,
       });
@@ -268,10 +274,10 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
         const target = parseConcrete(address);
         const place = recordLocation(recordRules, requireKind(recordRules, target), target);
         const key = rules.key(place.namespace, place.suffix);
-        const stored = await guard.stored(key);
+        const stored = await datastore.stored(key);
         if (stored !== undefined)
           return decodeCandidates(stored).candidates.map(({ body }) => body);
-        await guard.store(key, prepareRecord(recordRules, target, record).value);
+        await datastore.store(key, prepareRecord(recordRules, target, record).value);
         return [];
       };
       const switched = [reads.backends, sync];
@@ -286,9 +292,9 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
         reads,
         switched,
         announcements,
-        olderDisks,
+        diskRollbacks,
         links,
-        space: guard.space,
+        space: datastore.space,
         exchange: {
           start() {
             exchange.start();
@@ -341,8 +347,8 @@ export function recordsPort({ resolver, keep }: Records): RecordsPort {
     keep,
     async candidates(address, where) {
       const options = where === 'local' ? { localOnly: true } : {};
-      const copies = await resolver.candidates(address, options);
-      return copies.map(({ bytes }) => bytes);
+      const replicas = await resolver.candidates(address, options);
+      return replicas.map(({ bytes }) => bytes);
     },
   };
 }
@@ -359,7 +365,7 @@ export interface PublishDeps {
    * Whether this node is currently responsible for publishing, so that the voters do not all do the
    * same work.
    */
-  readonly isTurn: () => boolean;
+  readonly isPublisher: () => boolean;
 }
 
 export interface RosterPublisher {
@@ -372,11 +378,11 @@ export interface RosterPublisher {
 export function publishRoster(
   roster: RosterService,
   records: Records,
-  { clock, log, isTurn }: PublishDeps,
+  { clock, log, isPublisher }: PublishDeps,
 ): RosterPublisher {
   const publish = (epoch: number): void => {
     const bytes = entryRecord(roster.chain, epoch);
-    if (bytes === undefined || !isTurn()) return;
+    if (bytes === undefined || !isPublisher()) return;
     const address = membershipAddress(roster.view.clusterName, epoch);
     records.resolver.publish(address, bytes).catch((error: unknown) => {
       log.warn(

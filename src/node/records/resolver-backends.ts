@@ -31,7 +31,7 @@ export interface ResolverBackendsDeps extends MemberBackendsDeps {
   readonly exchange: Pick<Exchange, 'bringNewest'>;
 }
 
-const HOW: Readonly<Record<Backend, ReadOptions>> = {
+const READ_OPTIONS: Readonly<Record<Backend, ReadOptions>> = {
   mock: { localOnly: true },
   real: { merge: true, fresh: true, strict: true },
   hybrid: {},
@@ -43,12 +43,12 @@ export class ResolverBackends {
 
   constructor(deps: ResolverBackendsDeps) {
     this.#deps = deps;
-    const without = {
+    const consequence = {
       hybrid: 'what others wrote last may be missing',
       real: 'addresses cannot be read',
     };
     this.backends = new MemberBackends(
-      { component: 'resolver', backend: deps.backend, without },
+      { component: 'resolver', backend: deps.backend, consequence },
       deps,
     );
   }
@@ -63,7 +63,7 @@ export class ResolverBackends {
       async (target, backend) => {
         if (announcements.has(target)) return announcements.open(target, backend);
         if (backend !== 'real' || !resolver.hasVersions(target)) {
-          return resolver.open(target, { ...options, ...HOW[backend] });
+          return resolver.open(target, { ...options, ...READ_OPTIONS[backend] });
         }
         await exchange.bringNewest(series(target));
         // A version's content is verified by its hash, so it can come from any host.
@@ -106,7 +106,7 @@ export class ResolverBackends {
       try {
         return await work(target, backend);
       } catch (thrown) {
-        throw explained(thrown, target, backend);
+        throw withBackendHint(thrown, target, backend);
       }
     };
     return this.backends.serve(series(target), read, isLocal);
@@ -114,17 +114,17 @@ export class ResolverBackends {
 }
 
 /** If another backend could have succeeded, replaces the error with one that names the setting. */
-function explained(thrown: unknown, target: ConcreteAddress, backend: Backend): unknown {
+function withBackendHint(thrown: unknown, target: ConcreteAddress, backend: Backend): unknown {
   const { code } = toBzzzError(thrown);
-  const asked = format(target);
+  const requested = format(target);
   if (backend === 'mock' && code === 'NOT_FOUND') {
-    return new BzzzError('NOT_FOUND', `${asked} is not on this host`, {
+    return new BzzzError('NOT_FOUND', `${requested} is not on this host`, {
       why: 'no other host was asked: the backend of the resolver is local (BZZZ_RESOLVER_BACKEND)',
       hint: '`bzzz backend set resolver hybrid` has the others asked too',
     });
   }
   if (backend === 'real' && code === 'NO_QUORUM') {
-    return new BzzzError('NO_QUORUM', `too few members answered about ${asked}`, {
+    return new BzzzError('NO_QUORUM', `too few members answered about ${requested}`, {
       why: 'the backend of the resolver is dht (BZZZ_RESOLVER_BACKEND), which needs a majority',
       hint: '`bzzz backend set resolver hybrid` reads what is on this host all the same',
     });

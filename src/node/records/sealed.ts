@@ -18,9 +18,9 @@ import { parseConcrete, parseSeries } from '../../ucxl/parse.ts';
 import type { Resolver } from '../../ucxl/resolver.ts';
 import type { VersionMetadata } from '../../ucxl/version-reader.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
-import { standsForBarePin } from './content.ts';
+import { isBarePinAddress } from './content.ts';
 
-export interface SealedDeps {
+export interface EncryptedContentDeps {
   readonly clusterId: ClusterId;
   readonly opener: KeyUnwrapper;
   readonly resolver: Pick<Resolver, 'expand'>;
@@ -28,15 +28,15 @@ export interface SealedDeps {
 }
 
 /** A version and its series. */
-interface Placed {
+interface LocatedVersion {
   readonly at: string;
   readonly version: VersionMetadata | undefined;
 }
 
-export class Sealed {
-  readonly #deps: SealedDeps;
+export class EncryptedContent {
+  readonly #deps: EncryptedContentDeps;
 
-  constructor(deps: SealedDeps) {
+  constructor(deps: EncryptedContentDeps) {
     this.#deps = deps;
   }
 
@@ -54,7 +54,7 @@ export class Sealed {
     if (bytes === undefined) return undefined;
     const preamble = preambleIn(bytes);
     if (preamble === undefined) return undefined;
-    return (await this.#placed(parseConcrete(address), preamble)).version?.type;
+    return (await this.#locate(parseConcrete(address), preamble)).version?.type;
   }
 
   /**
@@ -67,7 +67,7 @@ export class Sealed {
     const { clusterId, opener, resolver } = this.#deps;
     const preamble = readPreamble(bytes);
     const target = resolver.expand(parseConcrete(address));
-    const { at, version } = await this.#placed(target, preamble);
+    const { at, version } = await this.#locate(target, preamble);
     const author = version === undefined ? {} : { author: version.author };
     if (at !== preamble.at) {
       throw new BzzzError(
@@ -94,17 +94,17 @@ export class Sealed {
    * Finds the version that an address refers to, and the series that its content must be encrypted
    * for. The series in the preamble is accepted only for a bare pin, which names no address.
    */
-  async #placed(target: ConcreteAddress, { at }: Preamble): Promise<Placed> {
+  async #locate(target: ConcreteAddress, { at }: Preamble): Promise<LocatedVersion> {
     const { versions } = this.#deps;
-    const asked = series(target);
+    const requested = series(target);
     const { temporal } = target;
     if (temporal.form !== 'pin') {
-      return { at: asked, version: (await versions.find(target)).version };
+      return { at: requested, version: (await versions.find(target)).version };
     }
-    const here = await versions.withContent(asked, temporal.cid);
-    if (here !== undefined) return { at: asked, version: here };
+    const here = await versions.withContent(requested, temporal.cid);
+    if (here !== undefined) return { at: requested, version: here };
     const version = await versions.withContent(at, temporal.cid);
-    return { at: standsForBarePin(target) ? at : asked, version };
+    return { at: isBarePinAddress(target) ? at : requested, version };
   }
 }
 
@@ -115,7 +115,7 @@ export class Sealed {
  * @returns the same content.
  * @throws BAD_REQUEST; any error of `source`.
  */
-export async function requireSealedFor(at: string, source: Source): Promise<Source> {
+export async function requireEncryptedFor(at: string, source: Source): Promise<Source> {
   const content = new ChunkReader(source instanceof Uint8Array ? streamOf(source) : source);
   const bytes = await peekPreamble(content);
   const preamble = bytes === undefined ? undefined : preambleIn(bytes);

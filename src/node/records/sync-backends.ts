@@ -31,15 +31,15 @@ export function writeVersion<T extends Pick<PutOutcome, 'ack'>>(
     async (backend) => {
       const isChosen = options.require !== undefined || options.optimistic === true;
       if (backend !== 'real' || isChosen) return write(options);
-      if (!backends.isReached) throw outOfTouch(backends, at);
+      if (!backends.hasMajority) throw noMajorityError(backends, at);
       return write({ ...options, require: 'quorum' });
     },
     ({ ack }) => ack === 'local',
   );
 }
 
-const outOfTouch = ({ reach }: MemberBackends, at: string): BzzzError =>
-  new BzzzError('NO_QUORUM', `nothing was written at ${at}: ${reach}`, {
+const noMajorityError = ({ connectivity }: MemberBackends, at: string): BzzzError =>
+  new BzzzError('NO_QUORUM', `nothing was written at ${at}: ${connectivity}`, {
     why: 'the backend of sync is dht (BZZZ_SYNC_BACKEND), which needs a majority',
     hint: 'with `--ack local` it is written here all the same, and the others get it later',
   });

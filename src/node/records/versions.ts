@@ -20,10 +20,10 @@ import { Versions } from '../../ucxl/versions/versions.ts';
 import { WantList } from '../../ucxl/versions/want-list.ts';
 import { VersionWriter } from '../../ucxl/versions/writer.ts';
 import { MemberBackends } from './member-backends.ts';
-import { OlderDisks } from './older-disks.ts';
+import { DiskRollbacks } from './older-disks.ts';
 
 /** The on-disk state of the version store. */
-export interface VersionRows {
+export interface VersionStorage {
   readonly store: VersionStore;
   readonly contents: ContentStore;
   readonly wantList: WantList;
@@ -35,11 +35,11 @@ export interface VersionRows {
  * @param kv a namespace that nothing else uses.
  * @throws DISK_FAILED; BAD_MESSAGE if the data is corrupt.
  */
-export async function openVersionRows(
+export async function openVersionStorage(
   kv: KeyValue,
   roster: RosterService,
   random: Random,
-): Promise<VersionRows> {
+): Promise<VersionStorage> {
   const store = await VersionStore.open({
     kv,
     random,
@@ -56,7 +56,7 @@ export async function openVersionRows(
 export interface VersionNetworkDeps {
   /** The initial backend of the component `sync`. */
   readonly backend: Backend;
-  readonly rows: VersionRows;
+  readonly storage: VersionStorage;
   readonly roster: RosterService;
   readonly signer: Signer;
   readonly clock: Clock;
@@ -67,32 +67,34 @@ export interface VersionNetworkDeps {
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   readonly refused: (by: PeerId, why: string) => void;
   /** Whether this host was restored from a backup and must not act as a voter. */
-  readonly isSilent: boolean;
+  readonly isRestored: boolean;
   /** Returns the retention rule for the content of old versions. */
   readonly keep: () => RetentionRule;
-  readonly blocks: Pick<Blocks, 'own' | 'giveUp'>;
+  readonly blocks: Pick<Blocks, 'own' | 'unpin'>;
 }
 
 /** Call this before the network starts, because other hosts may send requests immediately. */
-export function joinVersions(deps: VersionNetworkDeps) {
-  const { rows, roster, signer, clock, log, direct, tags, roundTrip, emit, refused } = deps;
+export function createVersions(deps: VersionNetworkDeps) {
+  const { storage, roster, signer, clock, log, direct, tags, roundTrip, emit, refused } = deps;
   const { clusterId } = roster.view;
-  const without = {
+  const consequence = {
     hybrid: 'the others get later what is written here',
     real: 'writes at addresses fail',
   };
-  const trouble = (): string | undefined => versions.quotaError?.message;
+  const degradedReason = (): string | undefined => versions.quotaError?.message;
   const sync = new MemberBackends(
-    { component: 'sync', backend: deps.backend, without, trouble },
+    { component: 'sync', backend: deps.backend, consequence, degradedReason },
     { roster, direct, clock, emit },
   );
   const { choice } = sync;
   const voters = () => roster.view.voters;
   const members = (): readonly PeerId[] => [...roster.view.members.keys()];
-  const olderDisks = new OlderDisks({ clock, emit, voters });
-  roster.onChange((_view, added) => olderDisks.rosterChanged(added.map(({ body }) => body.change)));
+  const diskRollbacks = new DiskRollbacks({ clock, emit, voters });
+  roster.onChange((_view, added) =>
+    diskRollbacks.rosterChanged(added.map(({ body }) => body.change)),
+  );
   const exchange = new Exchange({
-    ...rows,
+    ...storage,
     clusterId,
     direct,
     tags,
@@ -104,8 +106,8 @@ export function joinVersions(deps: VersionNetworkDeps) {
     voters,
     members,
     verifyAhead: verifyVersions,
-    mustAbstain: () => deps.isSilent,
-    onRollback: (peer) => olderDisks.noticed(peer),
+    mustAbstain: () => deps.isRestored,
+    onRollback: (peer) => diskRollbacks.noticed(peer),
     isEnabled: (at) => {
       return (at === undefined ? mainBackend(choice.state) : choice.backendFor(at)) !== 'mock';
     },
@@ -114,10 +116,10 @@ export function joinVersions(deps: VersionNetworkDeps) {
     },
   });
   choice.onChange(() => exchange.resume());
-  const writer = new VersionWriter({ ...rows, exchange, signer, clusterId, clock, members });
+  const writer = new VersionWriter({ ...storage, exchange, signer, clusterId, clock, members });
   const connected = () => direct.connected();
   const versions = new Versions({
-    ...rows,
+    ...storage,
     exchange,
     writer,
     members,
@@ -127,15 +129,15 @@ export function joinVersions(deps: VersionNetworkDeps) {
   });
   const { own } = deps.blocks;
   const retention = new Retention({
-    ...rows,
+    ...storage,
     clock,
     log,
     rule: deps.keep,
     large: {
       own: () => new Set(own.list().map(({ root }) => root)),
-      unpin: (pin) => deps.blocks.giveUp(pin),
+      unpin: (pin) => deps.blocks.unpin(pin),
       isStoring: () => versions.isStoring,
     },
   });
-  return { exchange, versions, sync, olderDisks, retention };
+  return { exchange, versions, sync, olderDisks: diskRollbacks, retention };
 }

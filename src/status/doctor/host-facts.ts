@@ -8,7 +8,7 @@ import { constants } from 'node:fs';
 import { access, readFile, statfs } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Entrance } from '../../../bootstrap/entrance.ts';
+import type { BootstrapPeer } from '../../../bootstrap/entrance.ts';
 import { loadPeers } from '../../../bootstrap/loader.ts';
 import { systemCode } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
@@ -136,11 +136,14 @@ async function bootstrapPeerFacts(
   { bootstrapNodes, bootstrapFile, dataDir }: Config,
   log: Logger,
 ): Promise<readonly BootstrapPeerFacts[]> {
-  const { entrances } = await loadPeers({ nodes: bootstrapNodes, file: bootstrapFile }, { log });
+  const { peers: entrances } = await loadPeers(
+    { nodes: bootstrapNodes, file: bootstrapFile },
+    { log },
+  );
   const invitation = await loadInvitation(dataDirPaths(dataDir)).catch(() => undefined);
   const invited = (invitation?.addresses ?? []).map((text) => ({ addr: withoutPeer(text) }));
   const dialled = async (
-    { addr }: Pick<Entrance, 'addr'>,
+    { addr }: Pick<BootstrapPeer, 'addr'>,
     from: BootstrapPeerFacts['from'],
   ): Promise<BootstrapPeerFacts> => ({ ...(await dial(addr, DIAL_MS)), from });
   return Promise.all([

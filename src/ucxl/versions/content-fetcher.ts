@@ -10,7 +10,7 @@ import { deadline } from '../../base/deadline.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
-import { askPeers } from '../../dht/kad/ask-peers.ts';
+import { fanOut } from '../../dht/kad/ask-peers.ts';
 import type { ContentStore } from './content-store.ts';
 import { SyncClient, type SyncClientDeps } from './sync-client.ts';
 import type { Want, WantList } from './want-list.ts';
@@ -184,16 +184,16 @@ export class ContentFetcher {
   /** Fetches one content for a waiting client, from whichever peer has it. */
   async find(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined> {
     const { clock, syncPeers } = this.#deps;
-    const responses = await askPeers<Uint8Array | undefined>({
+    const responses = await fanOut<Uint8Array | undefined>({
       peers: syncPeers(),
       width: READ_CONCURRENCY,
       timeoutMs: READ_TIMEOUT_MS,
       graceMs: 0,
       clock,
       signal: this.#stop.signal,
-      rest: 'abort',
-      failed: () => {},
-      ask: async (peer, signal) => {
+      stragglers: 'abort',
+      onError: () => {},
+      request: async (peer, signal) => {
         const response = await new SyncClient(this.#deps, peer, signal).get({
           ids: [],
           pins: [pin],
@@ -201,7 +201,7 @@ export class ContentFetcher {
         return response.contents.find((bytes) => contentPin(bytes) === pin);
       },
       counts: () => false,
-      judge: (all) => ([...all.values()].some((bytes) => bytes !== undefined) ? 'done' : 'more'),
+      decide: (all) => ([...all.values()].some((bytes) => bytes !== undefined) ? 'done' : 'more'),
     });
     for (const [peer, bytes] of responses) if (bytes !== undefined) return [peer, bytes];
     return undefined;

@@ -16,7 +16,7 @@ import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, Signer } from '../../base/ports.ts';
 import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
-import { meets, needOf, outcomeOf } from '../../dht/quorum.ts';
+import { meets, outcomeOf, quorumSizes } from '../../dht/quorum.ts';
 import type { Acknowledgement, PutOutcome } from '../../dht/store.ts';
 import { majority } from '../../roster/entry.ts';
 import { type Address, series } from '../address.ts';
@@ -256,7 +256,7 @@ export class VersionWriter {
   ): Promise<PutOutcome> {
     const { exchange, signer, clock, members } = this.#deps;
     const all = members();
-    const need = needOf(all.length, all.length);
+    const need = quorumSizes(all.length, all.length);
     const holders = [signer.peerId];
     const votes: PeerId[] = [];
     if (voters !== undefined && (await exchange.reservations.confirms(version, voters))) {

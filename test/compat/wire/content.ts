@@ -1,7 +1,7 @@
 /** Samples of versions, blocks and DHT records. */
 import type { VersionId } from '../../../src/base/brands.ts';
 import { contentCid } from '../../../src/base/codec.ts';
-import { openStatement, sealStatement } from '../../../src/dht/blocks/keep-statement.ts';
+import { openStatement, signStatement } from '../../../src/dht/blocks/keep-statement.ts';
 import { decodeBlockList, encodeBlockList } from '../../../src/dht/blocks/list.ts';
 import {
   decodeBlockRequest,
@@ -159,7 +159,7 @@ export const payloads: Record<string, Samples> = {
     'block list': sample({ size: 9, chunks: [pin] }, encodeBlockList, decodeBlockList),
     'keep statement': sample(
       { root: pin, keep: true, at: timeMs },
-      (statement) => sealStatement(clusterId, ada, statement).bytes,
+      (statement) => signStatement(clusterId, ada, statement).bytes,
       (sealed) => openStatement(clusterId, sealed),
     ),
     'encryption header': sample(

@@ -162,7 +162,7 @@ describe('in the record store', () => {
     // As read from the disk again.
     expect(traces()?.writers?.(suffix(), new Uint8Array(value))).toEqual([ada.peerId]);
     expect(traces()).toMatchObject({ isEvictable: true, isCharged: true });
-    expect(traces()?.needs?.(value)).toBe('sessions/1');
+    expect(traces()?.requiredTag?.(value)).toBe('sessions/1');
     expect(() => stored(ben, 3)).toThrow('never a member');
   });
 });

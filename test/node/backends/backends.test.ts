@@ -13,7 +13,7 @@ function world() {
   const one = (name: string) => ({
     choice: new Switch(name, { backend: 'hybrid', percent: 100 }),
     meter: new BackendMeter(name, () => NONE),
-    get hybridArm() {
+    get hybridBackend() {
       return arm.now;
     },
   });

@@ -13,7 +13,7 @@ function world(backend: Backend) {
   const events: string[] = [];
   let changed = (): void => {};
   const backends = new MemberBackends(
-    { component: 'sync', backend, without: { hybrid: 'later', real: 'never' } },
+    { component: 'sync', backend, consequence: { hybrid: 'later', real: 'never' } },
     {
       clock: testClock(),
       direct: {
@@ -56,9 +56,9 @@ describe('without a majority of the members', () => {
     const { backends, events, lose, meet } = world('hybrid');
     lose();
     lose();
-    expect(backends.hybridArm).toBe('mock');
+    expect(backends.hybridBackend).toBe('mock');
     meet();
-    expect(backends.hybridArm).toBe('real');
+    expect(backends.hybridBackend).toBe('real');
     expect(events).toEqual(['backend.fallback sync', 'backend.recovery sync']);
     expect(backends.meter.metrics()).toMatchObject({ fallback_events: 1, recovery_events: 1 });
   });

@@ -26,7 +26,7 @@ async function world(first: Env = {}) {
     meter: new BackendMeter(name, () => {
       throw new Error('nobody asks');
     }),
-    hybridArm: 'real' as const,
+    hybridBackend: 'real' as const,
   });
   const backends = new Backends({
     components: [

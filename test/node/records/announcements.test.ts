@@ -68,7 +68,7 @@ function world(old: readonly Signer[] = []) {
       tags: { supports: (peer) => !old.some(({ peerId }) => peerId === peer) },
     });
     const roster = { view, self: who.peerId };
-    const places = new Announcements({ kind, words, roster, clock });
+    const places = new Announcements({ kind, lookup: words, roster, clock });
     const open = (whose: Signer, backend: Backend = 'hybrid') => places.open(at(whose), backend);
     return { hear, words, places, open, leave: () => net.leave(who.peerId) };
   };
