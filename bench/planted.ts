@@ -9,7 +9,7 @@ import type { PeerId, RequestId } from '../src/base/brands.ts';
 import { encode } from '../src/base/codec.ts';
 import type { KeyValueOp } from '../src/base/ports.ts';
 import { datastoreKey, type Rules } from '../src/dht/rules.ts';
-import { KAD_PREFIX } from '../src/dht/storage/guard.ts';
+import { KAD_PREFIX } from '../src/dht/storage/validating-datastore.ts';
 import { resultAddress } from '../src/mpc/protocols/sign/machine/result.ts';
 import type { Store } from '../src/storage/store.ts';
 import { recordLocation } from '../src/ucxl/locations.ts';

@@ -22,7 +22,7 @@ import { z } from 'zod';
 import { BzzzError, toBzzzError } from '../src/base/errors.ts';
 import { fileText } from '../src/base/file-text.ts';
 import type { Logger } from '../src/base/ports.ts';
-import { type BootstrapPeer, parseBootstrapPeer } from './entrance.ts';
+import { type BootstrapPeer, parseBootstrapPeer } from './peer-address.ts';
 
 /** `nodes` holds the items of the setting, and `file` is the path of a peer list. */
 export interface LoadOptions {

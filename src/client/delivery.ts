@@ -8,6 +8,7 @@
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
+import { canonicalAddress } from './addresses.ts';
 import {
   classifyFailure,
   isForeign,
@@ -18,8 +19,7 @@ import {
   type QueueBackoff,
   type QueuedWrite,
   queueOf,
-} from './outbox.ts';
-import { canonicalAddress } from './places.ts';
+} from './outbox-policy.ts';
 import type { WriteStore } from './write-store.ts';
 
 export interface OutboxDeps {

@@ -7,11 +7,11 @@
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock } from '../base/ports.ts';
+import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './addresses.ts';
 import { agentOf, base32 } from './agents.ts';
 import { toHex } from './hex.ts';
 import type { Host, HostRequest, HostResponse } from './host.ts';
-import { canonicalAddress, expandSelf, matchesPattern, usesSelf, writerOf } from './places.ts';
-import type { SeenVersion } from './seen.ts';
+import type { SeenVersion } from './seen-versions.ts';
 import type { Routes } from './types.ts';
 
 /** A placeholder that looks like a peer id. */

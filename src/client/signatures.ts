@@ -4,9 +4,9 @@
  * @module
  */
 import { BoundedMap } from '../base/bounded-map.ts';
-import { queryText, readJson } from './answers.ts';
-import type { Call } from './calls.ts';
+import type { Call } from './dispatcher.ts';
 import type { RunCall } from './records.ts';
+import { queryText, readJson } from './responses.ts';
 import type { Signature, SignOptions } from './types.ts';
 
 const CACHE_ENTRIES = 10_000;

@@ -7,10 +7,10 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
 import { SseParser } from '../base/sse.ts';
-import { checkStatus } from './answers.ts';
-import type { Call, Dispatcher } from './calls.ts';
+import type { Call, Dispatcher } from './dispatcher.ts';
 import type { Host, HostResponse } from './host.ts';
-import { isTransient } from './repeating.ts';
+import { checkStatus } from './responses.ts';
+import { isTransient } from './retry-policy.ts';
 import { onAbort } from './signals.ts';
 
 export interface StreamOptions {

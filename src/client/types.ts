@@ -4,7 +4,7 @@
  */
 import type { Backend } from '../base/backend-names.ts';
 import type { BzzzError } from '../base/errors.ts';
-import type { QueuedWrite } from './outbox.ts';
+import type { QueuedWrite } from './outbox-policy.ts';
 import type { ClusterRoutes } from './routes/cluster.ts';
 import type { KeysRoutes } from './routes/keys.ts';
 import type { NodeRoutes } from './routes/node.ts';

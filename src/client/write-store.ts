@@ -4,7 +4,7 @@
  * @module
  */
 import type { ErrorShape } from '../base/errors.ts';
-import type { QueuedWrite } from './outbox.ts';
+import type { QueuedWrite } from './outbox-policy.ts';
 
 /** Several programs may have the same store open at once. */
 export interface WriteStore {

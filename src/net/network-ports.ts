@@ -3,8 +3,8 @@
  * @module
  */
 import type { Ed25519PrivateKey } from '@libp2p/interface';
-import type { BootstrapPeer } from '../../bootstrap/entrance.ts';
-import type { ResolveSrv } from '../../bootstrap/services.ts';
+import type { BootstrapPeer } from '../../bootstrap/peer-address.ts';
+import type { ResolveSrv } from '../../bootstrap/srv-discovery.ts';
 import type { BzzzError } from '../base/errors.ts';
 import type { Clock, KeyValue, Logger, Random, Signer } from '../base/ports.ts';
 import type { Backend } from '../base/switch.ts';

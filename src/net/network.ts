@@ -5,8 +5,8 @@
  * @module
  */
 import { peerIdFromString } from '@libp2p/peer-id';
-import { type BootstrapPeer, parseBootstrapPeer } from '../../bootstrap/entrance.ts';
-import { SrvDiscovery } from '../../bootstrap/services.ts';
+import { type BootstrapPeer, parseBootstrapPeer } from '../../bootstrap/peer-address.ts';
+import { SrvDiscovery } from '../../bootstrap/srv-discovery.ts';
 import type { PeerId } from '../base/brands.ts';
 import type { Topic } from '../base/budgets.ts';
 import { BzzzError } from '../base/errors.ts';

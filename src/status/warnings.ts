@@ -10,7 +10,7 @@ import { counted } from '../base/counted.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Config } from '../config/config.ts';
 import type { Blocks } from '../dht/blocks/blocks.ts';
-import type { ValidatingDatastore } from '../dht/storage/guard.ts';
+import type { ValidatingDatastore } from '../dht/storage/validating-datastore.ts';
 import { voterWarnings } from '../election/status.ts';
 import { keyReminders } from '../mpc/keys/key-age.ts';
 import { maxAgeWarnings } from '../mpc/policy/max-age.ts';

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { parseBootstrapPeer } from '../../bootstrap/entrance.ts';
 import { loadPeers } from '../../bootstrap/loader.ts';
+import { parseBootstrapPeer } from '../../bootstrap/peer-address.ts';
 import { recordingLog } from '../net/support.ts';
 import { testSigner } from '../support/world.ts';
 

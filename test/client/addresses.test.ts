@@ -8,7 +8,7 @@ import { hostCertificate } from '../../src/auth/listener/certificate.ts';
 import { formatToken } from '../../src/base/token-text.ts';
 import { ControlClient } from '../../src/cli/terminal/client.ts';
 import { type ConnectOptions, connect } from '../../src/client/node/connect.ts';
-import { dial } from '../../src/client/node/dialling.ts';
+import { dial } from '../../src/client/node/dial.ts';
 import { type Endpoint, readEndpoints } from '../../src/client/node/endpoints.ts';
 import type { Connector } from '../../src/client/types.ts';
 import { SIGNED } from '../api/fake-services.ts';

@@ -1,5 +1,5 @@
 /** As much of IndexedDB and Web Locks as the outbox uses. Transactions end after their last request. */
-import type { BrowserGlobals, DatabaseStore } from '../../src/client/browser/world.ts';
+import type { BrowserGlobals, DatabaseStore } from '../../src/client/browser/globals.ts';
 
 type World = Pick<BrowserGlobals, 'indexedDB' | 'navigator'>;
 

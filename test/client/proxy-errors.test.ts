@@ -1,6 +1,6 @@
 /** The error pages of a reverse proxy become errors that name the proxy. */
 import { expect, it } from 'vitest';
-import { decodeError } from '../../src/client/answers.ts';
+import { decodeError } from '../../src/client/responses.ts';
 
 it.each([
   [413, 'TOO_LARGE'],

@@ -1,7 +1,7 @@
 /** Hosts that fail as tests want, in front of one daemon in memory, and time that tests turn. */
 import { setImmediate } from 'node:timers/promises';
 import { BzzzError } from '../../src/base/errors.ts';
-import { Client } from '../../src/client/connector.ts';
+import { Client } from '../../src/client/client.ts';
 import type { Host, HostRequest, HostResponse } from '../../src/client/host.ts';
 import { MockHost } from '../../src/client/mock.ts';
 import type { Connector, ConnectorOptions } from '../../src/client/types.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WriteDatabase } from '../../src/client/browser/write-database.ts';
 import { WriteFiles } from '../../src/client/node/write-files.ts';
-import type { QueuedWrite } from '../../src/client/outbox.ts';
+import type { QueuedWrite } from '../../src/client/outbox-policy.ts';
 import { memoryWrites, type WriteStore } from '../../src/client/write-store.ts';
 import { fakeBrowser } from './fake-browser.ts';
 

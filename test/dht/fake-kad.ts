@@ -9,7 +9,7 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Clock } from '../../src/base/ports.ts';
 import { nameOf, type Rules } from '../../src/dht/rules.ts';
-import type { ValidatingDatastore } from '../../src/dht/storage/guard.ts';
+import type { ValidatingDatastore } from '../../src/dht/storage/validating-datastore.ts';
 import { testSigner } from '../support/world.ts';
 
 const peer = async (name: string): Promise<PeerId> => (await testSigner(name)).peerId;

@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { deadline } from '../../src/base/deadline.ts';
 import { Backlog } from '../../src/dht/anti-entropy/backlog.ts';
-import { type FanOutOptions, fanOut } from '../../src/dht/kad/ask-peers.ts';
-import { RequestLimiter } from '../../src/dht/kad/request-slots.ts';
+import { type FanOutOptions, fanOut } from '../../src/dht/kad/fan-out.ts';
+import { RequestLimiter } from '../../src/dht/kad/request-limiter.ts';
 import { meets, outcomeOf, quorumSizes } from '../../src/dht/quorum.ts';
 import { testClock } from '../support/world.ts';
 

@@ -23,12 +23,12 @@ import { type DhtDeps, type DhtOptions, DhtStore } from '../../src/dht/backends/
 import { Counters } from '../../src/dht/counters.ts';
 import { kadInit } from '../../src/dht/kad/kad-init.ts';
 import { createRules, datastoreKey } from '../../src/dht/rules.ts';
+import { Journal } from '../../src/dht/storage/journal.ts';
 import {
   type DatastoreOptions,
   KAD_PREFIX,
   ValidatingDatastore,
-} from '../../src/dht/storage/guard.ts';
-import { Journal } from '../../src/dht/storage/journal.ts';
+} from '../../src/dht/storage/validating-datastore.ts';
 import type { Namespace } from '../../src/dht/store.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';

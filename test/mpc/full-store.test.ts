@@ -3,7 +3,10 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
 import { contentCid } from '../../src/base/codec.ts';
 import type { Signer } from '../../src/base/ports.ts';
-import type { DatastoreOptions, ValidatingDatastore } from '../../src/dht/storage/guard.ts';
+import type {
+  DatastoreOptions,
+  ValidatingDatastore,
+} from '../../src/dht/storage/validating-datastore.ts';
 import { series } from '../../src/ucxl/address.ts';
 import { membershipAddress } from '../../src/ucxl/protocol-addresses.ts';
 import type { RecordRules } from '../../src/ucxl/records.ts';

@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { ChunkReader } from '../../src/base/chunk-reader.ts';
 import { contentPin } from '../../src/base/codec.ts';
 import { addressOf } from '../../src/node/records/content.ts';
-import { EncryptedContent } from '../../src/node/records/sealed.ts';
+import { EncryptedContent } from '../../src/node/records/encrypted-content.ts';
 import type { KeyUnwrapper } from '../../src/ucxl/encrypted/keys.ts';
 import { newEncryptionKey } from '../../src/ucxl/encrypted/keys.ts';
 import { ENCRYPTED_TYPE } from '../../src/ucxl/encrypted/type.ts';

@@ -4,7 +4,10 @@ import { sha256, utf8Bytes } from '../../src/base/bytes.ts';
 import type { Clock, Signer } from '../../src/base/ports.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { createRules, type Rules } from '../../src/dht/rules.ts';
-import { type DatastoreOptions, ValidatingDatastore } from '../../src/dht/storage/guard.ts';
+import {
+  type DatastoreOptions,
+  ValidatingDatastore,
+} from '../../src/dht/storage/validating-datastore.ts';
 import { certificateKind } from '../../src/mpc/certificate/certificate.ts';
 import {
   resultAddress,

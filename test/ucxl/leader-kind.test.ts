@@ -10,7 +10,7 @@ import { contentCid, encode } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { createRules } from '../../src/dht/rules.ts';
-import { ValidatingDatastore } from '../../src/dht/storage/guard.ts';
+import { ValidatingDatastore } from '../../src/dht/storage/validating-datastore.ts';
 import { openLeaderHead, signLeaderHead } from '../../src/election/record/head.ts';
 import { LEADER_TYPE, leaderKind } from '../../src/election/record/kind.ts';
 import type { Chain } from '../../src/roster/chain.ts';

@@ -11,10 +11,10 @@ import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type SseEvent, SseParser } from '../../base/sse.ts';
-import { decodeError, parseBody, type QueryValues, queryText } from '../../client/answers.ts';
 import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
-import type { Connection } from '../../client/node/dialling.ts';
+import type { Connection } from '../../client/node/dial.ts';
 import type { Endpoint } from '../../client/node/endpoints.ts';
+import { decodeError, parseBody, type QueryValues, queryText } from '../../client/responses.ts';
 import { checkRecipient } from '../../client/secrets.ts';
 import { noAccess } from '../../node/control-socket/find-socket.ts';
 import type { SocketPlace } from '../../node/control-socket/socket.ts';
@@ -260,7 +260,7 @@ export class ControlClient {
     if (endpoint !== undefined) {
       checkRecipient(call.json, endpoint.bearers.size);
       // Import lazily: TLS is slow to load, and most commands use the local socket.
-      const { dial } = await import('../../client/node/dialling.ts');
+      const { dial } = await import('../../client/node/dial.ts');
       return send(await dial(endpoint, { signal }), method, path, call, headers, signal);
     }
     const end = performance.now() + connectRetryMs;

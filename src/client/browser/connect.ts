@@ -4,13 +4,13 @@
  * @module
  */
 import { bearerOf, parseToken } from '../../base/token-text.ts';
-import { Client } from '../connector.ts';
+import { Client } from '../client.ts';
 import type { Host } from '../host.ts';
 import { hostClock, hostRandom, idleClock } from '../host-clock.ts';
 import type { Connector, ConnectorOptions } from '../types.ts';
 import { memoryWrites } from '../write-store.ts';
 import { FetchHost } from './fetch-host.ts';
-import { browser } from './world.ts';
+import { browser } from './globals.ts';
 import { WriteDatabase } from './write-database.ts';
 
 export type * from '../types.ts';

@@ -7,7 +7,7 @@
 import { BzzzError } from '../../base/errors.ts';
 import { idOfBearer } from '../../base/token-text.ts';
 import type { Host, HostRequest, HostResponse } from '../host.ts';
-import { browser } from './world.ts';
+import { browser } from './globals.ts';
 
 export class FetchHost implements Host {
   readonly id: string;

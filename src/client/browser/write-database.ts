@@ -4,9 +4,9 @@
  * @module
  */
 import { BzzzError, type ErrorShape } from '../../base/errors.ts';
-import type { QueuedWrite } from '../outbox.ts';
+import type { QueuedWrite } from '../outbox-policy.ts';
 import type { WriteStore } from '../write-store.ts';
-import type { BrowserGlobals, Database, DatabaseStore } from './world.ts';
+import type { BrowserGlobals, Database, DatabaseStore } from './globals.ts';
 
 const NAME = 'bzzz-outbox';
 /** Two object stores with the same keys, so that listing the writes does not read their content. */

@@ -6,7 +6,7 @@
 import { setMaxListeners } from 'node:events';
 import { existsSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
-import { Client } from '../connector.ts';
+import { Client } from '../client.ts';
 import { hostClock, hostRandom, idleClock } from '../host-clock.ts';
 import { MockHost } from '../mock.ts';
 import type { Connector, ConnectorOptions } from '../types.ts';

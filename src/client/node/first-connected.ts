@@ -4,10 +4,10 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import type { HostRace } from '../calls.ts';
+import type { HostRace } from '../dispatcher.ts';
 import { hostClock } from '../host-clock.ts';
 import { onAbort } from '../signals.ts';
-import { SET_ENDPOINTS } from './dialling.ts';
+import { SET_ENDPOINTS } from './dial.ts';
 import { type Attempt, attemptDelayMs, raceAttempts } from './happy-eyeballs.ts';
 import type { HttpHost } from './http-host.ts';
 

@@ -10,7 +10,7 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { idOfBearer } from '../../base/token-text.ts';
 import type { Host, HostRequest, HostResponse } from '../host.ts';
 import { busyError } from './busy-daemon.ts';
-import { type Connection, dial } from './dialling.ts';
+import { type Connection, dial } from './dial.ts';
 import type { Endpoint } from './endpoints.ts';
 
 /** Per pool. A daemon accepts 256 connections from all clients together. */

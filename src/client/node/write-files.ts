@@ -22,7 +22,7 @@ import {
 } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BzzzError, type ErrorShape, systemCode } from '../../base/errors.ts';
-import type { QueuedWrite } from '../outbox.ts';
+import type { QueuedWrite } from '../outbox-policy.ts';
 import { memoryWrites, type WriteStore } from '../write-store.ts';
 import { makeDirs } from './make-dirs.ts';
 

@@ -10,7 +10,7 @@ import { Listeners } from '../../base/listeners.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import type { Counters } from '../counters.ts';
-import type { Page } from '../storage/guard.ts';
+import type { Page } from '../storage/validating-datastore.ts';
 import {
   initialRepairState,
   type RepairEffect,

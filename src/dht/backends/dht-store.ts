@@ -20,22 +20,22 @@ import { LIMITS } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, Logger, Random, Service } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
-import { AntiEntropy } from '../anti-entropy/background.ts';
+import { AntiEntropy } from '../anti-entropy/anti-entropy.ts';
 import type { Repairer } from '../anti-entropy/repair.ts';
 import type { BacklogEvent } from '../anti-entropy/replicate.ts';
 import type { Counters } from '../counters.ts';
 import type { HealthStatus } from '../health.ts';
 import { toHealthStatus } from '../health.ts';
-import { Replicas } from '../kad/copies.ts';
 import { attributeWrites, createPeerRequests, type PeerRequests } from '../kad/peer-requests.ts';
 import { Providers } from '../kad/providers.ts';
 import { readNetwork } from '../kad/read-network.ts';
+import { Replicas } from '../kad/replicas.ts';
 import { PROBE, probeValue } from '../probe.ts';
 import { outcomeOf, type QuorumSizes, requireAck } from '../quorum.ts';
 import { nameOf, type Rules, refusalOf } from '../rules.ts';
-import type { ValidatingDatastore } from '../storage/guard.ts';
 import type { Journal } from '../storage/journal.ts';
-import { LocalReplicas } from '../storage/own-copies.ts';
+import { LocalReplicas } from '../storage/local-replicas.ts';
+import type { ValidatingDatastore } from '../storage/validating-datastore.ts';
 import type {
   Found,
   GetOptions,

@@ -38,7 +38,7 @@ import type {
 import { closedError } from '../store.ts';
 import type { DhtStore } from './dht-store.ts';
 import { type HybridEvent, type HybridOptions, withDefaults } from './hybrid-options.ts';
-import { NetworkMonitor } from './network-watch.ts';
+import { NetworkMonitor } from './network-monitor.ts';
 
 export interface HybridDeps {
   readonly dht: DhtStore;

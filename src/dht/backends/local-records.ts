@@ -11,7 +11,7 @@ import type { Cancel, Clock } from '../../base/ports.ts';
 import type { HealthStatus } from '../health.ts';
 import { toHealthStatus } from '../health.ts';
 import { requireAck } from '../quorum.ts';
-import { LocalReplicas, type LocalReplicasDeps } from '../storage/own-copies.ts';
+import { LocalReplicas, type LocalReplicasDeps } from '../storage/local-replicas.ts';
 import { providableCid } from '../storage/provider-records.ts';
 import type {
   Found,

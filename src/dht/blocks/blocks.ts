@@ -24,7 +24,6 @@ import type { PutOutcome } from '../store.ts';
 import { BlockClient, type BlockClientOptions } from './client.ts';
 import { BlockCounters } from './counters.ts';
 import { ContentFetcher } from './fetcher.ts';
-import type { UnpinResult } from './give-up.ts';
 import { holderOrder } from './holder-order.ts';
 import { Holders } from './holders.ts';
 import { heldFor } from './keep-statement.ts';
@@ -35,6 +34,7 @@ import { Retention, type RetentionDeps } from './retention.ts';
 import { BlockServer, type ServerDeps, type ServerOptions } from './server.ts';
 import { StatementStore } from './statement-store.ts';
 import { BlockStore, type BlockStoreOptions, type BlockUsage } from './store.ts';
+import type { UnpinResult } from './unpin.ts';
 import type { BlockNet, BlockRequest, BlockStream } from './wire.ts';
 
 /** All times are in ms. */

@@ -10,7 +10,7 @@ import { contentPin } from '../../base/codec.ts';
 import { deadline } from '../../base/deadline.ts';
 import { BzzzError, isBadMessage } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
-import { RequestLimiter } from '../kad/request-slots.ts';
+import { RequestLimiter } from '../kad/request-limiter.ts';
 import type { BlockCounters } from './counters.ts';
 import { rootOf } from './list.ts';
 import {

@@ -6,7 +6,7 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import type { Clock, Random } from '../../base/ports.ts';
-import { RequestLimiter } from '../kad/request-slots.ts';
+import { RequestLimiter } from '../kad/request-limiter.ts';
 import type { BlockClient } from './client.ts';
 import type { BlockCounters } from './counters.ts';
 import { holderOrder } from './holder-order.ts';

@@ -6,7 +6,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import type { Clock, Random } from '../../base/ports.ts';
-import { fanOut } from '../kad/ask-peers.ts';
+import { fanOut } from '../kad/fan-out.ts';
 import { type BlockClient, type HoldResponse, type PartialBlock, partialBlock } from './client.ts';
 import type { BlockCounters } from './counters.ts';
 import { chunkSize, decodeBlockList } from './list.ts';

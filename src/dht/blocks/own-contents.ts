@@ -8,11 +8,11 @@ import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { BlockClient } from './client.ts';
-import { notifyMembers, type UnpinResult } from './give-up.ts';
 import { holderOrder } from './holder-order.ts';
 import type { Retention } from './retention.ts';
 import type { StatementStore } from './statement-store.ts';
 import type { BlockStore, Pin, Share } from './store.ts';
+import { notifyMembers, type UnpinResult } from './unpin.ts';
 
 /** Content that this node may unpin. */
 export interface OwnContent {

@@ -6,7 +6,7 @@
 import { type KadDHTInit, passthroughMapper } from '@libp2p/kad-dht';
 import type { Counters } from '../counters.ts';
 import { createRules, type Rules, refusalOf, refused } from '../rules.ts';
-import { KAD_PREFIX } from '../storage/guard.ts';
+import { KAD_PREFIX } from '../storage/validating-datastore.ts';
 import type { Namespace } from '../store.ts';
 
 /** Maximum streams per connection and direction. The record store needs far fewer. */

@@ -17,7 +17,7 @@ import { deadline } from '../../base/deadline.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { viewStored } from '../storage/stored-record.ts';
-import { RequestLimiter } from './request-slots.ts';
+import { RequestLimiter } from './request-limiter.ts';
 
 /**
  * A peer's response to a read. The value is not validated yet. `invalid` means a record with the

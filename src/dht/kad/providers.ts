@@ -31,7 +31,7 @@ import { BoundedQueue } from '../../base/queue.ts';
 import type { Counters } from '../counters.ts';
 import { quorumSizes } from '../quorum.ts';
 import { providableCid } from '../storage/provider-records.ts';
-import { fanOut } from './ask-peers.ts';
+import { fanOut } from './fan-out.ts';
 
 export interface ProvidersDeps {
   readonly self: PeerId;

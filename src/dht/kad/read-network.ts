@@ -13,9 +13,9 @@ import { deadline } from '../../base/deadline.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { Counters } from '../counters.ts';
 import type { Rule, Rules } from '../rules.ts';
-import { type FanOutDecision, fanOut } from './ask-peers.ts';
-import type { PeerReplica, Replicas } from './copies.ts';
+import { type FanOutDecision, fanOut } from './fan-out.ts';
 import type { PeerRequests } from './peer-requests.ts';
+import type { PeerReplica, Replicas } from './replicas.ts';
 
 export interface ReadRequest {
   readonly key: Uint8Array;

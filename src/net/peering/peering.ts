@@ -8,7 +8,7 @@
 import type { AbortOptions, Connection, PeerId as LibPeerId } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
-import type { BootstrapPeer } from '../../../bootstrap/entrance.ts';
+import type { BootstrapPeer } from '../../../bootstrap/peer-address.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';

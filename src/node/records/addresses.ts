@@ -24,8 +24,12 @@ import type { VersionPutOptions } from '../../ucxl/versions/versions.ts';
 import type { ResolveDocument, VersionDocument } from '../schemas/schemas.ts';
 import type { AddressServices, ContentStream, ReadRequest } from '../schemas/services.ts';
 import { addressOf, contentsOf, removeContent } from './content.ts';
+import {
+  EncryptedContent,
+  type EncryptedContentDeps,
+  requireEncryptedFor,
+} from './encrypted-content.ts';
 import type { Records } from './records.ts';
-import { EncryptedContent, type EncryptedContentDeps, requireEncryptedFor } from './sealed.ts';
 import { writeVersion } from './sync-backends.ts';
 
 /**

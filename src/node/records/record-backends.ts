@@ -22,8 +22,8 @@ import type { Counters } from '../../dht/counters.ts';
 import type { HealthStatus } from '../../dht/health.ts';
 import { toHealthStatus } from '../../dht/health.ts';
 import type { Rules } from '../../dht/rules.ts';
-import type { ValidatingDatastore } from '../../dht/storage/guard.ts';
 import type { Journal } from '../../dht/storage/journal.ts';
+import type { ValidatingDatastore } from '../../dht/storage/validating-datastore.ts';
 import type { SwitchedComponent } from './backends.ts';
 
 export interface RecordBackendsOptions {

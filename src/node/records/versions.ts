@@ -19,8 +19,8 @@ import { verifyVersions } from '../../ucxl/versions/version.ts';
 import { Versions } from '../../ucxl/versions/versions.ts';
 import { WantList } from '../../ucxl/versions/want-list.ts';
 import { VersionWriter } from '../../ucxl/versions/writer.ts';
+import { DiskRollbacks } from './disk-rollbacks.ts';
 import { MemberBackends } from './member-backends.ts';
-import { DiskRollbacks } from './older-disks.ts';
 
 /** The on-disk state of the version store. */
 export interface VersionStorage {

@@ -10,7 +10,7 @@ import { deadline } from '../../base/deadline.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
-import { fanOut } from '../../dht/kad/ask-peers.ts';
+import { fanOut } from '../../dht/kad/fan-out.ts';
 import type { ContentStore } from './content-store.ts';
 import { SyncClient, type SyncClientDeps } from './sync-client.ts';
 import type { Want, WantList } from './want-list.ts';

@@ -15,8 +15,8 @@
  * @module
  */
 import type { BzzzError, ErrorCode, ErrorShape } from '../base/errors.ts';
-import { writerOf } from './places.ts';
-import { isTransient } from './repeating.ts';
+import { writerOf } from './addresses.ts';
+import { isTransient } from './retry-policy.ts';
 
 export interface QueuedWrite {
   /** Ids sort in the order in which the writes were made. */

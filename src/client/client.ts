@@ -6,15 +6,15 @@
 import type { Backend } from '../base/backend-names.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Clock } from '../base/ports.ts';
-import { type QueryValues, queryText, readJson } from './answers.ts';
-import { type Call, Dispatcher, type DispatcherDeps } from './calls.ts';
+import { ConnectionStatus } from './connection-status.ts';
+import { type Call, Dispatcher, type DispatcherDeps } from './dispatcher.ts';
 import type { Host } from './host.ts';
-import type { QueuedWrite } from './outbox.ts';
+import type { QueuedWrite } from './outbox-policy.ts';
 import { Records, type RunCall } from './records.ts';
-import { type CallKind, isUnavailable } from './repeating.ts';
+import { type QueryValues, queryText, readJson } from './responses.ts';
+import { type CallKind, isUnavailable } from './retry-policy.ts';
 import { checkRecipient } from './secrets.ts';
 import { Signatures } from './signatures.ts';
-import { ConnectionStatus } from './standing.ts';
 import { EventStream } from './streams.ts';
 import type {
   CallOptions,

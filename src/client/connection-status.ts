@@ -6,13 +6,13 @@
 import { BackendMeter, type ServingBackend } from '../base/backend-meter.ts';
 import type { Backend } from '../base/backend-names.ts';
 import type { Cancel, Clock } from '../base/ports.ts';
-import { type HostLoad, isCoolingDown } from './picking.ts';
+import { type HostLoad, isCoolingDown } from './load-balancer.ts';
 import {
   REACHABLE,
   type Reachability,
   type ReachabilityEvent,
   reachabilityStep,
-} from './presence.ts';
+} from './reachability.ts';
 import type { Health, Metrics } from './types.ts';
 
 export interface ConnectionStatusDeps {

@@ -1,9 +1,9 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { Dispatcher } from '../../src/client/calls.ts';
+import { Dispatcher } from '../../src/client/dispatcher.ts';
 import { MockHost } from '../../src/client/mock.ts';
-import type { ReachabilityEvent } from '../../src/client/presence.ts';
-import type { CallKind } from '../../src/client/repeating.ts';
+import type { ReachabilityEvent } from '../../src/client/reachability.ts';
+import type { CallKind } from '../../src/client/retry-policy.ts';
 import { testClock } from '../support/world.ts';
 import { TestHost } from './support.ts';
 

@@ -10,7 +10,7 @@
 import { resolveSrv } from 'node:dns/promises';
 import { toBzzzError } from '../src/base/errors.ts';
 import type { Cancel, Clock, Logger } from '../src/base/ports.ts';
-import { type BootstrapPeer, parseBootstrapPeer } from './entrance.ts';
+import { type BootstrapPeer, parseBootstrapPeer } from './peer-address.ts';
 
 /** The signature of `resolveSrv` in `node:dns`. */
 export type ResolveSrv = (

@@ -1,8 +1,8 @@
 /** Passes over what this node wrote itself, however much that is. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import { ReplicaSync, type ReplicaSyncDeps } from '../../src/dht/anti-entropy/record-upkeep.ts';
 import { Repairer } from '../../src/dht/anti-entropy/repair.ts';
+import { ReplicaSync, type ReplicaSyncDeps } from '../../src/dht/anti-entropy/replica-sync.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { Journal } from '../../src/dht/storage/journal.ts';
 import {

@@ -4,7 +4,7 @@
  * @module
  */
 import { BoundedMap } from '../base/bounded-map.ts';
-import { canonicalAddress } from './places.ts';
+import { canonicalAddress } from './addresses.ts';
 
 const MAX_ADDRESSES = 10_000;
 const MAX_VERSIONS = 65_536;

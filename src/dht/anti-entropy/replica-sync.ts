@@ -14,11 +14,11 @@ import {
   isFullyReplicated,
   type Replicas,
   type ReplicationResult,
-} from '../kad/copies.ts';
+} from '../kad/replicas.ts';
 import { nameOf, type Rules } from '../rules.ts';
-import type { Page, ValidatingDatastore } from '../storage/guard.ts';
 import type { Journal } from '../storage/journal.ts';
-import type { LocalReplicas } from '../storage/own-copies.ts';
+import type { LocalReplicas } from '../storage/local-replicas.ts';
+import type { Page, ValidatingDatastore } from '../storage/validating-datastore.ts';
 import type { Replicator } from './replicate.ts';
 
 export interface ReplicaSyncDeps {

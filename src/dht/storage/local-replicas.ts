@@ -9,8 +9,8 @@ import type { Cancel } from '../../base/ports.ts';
 import type { Counters } from '../counters.ts';
 import type { Rules } from '../rules.ts';
 import type { Stored } from '../store.ts';
-import type { ValidatingDatastore } from './guard.ts';
 import type { Journal } from './journal.ts';
+import type { ValidatingDatastore } from './validating-datastore.ts';
 
 export interface LocalReplicasDeps {
   readonly journal: Journal;

@@ -1,7 +1,7 @@
 /** Peers that DNS names, when DNS comes up after this host. */
 import { expect, it } from 'vitest';
-import type { BootstrapPeer } from '../../bootstrap/entrance.ts';
-import { SrvDiscovery } from '../../bootstrap/services.ts';
+import type { BootstrapPeer } from '../../bootstrap/peer-address.ts';
+import { SrvDiscovery } from '../../bootstrap/srv-discovery.ts';
 import { recordingLog } from '../net/support.ts';
 import { testClock } from '../support/world.ts';
 

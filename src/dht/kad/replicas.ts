@@ -11,8 +11,8 @@ import type { Counters } from '../counters.ts';
 import { type QuorumSizes, quorumSizes } from '../quorum.ts';
 import { nearest } from '../replica-set.ts';
 import type { Rule, Rules } from '../rules.ts';
-import type { ValidatingDatastore } from '../storage/guard.ts';
-import { fanOut } from './ask-peers.ts';
+import type { ValidatingDatastore } from '../storage/validating-datastore.ts';
+import { fanOut } from './fan-out.ts';
 import type { OutgoingRecord, PeerRequests } from './peer-requests.ts';
 
 export interface ReplicasOptions {

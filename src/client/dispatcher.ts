@@ -14,9 +14,9 @@ import {
   isCoolingDown,
   pickHost,
   UNKNOWN_LOAD,
-} from './picking.ts';
-import type { ReachabilityEvent } from './presence.ts';
-import { type CallKind, isHostError, isUnavailable, shouldFailOver } from './repeating.ts';
+} from './load-balancer.ts';
+import type { ReachabilityEvent } from './reachability.ts';
+import { type CallKind, isHostError, isUnavailable, shouldFailOver } from './retry-policy.ts';
 import { onAbort } from './signals.ts';
 
 export interface Call<T> extends Pick<HostRequest, 'method' | 'path' | 'body' | 'isLong'> {

@@ -30,14 +30,14 @@ import type { PeerId } from '../../base/brands.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, Logger, Random, Service } from '../../base/ports.ts';
 import type { Counters } from '../counters.ts';
-import { isBelowQuorum, isFullyReplicated, type Replicas } from '../kad/copies.ts';
 import type { PeerRequests } from '../kad/peer-requests.ts';
+import { isBelowQuorum, isFullyReplicated, type Replicas } from '../kad/replicas.ts';
 import type { Rules } from '../rules.ts';
-import type { ValidatingDatastore } from '../storage/guard.ts';
 import type { Journal } from '../storage/journal.ts';
-import type { LocalReplicas } from '../storage/own-copies.ts';
-import { ReplicaSync } from './record-upkeep.ts';
+import type { LocalReplicas } from '../storage/local-replicas.ts';
+import type { ValidatingDatastore } from '../storage/validating-datastore.ts';
 import { Repairer } from './repair.ts';
+import { ReplicaSync } from './replica-sync.ts';
 import { type BacklogEvent, Replicator } from './replicate.ts';
 import { Republisher } from './republish.ts';
 

@@ -1,7 +1,7 @@
 /** When the warning about a voter with a rolled-back disk begins and ends. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
-import { DiskRollbacks } from '../../../src/node/records/older-disks.ts';
+import { DiskRollbacks } from '../../../src/node/records/disk-rollbacks.ts';
 import { testClock } from '../../support/world.ts';
 
 const [attic, cellar, shed] = ['attic', 'cellar', 'shed'] as PeerId[] as [PeerId, PeerId, PeerId];

@@ -6,9 +6,9 @@ import {
   type HostLoad,
   pickHost,
   UNKNOWN_LOAD,
-} from '../../src/client/picking.ts';
-import { REACHABLE, reachabilityStep } from '../../src/client/presence.ts';
-import { type CallKind, shouldFailOver } from '../../src/client/repeating.ts';
+} from '../../src/client/load-balancer.ts';
+import { REACHABLE, reachabilityStep } from '../../src/client/reachability.ts';
+import { type CallKind, shouldFailOver } from '../../src/client/retry-policy.ts';
 
 const all = (): boolean => true;
 const measured = (ms: number, now = 1): HostLoad =>

@@ -10,7 +10,7 @@ import {
   type DatastoreDeps,
   type DatastoreOptions,
   ValidatingDatastore,
-} from '../../src/dht/storage/guard.ts';
+} from '../../src/dht/storage/validating-datastore.ts';
 import { quietLogger, type TestClock, testClock } from '../support/world.ts';
 import { content, openDisk, RULES, seqOf, sequence } from './support.ts';
 
