@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { WriteDatabase } from '../../src/client/browser/write-database.ts';
-import { Outbox } from '../../src/client/delivery.ts';
+import { Outbox } from '../../src/client/outbox.ts';
 import { testClock } from '../support/world.ts';
 import { fakeBrowser } from './fake-browser.ts';
 
