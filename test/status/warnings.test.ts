@@ -82,7 +82,7 @@ it('warns when the space for large content is 80 % full, here or on another host
   const left = { root: 'a', at: 0, holders: [ada], storedBy: [] };
   const at = (part: number, taken: number, leftBytes = 0) =>
     contentWarnings(ada, {
-      room: { ...full, part },
+      usage: { ...full, part },
       own: {
         largestShare: () => ({ at: bob, ...share, bytes: taken * LIMITS.blockShareBytes }),
         listOrphaned: () => [{ ...left, size: leftBytes }],
