@@ -248,7 +248,7 @@ export class Node {
       leadership.isEnabled
         ? leadership.election.isLeader
         : roster.view.voters.includes(roster.self);
-    const publisher = publishRoster(roster, records, { ...deps, isPublisher: isTurn: isPublisher });
+    const publisher = publishRoster(roster, records, { ...deps, isPublisher });
     const unsubscribe = leadership.onLeader(() => publisher.newest());
     return () => {
       unsubscribe();
