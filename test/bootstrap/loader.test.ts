@@ -1,4 +1,4 @@
-/** Peer lists: every form, and every way in which one source may fail. */
+/** Loading bootstrap peers: all input formats, and the failure of each source. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ async function load(options: { nodes?: readonly string[]; text?: string; path?: 
   return { entrances, services, log };
 }
 
-describe('an entrance', () => {
+describe('a bootstrap address', () => {
   it.each([
     ['192.168.1.7:4751', '/ip4/192.168.1.7/tcp/4751'],
     ['192.168.1.7', '/ip4/192.168.1.7/tcp/4750'],
@@ -40,11 +40,11 @@ describe('an entrance', () => {
     ['fd00::7', '/ip6/fd00::7/tcp/4750'],
     [' /dns4/host.lan/tcp/4750 ', '/dns4/host.lan/tcp/4750'],
     ['/ip6/fd00::7/tcp/1', '/ip6/fd00::7/tcp/1'],
-  ])('%s is %s, without a peer id', (text, addr) => {
+  ])('%s is parsed as %s, without a peer id', (text, addr) => {
     expect(parseBootstrapPeer(text)).toEqual({ addr });
   });
 
-  it('keeps the peer id that a multiaddr names', () => {
+  it('keeps the peer id of a multiaddr', () => {
     expect(parseBootstrapPeer(`/ip4/10.0.0.1/tcp/4750/p2p/${peerId}`)).toEqual({
       addr: '/ip4/10.0.0.1/tcp/4750',
       peerId,
@@ -65,13 +65,13 @@ describe('an entrance', () => {
     '/ip4/10.0.0.1',
     '/ip4/10.0.0.1/tcp/4750/p2p/QmYyQSo1c1Ym7orWxLYvCrM2EmxFTANf8wXmmE7DWjhx5N',
     '/unix/x',
-  ])('%j is refused', (text) => {
+  ])('%j is rejected', (text) => {
     expect(() => parseBootstrapPeer(text)).toThrow(/not the address of a peer/);
   });
 });
 
 describe('the loader', () => {
-  it('reads lines with comments and blanks, and says where a bad one stands', async () => {
+  it('skips comments and blank lines, and logs the location of an invalid line', async () => {
     const { entrances, log } = await load({
       text: '# peers\n\nhost-a:4750   # the old one\n:bad:\r\n[fd00::7]:4750\n',
     });
@@ -92,14 +92,14 @@ describe('the loader', () => {
     expect(entrances.map((e) => e.addr)).toEqual(['/dns/host-a/tcp/4750', '/dns/host-b/tcp/4750']);
   });
 
-  it('joins an address and a peer id given apart', async () => {
+  it('combines an address with a separately given peer id', async () => {
     const { entrances } = await load({
       text: JSON.stringify([{ address: 'host-a:4750', peerId }]),
     });
     expect(entrances).toEqual([{ addr: '/dns/host-a/tcp/4750', peerId }]);
   });
 
-  it('judges each item of a JSON list by itself, and names the wrong ones', async () => {
+  it('validates each item of a JSON list separately, and logs the invalid ones', async () => {
     const items = [
       { address: '192.168.1.7:4750', peerId },
       { address: '192.168.1.:4750', peerId },
@@ -119,14 +119,14 @@ describe('the loader', () => {
     }
   });
 
-  it('leaves names for DNS to be looked up later', async () => {
+  it('returns SRV names for a later lookup', async () => {
     const text = 'srv:lab.example\nhost-a\n';
     const { entrances, services } = await load({ text, nodes: ['srv:lab.example', 'srv:b'] });
     expect(entrances).toEqual([{ addr: '/dns/host-a/tcp/4750' }]);
     expect(services).toEqual(['lab.example', 'b']);
   });
 
-  it('goes on with the others when a source fails: file, JSON, size, an entry', async () => {
+  it('uses the other sources if a file is missing, malformed or too large, or an entry is invalid', async () => {
     const failing = [
       { path: join(folder, 'missing') },
       { path: folder },
@@ -146,7 +146,7 @@ describe('the loader', () => {
     }
   });
 
-  it('drops repetitions and is bounded', async () => {
+  it('removes duplicates and limits the number of peers', async () => {
     const many = Array.from({ length: 1_000 }, (_, i) => `h${i}`).join('\n');
     expect((await load({ text: many })).entrances).toHaveLength(256);
     expect((await load({ nodes: ['a', 'a:4750'] })).entrances).toHaveLength(1);

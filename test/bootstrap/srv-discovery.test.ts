@@ -1,4 +1,6 @@
-/** Peers that DNS names, when DNS comes up after this host. */
+/**
+ * Discovery of bootstrap peers through SRV records when the DNS server comes up after this host.
+ */
 import { expect, it } from 'vitest';
 import type { BootstrapPeer } from '../../bootstrap/peer-address.ts';
 import { SrvDiscovery } from '../../bootstrap/srv-discovery.ts';
@@ -7,7 +9,7 @@ import { testClock } from '../support/world.ts';
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-it('are looked up again while a member is missing, and told of once', async () => {
+it('repeats the lookup while a member is unreachable, and logs a failure once', async () => {
   const clock = testClock();
   const lines: { level: string; message: string; fields: object }[] = [];
   const asked: string[] = [];

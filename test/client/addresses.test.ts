@@ -1,4 +1,7 @@
-/** Reaching a daemon when some of its addresses, or some daemons, are silent or refuse. */
+/**
+ * Connecting to a daemon when some of its addresses, or some of several daemons, hang or refuse
+ * connections.
+ */
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
@@ -18,7 +21,7 @@ import { freePort } from '../support/free-port.ts';
 /** A listener that is not the daemon. */
 interface Other {
   readonly place: string;
-  /** Connections so far. */
+  /** The number of connections so far. */
   count: number;
   readonly open: Set<Socket>;
 }
@@ -101,16 +104,19 @@ function reach(options: ConnectOptions): Connector {
 }
 
 describe.concurrent('a host with several addresses', () => {
-  it.each([3, 30])('is reached behind %i silent ones, with default options', async (count) => {
-    const others = await silent(count);
-    const wrong = [await refusing(), (await listen(otherHostServer())).place];
-    const bzzz = reach({ tokens: [token([...placesOf(others), ...wrong, good])] });
-    expect(await bzzz.call('GET /v1/status')).toMatchObject({ cluster: 'lab' });
-    // The attempts that lost are closed.
-    await vi.waitFor(() => expect(others.filter(({ open }) => open.size > 0)).toEqual([]), 5_000);
-  });
+  it.each([3, 30])(
+    'is reached despite %i silent addresses, with default options',
+    async (count) => {
+      const others = await silent(count);
+      const wrong = [await refusing(), (await listen(otherHostServer())).place];
+      const bzzz = reach({ tokens: [token([...placesOf(others), ...wrong, good])] });
+      expect(await bzzz.call('GET /v1/status')).toMatchObject({ cluster: 'lab' });
+      // The losing attempts are closed.
+      await vi.waitFor(() => expect(others.filter(({ open }) => open.size > 0)).toEqual([]), 5_000);
+    },
+  );
 
-  it('is dialled at the last good address first, by the command line too', async () => {
+  it('is dialled at the last working address first, also by the CLI', async () => {
     const others = await silent(3);
     const endpoint = endpointOf([...placesOf(others), good]);
     const client = new ControlClient({ socketPath: '', endpoint, timeoutMs: 5_000 });
@@ -121,7 +127,7 @@ describe.concurrent('a host with several addresses', () => {
     expect(total(others)).toBeLessThan(3 + 10);
   });
 
-  it('is found at another address of its name when the last good one fails', async () => {
+  it('is reached at another IP address of its name when the last working one fails', async () => {
     const port = await freePort();
     const first = silentServer();
     await listen(first, '127.0.0.2', port);
@@ -143,7 +149,7 @@ describe.concurrent('a host with several addresses', () => {
     expect(second.count).toBeGreaterThan(0);
   });
 
-  it('is reached by a name that also has a silent address and that of another host', async () => {
+  it('is reached by a name that also resolves to a silent address and to another host', async () => {
     await listen(silentServer(), '127.0.0.2', daemon.port);
     await listen(otherHostServer(), '127.0.0.3', daemon.port);
     const resolve = async () => ['127.0.0.2', '127.0.0.3', '127.0.0.1'];
@@ -159,7 +165,7 @@ describe.concurrent('a host with several addresses', () => {
     line.socket.destroy();
   });
 
-  it('that all fail gets an error with each reason and the option to set', async () => {
+  it('that all fail produces an error with each reason and the option to set', async () => {
     const [mute] = placesOf(await silent(1));
     const [shut, { place: foreign }] = [await refusing(), await listen(otherHostServer())];
     const bzzz = reach({ tokens: [token([String(mute), shut, foreign])], timeoutMs: 30_000 });
@@ -174,7 +180,7 @@ describe.concurrent('a host with several addresses', () => {
     });
   });
 
-  it('is no longer dialled after the caller gives up', async () => {
+  it('is no longer dialled after the caller aborts', async () => {
     const others = await silent(1);
     const abort = new AbortController();
     const dialling = dial(endpointOf(placesOf(others)), { signal: abort.signal });
@@ -187,7 +193,7 @@ describe.concurrent('a host with several addresses', () => {
 describe.concurrent('several hosts, of which most are silent', () => {
   const urls = (places: readonly string[]): string[] => places.map((place) => `http://${place}`);
 
-  it('as endpoints: every kind of call reaches the one that answers', async () => {
+  it('as endpoints: every kind of call reaches the responsive host', async () => {
     const others = await silent(24);
     const bzzz = reach({ endpoints: urls([...placesOf(others), good]), tokens: [token([good])] });
     for (let i = 0; i < 3; i++) {
@@ -200,7 +206,7 @@ describe.concurrent('several hosts, of which most are silent', () => {
     await vi.waitFor(() => expect(bzzz.health().status).toBe('degraded'), 10_000);
   });
 
-  it('as tokens: the one that answers is reached', async () => {
+  it('as tokens: the responsive host is reached', async () => {
     const tokens = placesOf(await silent(24)).map((place) =>
       token([place], randomBytes(32).toString('base64')),
     );
@@ -208,7 +214,7 @@ describe.concurrent('several hosts, of which most are silent', () => {
     expect(await bzzz.call('GET /v1/status')).toMatchObject({ cluster: 'lab' });
   });
 
-  it('a call that runs out of time names the option, and says that nothing was sent', async () => {
+  it('a call that times out names the option and reports that nothing was sent', async () => {
     const endpoints = urls(placesOf(await silent(2)));
     const bzzz = reach({ endpoints, tokens: [token([good])], timeoutMs: 100 });
     await expect(bzzz.call('GET /v1/status')).rejects.toMatchObject({

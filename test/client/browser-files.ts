@@ -1,13 +1,13 @@
-/** The connector as browsers load it. */
+/** Test support: builds the client's browser bundle in memory. */
 import { clientBundle, clientOutput } from '../../bin/client-bundle.mjs';
 
 export interface BrowserFile {
   readonly code: string;
-  /** Files that are loaded with it. */
+  /** The files that it imports statically. */
   readonly imports: readonly string[];
 }
 
-/** By name; programs import `browser.js`. */
+/** Returns the files by name. The entry point is `browser.js`. */
 export async function browserFiles(): Promise<ReadonlyMap<string, BrowserFile>> {
   const bundle = await clientBundle('browser');
   const { output } = await bundle.generate(clientOutput('browser'));

@@ -1,6 +1,6 @@
 /**
- * The connector in a real browser, with a daemon in memory; test/cluster/client-browser.test.ts has
- * a real one.
+ * The client in a real browser, against an in-memory daemon. test/cluster/client-browser.test.ts
+ * uses a real daemon.
  */
 import type { Browser, BrowserContext } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -18,7 +18,7 @@ let url: string;
 
 const texts = (n: number): readonly string[] => Array.from({ length: n }, (_, i) => `text ${i}`);
 
-/** What the versions at an address contain, up to version `last`. */
+/** Returns the content of each version at an address, up to version `last`. */
 async function written(bzzz: Connector, address: string, last: number): Promise<readonly string[]> {
   const found: string[] = [];
   for await (const event of bzzz.watch(address, { after: '0.0' })) {
@@ -63,7 +63,7 @@ describe.skipIf(lacksBrowser('the connector for browsers'))('in a browser', () =
     });
     afterAll(() => context?.close());
 
-    it('outlasts the daemon and the page, and is delivered once', async () => {
+    it('survives a daemon outage and a page reload, and is delivered once', async () => {
       const note = 'ucxl://shared:test@lab:reload/note';
       const page = await openTab(context, url);
       const before = await connectIn(page, {});
@@ -72,7 +72,7 @@ describe.skipIf(lacksBrowser('the connector for browsers'))('in a browser', () =
       for (const text of texts(10).slice(1)) {
         expect(await before.put(note, text)).toMatchObject({ queued: true });
       }
-      // As if another program served the page meanwhile.
+      // Serve the page from elsewhere while the daemon is down.
       await page.route(url, (route) => route.fulfill({ contentType: 'text/html', body: 'page' }));
       await page.reload();
       await page.unrouteAll();
@@ -86,7 +86,7 @@ describe.skipIf(lacksBrowser('the connector for browsers'))('in a browser', () =
       await page.close();
     });
 
-    it('is shared by two tabs, of which one delivers at a time', async () => {
+    it('is shared by two tabs, and only one delivers at a time', async () => {
       const note = 'ucxl://shared:test@lab:tabs/note';
       const one = await connectIn(await openTab(context, url), {});
       const other = await connectIn(await openTab(context, url), {});
@@ -102,7 +102,7 @@ describe.skipIf(lacksBrowser('the connector for browsers'))('in a browser', () =
       expect(daemon.puts).toBe(20);
     });
 
-    it('goes on when somebody clears what the page has stored', async () => {
+    it("keeps working after the site's data is cleared", async () => {
       const note = 'ucxl://shared:test@lab:cleared/note';
       const page = await openTab(context, url);
       const bzzz = await connectIn(page, {});

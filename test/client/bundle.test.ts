@@ -1,9 +1,9 @@
-/** What browsers load of the connector. */
+/** The size and contents of the client's browser bundle. */
 import { gzipSync } from 'node:zlib';
 import { expect, it } from 'vitest';
 import { browserFiles } from './browser-files.ts';
 
-it('browsers load 13 KB at most, compressed, and nothing of Node', async () => {
+it('the browser bundle is at most 13 KiB compressed and contains no Node code', async () => {
   const chunks = await browserFiles();
   const first = new Set(['browser.js']);
   for (const name of first) for (const next of chunks.get(name)?.imports ?? []) first.add(next);

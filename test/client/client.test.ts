@@ -1,4 +1,7 @@
-/** The connector on hosts that fail, in the tests' own time. */
+/**
+ * The client against failing hosts, on a test clock: failover, monotonic reads, idempotent writes
+ * and offline operation.
+ */
 import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { WatchEvent } from '../../src/client/types.ts';
@@ -12,12 +15,12 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
     (error: BzzzError) => error.code,
   );
 
-describe('two hosts', () => {
-  it('share the calls, and no signature fails when one dies among them', async () => {
+describe('with two hosts, the client', () => {
+  it('balances calls, and no signature fails when one host dies', async () => {
     const { bzzz, hosts, during } = bench(2, { backend: 'real' });
     const [first, second] = hosts as [(typeof hosts)[0], (typeof hosts)[0]];
     const signed = Array.from({ length: 200 }, async (_, i) => {
-      if (i === 100) first.mode = 'cutting';
+      if (i === 100) first.mode = 'lossy';
       return bzzz.sign('release', `message ${i}`);
     });
     const signatures = await during(Promise.all(signed));
@@ -26,15 +29,15 @@ describe('two hosts', () => {
     await bzzz.close();
   });
 
-  it('get a change only once if its answer is lost', async () => {
+  it('does not repeat a mutating call whose response is lost', async () => {
     const { bzzz, hosts, during } = bench(2, { backend: 'real' });
-    for (const host of hosts) host.mode = 'cutting';
+    for (const host of hosts) host.mode = 'lossy';
     expect(await codeOf(during(bzzz.call('POST /v1/leader/step-down')))).toBe('DAEMON_UNREACHABLE');
     expect(hosts.flatMap(({ asked }) => asked)).toEqual(['POST /v1/leader/step-down']);
     await bzzz.close();
   });
 
-  it('find the one that the key takes requests from', async () => {
+  it('finds the host from which the key accepts requests', async () => {
     const { bzzz, hosts, during } = bench(2, { backend: 'real' });
     const refusal = { details: { rule: 'requester' } };
     const [first] = hosts;
@@ -43,9 +46,9 @@ describe('two hosts', () => {
     await bzzz.close();
   });
 
-  it('are left when they stand still, also in the middle of a signature', async () => {
+  it('abandons a host that hangs, even in the middle of signing', async () => {
     const { bzzz, hosts, during, clock } = bench(2, { backend: 'real' });
-    if (hosts[0]) hosts[0].mode = 'deaf';
+    if (hosts[0]) hosts[0].mode = 'unresponsive';
     await during(bzzz.sign('release', 'hello'));
     expect(clock.now()).toBeLessThan(12_000);
     await bzzz.close();
@@ -58,7 +61,7 @@ describe('a reader', () => {
     const old = bench(1).hosts[0];
     await during(bzzz.put(PAGE, 'one'));
     await during(bzzz.put(PAGE, 'two'));
-    // The first host has missed everything.
+    // The first host has missed all writes.
     if (hosts[0] && old) Object.assign(hosts[0], { send: old.send.bind(old) });
     for (let i = 0; i < 4; i++) expect((await during(bzzz.get(PAGE))).text()).toBe('two');
     if (hosts[1]) hosts[1].mode = 'down';
@@ -71,8 +74,8 @@ describe('a reader', () => {
   });
 });
 
-describe('a reader that has seen a removal by another program', () => {
-  /** The program has read version 1. Version 2 is the removal. */
+describe("a reader that has seen another program's deletion", () => {
+  /** The program has read version 1, and version 2 is the deletion. */
   async function removed() {
     const made = bench(1);
     const [host = expect.unreachable()] = made.hosts;
@@ -82,7 +85,7 @@ describe('a reader that has seen a removal by another program', () => {
     return { ...made, host };
   }
 
-  it.each(['get', 'rm'] as const)('in %s gets no cached content afterwards', async (call) => {
+  it.each(['get', 'rm'] as const)('through %s gets no cached content afterwards', async (call) => {
     const { bzzz, host, during } = await removed();
     expect(await codeOf(during<unknown>(bzzz[call](PAGE)))).toBe('GONE');
     host.mode = 'down';
@@ -90,7 +93,7 @@ describe('a reader that has seen a removal by another program', () => {
     await bzzz.close();
   });
 
-  it('does not get the content from a host that has missed the removal', async () => {
+  it('does not get the content from a host that missed the deletion', async () => {
     const { bzzz, host, during } = await removed();
     expect(await codeOf(during(bzzz.get(PAGE)))).toBe('GONE');
     host.instead = () => undefined;
@@ -98,7 +101,7 @@ describe('a reader that has seen a removal by another program', () => {
     await bzzz.close();
   });
 
-  it('does not get that removal again after a newer version', async () => {
+  it('does not see the deletion again after a newer version', async () => {
     const { bzzz, host, during } = await removed();
     const { instead } = host;
     host.instead = () => undefined;
@@ -108,7 +111,7 @@ describe('a reader that has seen a removal by another program', () => {
     await bzzz.close();
   });
 
-  it('in the outbox gets no cached content after that has been delivered', async () => {
+  it('and queues its own gets no cached content after that is delivered', async () => {
     const { bzzz, host, during, store } = await removed();
     host.mode = 'down';
     await during(bzzz.rm(PAGE, { optimistic: true }));
@@ -121,9 +124,9 @@ describe('a reader that has seen a removal by another program', () => {
 });
 
 describe('a write', () => {
-  it('is one write though its answers are lost', async () => {
+  it('is applied once even if its responses are lost', async () => {
     const { bzzz, hosts, during } = bench(2, { backend: 'real' });
-    if (hosts[0]) hosts[0].mode = 'cutting';
+    if (hosts[0]) hosts[0].mode = 'lossy';
     for (let i = 1; i <= 10; i++) {
       expect(await during(bzzz.put(PAGE, `text ${i}`))).toMatchObject({
         queued: false,
@@ -133,7 +136,7 @@ describe('a write', () => {
     await bzzz.close();
   });
 
-  it('names the version before it, which the next host may lack', async () => {
+  it('sends the previous version number, because the next host may lack that version', async () => {
     const { bzzz, hosts, during } = bench(2, { backend: 'real' });
     const known: (string | null)[] = [];
     for (const host of hosts) {
@@ -147,7 +150,7 @@ describe('a write', () => {
     await bzzz.close();
   });
 
-  it('that is refused is an answer, at the first host', async () => {
+  it('that is rejected is not retried on another host', async () => {
     const { bzzz, hosts, during } = bench(2, { backend: 'real' });
     expect(await codeOf(during(bzzz.put(PAGE, 'x', { ifVersion: 3 })))).toBe('CONFLICT');
     expect(hosts.flatMap(({ asked }) => asked)).toHaveLength(1);
@@ -155,7 +158,7 @@ describe('a write', () => {
   });
 });
 
-/** Collects what a watcher is told. */
+/** Collects a watcher's events. */
 function follow(bzzz: ReturnType<typeof bench>['bzzz'], pattern = LAB) {
   const told: WatchEvent[] = [];
   const ended = new AbortController();
@@ -175,7 +178,7 @@ function follow(bzzz: ReturnType<typeof bench>['bzzz'], pattern = LAB) {
 }
 
 describe('without any daemon', () => {
-  it('200 writes of a minute wait, and arrive in order when one is back', async () => {
+  it('200 writes over a minute are queued, and arrive in order when a daemon returns', async () => {
     const { bzzz, hosts, during, pass, clock } = bench(2);
     const watch = follow(bzzz);
     await pass(50);
@@ -186,7 +189,7 @@ describe('without any daemon', () => {
       await pass(300);
     }
     expect(clock.now()).toBeGreaterThan(60_000);
-    // No write waited for the others to be delivered.
+    // No write blocked on the delivery of earlier ones.
     expect(clock.now()).toBeLessThan(70_000);
     expect((await during(bzzz.get(PAGE))).text()).toBe('text 200');
     expect(await bzzz.pending()).toHaveLength(200);
@@ -204,7 +207,7 @@ describe('without any daemon', () => {
     await bzzz.close();
   });
 
-  it('earlier contents and signatures are given again, and none is made up', async () => {
+  it('cached content and signatures are returned, and none is fabricated', async () => {
     const { bzzz, hosts, during, clock } = bench(2);
     await during(bzzz.put(PAGE, 'text'));
     await during(bzzz.get(PAGE));
@@ -223,8 +226,8 @@ describe('without any daemon', () => {
   });
 });
 
-describe('while hosts are silent', () => {
-  it('a program reads what it wrote last, and nothing that it removed', async () => {
+describe('while hosts are unresponsive', () => {
+  it('a program reads its own latest write, and nothing that it deleted', async () => {
     const { bzzz, hosts, during, pass } = bench(1);
     await during(bzzz.put(PAGE, 'one'));
     await during(bzzz.get(PAGE));
@@ -240,9 +243,9 @@ describe('while hosts are silent', () => {
     await bzzz.close();
   });
 
-  it('a signature does not wait for ever, not even a fresh one', async () => {
+  it('a signing call times out, even with `fresh`', async () => {
     const { bzzz, hosts, during } = bench(1, { backend: 'real', retryAttempts: 0 });
-    for (const host of hosts) host.mode = 'deaf';
+    for (const host of hosts) host.mode = 'unresponsive';
     for (const fresh of [false, true]) {
       expect(await codeOf(during(bzzz.sign('release', 'hello', { fresh }), 20_000))).toBe(
         'TIMEOUT',
@@ -252,7 +255,7 @@ describe('while hosts are silent', () => {
   });
 });
 
-it('a host that does not take the token is no host that is away', async () => {
+it('a host that rejects the token does not trigger the fallback', async () => {
   const { bzzz, hosts, during } = bench(1);
   for (const host of hosts) host.instead = () => new BzzzError('NO_TOKEN', 'the token has ended');
   for (let i = 0; i < 5; i++) expect(await codeOf(during(bzzz.put(PAGE, 'x')))).toBe('NO_TOKEN');
@@ -260,12 +263,12 @@ it('a host that does not take the token is no host that is away', async () => {
   await bzzz.close();
 });
 
-it('ends all that runs when it is closed', async () => {
+it('`close` aborts all running calls', async () => {
   const { bzzz, hosts, during, pass } = bench(1);
   await during(bzzz.put(PAGE, 'text'));
   const watch = follow(bzzz);
   await pass(100);
-  for (const host of hosts) host.mode = 'deaf';
+  for (const host of hosts) host.mode = 'unresponsive';
   const signing = codeOf(bzzz.sign('release', 'hello'));
   await pass(100);
   await bzzz.close();
@@ -274,7 +277,7 @@ it('ends all that runs when it is closed', async () => {
 });
 
 describe('an optimistic write', () => {
-  it('under self comes before the next write there, of the next program too', async () => {
+  it('to `self` is delivered before the next write there, even one from a later program', async () => {
     const own = 'ucxl://self:notes@lab:page/own';
     const first = bench(1);
     await first.during(first.bzzz.put(own, 'zero'));
@@ -288,7 +291,7 @@ describe('an optimistic write', () => {
     await bzzz.close();
   });
 
-  it('that is refused is withdrawn, its watchers are told, and the others go on', async () => {
+  it('that is rejected is rolled back and reported to watchers, and later writes continue', async () => {
     const { bzzz, hosts, during, pass } = bench(1);
     const watch = follow(bzzz);
     await during(bzzz.put(PAGE, 'agreed'));
@@ -314,7 +317,7 @@ describe('an optimistic write', () => {
     await bzzz.close();
   });
 
-  it('under self stays with the host that it is for', async () => {
+  it('to `self` goes only to the host that it is meant for', async () => {
     const { bzzz, hosts, during } = bench(2);
     const own = await during(bzzz.put('ucxl://self:notes@lab:page/own', 'x', { optimistic: true }));
     expect(own.address).toMatch(/^ucxl:\/\/n-[a-z2-7]{32}:notes@lab:page\/own$/);
@@ -332,7 +335,7 @@ describe('an optimistic write', () => {
   });
 });
 
-it('a watcher is told once when another host takes over', async () => {
+it('a watcher gets each event once across a failover', async () => {
   const { bzzz, hosts, during, pass } = bench(2);
   await during(bzzz.put('ucxl://shared:notes@lab:page/before', 'old'));
   const watch = follow(bzzz);

@@ -1,3 +1,4 @@
+/** What the dispatcher reports about the reachability of hosts. */
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { Dispatcher } from '../../src/client/dispatcher.ts';
@@ -8,11 +9,11 @@ import { testClock } from '../support/world.ts';
 import { TestHost } from './support.ts';
 
 it.each(['read', 'other'] as const)(
-  'a call of kind %s that nobody answered is no sign of a host',
+  'a call of kind %s without a response does not mark a host as reachable',
   async (kind: CallKind) => {
     const clock = testClock();
     const host = new TestHost('h1', new MockHost(clock));
-    host.mode = 'deaf';
+    host.mode = 'unresponsive';
     const seen: ReachabilityEvent[] = [];
     const notice = (event: ReachabilityEvent): boolean => seen.push(event) > 0;
     const calls = new Dispatcher(

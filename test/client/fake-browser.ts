@@ -1,4 +1,7 @@
-/** As much of IndexedDB and Web Locks as the outbox uses. Transactions end after their last request. */
+/**
+ * Test support: a fake of the parts of IndexedDB and Web Locks that the outbox uses. A transaction
+ * completes after its last request.
+ */
 import type { BrowserGlobals, DatabaseStore } from '../../src/client/browser/globals.ts';
 
 type World = Pick<BrowserGlobals, 'indexedDB' | 'navigator'>;

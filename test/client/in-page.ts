@@ -1,4 +1,7 @@
-/** Lets tests use a connector that runs in a page, as if it ran here. */
+/**
+ * Test support: a proxy for a client that runs in a browser page, with the same interface as a
+ * local one.
+ */
 import type { Browser, JSHandle, Page } from 'playwright-core';
 import { expect } from 'vitest';
 import { BzzzError, type ErrorShape } from '../../src/base/errors.ts';
@@ -29,7 +32,7 @@ import type { Subject } from './suite.ts';
 const FOLDER = '/connector/';
 const files = browserFiles();
 
-/** Makes a connector in a page, from files that seem to lie on its origin. */
+/** Creates a client in a page. Its files are served as if they came from the page's origin. */
 export async function connectIn(page: Page, options: ConnectOptions): Promise<PageConnector> {
   const all = await files;
   const pattern = `**${FOLDER}*`;
@@ -37,7 +40,7 @@ export async function connectIn(page: Page, options: ConnectOptions): Promise<Pa
     const name = route.request().url().split(FOLDER)[1] ?? '';
     await route.fulfill({ contentType: 'text/javascript', body: all.get(name)?.code ?? '' });
   });
-  // With all of them there, nothing stands between the page and the host later.
+  // Preload all files, so that request interception can be turned off afterwards.
   const paths = JSON.stringify([...all.keys()].map((name) => FOLDER + name));
   await page.evaluate(`Promise.all(${paths}.map((path) => import(path))).then(() => undefined)`);
   await page.unroute(pattern);
@@ -45,7 +48,7 @@ export async function connectIn(page: Page, options: ConnectOptions): Promise<Pa
   return new PageConnector((await page.evaluateHandle(made)) as JSHandle<Connector>);
 }
 
-/** For the connector's suite, on a page of its own. */
+/** Creates a subject for the shared client suite, on its own page. */
 export async function subjectIn(
   browser: Browser,
   url: string,
@@ -59,7 +62,7 @@ export async function subjectIn(
   return { ...named, bzzz, end: () => context.close() };
 }
 
-/** The same, on a network that loses connections. */
+/** Like `subjectIn`, on a network that drops connections. */
 export async function lossySubjectIn(
   browser: Browser,
   url: string,
@@ -85,7 +88,10 @@ export async function lossySubjectIn(
 type Outcome = { readonly result: unknown } | { readonly error: ErrorShape };
 type Target = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;
 
-/** Runs in the page. Of an error, only its message would get here by itself. */
+/**
+ * Runs in the page. It serializes errors itself, because only their message would otherwise cross
+ * over.
+ */
 async function carryOut(target: unknown, [method, args]: [string, unknown[]]): Promise<Outcome> {
   try {
     const result = (await (target as Target)[method]?.(...args)) as { value?: { error?: unknown } };
@@ -104,10 +110,10 @@ async function ask<T>(target: JSHandle, method: string, ...args: unknown[]): Pro
   return outcome.result as T;
 }
 
-/** Signals do not get into a page. */
+/** Abort signals cannot be passed into the page. */
 export class PageConnector implements Connector {
   readonly #inPage: JSHandle<Connector>;
-  /** As they were after the last call. */
+  /** The values after the last call. */
   #figures: { readonly health: Health; readonly metrics: Metrics } | undefined;
 
   constructor(inPage: JSHandle<Connector>) {

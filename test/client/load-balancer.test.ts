@@ -1,3 +1,4 @@
+/** The client's load balancer, retry policy and reachability state machine. */
 import { describe, expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../src/base/errors.ts';
 import {
@@ -21,13 +22,13 @@ const failing = (times: number, now = 1): HostLoad => {
 };
 
 describe('the next call', () => {
-  it('goes where calls in flight and latency promise the quickest answer', () => {
+  it('goes to the host with the lowest product of load and latency', () => {
     expect(pickHost([measured(30), measured(10)], 1, all)).toBe(1);
     const busy = callStarted(callStarted(callStarted(measured(10))));
     expect(pickHost([measured(30), busy], 1, all)).toBe(0);
   });
 
-  it('goes to a host that was slow once, after a while', () => {
+  it('eventually goes to a host that was slow once', () => {
     const loads = [measured(500), measured(10)];
     expect(pickHost(loads, 1, all)).toBe(1);
     const [slow, quick] = loads as [HostLoad, HostLoad];
@@ -37,7 +38,7 @@ describe('the next call', () => {
     ).toBe(0);
   });
 
-  it('goes to a resting host only if no other is left', () => {
+  it('goes to a host that is cooling down only if no other is left', () => {
     const loads = [failing(3), measured(4_000)];
     expect(pickHost(loads, 2, all)).toBe(1);
     expect(pickHost(loads, 2, (place) => place === 0)).toBe(0);
@@ -45,8 +46,8 @@ describe('the next call', () => {
   });
 });
 
-describe('a host that fails', () => {
-  it('rests after the third failure in a row, from 250 ms to 5 s', () => {
+describe('a failing host', () => {
+  it('cools down after the third consecutive failure, for 250 ms up to 5 s', () => {
     expect(failing(2).cooldownUntil).toBe(0);
     const rests = [3, 4, 5, 20].map((times) => {
       const load = failing(times);
@@ -56,7 +57,7 @@ describe('a host that fails', () => {
     expect(rests).toEqual([250, 500, 1_000, 5_000]);
   });
 
-  it('fails once when many calls break off together', () => {
+  it('is charged one failure when many calls fail together', () => {
     let load = failing(3, 1);
     const until = load.cooldownUntil;
     for (let i = 0; i < 100; i++) load = callFinished(load, 'failed', 1, 2);
@@ -64,7 +65,7 @@ describe('a host that fails', () => {
     expect(callFinished(load, 'responded', 1, 3)).toMatchObject({ failures: 0, cooldownUntil: 0 });
   });
 
-  it('is not blamed for what the client gave up', () => {
+  it('is not charged for calls that the client cancelled', () => {
     expect(callFinished(callStarted(UNKNOWN_LOAD), 'cancelled', 9_000, 1)).toEqual(UNKNOWN_LOAD);
   });
 });
@@ -74,7 +75,7 @@ describe('an error', () => {
     shouldFailOver(kind, new BzzzError(code, 'x', { details }));
 
   it.each(['DRAINING', 'BUSY', 'TIMEOUT', 'PEER_UNREACHABLE', 'SESSION_EXPIRED'] as const)(
-    '%s leads reads, signatures and writes to the next host',
+    '%s makes reads, signatures and writes fail over',
     (code) => {
       expect([leadsOn('read', code), leadsOn('sign', code), leadsOn('write', code)]).toEqual(
         Array(3).fill(true),
@@ -83,23 +84,23 @@ describe('an error', () => {
     },
   );
 
-  it('of the request is the answer', () => {
+  it('about the request goes to the caller', () => {
     for (const code of ['CONFLICT', 'NOT_FOUND', 'BAD_REQUEST', 'REFUSED_BY_POLICY'] as const) {
       expect(leadsOn('read', code)).toBe(false);
     }
   });
 
-  it('leads to another requester of the key', () => {
+  it("from the key's requester policy causes a failover", () => {
     expect(leadsOn('sign', 'REFUSED_BY_POLICY', { rule: 'requester' })).toBe(true);
   });
 
-  it('has anything else repeated only if nothing was sent', () => {
+  it('makes other calls fail over only if nothing was sent', () => {
     expect(leadsOn('other', 'DAEMON_UNREACHABLE', { sent: false })).toBe(true);
     expect(leadsOn('other', 'DAEMON_UNREACHABLE', { sent: true })).toBe(false);
   });
 });
 
-it('daemons are given up when all refuse, or after three calls in a row', () => {
+it('daemons count as down when all refuse connections, or after three consecutive failed calls', () => {
   expect(reachabilityStep(REACHABLE, 'refused', 5)).toEqual({ at: 'down', since: 5 });
   const twice = reachabilityStep(reachabilityStep(REACHABLE, 'failed', 1), 'failed', 2);
   expect(twice.at).toBe('up');

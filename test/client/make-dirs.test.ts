@@ -1,3 +1,4 @@
+/** Creating directories with their parents, including on file systems where that is impossible. */
 import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,13 +11,13 @@ beforeAll(async () => {
 });
 afterAll(() => rm(home, { recursive: true }));
 
-it('makes a directory with its parents, and names the topmost that is new', async () => {
+it('creates a directory with its parents, and returns the topmost new one', async () => {
   expect(await makeDirs(join(home, 'a/b/c'), 0o700)).toBe(join(home, 'a'));
   expect((await stat(join(home, 'a/b/c'))).mode & 0o777).toBe(0o700);
   expect(await makeDirs(join(home, 'a/b'), 0o700)).toBeUndefined();
 });
 
-it('ends where the file system lets nobody make anything, and at a file', async () => {
+it('fails instead of looping under /proc, and fails on an existing file', async () => {
   await expect(makeDirs('/proc/none/of/this', 0o700)).rejects.toMatchObject({ code: 'ENOENT' });
   await writeFile(join(home, 'file'), '');
   await expect(makeDirs(join(home, 'file'), 0o700)).rejects.toMatchObject({ code: 'EEXIST' });

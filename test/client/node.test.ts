@@ -1,4 +1,4 @@
-/** The connector's ways from Node to a daemon: sockets, HTTP, TLS with pinned keys. */
+/** The client's Node transports: Unix sockets, HTTP, and TLS with pinned keys. */
 import { createHash, generateKeyPairSync, randomBytes, X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
@@ -36,7 +36,7 @@ function reach(options: Parameters<typeof connect>[0]): Connector {
   return bzzz;
 }
 
-/** A whole token, for the daemon at a port. */
+/** Creates a complete token that lists the given ports as its endpoints. */
 async function tokenFor(name: string, ...ports: readonly number[]): Promise<string> {
   const [id = '', secret = ''] = (
     await daemon.token(name, [{ scope: 'read' }, { scope: 'sign', key: null, name: '' }])
@@ -46,7 +46,7 @@ async function tokenFor(name: string, ...ports: readonly number[]): Promise<stri
 }
 
 describe('a daemon is reached', () => {
-  it('over its socket, and keeps the connection', async () => {
+  it('over its socket, with a kept-alive connection', async () => {
     const bzzz = reach({ endpoints: [join(daemon.dir, 'control.sock')] });
     for (let i = 0; i < 3; i++) expect(await bzzz.sign('release', 'hello')).toEqual(SIGNED);
     const missing = reach({ endpoints: [`unix:${daemon.dir}/missing.sock`] });
@@ -57,7 +57,7 @@ describe('a daemon is reached', () => {
     });
   });
 
-  it('with the meta of a signature, beside a share too', async () => {
+  it("with a signature's `meta`, also together with a share", async () => {
     const bzzz = reach({ endpoints: [join(daemon.dir, 'control.sock')] });
     const { sign } = daemon.node;
     const notes: unknown[] = [];
@@ -73,13 +73,13 @@ describe('a daemon is reached', () => {
     expect(notes).toEqual([meta, meta, undefined]);
   });
 
-  it('by a token alone, by the first of its addresses that answers', async () => {
+  it('with only a token, at the first of its addresses that responds', async () => {
     const token = await tokenFor('addresses', await freePort(), daemon.port);
     const bzzz = reach({ tokens: [token] });
     expect(await bzzz.call('GET /v1/status')).toMatchObject({ cluster: 'lab' });
   });
 
-  it('in TLS at an http endpoint, whose key says which token is for it', async () => {
+  it('over TLS at an http endpoint, whose key selects the token', async () => {
     const other = formatToken({
       id: '0'.repeat(16),
       secret: 'a'.repeat(43),
@@ -92,7 +92,7 @@ describe('a daemon is reached', () => {
     await expect(bzzz.call('GET /v1/config')).rejects.toMatchObject({ code: 'UNAUTHORISED' });
   });
 
-  it('in plain HTTP without a token, which opens nothing', async () => {
+  it('over plain HTTP without a token, which grants no access', async () => {
     const bzzz = reach({ endpoints: [`http://127.0.0.1:${daemon.port}`] });
     await expect(bzzz.call('GET /v1/status')).rejects.toMatchObject({ code: 'NO_TOKEN' });
   });
@@ -123,7 +123,7 @@ describe('an impostor', () => {
   });
   afterAll(() => new Promise<void>((done) => void server.close(() => done())));
 
-  it('with another key gets not one byte of a request, at no kind of endpoint', async () => {
+  it('with another key receives no request data at any kind of endpoint', async () => {
     const token = await tokenFor('impostor', port);
     const ways = [
       { tokens: [token] },
@@ -138,26 +138,26 @@ describe('an impostor', () => {
       });
     }
     expect(connections).toBe(ways.length);
-    // What is on its way arrives.
+    // Let any data in flight arrive.
     await new Promise((done) => setTimeout(done, 100));
     expect(Buffer.concat(heard).toString()).toBe('');
   });
 
-  it('at one address does not keep the host away that answers at another', async () => {
+  it('at one address does not prevent reaching the real host at another', async () => {
     const token = await tokenFor('beside', port, daemon.port);
     expect(await reach({ tokens: [token] }).sign('release', 'hello')).toEqual(SIGNED);
     expect(Buffer.concat(heard).toString()).toBe('');
   });
 });
 
-it('a kept connection that the daemon has closed costs no call', async () => {
+it('a call succeeds after the daemon has closed a kept-alive connection', async () => {
   let answered = 0;
   const server = createServer((socket) => {
     socket
       .on('error', () => undefined)
       .once('data', () => {
         answered++;
-        // Closes without a word, as a daemon does that restarts.
+        // Close without warning, as a restarting daemon does.
         socket.write(
           'HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}',
         );
@@ -170,20 +170,20 @@ it('a kept connection that the daemon has closed costs no call', async () => {
   for (let i = 1; i <= 5; i++) {
     await bzzz.call('GET /v1/status');
     expect(answered).toBe(i);
-    // On some rounds the end of the connection is still on its way.
+    // In some rounds the connection's FIN is still in flight.
     await new Promise((done) => setTimeout(done, 5 * i));
   }
   server.close();
 });
 
 it.each(['', 'host:8750', 'ftp://a', 'http://user@host', 'http://host/v1'])(
-  '%j is no endpoint',
+  '%j is not a valid endpoint',
   (text) => {
     expect(() => readEndpoints([text], [], [])).toThrow(`${text} is no endpoint`);
   },
 );
 
-it('signatures that wait for operators keep no short call out', async () => {
+it('signing calls that wait for approval do not block short calls', async () => {
   const waiting = new Set<string>();
   const server = createHttpServer((asked, answer) => {
     if (asked.url?.startsWith('/v1/sign') === true) return void waiting.add(asked.url);
@@ -205,7 +205,7 @@ it('signatures that wait for operators keep no short call out', async () => {
   server.close();
 });
 
-it('the daemon of a user is the only one that is meant', async () => {
+it("a user with their own node never falls back to the system's daemon", async () => {
   const home = mkdtempSync(join(tmpdir(), 'bzzz-home-'));
   const dir = join(home, 'bzzz');
   mkdirSync(dir);

@@ -1,4 +1,4 @@
-/** Programs that share an outbox, as the tabs of a page do. */
+/** Several programs that share one outbox, as browser tabs do. */
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -7,7 +7,7 @@ import { Outbox } from '../../src/client/outbox.ts';
 import { testClock } from '../support/world.ts';
 import { fakeBrowser } from './fake-browser.ts';
 
-it('two programs deliver what both wrote in its order, and each write once', async () => {
+it('two programs deliver their combined writes in order, each once', async () => {
   const clock = testClock();
   const browser = fakeBrowser();
   const sent: string[] = [];

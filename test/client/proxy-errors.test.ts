@@ -6,7 +6,7 @@ it.each([
   [413, 'TOO_LARGE'],
   [502, 'DAEMON_UNREACHABLE'],
   [504, 'DAEMON_UNREACHABLE'],
-])('an HTML page with status %i is %s', (status, code) => {
+])('an HTML page with status %i becomes %s', (status, code) => {
   expect(decodeError(status, '<html><body>nginx</body></html>')).toMatchObject({
     code,
     message: expect.stringContaining('proxy'),

@@ -58,8 +58,8 @@ it.each([0, 2])('a share goes to the host of the only token (%i endpoints)', asy
   expect(daemon.node.calls.at(-1)).toMatchObject(['sign', { share: 'the share' }]);
 });
 
-describe('with one address that two hosts answer at in turn', () => {
-  /** A TLS server with a key of its own, which records the token ids that it receives. */
+describe('with two hosts that take turns at one address', () => {
+  /** A TLS server with its own key, which records the token ids that it receives. */
   function standIn(id: string) {
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     const names = ['localhost'];
@@ -87,7 +87,7 @@ describe('with one address that two hosts answer at in turn', () => {
     return { a, b, address, url, endpoint };
   }
 
-  it('neither connector nor command line sends a share', async () => {
+  it('neither the client library nor the CLI sends a share', async () => {
     const { a, b, url, endpoint } = await setUp();
     const bzzz = connect({ endpoints: [url], tokens: [a.token, b.token], backend: 'real' });
     await expect(bzzz.sign('release', 'a', { share: 's' })).rejects.toMatchObject(REFUSED);

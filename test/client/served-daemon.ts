@@ -1,10 +1,13 @@
-/** The daemon in memory behind a port of loopback, with a page, so that browsers reach it. */
+/**
+ * Test support: serves the in-memory mock daemon and a blank page on a loopback port, for browser
+ * tests.
+ */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { HostRequest } from '../../src/client/host.ts';
 import { idleClock } from '../../src/client/host-clock.ts';
 import { MockHost } from '../../src/client/mock.ts';
 
-/** As strict as that of a host's own page. */
+/** The content security policy is as strict as that of the daemon's own page. */
 const PAGE = {
   'content-type': 'text/html; charset=utf-8',
   'content-security-policy': "default-src 'none'; script-src 'self'; connect-src 'self'",
@@ -14,7 +17,7 @@ export class ServedDaemon {
   readonly port: number;
   readonly #daemon = new MockHost(idleClock);
   #server: Server | undefined;
-  /** Contents that it was sent. */
+  /** The number of puts received. */
   puts = 0;
 
   constructor(port: number) {
@@ -23,14 +26,14 @@ export class ServedDaemon {
 
   async start(): Promise<void> {
     const server = createServer((request, response) => {
-      // Who gave the request up needs no answer.
+      // The client has aborted the request, so no response is needed.
       this.#answer(request, response).catch(() => response.destroy());
     });
     this.#server = server;
     await new Promise<void>((done) => void server.listen(this.port, '127.0.0.1', done));
   }
 
-  /** Breaks all connections off. What was written stays. */
+  /** Closes all connections. The stored records are kept. */
   async stop(): Promise<void> {
     const closed = new Promise((done) => this.#server?.close(done));
     this.#server?.closeAllConnections();

@@ -23,7 +23,7 @@ import { NetworkHarness } from '../auth/harness.ts';
 import { freePort } from '../support/free-port.ts';
 import { ServedDaemon } from './served-daemon.ts';
 
-/** Has no passwd entry. */
+/** A uid without a passwd entry. */
 const UID = 54_321;
 const AS_USER = ['setpriv', `--reuid=${UID}`, `--regid=${UID}`, '--clear-groups'];
 
@@ -93,7 +93,7 @@ afterAll(async () => {
   rmSync(root, { recursive: true, force: true });
 });
 
-/** Runs the program, which must end by itself and print no warning. */
+/** Runs the program, which must exit on its own and print no warning. */
 async function run(
   prefix: readonly string[],
   env: Readonly<Record<string, string>>,
@@ -146,9 +146,12 @@ describe.skipIf(!canSwitchUser)('a service account', () => {
     ['missing', () => ({ HOME: join(root, 'missing') })],
     ['that of another user', () => ({ HOME: directory('foreign', 0o700) })],
     ['not a directory', () => ({ HOME: join(root, 'package.json') })],
-  ])('whose HOME is %s does all but queue writes, and learns what to set', async (_, env) => {
-    expect(await run(AS_USER, env(), ...Object.keys(expected))).toMatchObject(expected);
-  });
+  ])(
+    'whose HOME is %s can do everything but queue writes, and is told what to set',
+    async (_, env) => {
+      expect(await run(AS_USER, env(), ...Object.keys(expected))).toMatchObject(expected);
+    },
+  );
 
   it.each(['OUTBOX', 'XDG_STATE_HOME'])('queues writes after setting %s', async (name) => {
     const env = { [name]: directory(name, 0o700, UID) };
@@ -158,7 +161,7 @@ describe.skipIf(!canSwitchUser)('a service account', () => {
     });
   });
 
-  it('is told if the outbox or the data directory that it named is unusable', async () => {
+  it('gets an error if its configured outbox or data directory is unusable', async () => {
     const closed = directory('closed', 0o700);
     const env = { OUTBOX: closed, BZZZ_DATA_DIR: closed };
     expect(await run(AS_USER, env, 'records', 'settings')).toMatchObject({
@@ -187,19 +190,19 @@ describe.skipIf(!canSwitchUser)('a service account', () => {
   });
 
   describe.skipIf(!canMount)('on a read-only file system', () => {
-    /** Home, temporary directory, token file and working directory are all below `root`. */
+    /** The home, temporary and working directories and the token file are all under `root`. */
     const readOnly = (): readonly string[] => {
       const script = 'mount -o bind,ro "$0" "$0" && cd "$0" && exec "$@"';
       return ['unshare', '--mount', 'sh', '-c', script, root, ...AS_USER];
     };
 
-    it('does all but queue writes, and learns what to set', async () => {
+    it('a program can do everything but queue writes, and is told what to set', async () => {
       const home = directory('read-only', 0o700, UID);
       const results = await run(readOnly(), { HOME: home, TMPDIR: home }, ...Object.keys(expected));
       expect(results).toMatchObject(expected);
     });
 
-    it('is told that writes of an earlier run cannot be delivered', async () => {
+    it("a program gets an error that an earlier run's writes cannot be delivered", async () => {
       const env = { HOME: directory('earlier', 0o700, UID) };
       expect(await run(AS_USER, env, 'queue')).toEqual({ queue: true });
       expect(await run(readOnly(), env, 'settle', 'drop')).toMatchObject({

@@ -1,4 +1,4 @@
-/** The documented settings of the connector. */
+/** The client's documented settings. */
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -21,11 +21,11 @@ it.each([
   [{ RUSTLE_FALLBACK_ENABLED: 'false' }, 'real'],
   [{ RUSTLE_CONNECTOR_BACKEND: 'real' }, 'real'],
   [{ RUSTLE_CONNECTOR_BACKEND: 'mock' }, 'mock'],
-] as const)('%j chooses the backend %s', async (env, backend) => {
+] as const)('%j selects the backend %s', async (env, backend) => {
   expect((await options(env)).backend).toBe(backend);
 });
 
-it('endpoints, times and tokens are as documented', async () => {
+it('reads endpoints, timeouts and tokens as documented', async () => {
   const file = join(home, 'tokens');
   const token = `bzzz-token1.${'0'.repeat(16)}.${'a'.repeat(43)}.${'b'.repeat(43)}=.127.0.0.1:1`;
   writeFileSync(file, `# ci\n${token}\n\n`, { mode: 0o600 });
@@ -51,7 +51,7 @@ it('endpoints, times and tokens are as documented', async () => {
   await expect(missing).rejects.toThrow('there is no file of tokens');
 });
 
-it('the backend mock is refused in production', async () => {
+it('rejects the mock backend in production', async () => {
   vi.stubEnv('NODE_ENV', 'production');
   try {
     await expect(options({ RUSTLE_USE_REAL_CONNECTOR: 'false' })).rejects.toMatchObject({

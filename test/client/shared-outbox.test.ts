@@ -39,7 +39,10 @@ async function queue(start: Program, ...addresses: readonly string[]): Promise<v
   await bzzz.close();
 }
 
-/** Delivers what the program can. @returns the state of each write that is left. */
+/**
+ * Delivers what the program can.
+ * @returns the state of each remaining write.
+ */
 async function deliver(start: Program): Promise<readonly string[]> {
   const bzzz = start(true);
   await bzzz.settled();
@@ -54,15 +57,18 @@ const stored = (): readonly unknown[] =>
 it.each([
   ['only read', READ],
   ['write at only one of the addresses', WRITE_PUBLIC],
-])('a program that may %s leaves the writes of another waiting, in order', async (_what, may) => {
-  const writer = await program('writer', WRITE);
-  await queue(writer, PRIVATE, PUBLIC);
-  expect(await deliver(await program('other', may))).toEqual(['waiting', 'waiting']);
-  expect(await deliver(writer)).toEqual([]);
-  expect(stored()).toEqual([PRIVATE, PUBLIC]);
-});
+])(
+  "a program that may %s leaves another program's writes pending, in order",
+  async (_what, may) => {
+    const writer = await program('writer', WRITE);
+    await queue(writer, PRIVATE, PUBLIC);
+    expect(await deliver(await program('other', may))).toEqual(['waiting', 'waiting']);
+    expect(await deliver(writer)).toEqual([]);
+    expect(stored()).toEqual([PRIVATE, PUBLIC]);
+  },
+);
 
-it('a write that a program may not send does not hold up its own', async () => {
+it('a write that a program may not send does not block its own writes', async () => {
   const narrow = await program('narrow', WRITE_PUBLIC);
   await queue(await program('writer', WRITE), PRIVATE);
   await queue(narrow, PUBLIC);

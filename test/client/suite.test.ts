@@ -1,4 +1,7 @@
-/** The connector's suite without daemons; test/daemons/client.test.ts runs it with real ones. */
+/**
+ * Runs the shared client suite on the mock backend. test/daemons/client.test.ts runs it with real
+ * daemons.
+ */
 import { connect } from '../../src/client/node/connect.ts';
 import { connectorSuite } from './suite.ts';
 

@@ -1,4 +1,4 @@
-/** What holds for the connector whatever is behind it. */
+/** The shared client suite: behaviour that must hold on every backend, platform and network. */
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -7,16 +7,16 @@ import { opensslAccepts } from '../support/ed25519.ts';
 
 export interface Subject {
   readonly bzzz: Connector;
-  /** A key that can sign with suite ed25519. */
+  /** A key that signs with the suite ed25519. */
   readonly key: string;
-  /** Part of all addresses, so that subjects do not meet. */
+  /** Included in all addresses, to keep subjects apart. */
   readonly task: string;
   readonly end: () => Promise<void>;
 }
 
 const fromHex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'));
 
-/** Reads versions until the last one, then ends the stream. */
+/** Collects versions up to the last one, then ends the stream. */
 async function told(
   bzzz: Connector,
   pattern: string,
@@ -30,9 +30,8 @@ async function told(
   return seen;
 }
 
-/** Tests that run on every backend and on every kind of network. */
 export function connectorSuite(name: string, begin: () => Promise<Subject>): void {
-  describe(`the connector, ${name}`, () => {
+  describe(`the client, ${name}`, () => {
     let subject: Subject;
     beforeAll(async () => {
       subject = await begin();
@@ -66,7 +65,7 @@ export function connectorSuite(name: string, begin: () => Promise<Subject>): voi
       await expect(bzzz.get(at('nothing'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
     });
 
-    it('refuses a write that would land at another address, and does not queue it', async () => {
+    it('rejects a write that would go to a different address, and does not queue it', async () => {
       const { bzzz } = subject;
       await bzzz.put(at('team'), 'kept');
       const refused = { code: 'INVALID_ADDRESS' };
@@ -78,7 +77,7 @@ export function connectorSuite(name: string, begin: () => Promise<Subject>): voi
       expect((await bzzz.get(at('team'))).text()).toBe('kept');
     });
 
-    it('writes once what is asked for twice', async () => {
+    it('applies two writes with the same idempotency key once', async () => {
       const { bzzz } = subject;
       const write = { request: randomBytes(16).toString('hex') };
       expect(await bzzz.put(at('once'), 'x', write)).toMatchObject({ version: 1 });
@@ -86,7 +85,7 @@ export function connectorSuite(name: string, begin: () => Promise<Subject>): voi
       expect(await bzzz.put(at('once'), 'y')).toMatchObject({ version: 2 });
     });
 
-    it('writes nothing on what has changed', async () => {
+    it('rejects a conditional write if the version has changed', async () => {
       const { bzzz } = subject;
       await bzzz.put(at('plan'), 'theirs');
       const mine = bzzz.put(at('plan'), 'mine', { ifVersion: 0 });
@@ -95,7 +94,7 @@ export function connectorSuite(name: string, begin: () => Promise<Subject>): voi
       expect((await bzzz.get(at('plan'))).text()).toBe('theirs');
     });
 
-    it('delivers optimistic writes in order, and tells watchers of each once', async () => {
+    it('delivers optimistic writes in order, and notifies watchers of each once', async () => {
       const { bzzz } = subject;
       const following = told(bzzz, at('log/**'), 20);
       for (let i = 1; i <= 20; i++) {
@@ -108,7 +107,7 @@ export function connectorSuite(name: string, begin: () => Promise<Subject>): voi
       expect((await bzzz.get(at('log/a'))).text()).toBe('line 20');
     });
 
-    it('takes back an optimistic write that is refused', async () => {
+    it('rolls back an optimistic write that is rejected', async () => {
       const { bzzz } = subject;
       await bzzz.put(at('form'), 'agreed');
       const watch = bzzz.watch(at('form'), { after: '0.0' });
@@ -126,7 +125,7 @@ export function connectorSuite(name: string, begin: () => Promise<Subject>): voi
       await bzzz.drop(dead?.id ?? '');
     });
 
-    it('says how it is', async () => {
+    it('reports its health and metrics', async () => {
       const { bzzz } = subject;
       expect(bzzz.health()).toMatchObject({
         component: 'connector',

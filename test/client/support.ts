@@ -1,4 +1,6 @@
-/** Hosts that fail as tests want, in front of one daemon in memory, and time that tests turn. */
+/**
+ * Test support: hosts with injectable faults in front of one in-memory daemon, and a manual clock.
+ */
 import { setImmediate } from 'node:timers/promises';
 import { BzzzError } from '../../src/base/errors.ts';
 import { Client } from '../../src/client/client.ts';
@@ -9,22 +11,22 @@ import { memoryWrites, type WriteStore } from '../../src/client/write-store.ts';
 import { type TestClock, testClock, testRandom } from '../support/world.ts';
 
 /**
- * `down` refuses connections, `deaf` does not answer, `cutting` does what it is asked and loses the
- * answer.
+ * `down` refuses connections, `unresponsive` never responds, and `lossy` executes requests but
+ * loses the responses.
  */
-export type Mode = 'up' | 'down' | 'deaf' | 'cutting';
+export type Mode = 'up' | 'down' | 'unresponsive' | 'lossy';
 
-/** A host of a cluster whose daemons agree about everything. */
+/** One host of a cluster whose daemons all have the same state. */
 export class TestHost implements Host {
   readonly id: string;
   readonly name: string;
   readonly #daemon: Host;
   mode: Mode = 'up';
-  /** Requests that the daemon works on. */
+  /** The number of requests in progress. */
   running = 0;
-  /** Requests that reached it, without probes: `METHOD /path`. */
+  /** The requests received, excluding probes, as `METHOD /path`. */
   readonly asked: string[] = [];
-  /** What it answers in place of the daemon, if anything. */
+  /** Returns an error to respond with instead of calling the daemon, if any. */
   instead: (request: HostRequest) => BzzzError | undefined = () => undefined;
 
   constructor(id: string, daemon: Host) {
@@ -37,7 +39,7 @@ export class TestHost implements Host {
     await setImmediate();
     if (request.signal.aborted) throw new Error('aborted');
     if (this.mode === 'down') throw this.#lost(false);
-    if (this.mode === 'deaf') {
+    if (this.mode === 'unresponsive') {
       return new Promise((_, fail) => {
         request.signal.addEventListener('abort', () => fail(new Error('aborted')), { once: true });
       });
@@ -49,7 +51,7 @@ export class TestHost implements Host {
     if (error !== undefined) return answerOf(error);
     this.running++;
     const answer = await this.#daemon.send(request).finally(() => this.running--);
-    if (this.mode === 'cutting') throw this.#lost(true);
+    if (this.mode === 'lossy') throw this.#lost(true);
     return { ...answer, chunks: this.#parts(answer) };
   }
 
@@ -80,13 +82,13 @@ export interface Bench {
   readonly hosts: readonly TestHost[];
   readonly clock: TestClock;
   readonly store: WriteStore;
-  /** Lets time pass until a promise settles. */
+  /** Advances the clock until a promise settles. */
   readonly during: <T>(work: Promise<T>, mostMs?: number) => Promise<T>;
-  /** Lets time pass. */
+  /** Advances the clock. */
   readonly pass: (ms: number) => Promise<void>;
 }
 
-/** Hashes under way. Other threads compute them, which have their own time. */
+/** The number of digests in progress. They run on other threads, in real time. */
 let hashing = 0;
 const digest = crypto.subtle.digest.bind(crypto.subtle);
 Object.defineProperty(crypto.subtle, 'digest', {
@@ -99,7 +101,7 @@ Object.defineProperty(crypto.subtle, 'digest', {
 const STEP_MS = 10;
 const LONG_STEP_MS = 100;
 
-/** A connector to `n` hosts, on a clock that stands still by itself. */
+/** Creates a client for `n` hosts, on a manual clock. */
 export function bench(n: number, options: ConnectorOptions = {}, store = memoryWrites()): Bench {
   const clock = testClock();
   const daemon = new MockHost(clock);

@@ -1,4 +1,4 @@
-/** The stores of the outbox: files that programs share, and the database of a browser. */
+/** The outbox's stores: a shared directory in Node, and IndexedDB in browsers. */
 import { mkdtempSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -28,7 +28,7 @@ const write = (n: number): QueuedWrite => ({
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const REFUSED = { code: 'CONFLICT', message: 'version 2 is the newest' } as const;
 
-/** Two views of one store, as two programs have them. */
+/** Each opens the same store twice, as two programs would. */
 const STORES: Readonly<Record<string, () => readonly [WriteStore, WriteStore]>> = {
   files: () => {
     const dir = join(home, 'deep/outbox');
@@ -45,7 +45,7 @@ const STORES: Readonly<Record<string, () => readonly [WriteStore, WriteStore]>> 
 };
 
 describe.each(Object.entries(STORES))('queued writes in %s', (_, open) => {
-  it('are there for both programs, in order, until one takes them out', async () => {
+  it('are visible to both programs, in order, until one removes them', async () => {
     const [mine, theirs] = open();
     expect(await mine.list()).toEqual([]);
     await mine.add(write(2), bytes('two'));
@@ -66,7 +66,7 @@ describe.each(Object.entries(STORES))('queued writes in %s', (_, open) => {
 });
 
 describe('files', () => {
-  it('are closed to other users, and delivered by one program at a time', async () => {
+  it('are private to the user, and are delivered by one program at a time', async () => {
     const dir = join(home, 'lock');
     const [mine, theirs] = [new WriteFiles(dir), new WriteFiles(dir)];
     await mine.add(write(1), bytes('one'));
@@ -80,21 +80,21 @@ describe('files', () => {
     expect(readdirSync(dir)).toEqual([`${write(1).id}.write`]);
   });
 
-  it('are taken over from a program that was killed', async () => {
+  it('are taken over from a killed program', async () => {
     const dir = join(home, 'stale');
     const store = new WriteFiles(dir);
     await store.add(write(1), bytes('one'));
     const lock = join(dir, 'lock');
     writeFileSync(lock, String(process.pid));
     expect(await store.exclusively(async () => undefined)).toBe(false);
-    // Its number belongs to another program by now.
+    // The process id has been reused by another program.
     utimesSync(lock, new Date(Date.now() - 60_000), new Date(Date.now() - 60_000));
     expect(await store.exclusively(async () => undefined)).toBe(true);
     writeFileSync(lock, '4194305');
     expect(await store.exclusively(async () => undefined)).toBe(true);
   });
 
-  it('that are damaged are dead letters', async () => {
+  it('that are corrupt become dead letters', async () => {
     const dir = join(home, 'damaged');
     const store = new WriteFiles(dir);
     await store.add(write(1), bytes('one'));

@@ -1,7 +1,8 @@
 /**
- * Members that attack the record store. What is a hazard of the bare library is shown on it first;
- * where a first half fails after an upgrade, the library mended it. More of its hazards, met
- * without an attacker, stand in hazards.test.ts.
+ * Malicious members against the record store, on loopback nodes. Tests marked "bare" show each
+ * weakness on plain kad-dht, and tests marked "ours" show that the record store resists it. If a
+ * "bare" test fails after an upgrade, the library has fixed the weakness. hazards.test.ts covers
+ * the weaknesses that need no attacker.
  */
 import { Libp2pRecord } from '@libp2p/record';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -48,13 +49,13 @@ const heldSeqs = (nodes: readonly BareNode[], suffix: string) =>
       return value && seqOf(value);
     }),
   );
-/** What a reader of the bare library gets. */
+/** Reads through plain kad-dht. */
 async function bareGet(node: BareNode, at: Uint8Array, ms = 3_000): Promise<Uint8Array> {
   return node.libp2p.contentRouting.get(at, { signal: AbortSignal.timeout(ms) });
 }
 
-describe('an older head, sent to everybody who has a newer one', () => {
-  it('bare: takes its place', async () => {
+describe('a rollback attack that sends an older head to all holders', () => {
+  it('bare: replaces the newer head', async () => {
     await barePut(bare[0]!, key('roll'), sequence('roll', 10));
     for (const node of bare.slice(1)) {
       const old = pack(key('roll'), sequence('roll', 2));
@@ -63,7 +64,7 @@ describe('an older head, sent to everybody who has a newer one', () => {
     expect(await heldSeqs(bare.slice(1), 'roll')).toEqual([2, 2, 2]);
   });
 
-  it('ours: is absorbed, and readers get the newer one', async () => {
+  it('ours: changes nothing, and readers get the newer head', async () => {
     await ours[1]!.store.put('n', 'roll', sequence('roll', 10));
     for (const node of ours.slice(1)) {
       const old = pack(key('roll'), sequence('roll', 2));
@@ -72,7 +73,7 @@ describe('an older head, sent to everybody who has a newer one', () => {
     expect(await heldSeqs(ours, 'roll')).toEqual([10, 10, 10, 10, 10]);
   });
 
-  it('ours: is no answer either, told by a minority however often', async () => {
+  it('ours: fails if a minority serves the older head to readers', async () => {
     await ours[1]!.store.put('n', 'told', sequence('told', 10));
     const restore = ours.slice(3).map((liar) =>
       answer(liar, 'GET_VALUE', async (message) => {
@@ -88,10 +89,10 @@ describe('an older head, sent to everybody who has a newer one', () => {
   });
 });
 
-describe('the valid record of another key as an answer', () => {
+describe('a response with the valid record of another key', () => {
   const wanted = utf8Bytes('/ucxl/n/wanted');
 
-  it('bare: is turned away by this version of the library, when it reads', async () => {
+  it('bare: is rejected on reads by this version of the library', async () => {
     const restore = bare.slice(1).map((liar) =>
       answer(liar, 'GET_VALUE', async (message) => {
         return { ...message, record: pack(key('other'), sequence('other', 99)) };
@@ -99,13 +100,13 @@ describe('the valid record of another key as an answer', () => {
     );
     await expect(bareGet(bare[0]!, wanted)).rejects.toThrow();
     for (const undo of restore) undo();
-    // But not when it stores: the same record sent under another key is kept under its own.
+    // Writes are not checked: a record sent under another key is stored under the key inside it.
     const swapped = pack(key('victim'), sequence('other', 99));
     expect(await sendPut(bare[0]!, bare[1]!, wanted, swapped)).toBe('stored');
     expect(await heldSeqs([bare[1]!], 'victim')).toEqual([99]);
   });
 
-  it('ours: is rubbish, and a miss stays a miss', async () => {
+  it('ours: is counted as invalid, and the read still misses', async () => {
     const before = ours[0]!.counters.get('rubbish');
     const restore = ours.slice(1).map((liar) =>
       answer(liar, 'GET_VALUE', async (message) => {
@@ -120,8 +121,8 @@ describe('the valid record of another key as an answer', () => {
   });
 });
 
-describe('keys that nothing validates', () => {
-  it('bare: are stored by a peer as soon as their prefix is known, whatever the value', async () => {
+describe('keys without a validator', () => {
+  it('bare: are stored with any value if their prefix is known', async () => {
     const odd = utf8Bytes('/ucxl/anything/at all');
     expect(await sendPut(bare[0]!, bare[1]!, odd, pack(odd, new Uint8Array(9)))).toBe('stored');
   });
@@ -136,7 +137,7 @@ describe('keys that nothing validates', () => {
     ['no suffix', '/ucxl/n/'],
     ['a prototype', '/ucxl/__proto__/x'],
     ['a long suffix', `/ucxl/n/${'x'.repeat(200)}`],
-  ])('ours: with %s are refused', async (_what, text) => {
+  ])('ours: are rejected (%s)', async (_what, text) => {
     const odd = utf8Bytes(text);
     expect(await sendPut(ours[0]!, ours[1]!, odd, pack(odd, sequence('x', 1)))).toBe('refused');
     expect(await onDisk(ours[1]!, odd)).toBeUndefined();
@@ -144,14 +145,14 @@ describe('keys that nothing validates', () => {
 });
 
 describe('forged and oversized records', () => {
-  it('bare: are stored, whoever they claim to be of, and however large', async () => {
+  it('bare: are stored regardless of author and size', async () => {
     const forged = pack(key('forged'), sequence('someone', 1));
     expect(await sendPut(bare[0]!, bare[1]!, key('forged'), forged)).toBe('stored');
     const mega = pack(key('mega'), new Uint8Array(1_000_000));
     expect(await sendPut(bare[0]!, bare[1]!, key('mega'), mega)).toBe('stored');
   });
 
-  it('ours: are refused, counted by the reason, and leave nothing behind', async () => {
+  it('ours: are rejected, counted by reason, and not stored', async () => {
     const { counters } = ours[1]!;
     const counts = () =>
       (['invalid', 'size', 'key'] as const).map((reason) => counters.get(`refused.${reason}`));
@@ -171,11 +172,11 @@ describe('forged and oversized records', () => {
   });
 });
 
-describe('a flood of valid records by one member', () => {
+describe('a flood of valid records from one member', () => {
   const SIZE = 400;
   const flood = (n: number) => content(`flood ${n} ${'.'.repeat(SIZE)}`);
 
-  it('bare: is all stored', async () => {
+  it('bare: is stored in full', async () => {
     const { dht } = bare[0]!;
     expect(dht).toBeDefined();
     for (let i = 0; i < 20; i++) {
@@ -185,7 +186,7 @@ describe('a flood of valid records by one member', () => {
     }
   });
 
-  it('ours: stops at its share, and the others write on', async () => {
+  it("ours: stops at the member's quota, and others can still write", async () => {
     const victim = ours[2]!;
     const send = async (n: number): Promise<'stored' | 'refused'> => {
       const { suffix, value } = flood(n);
@@ -198,7 +199,7 @@ describe('a flood of valid records by one member', () => {
     expect(outcomes.slice(-40)).not.toContain('stored');
     expect(await victim.datastore.usedBytes()).toBeLessThan(GUARD_BYTES * 0.6);
     expect(victim.counters.get('quotaWriter')).toBeGreaterThanOrEqual(40);
-    // The flooded member still is one of five holders of what another one writes.
+    // The flooded member still accepts replicas from another writer.
     for (let i = 0; i < 5; i++) {
       const { suffix, value } = content(`honest ${i} ${'.'.repeat(SIZE)}`);
       const outcome = await ours[1]!.store.put('c', suffix, value, { require: 'quorum' });
@@ -207,7 +208,7 @@ describe('a flood of valid records by one member', () => {
   });
 });
 
-describe('a peer that answers nothing', () => {
+describe('an unresponsive peer', () => {
   const mute = (nodes: readonly BareNode[]) =>
     nodes.flatMap((node) =>
       (['GET_VALUE', 'PUT_VALUE', 'FIND_NODE'] as const).map((type) =>
@@ -215,7 +216,7 @@ describe('a peer that answers nothing', () => {
       ),
     );
 
-  it('bare: holds up a read for as long as the reader has patience', async () => {
+  it("bare: blocks a read until the reader's timeout", async () => {
     await barePut(bare[0]!, key('mute'), sequence('mute', 1));
     const restore = mute(bare.slice(3));
     const started = performance.now();
@@ -225,13 +226,13 @@ describe('a peer that answers nothing', () => {
     expect(ms).toBeGreaterThan(1_400);
   });
 
-  it('ours: holds up no read, and a write for its grace alone', async () => {
+  it('ours: does not delay reads, and delays writes only by the grace period', async () => {
     const { suffix, value } = content('beside the mute');
     await plant(ours[1]!, RULES.key('c', suffix), value);
     const restore = mute(ours.slice(4));
     let started = steadyClock.now();
     expect((await ours[0]!.store.get('c', suffix))?.value).toEqual(value);
-    // A request has ten seconds here.
+    // The request timeout is ten seconds here.
     expect(steadyClock.now() - started).toBeLessThan(2_000);
     const next = content('written beside the mute');
     started = steadyClock.now();
@@ -242,11 +243,11 @@ describe('a peer that answers nothing', () => {
   });
 });
 
-describe('a peer that answers everything with rubbish', () => {
+describe('a peer that responds to everything with garbage', () => {
   const rubbish = (nodes: readonly BareNode[]) => {
     let turn = 0;
     return nodes.flatMap((node) => [
-      // It says that it stored.
+      // Acknowledge the write without storing it.
       answer(node, 'PUT_VALUE', async (message) => message),
       answer(node, 'FIND_NODE', async (message) => ({
         ...message,
@@ -264,7 +265,7 @@ describe('a peer that answers everything with rubbish', () => {
     ]);
   };
 
-  it('bare: is believed that it stored', async () => {
+  it('bare: has its false acknowledgements accepted', async () => {
     const restore = bare.slice(1).map((liar) => answer(liar, 'PUT_VALUE', async (m) => m));
     const { acks } = await barePut(bare[0]!, key('kept'), sequence('kept', 1));
     for (const undo of restore) undo();
@@ -272,7 +273,7 @@ describe('a peer that answers everything with rubbish', () => {
     expect((await heldSeqs(bare.slice(1), 'kept')).every((seq) => seq === undefined)).toBe(true);
   });
 
-  it('ours: two of five change no result, and are no holders', async () => {
+  it('ours: two of five change no result and do not count as holders', async () => {
     const liars = ours.slice(3);
     const restore = rubbish(liars);
     for (let i = 0; i < 6; i++) {
@@ -286,7 +287,7 @@ describe('a peer that answers everything with rubbish', () => {
     expect(ours[1]!.counters.get('falseAck')).toBeGreaterThanOrEqual(6);
   });
 
-  it('ours: a majority of them makes a write fail, and never a false success', async () => {
+  it('ours: a majority of them fails the write and never causes a false success', async () => {
     const members: PeerId[] = [];
     const nodes = await Promise.all([0, 1, 2].map(() => storeNode(() => members)));
     members.push(...nodes.map(({ id }) => id));

@@ -1,4 +1,7 @@
-/** Peers that send wrong or malformed bytes, too many requests, or do not respond. */
+/**
+ * The block protocol against peers that send corrupt or malformed data, send too many requests, or
+ * do not respond.
+ */
 import { CID } from 'multiformats/cid';
 import { afterAll, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -43,15 +46,15 @@ afterAll(async () => {
 
 interface Scene {
   readonly reader: BlockNode;
-  /** Asked first; its behaviour is the test's. */
+  /** The provider that is tried first. Each test makes it misbehave. */
   readonly bad: BlockNode;
-  /** Asked second. */
+  /** The provider that is tried second. */
   readonly good: BlockNode;
   readonly list: Uint8Array;
   readonly bytes: Uint8Array;
 }
 
-/** A content that two of three hold, and of these two the one that is asked first. */
+/** Creates three nodes: two hold the content and the third reads it. */
 async function scene(options: BlockClusterOptions = {}, size = 2 * MIB): Promise<Scene> {
   const nodes = await blockCluster(3, { replication: 3, ...options });
   open.push(...nodes);
@@ -66,7 +69,7 @@ async function scene(options: BlockClusterOptions = {}, size = 2 * MIB): Promise
   return { reader: third!, bad: first!, good: second!, list, bytes };
 }
 
-/** Answers requests with what the honest node would, changed. */
+/** Serves requests like an honest node, but passes each frame through `change`. */
 const changing =
   (node: BlockNode, change: (frame: BlockResponse, n: number) => BlockResponse | Uint8Array) =>
   (peer: PeerId, stream: BlockStream): Promise<void> => {
@@ -88,8 +91,8 @@ async function reads({ reader, list, bytes }: Scene): Promise<void> {
   });
 }
 
-describe('a provider of blocks', () => {
-  it('that sends wrong bytes is not asked again for that content', async () => {
+describe('a block provider', () => {
+  it('that sends corrupt data is not used again for that content', async () => {
     const at = await scene();
     let asked = 0;
     const lying = changing(at.bad, flipped);
@@ -103,7 +106,7 @@ describe('a provider of blocks', () => {
     expect(at.good.blocks.counters.get('sentBytes')).toBeGreaterThanOrEqual(at.bytes.length);
   });
 
-  it('that starts a block with wrong bytes does not discredit the next provider', async () => {
+  it('that sends a corrupt start of a block does not get the next provider blamed', async () => {
     const at = await scene({ stepMs: 3_000 });
     at.bad.serve = async (_peer, stream) => {
       await stream.read();
@@ -111,11 +114,11 @@ describe('a provider of blocks', () => {
       await stream.write(encodeBlockFrame({ t: 'data', i: 0, from: 0, bytes }));
     };
     await reads(at);
-    // The mixed piece is wrong, and the honest one is asked for the whole.
+    // The combined block is corrupt, so the honest provider is asked for all of it.
     expect(at.reader.blocks.counters.get('wrong')).toBeGreaterThan(0);
   });
 
-  it('that does not answer costs two time-outs at most', async () => {
+  it('that does not respond costs at most two timeouts', async () => {
     const at = await scene({ stepMs: 3_000 });
     let asked = 0;
     at.bad.serve = async () => void asked++;
@@ -169,7 +172,7 @@ describe('a request for blocks', () => {
       ),
     ],
     ['a list that is none', encodeFrame(encodeBlockFrame({ t: 'hold', list: EMPTY }))],
-  ])('with %s ends its stream, and others are still answered', async (_what, frame) => {
+  ])('with %s resets its stream, and other requests are still served', async (_what, frame) => {
     const at = await scene({}, 300_000);
     const { bad: server, reader } = at;
     const stream = await rawStream(reader, server);
@@ -181,11 +184,11 @@ describe('a request for blocks', () => {
     await reads(at);
   });
 
-  it('is answered later if there are too many at once', async () => {
+  it('is served later if too many are in progress', async () => {
     const at = await scene({ server: { perPeer: 2, total: 2 } }, 300_000);
     const { bad: server, reader } = at;
     const held = await Promise.all([1, 2].map(() => rawStream(reader, server)));
-    // Nothing is asked on them; they only take the places.
+    // These streams send no request. They only occupy the slots.
     for (const stream of held) stream.send(Uint8Array.of(0));
     setTimeout(() => {
       for (const stream of held) stream.abort(new Error('enough'));
@@ -194,7 +197,7 @@ describe('a request for blocks', () => {
     expect(server.blocks.counters.get('busy')).toBeGreaterThan(0);
   });
 
-  it('of a peer that does not read times out, and delays no other', async () => {
+  it('from a peer that does not read times out without delaying others', async () => {
     const at = await scene({ stepMs: 10_000, server: { serveMs: 1_500 } }, 8 * MIB);
     const { bad: server, reader } = at;
     const blocks = [0, 1, 2, 3].map((i) => ({ cid: cidAt(at.list, i), from: 0 }));
@@ -212,7 +215,7 @@ describe('a request for blocks', () => {
 });
 
 describe('a member that stores large content on others', () => {
-  it('can use its share of the space, and no more', async () => {
+  it('can use its quota and no more', async () => {
     const options: BlocksOptions = {
       replication: 2,
       store: { maxBytes: 3 * MIB, shareBytes: MIB },
@@ -233,7 +236,7 @@ describe('a member that stores large content on others', () => {
     expect(writer.blocks.status().usedBytes).toBe(1.5 * MIB);
   });
 
-  it('cannot use up the share of a member that relays its unsigned content', async () => {
+  it('cannot use up the quota of a member that relays its unsigned content', async () => {
     const nodes = await blockCluster(3, { replication: 3, old: 1, store: { shareBytes: MIB } });
     open.push(...nodes);
     const [relay, holder, author] = nodes as [BlockNode, BlockNode, BlockNode];
@@ -248,11 +251,11 @@ describe('a member that stores large content on others', () => {
     expect((await relay.blocks.ensure(own.root)).holders).toContain(holder.id);
   });
 
-  it('can use half of the free places, and the next one half of the rest', async () => {
+  it('can use half of the free pin slots, and the next member half of the rest', async () => {
     const nodes = await blockCluster(3, { replication: 3, store: { maxPins: 8 } });
     open.push(...nodes);
     const [flood, other, holder] = nodes as [BlockNode, BlockNode, BlockNode];
-    // Each writer has what it writes, so only what the third one holds for both is of interest.
+    // Each writer holds its own content, so count only what the third node holds for them.
     const heldOf = async (writer: BlockNode, count: number): Promise<number> => {
       let held = 0;
       for (let i = 0; i < count; i++) {
@@ -278,7 +281,7 @@ describe('a member that stores large content on others', () => {
   });
 });
 
-describe('a member that claims to hold a content', () => {
+describe('a member that claims to hold content', () => {
   it('does not count if it lacks a block or gives a false proof', async () => {
     const nodes = await blockCluster(4);
     open.push(...nodes);
@@ -320,23 +323,23 @@ describe('a member that claims to hold a content', () => {
   });
 });
 
-describe('the memory of a node', () => {
-  it('stays limited with twenty slow readers of 20 MiB', async () => {
+describe("a node's memory use", () => {
+  it('stays bounded with twenty slow readers of 20 MiB', async () => {
     const at = await scene({}, 20 * MIB);
     const base = process.memoryUsage();
     let peak = 0;
     const all = Array.from({ length: 20 }, async () => {
       const reading = at.reader.blocks.read(at.list)[Symbol.asyncIterator]();
       await reading.next();
-      // A reader that stopped reading: what it holds is one request's pieces.
+      // A stalled reader holds the blocks of one request.
       await new Promise((resolve) => setTimeout(resolve, 1_500));
       const { arrayBuffers, heapUsed } = process.memoryUsage();
       peak = Math.max(peak, arrayBuffers + heapUsed - base.arrayBuffers - base.heapUsed);
       await reading.return(undefined);
     });
     await Promise.all(all);
-    // 20 x 1 MiB are theirs, and what both nodes have under way and is not collected yet comes on
-    // top; whole contents would be 400 MiB.
+    // The readers hold 20 x 1 MiB, plus data in flight and uncollected garbage on both nodes.
+    // Buffering all of the content would take 400 MiB.
     process.stderr.write(`twenty paused readers: ${Math.round(peak / MIB)} MiB\n`);
     expect(peak / MIB).toBeLessThan(160);
   });

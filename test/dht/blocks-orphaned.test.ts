@@ -1,4 +1,7 @@
-/** Orphaned content, whose owner was removed from the roster: each host deletes it separately. */
+/**
+ * Orphaned content is large content whose author was removed from the roster. Each host's operator
+ * deletes it separately.
+ */
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
@@ -29,7 +32,10 @@ async function put(writer: number): Promise<string> {
   return root;
 }
 
-/** @returns what brings it back. */
+/**
+ * Removes a node from the roster.
+ * @returns a function that restores it.
+ */
 function remove(i: number): () => void {
   const { id, serve } = at(i);
   removed.add(id);
@@ -44,7 +50,7 @@ const withoutWords = async (disk: KeyValue): Promise<void> => {
   for await (const [key] of disk.entries('w/')) await disk.del(key);
 };
 
-describe('an orphaned content', () => {
+describe('orphaned content', () => {
   it('is deleted on each host separately, and does not come back from other holders', async () => {
     await open(3);
     const root = await put(0);
@@ -75,7 +81,7 @@ describe('an orphaned content', () => {
     expect(holders(root)).toEqual([0, 1, 2]);
     await expect(at(1).blocks.unpin(root)).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
     remove(0);
-    // What was given up before is taken again where it got lost since.
+    // Content that was unpinned earlier is accepted again by a host that has lost it since.
     await at(1).blocks.drop(root);
     await at(2).blocks.ensure(root);
     expect(holders(root)).toEqual([1, 2]);
@@ -85,7 +91,7 @@ describe('an orphaned content', () => {
     expect(at(1).blocks.own.listOrphaned()).toEqual([]);
   });
 
-  it('is deleted only on the host that also stored it and gives it up', async () => {
+  it('is deleted only on the host that also stored it and unpins it', async () => {
     await open(3);
     const root = await put(0);
     await put(1);
@@ -94,7 +100,7 @@ describe('an orphaned content', () => {
     expect(holders(root)).toEqual([2]);
   });
 
-  it('is counted for its former owner on new holders', async () => {
+  it("counts against its former owner's quota on new holders", async () => {
     await open(4);
     const joins = remove(3);
     const root = await put(0);
@@ -107,7 +113,7 @@ describe('an orphaned content', () => {
   });
 });
 
-it('orphaned contents together get the share of one member, then count as of unknown origin', async () => {
+it("shares one member's quota, and any excess counts as having an unknown author", async () => {
   await open(4, { store: { shareBytes: 1.5 * SIZE } });
   const joins = remove(3);
   for (const i of [0, 1]) {
@@ -123,8 +129,8 @@ it('orphaned contents together get the share of one member, then count as of unk
   expect(left.sort()).toEqual([0, 1]);
 });
 
-describe('a content without a statement of who stored it', () => {
-  it('is deleted where it is given up, and kept where that host had asked for it', async () => {
+describe('content without a keep statement from its author', () => {
+  it("is deleted on the host that unpins it, and kept on hosts that hold it at that host's request", async () => {
     await open(3);
     const root = await put(0);
     for (const node of nodes) await node.restart(withoutWords);

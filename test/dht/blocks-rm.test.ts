@@ -1,4 +1,4 @@
-/** Giving up large content, between real libp2p nodes. */
+/** Unpinning large content (`bzzz rm`) across real libp2p nodes. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { contentCid } from '../../src/base/codec.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
@@ -18,7 +18,7 @@ import { stopAll, until } from './support.ts';
 
 const SIZE = 300_000;
 
-it('a pin alone is read as an address with that pin', () => {
+it('expands a bare pin into an address with that pin', () => {
   const pin = contentCid(noise('pinned', 1)).toString();
   const { temporal } = parseConcrete(addressOf(pin, 'lab'));
   expect(temporal).toEqual({ form: 'pin', cid: pin });
@@ -37,11 +37,11 @@ async function open(n: number, options?: BlockClusterOptions): Promise<void> {
 
 const at = (i: number): BlockNode => nodes[i]!;
 const ids = (...which: number[]): readonly string[] => which.map((i) => at(i).id).sort();
-/** Who holds a content. */
+/** Returns the indexes of the nodes that hold the content. */
 const holders = (root: string): readonly number[] =>
   nodes.flatMap(({ blocks }, i) => (blocks.has(root) ? [i] : []));
 
-/** Stored by one node and held by all that can be reached. */
+/** Stores content on one node and replicates it to all reachable nodes. */
 async function put(writer: number): Promise<string> {
   const { root } = await at(writer).blocks.add([noise('given up', SIZE)]);
   await at(writer).blocks.ensure(root);
@@ -52,8 +52,8 @@ const withoutWords = async (disk: KeyValue): Promise<void> => {
   for await (const [key] of disk.entries('w/')) await disk.del(key);
 };
 
-describe('a content that is given up', () => {
-  it('is deleted on all holders; only the host that stored it can give it up', async () => {
+describe('unpinned content', () => {
+  it('is deleted on all holders, and only the host that stored it can unpin it', async () => {
     await open(3);
     const root = await put(0);
     expect(holders(root)).toEqual([0, 1, 2]);
@@ -70,7 +70,7 @@ describe('a content that is given up', () => {
     }
     await expect(at(1).blocks.unpin(root)).rejects.toMatchObject({ code: 'NOT_FOUND' });
     await expect(drain(at(1).blocks.read(list))).rejects.toThrow(/was given up/);
-    // Stored once more it is held once more.
+    // Storing it again replicates it again.
     await put(0);
     expect(holders(root)).toEqual([0, 1, 2]);
   });
@@ -86,14 +86,14 @@ describe('a content that is given up', () => {
     expect([...gone].sort()).toEqual(ids(0, 1, 2));
   });
 
-  it('is deleted by a holder that was away at its next check', async () => {
+  it('is deleted by a holder that was offline, at its next pass', async () => {
     await open(3);
     const root = await put(0);
     const { serve } = at(2);
     at(2).serve = async (_peer, stream) => stream.abort(new Error('away'));
     expect((await at(0).blocks.unpin(root)).away).toEqual(ids(2));
     expect(holders(root)).toEqual([2]);
-    // Its writer is away now: another that heard of it tells.
+    // The writer is now offline, so the statement must come from another member.
     at(0).serve = async (_peer, stream) => stream.abort(new Error('away'));
     at(2).serve = serve;
     await at(2).restart();
@@ -101,7 +101,7 @@ describe('a content that is given up', () => {
     expect(holders(root)).toEqual([]);
   });
 
-  it('stays on hosts of the first release, which are named and do not spread it again', async () => {
+  it('stays on hosts of the first release, which are reported and do not spread it again', async () => {
     await open(3, { old: 1 });
     const seen: string[] = [];
     const { serve } = at(2);
@@ -122,16 +122,17 @@ describe('a content that is given up', () => {
     expect(holders(root)).toEqual([2]);
     await at(2).blocks.ensure(root);
     expect(holders(root)).toEqual([2]);
-    // It was sent nothing that it cannot read.
+    // The old host received only messages that it supports.
     expect(seen).toContain('hold');
     expect(seen).not.toContain('words');
     expect(seen).not.toContain('wish');
   });
 });
 
-describe('a content stored by the first release', () => {
-  it('is kept until the host that stored it gives it up', async () => {
-    // All three have it; nodes 0 and 1 stored it, and node 0 did so when it held it for 1.
+describe('content stored by the first release', () => {
+  it('is kept until the host that stored it unpins it', async () => {
+    // All three nodes have it. Nodes 0 and 1 both stored it, node 0 while already holding it for
+    // node 1.
     await open(3, { stored: (self) => self === at(0).id });
     const root = await put(1);
     for (const node of nodes) await node.restart(withoutWords);
@@ -143,11 +144,11 @@ describe('a content stored by the first release', () => {
     expect(holders(root)).toEqual([]);
   });
 
-  it('is also deleted by a holder that another holder had asked', async () => {
+  it('is also deleted by a holder that another holder recruited', async () => {
     await open(3);
     const root = await put(0);
     for (const node of nodes) await node.restart(withoutWords);
-    // Node 2 lost it, and had it back by the word of node 1.
+    // Node 2 loses it and gets it back at node 1's request.
     await at(2).blocks.drop(root);
     await at(0).restart();
     at(0).serve = async (_peer, stream) => stream.abort(new Error('away'));
@@ -158,13 +159,13 @@ describe('a content stored by the first release', () => {
   });
 });
 
-it('a host can store a content again after it lost the record of giving it up', async () => {
+it('a host can store content again after losing its own unpin statement', async () => {
   await open(2);
   const { root } = await at(0).blocks.add([noise('given up', SIZE)]);
   await at(0).restart(async (disk) => {
     for await (const [key] of disk.entries()) await disk.del(key);
   });
-  // Its clock was ahead then.
+  // Its clock was ahead when it signed that statement.
   const said = { root, keep: false, at: Date.now() + 1_000_000 };
   const { by, bytes } = signStatement(CLUSTER_ID, at(0).signer, said);
   await at(1).restart((disk) => disk.put(`w/${root}/${by}`, bytes));
@@ -173,7 +174,7 @@ it('a host can store a content again after it lost the record of giving it up', 
   expect(holders(root)).toEqual([0, 1]);
 });
 
-describe('a content with a damaged block and no other reachable holder', () => {
+describe('content with a corrupt block and no other reachable holder', () => {
   const away: BlockNode['serve'] = async (_peer, stream) => stream.abort(new Error('away'));
   const withoutOnePiece = async (disk: KeyValue): Promise<void> => {
     for await (const [key] of disk.entries('h/')) {
@@ -192,7 +193,8 @@ describe('a content with a damaged block and no other reachable holder', () => {
   });
 
   it('is kept if this host stored it, even if another one asked for it first', async () => {
-    // What is held for others, and does not grow between two passes, is let go.
+    // Incomplete content that is held only for others is dropped if it makes no progress between
+    // two passes.
     await open(2, { republishSoonMs: 100, republishMs: 300 });
     const root = await put(0);
     await put(1);
@@ -206,7 +208,7 @@ describe('a content with a damaged block and no other reachable holder', () => {
     expect(at(1).blocks.own.list()).toMatchObject([{ root }]);
   });
 
-  it('cannot be given up by a name that is not a pin', async () => {
+  it('rejects a name that is not a pin', async () => {
     await open(1);
     await expect(removeContent(at(0), 'beach.mp4')).rejects.toMatchObject({
       message: 'beach.mp4 names no content',

@@ -1,4 +1,4 @@
-/** Limits for statements about large content. */
+/** Limits on stored keep statements, in which members sign whether they want large content kept. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { contentCid } from '../../src/base/codec.ts';
@@ -12,7 +12,7 @@ import { BlockStore } from '../../src/dht/blocks/store.ts';
 import { memoryKeyValue, quietLogger, testClock, testSigner } from '../support/world.ts';
 import { CLUSTER_ID } from './blocks-support.ts';
 
-it('statements of former and invented members take no more space than those of one member', async () => {
+it("limits the statements of former and fake members to one member's quota", async () => {
   const signer = await testSigner('self');
   const { peerId: member } = await testSigner('member');
   const kept = new Map<string, Uint8Array>();
@@ -51,7 +51,7 @@ it('statements of former and invented members take no more space than those of o
   expect(words).toHaveLength(LIMITS.removalStatements);
   await keeping.addStatements(root, [(await saidBy('member')).bytes]);
   expect(statements.about(root).map(({ by }) => by)).toContain(member);
-  // Nor do those of a member about contents that never were here.
+  // A member's statements about content that this node never had take no space either.
   const bytes = Uint8Array.of(2);
   const never = { root: contentCid(bytes).toString(), keep: true, at: 1 };
   const { bytes: word } = signStatement(CLUSTER_ID, await testSigner('member'), never);

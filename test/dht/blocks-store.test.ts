@@ -1,4 +1,4 @@
-/** Blocks on disk: restarts, damage and a full disk. */
+/** The block store on disk: restarts, corruption and a full disk. */
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { contentCid } from '../../src/base/codec.ts';
@@ -61,14 +61,14 @@ async function keysOf(at: KeyValue, prefix: string): Promise<number> {
 }
 
 describe('after a restart, the block store', () => {
-  it('has all pinned contents, and deletes blocks without a reference', async () => {
+  it('has all pinned content, and deletes unreferenced blocks', async () => {
     const at = await disk();
     const before = await opened(at);
     const { list, pieces } = await content('half', 3 * LIMITS.chunkBytes);
     const { root } = await before.pin(list, other);
     const [first = ''] = pieces.keys();
     await before.put(first, pieces.get(first)!);
-    // A writer that was killed: claimed and stored, and never pinned.
+    // Simulate a writer that was killed after storing a block but before pinning it.
     const lost = noise('lost', 1_000);
     const cid = contentCid(lost).toString();
     before.reserve(cid, lost.length);
@@ -89,7 +89,7 @@ describe('after a restart, the block store', () => {
     expect(await keysOf(at, '')).toBe(0);
   });
 
-  it('skips a damaged pin', async () => {
+  it('skips a corrupt pin', async () => {
     const at = await disk();
     const { list } = await content('pin', 100);
     const { root } = await (await opened(at)).pin(list, self);
@@ -101,7 +101,7 @@ describe('after a restart, the block store', () => {
 });
 
 describe('a stored block', () => {
-  it('that is damaged counts as missing, and can be stored again', async () => {
+  it('that is corrupt counts as missing and can be stored again', async () => {
     const at = await disk();
     const store = await opened(at);
     const { list, pieces } = await content('damage', 1_000);
@@ -116,7 +116,7 @@ describe('a stored block', () => {
     expect(new Uint8Array((await store.get(cid))!)).toEqual(piece);
   });
 
-  it('is refused if it does not match its CID, or if no content refers to it', async () => {
+  it('is rejected if it does not match its CID or if nothing refers to it', async () => {
     const store = await opened(await disk());
     const { list, pieces } = await content('names', 10);
     const [[cid, piece] = ['', new Uint8Array()]] = pieces;
@@ -127,7 +127,7 @@ describe('a stored block', () => {
     expect(store.has(cid)).toBe(false);
   });
 
-  it('is available only after the write, and counts once', async () => {
+  it('is readable only after the write, and is counted once', async () => {
     const at = await disk();
     let release = (): void => {};
     const gate = new Promise<void>((resolve) => {
@@ -177,7 +177,7 @@ describe('P5: with a failing or full disk', () => {
     expect(store.complete(root)).toBe(true);
   });
 
-  it('contents are refused above the limit, including those not fetched yet', async () => {
+  it('content above the limit is rejected, counting blocks that are not fetched yet', async () => {
     const store = await opened(await disk(), 1_500);
     await store.pin((await content('a', 1_000)).list, self);
     const more = (await content('b', 501)).list;
@@ -190,7 +190,7 @@ describe('P5: with a failing or full disk', () => {
 describe('the order of holders', () => {
   const members = Array.from({ length: 9 }, (_, i) => `${i}${self.slice(1)}` as PeerId);
 
-  it('is the same for all members, and changes only for contents of a member that leaves', () => {
+  it('is the same on all members, and changes only for the content of a member that leaves', () => {
     const firsts = new Map<PeerId, number>();
     for (let i = 0; i < 200; i++) {
       const order = holderOrder(`content ${i}`, members);
@@ -203,12 +203,12 @@ describe('the order of holders', () => {
       expect(without).toEqual(order.filter((peer) => peer !== gone));
       firsts.set(order[0]!, (firsts.get(order[0]!) ?? 0) + 1);
     }
-    // 200 among 9: each is the first for about 22.
+    // With 200 roots and 9 members, each member comes first about 22 times.
     expect(Math.min(...firsts.values())).toBeGreaterThan(8);
     expect(firsts.size).toBe(9);
   });
 
-  it('does not affect the sizes of blocks, which follow from the list', async () => {
+  it('does not affect block sizes, which follow from the list', async () => {
     const { list } = await content('sizes', LIMITS.chunkBytes + 7);
     const blocks = decodeBlockList(list);
     expect([chunkSize(blocks, 0), chunkSize(blocks, 1)]).toEqual([LIMITS.chunkBytes, 7]);

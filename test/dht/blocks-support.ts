@@ -1,4 +1,6 @@
-/** Real libp2p nodes on loopback that exchange blocks, some of which can be made to misbehave. */
+/**
+ * Test support: real libp2p nodes on loopback that exchange blocks and can be made to misbehave.
+ */
 import { createHash, randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -26,27 +28,27 @@ export interface BlockNode extends Node {
   /** Replaced by `restart`. */
   blocks: Blocks;
   readonly streams: BlockStreams;
-  /** Messages that are being signed. */
+  /** Temporary storage for large messages that are being signed. */
   readonly spool: Spool;
-  /** Answers requests; tests replace it to misbehave. */
+  /** Serves requests. Tests replace it to misbehave. */
   serve: (peer: PeerId, stream: BlockStream) => Promise<void>;
-  /** @param change changes the disk before the node starts again. */
+  /** @param change modifies the disk before the node starts again. */
   restart(change?: (disk: KeyValue) => Promise<void>): Promise<void>;
 }
 
 export interface BlockClusterOptions extends BlocksOptions {
   readonly stepMs?: number;
-  /** Number of nodes, the last ones, that the others take for hosts of the first release. */
+  /** The last `old` nodes appear to the others as hosts of the first release. */
   readonly old?: number;
   /** Nodes that count as removed from the roster. */
   readonly removed?: ReadonlySet<PeerId>;
-  /** Contents that a node stored without a statement, known only from its journal. */
+  /** Whether a node's journal shows that it stored content for which it has no statement. */
   readonly stored?: (self: PeerId, root: string) => boolean;
 }
 
 const systemPorts = { clock: steadyClock, random: systemRandom };
 
-/** Long intervals, so that nodes repair nothing on their own unless a test shortens them. */
+/** Long intervals, so that nodes run no background repair unless a test shortens them. */
 const QUIET: BlocksOptions = { republishSoonMs: 3_600_000, retryMs: 3_600_000, graceMs: 20_000 };
 
 /** Starts `n` connected nodes with their block service. */
@@ -135,7 +137,7 @@ export async function* inParts(bytes: Uint8Array, size = 100_000): AsyncGenerato
 export const digest = (bytes: Uint8Array): string =>
   createHash('sha256').update(bytes).digest('hex');
 
-/** Digest and size of what a reader gets. */
+/** Reads a stream to its end and returns its digest and size. */
 export async function drain(
   source: AsyncIterable<Uint8Array>,
   each: (soFar: number) => void | Promise<void> = () => {},
@@ -154,7 +156,7 @@ export async function drain(
 export const sentBytes = (nodes: readonly BlockNode[]): number =>
   nodes.reduce((sum, { blocks }) => sum + blocks.counters.get('sentBytes'), 0);
 
-/** A raw stream of the protocol, to send malformed bytes. */
+/** Opens a raw protocol stream, for sending malformed data. */
 export async function rawStream(from: BlockNode, to: BlockNode): Promise<Stream> {
   return from.libp2p.dialProtocol(to.libp2p.peerId, PROTOCOL);
 }

@@ -1,3 +1,4 @@
+/** Resuming a block transfer from another provider. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { LIMITS } from '../../src/base/limits.ts';
@@ -6,7 +7,7 @@ import { Transfer } from '../../src/dht/blocks/transfer.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 
-it('goes on with one of several equal blocks when a provider breaks off in it', async () => {
+it('resumes only one of several identical blocks when a provider fails in the middle of it', async () => {
   const asked: number[][] = [];
   const fetchBlocks: BlockClient['fetchBlocks'] = async (_peer, pieces, take) => {
     asked.push(pieces.map(({ filled }) => filled));

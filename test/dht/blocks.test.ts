@@ -1,4 +1,4 @@
-/** Storing, reading and repairing large content, between real libp2p nodes. */
+/** Storing, reading and repairing large content across real libp2p nodes. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
 import { holderOrder } from '../../src/dht/blocks/holder-order.ts';
@@ -28,7 +28,7 @@ afterAll(async () => {
   await stopAll();
 });
 
-describe('a large content', () => {
+describe('large content', () => {
   it.each([
     ['1 MiB', MIB],
     ['20 MiB', 20 * MIB],
@@ -52,7 +52,7 @@ describe('a large content', () => {
     }
   });
 
-  it('with equal blocks takes the space of one block', async () => {
+  it('made of identical blocks takes the space of one block', async () => {
     const { blocks } = seven[1]!;
     const before = blocks.status().usedBytes;
     const bytes = new Uint8Array(3 * LIMITS.chunkBytes);
@@ -65,7 +65,7 @@ describe('a large content', () => {
     });
   });
 
-  it('has the same pin, in whatever parts its bytes arrive', async () => {
+  it('has the same pin however its input is chunked', async () => {
     const bytes = noise('name', MIB);
     const a = await seven[0]!.blocks.add(inParts(bytes, 1_000));
     const b = await seven[3]!.blocks.add([bytes]);
@@ -74,7 +74,7 @@ describe('a large content', () => {
     expect([chunks.length, size]).toEqual([4, MIB]);
   });
 
-  it('that is too large or empty is refused and leaves nothing on disk', async () => {
+  it('that is too large or empty is rejected and leaves nothing on disk', async () => {
     const { blocks } = seven[2]!;
     const before = blocks.status();
     const endless = function* (): Generator<Uint8Array> {
@@ -99,7 +99,7 @@ describe('a large content', () => {
     expect(blocks.status().usedBytes).toBe(before);
   });
 
-  it('that no member has is reported as not found soon', async () => {
+  it('that no member has is quickly reported as not found', async () => {
     const { list } = await seven[5]!.blocks.add([noise('lost', 300_000)]);
     await seven[5]!.blocks.drop((await seven[5]!.blocks.add([noise('lost', 300_000)])).root);
     await expect(drain(seven[6]!.blocks.read(list))).rejects.toMatchObject({
@@ -109,8 +109,8 @@ describe('a large content', () => {
   });
 });
 
-describe('twenty readers at once', () => {
-  it('get the whole content, without transferring a byte twice', async () => {
+describe('twenty concurrent readers', () => {
+  it('get all of the content without transferring any byte twice', async () => {
     const bytes = noise('twenty', 2 * MIB);
     const { root, list } = await seven[0]!.blocks.add(inParts(bytes));
     await seven[0]!.blocks.ensure(root);
@@ -135,7 +135,7 @@ describe('holders that fail', () => {
     const ids = nodes.map(({ id }) => id);
     const [nearest] = holderOrder(root, ids).filter((id) => id !== reader.id);
     const dying = nodes.find(({ id }) => id === nearest)!;
-    // In the midst of a piece, of which each has five frames.
+    // Fail in the middle of a block. Each block takes five frames.
     let frames = 0;
     dying.serve = (peer, stream) => {
       const write = async (frame: Uint8Array): Promise<void> => {
@@ -149,8 +149,8 @@ describe('holders that fail', () => {
     const got = await drain(reader.blocks.read(list));
     expect(got).toEqual({ size: bytes.length, hash: digest(bytes) });
     expect(frames).toBeGreaterThan(27);
-    // It goes on at the byte: only what was on its way when the other died is sent again, and no
-    // more than one request is on its way.
+    // The transfer resumes at the same offset. Only the data in flight when the holder died is sent
+    // again, which is at most one request.
     expect(reader.blocks.counters.get('receivedBytes') - received).toBe(bytes.length);
     const sentTwice = sentBytes(nodes) - before - bytes.length;
     expect(sentTwice).toBeLessThanOrEqual(LIMITS.blockWants * LIMITS.chunkBytes);
@@ -168,13 +168,13 @@ describe('holders that fail', () => {
     const outsider = alive.find(({ blocks }) => !blocks.has(root))!;
     await expect(outsider.blocks.ensure(root)).rejects.toMatchObject({ code: 'NOT_FOUND' });
     const outcome = await outsider.blocks.ensure(root, list);
-    // Four live, and the one that asks holds nothing itself.
+    // Four nodes are alive, and the one that runs the check holds nothing itself.
     expect(outcome).toMatchObject({ ack: 'quorum', pending: 2 });
     expect(holdersOf(alive, root)).toHaveLength(3);
     await Promise.all(nodes.map((node) => node.stop()));
   });
 
-  it('are replaced by the other holders, which send few bytes if none is missing', async () => {
+  it('are replaced by the other holders, whose checks are cheap if nothing is missing', async () => {
     const nodes = await blockCluster(7, { republishSoonMs: 50 });
     const { root } = await nodes[0]!.blocks.add([noise('pass', MIB)]);
     await nodes[0]!.blocks.ensure(root);
@@ -182,13 +182,14 @@ describe('holders that fail', () => {
     const sent = sentBytes(nodes);
     for (const { blocks } of before) blocks.membersChanged();
     await new Promise((resolve) => setTimeout(resolve, 1_000));
-    // Samples as of a put, of each holder by each, would be ten; one more holder may come.
+    // Sampling whole blocks between all holders would cost 10 MiB. The limit allows for one extra
+    // holder.
     expect(sentBytes(nodes) - sent).toBeLessThan(4 * MIB);
     const dead = before.filter((node) => node !== nodes[0]).slice(0, 2);
     await Promise.all(dead.map((node) => node.stop()));
     const alive = nodes.filter((node) => !dead.includes(node));
-    // All five that are left have to hold it now, the two that did not among them; a holder that
-    // was slow has had a stand-in, and came after all, at any time until here.
+    // All five survivors must now hold it. The two that were not holders may have received it as
+    // substitutes for a slow holder, so drop it there first.
     const others = alive.filter((node) => !before.includes(node));
     for (const { blocks } of others) await blocks.drop(root);
     expect(others).toHaveLength(2);
@@ -201,7 +202,7 @@ describe('holders that fail', () => {
 
   it('are replaced in the background', async () => {
     const nodes = await blockCluster(3, { retryMs: 50 });
-    // Nobody can be reached at first.
+    // At first no other node is reachable.
     for (const node of nodes.slice(1)) node.serve = async (_p, s) => s.abort(new Error('away'));
     const { root } = await nodes[0]!.blocks.add([noise('later', MIB)]);
     expect(await nodes[0]!.blocks.ensure(root)).toMatchObject({ ack: 'local', pending: 2 });

@@ -1,4 +1,4 @@
-/** The circuit breaker: its table, and what holds over every schedule of events. */
+/** The circuit breaker's transition table, and property tests over random event sequences. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
@@ -47,12 +47,12 @@ const TABLE: readonly Row[] = [
   [half(1_000), plain('timer'), half(1_000), []],
 ];
 
-describe('the table of the breaker', () => {
+describe("the breaker's transition table", () => {
   it.each(TABLE)('%j on %j', (state, event, next, effects) => {
     expect(breakerStep(PACE, state, event)).toEqual({ state: next, effects });
   });
 
-  it('keeps a backoff that is longer than the cap', () => {
+  it('keeps an initial back-off that is longer than the cap', () => {
     const slow = { ...PACE, backoffMs: 10_000 };
     expect(breakerStep(slow, half(10_000), probed(false)).state).toEqual(open(10_000));
   });
@@ -69,8 +69,8 @@ const anyPace: fc.Arbitrary<BreakerOptions> = fc.record({
   intervalMs: fc.integer({ min: 1, max: 60_000 }),
 });
 
-describe('over every schedule the breaker', () => {
-  it('opens at exactly so many failures in a row, and closes only by a probe that succeeds', () => {
+describe('for any sequence of events, the breaker', () => {
+  it('opens exactly at the failure threshold, and closes only after a successful probe', () => {
     fc.assert(
       fc.property(anyPace, fc.array(anyEvent, { maxLength: 200 }), (pace, events) => {
         let state = breakerStep(pace, BREAKER_START, plain('start')).state;
@@ -97,7 +97,7 @@ describe('over every schedule the breaker', () => {
     );
   });
 
-  it('never stands still: a timer or a probe is always under way', () => {
+  it('always has a timer or a probe pending', () => {
     fc.assert(
       fc.property(anyPace, fc.array(fc.nat(99), { maxLength: 200 }), (pace, choices) => {
         let { state, effects } = breakerStep(pace, BREAKER_START, plain('start'));
@@ -116,7 +116,7 @@ describe('over every schedule the breaker', () => {
             if (effect.type === 'probe') probing = true;
           }
           expect(armed || probing).toBe(true);
-          // Only what can happen: a timer that was set, a probe that was sent, or a call.
+          // Generate only possible events: a pending timer, a pending probe, or a call.
           let event: BreakerEvent = plain(choice % 2 === 0 ? 'ok' : 'failed');
           if (armed && choice % 5 < 2) {
             event = plain('timer');

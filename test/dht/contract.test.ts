@@ -1,4 +1,6 @@
-/** The contract, for each backend: on a cluster of three, and on a node alone. */
+/**
+ * Runs the record store's contract tests against each backend, on three nodes and on a single node.
+ */
 import { afterAll } from 'vitest';
 import { HybridStore } from '../../src/dht/backends/hybrid-store.ts';
 import { LocalRecords } from '../../src/dht/backends/local-records.ts';

@@ -1,6 +1,6 @@
 /**
- * What every backend of the record store does alike. The acknowledgement and its holders are all
- * that may differ, so they are what a backend under test says of itself.
+ * Contract tests that every backend of the record store must pass. Backends may differ only in the
+ * acknowledgement level and the holders, which each fixture declares.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -9,22 +9,22 @@ import type { HealthStatus } from '../../src/dht/health.ts';
 import type { Acknowledgement, RecordStore, Stored } from '../../src/dht/store.ts';
 import { CONTENT, content, sequence } from './support.ts';
 
-/** A backend on a node. */
+/** A backend under test. */
 export interface Bench {
   readonly store: RecordStore;
   readonly self: PeerId;
   readonly backend: HealthStatus['backend'];
-  /** What a put reaches when all is well. */
+  /** The acknowledgement level of a put when nothing fails. */
   readonly ack: Acknowledgement;
-  /** Everybody whose copy it then reads back. */
+  /** The holders that such a put reports. */
   readonly holders: readonly PeerId[];
-  /** Ends all but the store itself. */
+  /** Stops everything except the store itself. */
   stop(): Promise<void>;
 }
 
 const CID = 'bafkreifzjut3te7nhyekklss27nh3k72ysco7y32koao5eei66wof36n5e';
 const UNKNOWN_CID = 'bafkreiem4twkqzsq2aj4shbycd4yvoj2cx72vezicletlhi7dijjciqpui';
-/** The CID of nothing under SHA-1. */
+/** A CID with a SHA-1 hash. */
 const SHA1_CID = 'bafkrdwq4fkdaq6z3tmuqojg7kqjrgcbaw7gphqagj';
 const RANK: readonly Acknowledgement[] = ['local', 'one', 'quorum'];
 
@@ -35,7 +35,7 @@ async function all<T>(source: AsyncIterable<T>): Promise<T[]> {
   return items;
 }
 
-/** @param open is called once; the last test closes the store. */
+/** @param open is called once. The last test closes the store. */
 export function contract(title: string, open: () => Promise<Bench>): void {
   describe(title, () => {
     let bench: Bench;
@@ -51,7 +51,7 @@ export function contract(title: string, open: () => Promise<Bench>): void {
     listeners(() => store);
     providers(() => bench);
 
-    it('probes itself, in the documented words, and leaves nothing behind', async () => {
+    it('reports its health in the documented format, and removes the probe record', async () => {
       const health = await store.probe();
       expect(health).toMatchObject({
         component: 'dht',
@@ -64,7 +64,7 @@ export function contract(title: string, open: () => Promise<Bench>): void {
       expect(health).not.toHaveProperty('reason');
     });
 
-    it('says that it is closed, in every call after `close`', async () => {
+    it('rejects every call after `close`', async () => {
       const { suffix, value } = content('too late');
       await store.put('c', suffix, value);
       await store.close();
@@ -81,7 +81,7 @@ export function contract(title: string, open: () => Promise<Bench>): void {
 }
 
 function values(of: () => Bench): void {
-  it('gives back what was put, and tells exactly whose copies were read back', async () => {
+  it('returns what was put, and reports exactly the holders that were read back', async () => {
     const { store, ack, holders } = of();
     const { suffix, value } = content('kept');
     const outcome = await store.put('c', suffix, value);
@@ -98,7 +98,7 @@ function values(of: () => Bench): void {
     expect(merged).toMatchObject({ value, source: 'local' });
   });
 
-  it('has no answer, and no error, for what nobody has', async () => {
+  it('returns no value and no error for a missing record', async () => {
     const { store } = of();
     const { suffix } = content('nowhere');
     expect((await store.get('c', suffix))?.value).toBeUndefined();
@@ -106,14 +106,14 @@ function values(of: () => Bench): void {
     expect(await store.get('c', suffix, { localOnly: true })).toBeUndefined();
   });
 
-  it('hands out copies: what the caller does to one changes nothing', async () => {
+  it('returns copies of values, which the caller may modify', async () => {
     const { store } = of();
     await store.put('u', 'copies', Uint8Array.of(1, 2));
     (await store.get('u', 'copies'))?.value?.fill(9);
     expect((await store.get('u', 'copies'))?.value).toEqual(Uint8Array.of(1, 2));
   });
 
-  it('merges, and never goes back', async () => {
+  it('merges values and never regresses', async () => {
     const { store } = of();
     for (const seq of [3, 9, 5]) await store.put('n', 'x', sequence('x', seq));
     expect((await store.get('n', 'x'))?.value).toEqual(sequence('x', 9));
@@ -123,14 +123,14 @@ function values(of: () => Bench): void {
     expect(merged?.value).toEqual(Uint8Array.of(1, 3));
   });
 
-  it('says of a merging read whether a majority was heard', async () => {
+  it('reports whether a merging read reached a majority', async () => {
     const { store, ack } = of();
     await store.put('n', 'heard', sequence('heard', 1));
     const found = await store.get('n', 'heard', { merge: true });
     expect(found?.majority).toBe(ack === 'quorum');
   });
 
-  it('loses none of several puts of one key at once', async () => {
+  it('loses none of several concurrent puts to one key', async () => {
     const { store } = of();
     const puts = [5, 3, 1, 4, 2].map((n) => store.put('u', 'race', Uint8Array.of(n)));
     await Promise.all(puts);
@@ -140,7 +140,7 @@ function values(of: () => Bench): void {
     }
   });
 
-  it('fails below the acknowledgement that was required, and keeps the value', async () => {
+  it('fails below the required acknowledgement level, but keeps the value', async () => {
     const { store, ack } = of();
     for (const required of RANK) {
       const { suffix, value } = content(`required ${required}`);
@@ -155,7 +155,7 @@ function values(of: () => Bench): void {
     }
   });
 
-  it('journals a put in the background before it answers', async () => {
+  it('writes a background put to the journal before returning', async () => {
     const { store, self } = of();
     const { suffix, value } = content('behind the answer');
     const outcome = await store.put('c', suffix, value, { background: true });
@@ -165,7 +165,7 @@ function values(of: () => Bench): void {
 }
 
 function refusals(of: () => RecordStore): void {
-  it('refuses the same values and keys with the same errors, and stores nothing of them', async () => {
+  it('rejects invalid keys and values with the same errors, and stores none of them', async () => {
     const store = of();
     const told: Stored[] = [];
     const stop = store.subscribe((stored) => void told.push(stored));
@@ -184,7 +184,7 @@ function refusals(of: () => RecordStore): void {
     stop();
   });
 
-  it('refuses a union that is too large, and keeps what stands', async () => {
+  it('rejects a union that is too large, and keeps the stored value', async () => {
     const store = of();
     const eight = Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8);
     await store.put('u', 'full', eight);
@@ -195,14 +195,14 @@ function refusals(of: () => RecordStore): void {
 }
 
 function listeners(of: () => RecordStore): void {
-  it('tells of every new value after it stands, and of no other', async () => {
+  it('notifies subscribers after each change, and only then', async () => {
     const store = of();
     const { suffix, value } = content('told');
     const told: Stored[] = [];
     const broken = store.subscribe(() => {
       throw new Error('a listener that throws');
     });
-    // The copies of a record that was put in the background are made about now.
+    // Ignore the earlier background put, which is being replicated at about this time.
     const behind = content('behind the answer').suffix;
     const stop = store.subscribe((stored) => {
       if (stored.suffix !== behind) told.push(stored);
@@ -222,7 +222,7 @@ function listeners(of: () => RecordStore): void {
 }
 
 function providers(of: () => Bench): void {
-  it('finds who provides a content, each once, and nobody for another', async () => {
+  it('finds each provider of a CID once, and none for another CID', async () => {
     const { store, self } = of();
     const soon = { timeoutMs: 2_000 };
     await store.provide(CID, soon);
@@ -231,7 +231,7 @@ function providers(of: () => Bench): void {
     expect(await all(store.findProviders(UNKNOWN_CID, soon))).toEqual([]);
   });
 
-  it('refuses what no provider record can name', async () => {
+  it('rejects CIDs that are invalid in a provider record', async () => {
     const { store } = of();
     for (const wrong of ['', 'not a cid', SHA1_CID, 'b'.repeat(10_000)]) {
       const refusal = { code: 'BAD_MESSAGE' };

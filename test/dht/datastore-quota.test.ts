@@ -1,4 +1,4 @@
-/** What one writer may take of the record store. */
+/** Per-writer quotas of the record store. */
 
 import { Libp2pRecord } from '@libp2p/record';
 import fc from 'fast-check';
@@ -16,7 +16,10 @@ import { openDisk } from './support.ts';
 
 const one = (writer: string, bytes: number) => ({ writers: [writer], bytes, records: 1 as const });
 
-/** Writes until refused. @returns how many bytes were taken. */
+/**
+ * Writes until the quota rejects a write.
+ * @returns the number of bytes accepted.
+ */
 function flood(quota: Quota, writer: string, bytes: number): number {
   for (let taken = 0; ; taken += bytes) {
     try {
@@ -27,20 +30,20 @@ function flood(quota: Quota, writer: string, bytes: number): number {
   }
 }
 
-describe('the share of a writer', () => {
-  it('is what is still free: floods take a half, a quarter, an eighth', () => {
+describe("a writer's quota", () => {
+  it('equals the free space, so successive floods get a half, a quarter and an eighth', () => {
     const quota = new Quota({ maxBytes: 1_000, maxRecords: 1_000 });
     expect(flood(quota, 'a', 1)).toBe(500);
     expect(flood(quota, 'b', 1)).toBe(250);
     expect(flood(quota, 'c', 1)).toBe(125);
-    // And whoever floods gets nothing more from waiting.
+    // A flooding writer gains nothing by trying again later.
     expect(flood(quota, 'a', 1)).toBe(0);
     expect(() => quota.reserve(one('a', 1))).toThrow(
       'no more records of a fit here: it has 500 bytes, 124 are free',
     );
   });
 
-  it('counts records as it does bytes, and the error names the quota', () => {
+  it('limits records as well as bytes, and the error names the limit', () => {
     const quota = new Quota({ maxBytes: 1_000_000, maxRecords: 10 });
     for (let i = 0; i < 5; i++) quota.reserve(one('a', 1));
     const details = (work: () => unknown): unknown => {
@@ -54,13 +57,13 @@ describe('the share of a writer', () => {
     expect(details(() => quota.reserve(one('a', 1)))).toEqual(of('writerRecords'));
     expect(details(() => quota.reserve(one('b', 999_000)))).toEqual(of('writerBytes'));
     expect(details(() => quota.reserve(one('b', 9_999_000)))).toEqual(of('totalBytes'));
-    // This node itself is bound by the whole alone.
+    // This node itself is limited only by the total.
     for (let i = 0; i < 5; i++) quota.reserve({ writers: [], bytes: 1, records: 1 });
     expect(details(() => quota.reserve(one('c', 1)))).toEqual(of('totalRecords'));
     quota.reserve({ writers: ['a'], bytes: 0, records: 0 });
   });
 
-  it('of a record of several is borne by those who have room', () => {
+  it('charges a record with several writers to those that are within quota', () => {
     const quota = new Quota({ maxBytes: 1_000, maxRecords: 1_000 });
     flood(quota, 'a', 1);
     quota.reserve({ writers: ['a', 'b'], bytes: 10, records: 0 });
@@ -68,7 +71,7 @@ describe('the share of a writer', () => {
     expect(quota.usageOf('b').bytes).toBe(10);
   });
 
-  it('leaves room for another one, whoever wrote what before', () => {
+  it('always leaves space for another writer', () => {
     const write = fc.record({ writer: fc.constantFrom('a', 'b', 'c'), bytes: fc.nat({ max: 90 }) });
     fc.assert(
       fc.property(fc.array(write, { maxLength: 200 }), (writes) => {
@@ -78,10 +81,10 @@ describe('the share of a writer', () => {
           try {
             undo.push(quota.reserve(one(writer, bytes)));
           } catch {
-            // Refused: that is the rule at work.
+            // Rejections are expected.
           }
         }
-        // Three writers that take all they can leave an eighth.
+        // Three writers that take all they can leave an eighth free.
         expect(quota.bytes).toBeLessThanOrEqual(875);
         expect(() => quota.reserve(one('d', 62))).not.toThrow();
         for (const back of undo) back();
@@ -92,10 +95,10 @@ describe('the share of a writer', () => {
   });
 });
 
-describe('the guard', () => {
+describe('the validating datastore', () => {
   const A = 'peer a' as PeerId;
   const B = 'peer b' as PeerId;
-  /** 50 bytes; the first one says who wrote it. */
+  /** Values have 50 bytes, and the first byte names the writer. */
   const signed: Namespace = {
     name: 's',
     maxBytes: 50,
@@ -112,7 +115,7 @@ describe('the guard', () => {
     const counters = new Counters();
     const deps = { rules, clock: testClock(), log: quietLogger, counters };
     const datastore = new ValidatingDatastore(disk.store.db, { maxBytes }, deps);
-    /** As kad-dht's handler does for a peer. */
+    /** Writes as kad-dht's handler does on behalf of a peer. */
     const put = async (from: PeerId, namespace: string, name: string, author: number) => {
       const key = rules.key(namespace, name);
       const at = { toString: () => datastoreKey('/dht', key) } as Key;
@@ -128,7 +131,7 @@ describe('the guard', () => {
     return { disk, counters, datastore, put, many };
   }
 
-  it('charges who wrote a record, whoever brought it', async () => {
+  it("charges the record's writer, whoever sent it", async () => {
     const { disk, counters, datastore, put, many } = await scene(4_000);
     const taken = await many(B, 's', 'flood', 1);
     expect(taken).toBeLessThan(60);
@@ -138,18 +141,18 @@ describe('the guard', () => {
     await expect(put(B, 's', 'more', 1)).rejects.toMatchObject({
       details: { refusal: 'quota', quota: 'writerBytes' },
     });
-    // The one who brought the flood writes as if nothing had been.
+    // The peer that relayed the flood can still write its own records.
     await put(B, 's', 'own', 2);
     expect(await datastore.load(rules.key('s', 'own'))).toEqual(value(2));
     await disk.remove();
   });
 
-  it('charges who sent it where a record names nobody', async () => {
+  it('charges the sender if a record names no writer', async () => {
     const { disk, datastore, put, many } = await scene(4_000);
     expect(await many(A, 'p', 'flood', 0)).toBeLessThan(60);
     expect(await datastore.usedBytes()).toBeLessThanOrEqual(2_000);
     await put(B, 'p', 'honest', 0);
-    // This node's own copies are bound by the whole store alone.
+    // This node's own replicas are limited only by the total.
     await datastore.store(rules.key('p', 'own'), value(0));
     await disk.remove();
   });
@@ -158,7 +161,7 @@ describe('the guard', () => {
     const { disk, datastore, put } = await scene(4_000);
     const replicate = (from: PeerId, n: number) =>
       datastore.sentBy(from, () => datastore.store(rules.key('p', `${n}`), value(0)), 60_000);
-    // More relaying members get no more space than one.
+    // Several relaying members together get no more space than one.
     const relays = [A, B, 'peer c' as PeerId];
     await Promise.allSettled(
       Array.from({ length: 90 }, (_, n) => replicate(relays[n % 3] ?? A, n)),
@@ -169,7 +172,7 @@ describe('the guard', () => {
   });
 
   it.each(['s', 'p'])(
-    'remembers over a restart who has filled its share (%s)',
+    'remembers across a restart which writers are over quota (%s)',
     async (namespace) => {
       const { disk, put } = await scene(4_000);
       await expect(async () => {
@@ -214,10 +217,10 @@ describe('traces in a full store', () => {
   const open = async (maxRecords: number) => {
     const disk = await openDisk();
     const deps = { rules, clock: testClock(), log: quietLogger, counters: new Counters() };
-    return { disk, guard: new ValidatingDatastore(disk.store.db, { maxRecords }, deps) };
+    return { disk, datastore: new ValidatingDatastore(disk.store.db, { maxRecords }, deps) };
   };
 
-  it('outlast the results of their writer, of which there are many more', async () => {
+  it("outlive the same writer's far more numerous results", async () => {
     const { disk, datastore } = await open(100);
     const put = (name: string, i: number) =>
       datastore.store(rules.key(name, `${i}`), new Uint8Array(9));
@@ -231,7 +234,7 @@ describe('traces in a full store', () => {
     await disk.remove();
   });
 
-  it('of one writer take half of the room, and deleted ones are given back', async () => {
+  it('from one writer take at most half of the space, and evicted ones are credited back', async () => {
     const { disk, datastore } = await open(100);
     const put = (i: number) => datastore.store(rules.key('t', `${i}`), new Uint8Array(9));
     let stored = 0;

@@ -1,4 +1,4 @@
-/** The guard before every record on the disk, over a real Level database. */
+/** The validating datastore, on a real LevelDB. */
 import { Libp2pRecord } from '@libp2p/record';
 import type { Batch, Key } from 'interface-datastore';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -37,7 +37,7 @@ const reopen = (
   };
   datastore = new ValidatingDatastore(disk.store.db, options, deps);
 };
-/** As kad-dht's handler of PUT_VALUE does it. */
+/** Writes as kad-dht's PUT_VALUE handler does. */
 const put = (key: Uint8Array, value: Uint8Array) => datastore.put(at(key), packed(key, value));
 const held = async (key: Uint8Array): Promise<number | undefined> => {
   const value = await datastore.load(key);
@@ -51,10 +51,10 @@ beforeEach(async () => {
 });
 afterEach(() => disk.remove());
 
-describe('the guard', () => {
+describe('the validating datastore', () => {
   const key = RULES.key('n', 'x');
 
-  it('gives peers what this node keeps elsewhere, and stores no second copy', async () => {
+  it('serves values from another store to peers without duplicating them', async () => {
     const value = sequence('x', 7);
     reopen({}, { elsewhere: async ({ suffix }) => (suffix === 'x' ? value : undefined) });
     const record = Libp2pRecord.deserialize(await datastore.get(at(key)));
@@ -74,14 +74,14 @@ describe('the guard', () => {
     expect(await held(key)).toBe(11);
   });
 
-  it('stores what the merge says, not what came', async () => {
+  it('stores the merged value, not the received one', async () => {
     const set = RULES.key('u', 's');
     await put(set, Uint8Array.of(1, 3));
     await put(set, Uint8Array.of(2, 3));
     expect(await datastore.load(set)).toEqual(Uint8Array.of(1, 2, 3));
   });
 
-  it('keeps the standing value when the union would be too large', async () => {
+  it('keeps the stored value if the union would be too large', async () => {
     const set = RULES.key('u', 's');
     await put(set, Uint8Array.of(1, 2, 3, 4, 5));
     await expect(put(set, Uint8Array.of(6, 7, 8, 9))).rejects.toThrow('at most 8');
@@ -89,14 +89,14 @@ describe('the guard', () => {
     expect(counters.get('refused.size')).toBe(1);
   });
 
-  it('loses none of 40 concurrent writes of one key', async () => {
+  it('loses none of 40 concurrent writes to one key', async () => {
     const set = RULES.key('u', 's');
     const bytes = Array.from({ length: 40 }, (_, i) => 1 + (i % 8));
     await Promise.all(bytes.map((byte) => put(set, Uint8Array.of(byte))));
     expect(await datastore.load(set)).toEqual(Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8));
   });
 
-  it('serves what waits for its place as if it were stored, and stores nothing of it', async () => {
+  it('serves unpublished values without storing them', async () => {
     const set = RULES.key('u', 's');
     const waits = new Map([['u/s', Uint8Array.of(2, 3)]]);
     reopen(
@@ -116,7 +116,7 @@ describe('the guard', () => {
     expect(await datastore.load(set)).toEqual(Uint8Array.of(1));
     expect(await datastore.isStored(set)).toBe(true);
     expect(await datastore.load(key)).toBeUndefined();
-    // Anybody may ask for anything.
+    // A peer can request any key.
     for (const foreign of ['/pk/abc', '/other/x', 'rubbish']) {
       await expect(datastore.get(at(utf8Bytes(foreign)))).rejects.toMatchObject({
         name: 'NotFoundError',
@@ -124,7 +124,7 @@ describe('the guard', () => {
     }
   });
 
-  it('binds the key inside the record to where it is stored', async () => {
+  it('requires the key inside the record to match the datastore key', async () => {
     const other = RULES.key('n', 'y');
     await expect(datastore.put(at(other), packed(key, sequence('x', 1)))).rejects.toThrow(
       'another',
@@ -139,14 +139,14 @@ describe('the guard', () => {
     ['a foreign namespace', '/nope/x', 'refused.namespace'],
     ['an unknown namespace', '/ucxl/zz/x', 'refused.namespace'],
     ['a public key', '/pk/x', 'refused.namespace'],
-  ] as const)('refuses %s', async (_what, text, counter) => {
+  ] as const)('rejects %s', async (_what, text, counter) => {
     const foreign = utf8Bytes(text);
     await expect(put(foreign, sequence('x', 1))).rejects.toThrow();
     expect(await disk.store.db.get(datastoreKey('/dht', foreign))).toBeUndefined();
     expect(counters.get(counter)).toBe(1);
   });
 
-  it('refuses another key’s valid value, a large one, and bytes that are no record', async () => {
+  it("rejects another key's value, an oversized value and a malformed record", async () => {
     await expect(put(key, sequence('y', 1))).rejects.toThrow('bound');
     await expect(put(key, new Uint8Array(1_000_000))).rejects.toThrow('at most 200');
     await expect(datastore.put(at(key), Uint8Array.of(255, 255, 255))).rejects.toThrow('malformed');
@@ -156,7 +156,7 @@ describe('the guard', () => {
     expect(await datastore.load(key)).toBeUndefined();
   });
 
-  it('shuts the way round it through a batch', async () => {
+  it('cannot be bypassed with a batch', async () => {
     const batch: Batch = datastore.batch();
     expect(() => batch.put(at(key), packed(key, sequence('x', 1)))).toThrow('batches');
     batch.put(asKey('/peers/x'), Uint8Array.of(1));
@@ -164,7 +164,7 @@ describe('the guard', () => {
     expect([...(await datastore.get(asKey('/peers/x')))]).toEqual([1]);
   });
 
-  it('replaces a copy that the disk damaged, and does not serve it', async () => {
+  it('replaces a corrupt replica and does not serve it', async () => {
     await disk.store.db.put(datastoreKey('/dht', key), packed(key, sequence('y', 99)));
     await put(key, sequence('x', 1));
     expect(await held(key)).toBe(1);
@@ -175,7 +175,7 @@ describe('the guard', () => {
 });
 
 describe('the quota', () => {
-  it('refuses what does not fit, counts what is there, and frees what is dropped', async () => {
+  it('rejects what does not fit, counts stored records, and frees dropped ones', async () => {
     reopen({ maxBytes: 400 });
     const stored: Uint8Array[] = [];
     for (let i = 0; i < 10; i++) {
@@ -190,7 +190,7 @@ describe('the quota', () => {
     expect(counters.get('refused.quota')).toBe(10 - stored.length);
     expect(await datastore.usedBytes()).toBeLessThanOrEqual(400);
 
-    // A full store still takes a newer value of the same size, and survives a restart.
+    // A full store still accepts a newer value of the same size, and its usage survives a restart.
     await put(stored[0]!, sequence('key0', 2));
     const before = await datastore.usedBytes();
     reopen({ maxBytes: 400 });
@@ -200,7 +200,7 @@ describe('the quota', () => {
     expect(await datastore.usedBytes()).toBe(0);
   });
 
-  it('is not overrun by concurrent writes', async () => {
+  it('is not exceeded by concurrent writes', async () => {
     reopen({ maxBytes: 400 });
     const writes = Array.from({ length: 30 }, (_, i) =>
       put(RULES.key('n', `key${i}`), sequence(`key${i}`, 1)),
@@ -214,7 +214,7 @@ describe('the quota', () => {
     expect(bytes).toBe(await datastore.usedBytes());
   });
 
-  it('bounds provider records by number and size, and lets the peer store pass', async () => {
+  it('limits provider records by number and size, but not the peer store', async () => {
     reopen({ maxProviders: 2 });
     const provider = (name: string) => asKey(`/dht/provider/cid/${name}`);
     await datastore.put(provider('a'), Uint8Array.of(1));
@@ -231,13 +231,13 @@ describe('the quota', () => {
   });
 });
 
-describe('life', () => {
+describe('expiry', () => {
   const owner = (i: number): string =>
     `12D3KooW${String(i).padStart(44, '1').replaceAll('0', 'A')}`;
   const probe = (i: number): Uint8Array => RULES.key('probe', owner(i));
   const value = probeValue(1, new Uint8Array(16));
 
-  it('of an immutable record has no end: every read presents it as just received', async () => {
+  it('never removes an immutable record, because every read refreshes its timestamp', async () => {
     const { suffix, value: body } = content('old');
     const key = RULES.key('c', suffix);
     await put(key, body);
@@ -247,7 +247,7 @@ describe('life', () => {
     expect(record.value).toEqual(body);
   });
 
-  it('of a probe ends after 60 s, on the monotonic clock', async () => {
+  it('removes a probe after 60 s on the monotonic clock', async () => {
     await put(probe(1), value);
     clock.advance(59_999);
     expect(await datastore.load(probe(1))).toEqual(value);
@@ -257,14 +257,14 @@ describe('life', () => {
     expect(await datastore.usedBytes()).toBe(0);
   });
 
-  it('of a probe does not outlast a restart', async () => {
+  it('removes probes at a restart', async () => {
     await put(probe(1), value);
     reopen();
     expect(await datastore.usedBytes()).toBe(0);
     expect(await datastore.load(probe(1))).toBeUndefined();
   });
 
-  it('leaves room for a bounded number of probes, whoever invents owners', async () => {
+  it('limits the number of probes, even with invented peer ids', async () => {
     reopen({ maxExpiring: 3 });
     for (const i of [1, 2, 3]) await put(probe(i), value);
     await expect(put(probe(4), value)).rejects.toThrow('too many probes');
@@ -273,7 +273,7 @@ describe('life', () => {
     expect(await datastore.load(probe(4))).toEqual(value);
   });
 
-  it('pages through the lasting records only, each once', async () => {
+  it('pages through the non-expiring records, listing each once', async () => {
     const keys = new Set<string>();
     for (let i = 0; i < 7; i++) await put(RULES.key('n', `k${i}`), sequence(`k${i}`, 1));
     await put(probe(1), value);

@@ -1,4 +1,7 @@
-/** The record store over five real nodes: acknowledgements, reads, deaths, liars, repair. */
+/**
+ * The `dht` backend on five real nodes: acknowledgements, reads, failed and malicious members, and
+ * repair.
+ */
 import { Libp2pRecord } from '@libp2p/record';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -23,12 +26,12 @@ import {
 
 let five: readonly Node[];
 beforeAll(async () => {
-  // No pass of the republisher may do the work that a test looks for.
+  // Delay the republisher, so that it cannot do the work that a test checks for.
   five = await cluster(5, { republishSoonMs: 600_000 });
 });
 afterAll(stopAll);
 
-/** Who holds the value for others, by their disks and not by their word. */
+/** Returns the nodes that hold the value, by reading their disks directly. */
 async function holding(nodes: readonly Node[], key: Uint8Array, value: Uint8Array) {
   const holders: PeerId[] = [];
   for (const node of nodes) {
@@ -41,7 +44,7 @@ const stopped = (nodes: readonly Node[]) => Promise.all(nodes.map((node) => node
 const stall = (): Promise<undefined> => new Promise(() => {});
 
 describe('a put', () => {
-  it('answers with exactly the members whose disks hold the record (R, ack)', async () => {
+  it('reports exactly the members whose disks hold the record (R, ack)', async () => {
     const { suffix, value } = content('five copies');
     const outcome = await five[1]!.store.put('c', suffix, value, { require: 'quorum' });
     expect(outcome.ack).toBe('quorum');
@@ -51,7 +54,7 @@ describe('a put', () => {
     expect(outcome.holders).toHaveLength(5);
   });
 
-  it('of an empty value brings it to the others', async () => {
+  it('replicates an empty value', async () => {
     const value = new Uint8Array(0);
     const suffix = contentKey(value);
     const outcome = await five[0]!.store.put('c', suffix, value, { require: 'quorum' });
@@ -59,7 +62,7 @@ describe('a put', () => {
     expect((await five[4]!.store.get('c', suffix))?.value).toEqual(value);
   });
 
-  it('keeps at most `replication` copies, nearest to the key', async () => {
+  it('keeps at most `replication` replicas, nearest to the key', async () => {
     const three = await cluster(5, { replication: 3 });
     const { suffix, value } = content('three copies');
     const outcome = await three[0]!.store.put('c', suffix, value);
@@ -67,14 +70,14 @@ describe('a put', () => {
     const held = await holding(three, RULES.key('c', suffix), value);
     expect([...outcome.holders].sort()).toEqual(held);
     expect(held).toHaveLength(3);
-    // Everybody finds it, holder or not.
+    // Every node finds it, whether or not it is a holder.
     for (const node of three) {
       expect((await node.store.get('c', suffix))?.value).toEqual(value);
     }
     await stopped(three);
   });
 
-  it('of a node alone reaches its quorum at once: r is 1', async () => {
+  it('on a single node reaches a quorum immediately, because r is 1', async () => {
     const [alone] = await cluster(1);
     const { suffix, value } = content('alone');
     const outcome = await alone!.store.put('c', suffix, value, { require: 'quorum' });
@@ -83,7 +86,7 @@ describe('a put', () => {
     await alone!.stop();
   });
 
-  it('does not count peers that are no members', async () => {
+  it('does not count non-members', async () => {
     const members: PeerId[] = [];
     const one = await storeNode(() => members);
     const stranger = await storeNode(() => members);
@@ -100,19 +103,19 @@ describe('a put', () => {
     await stopped([one, stranger]);
   });
 
-  it('spreads the union of what it had and what it got', async () => {
+  it('replicates the union of the stored value and the new one', async () => {
     await plant(five[2]!, RULES.key('u', 'set'), Uint8Array.of(1, 2));
     await five[2]!.store.put('u', 'set', Uint8Array.of(3));
     expect(await onDisk(five[4]!, RULES.key('u', 'set'))).toEqual(Uint8Array.of(1, 2, 3));
   });
 
-  it('of two nodes at once loses nothing', async () => {
+  it('from several nodes at once loses nothing', async () => {
     await Promise.all(five.map((node, i) => node.store.put('u', 'race', Uint8Array.of(i + 1))));
     const found = await five[0]!.store.get('u', 'race', { merge: true });
     expect(found?.value).toEqual(Uint8Array.of(1, 2, 3, 4, 5));
   });
 
-  it('in masses is served, with the requests under way bounded', async () => {
+  it('succeeds under heavy load, with a bounded number of requests in flight', async () => {
     const all = Array.from({ length: 60 }, (_, i) => content(`mass ${i}`));
     const outcomes = await Promise.all(
       all.map(({ suffix, value }) => five[0]!.store.put('c', suffix, value, { timeoutMs: 60_000 })),
@@ -123,7 +126,7 @@ describe('a put', () => {
 });
 
 describe('a get', () => {
-  it('takes the local copy first, the network otherwise, and says so', async () => {
+  it('prefers the local replica to the network, and reports the source', async () => {
     const { suffix, value } = content('where from');
     const key = RULES.key('c', suffix);
     await plant(five[3]!, key, value);
@@ -133,7 +136,7 @@ describe('a get', () => {
     expect(near).toEqual({ value, source: 'local', holders: [five[3]!.id] });
   });
 
-  it('of this node’s own copies only asks nobody, also when told to merge', async () => {
+  it('with `localOnly` queries no peer, even with `merge`', async () => {
     const { suffix, value } = content('here or nowhere');
     await plant(five[3]!, RULES.key('c', suffix), value);
     expect(await five[0]!.store.get('c', suffix, { localOnly: true })).toBeUndefined();
@@ -141,13 +144,13 @@ describe('a get', () => {
     expect(here).toEqual({ value, source: 'local', holders: [five[3]!.id] });
   });
 
-  it('of what nobody has is undefined, with or without merging', async () => {
+  it('of a missing record returns undefined, with or without merging', async () => {
     const { suffix } = content('nowhere');
     expect(await five[0]!.store.get('c', suffix)).toBeUndefined();
     expect(await five[0]!.store.get('c', suffix, { merge: true })).toBeUndefined();
   });
 
-  it('of a damaged local copy goes to the network', async () => {
+  it('uses the network if the local replica is corrupt', async () => {
     const { suffix, value } = content('damaged');
     const key = RULES.key('c', suffix);
     await five[1]!.store.put('c', suffix, value);
@@ -156,7 +159,7 @@ describe('a get', () => {
     expect(five[0]!.counters.get('localCorrupt')).toBe(1);
   });
 
-  it('merges what several holders have, and repairs the stale ones behind the answer', async () => {
+  it('merges the values of several holders, and repairs stale ones in the background', async () => {
     const key = RULES.key('u', 'candidates');
     for (const [i, node] of five.entries()) {
       if (i < 4) await plant(node, key, Uint8Array.of(i + 1));
@@ -171,7 +174,7 @@ describe('a get', () => {
     await five[4]!.store.stop();
   });
 
-  it('takes a peer that fails for one that did not answer, not that has nothing', async () => {
+  it('treats a failing peer as unresponsive, not as lacking the record', async () => {
     const nodes = await cluster(3);
     for (const node of nodes.slice(1)) {
       answer(node, 'GET_VALUE', () => Promise.reject(new Error('broken')));
@@ -182,7 +185,7 @@ describe('a get', () => {
     await stopped(nodes);
   });
 
-  it('refuses a key that cannot exist', async () => {
+  it('rejects an invalid key', async () => {
     for (const [namespace, suffix] of [
       ['nope', 'x'],
       ['c', 'a/b'],
@@ -195,13 +198,14 @@ describe('a get', () => {
     }
   });
 
-  it('asks peers of peers, nearer to the key, when it knows too few itself', async () => {
+  it('falls back to an iterative query if it knows too few peers', async () => {
     const members: PeerId[] = [];
     const all = await Promise.all(Array.from({ length: 5 }, () => storeNode(() => members)));
     members.push(...all.map(({ id }) => id));
     const { suffix, value } = content('two hops away');
     const key = RULES.key('c', suffix);
-    // A walk only goes nearer, so the one in the middle is the farthest of those it leads to.
+    // Each hop must get nearer to the key, so the intermediate node must be farther than the
+    // holders.
     const distance = (node: Node): string => {
       const id = sha256(node.libp2p.peerId.toMultihash().bytes);
       return toHex(sha256(key).map((byte, n) => byte ^ id[n]!));
@@ -216,7 +220,7 @@ describe('a get', () => {
     await stopped(all);
   });
 
-  it('waits for a slow member that alone has a copy', async () => {
+  it('waits for a slow member that has the only replica', async () => {
     const nodes = await cluster(5, { timeoutMs: 20_000, requestMs: 10_000, graceMs: 10 });
     const { suffix, value } = content('on its way to its places');
     const key = RULES.key('c', suffix);
@@ -231,8 +235,8 @@ describe('a get', () => {
   });
 });
 
-describe('with two of five members dead', () => {
-  it('reads answer, puts reach a quorum, and the missing copies are pending', async () => {
+describe('with two of five members down', () => {
+  it('reads succeed, puts reach a quorum, and the missing replicas are pending', async () => {
     const nodes = await cluster(5);
     const { suffix, value } = content('before the deaths');
     await nodes[4]!.store.put('c', suffix, value, { require: 'quorum' });
@@ -251,7 +255,7 @@ describe('with two of five members dead', () => {
     );
     expect(await nodes[1]!.store.probe()).toMatchObject({ status: 'healthy' });
 
-    // A third one dies: no quorum any more, and nobody pretends.
+    // After a third failure there is no quorum, and the put reports that.
     await nodes[2]!.stop();
     const third = content('two of five left');
     const weak = await nodes[0]!.store.put('c', third.suffix, third.value);
@@ -267,7 +271,7 @@ describe('with two of five members dead', () => {
 });
 
 describe('a malicious member', () => {
-  it('that answers everything with rubbish changes no result', async () => {
+  it('that responds to everything with garbage changes no result', async () => {
     const nodes = await cluster(5);
     const liar = nodes[2]!;
     const rubbish = new Libp2pRecord(RULES.key('n', 'z'), sequence('z', 1), new Date()).serialize();
@@ -277,7 +281,7 @@ describe('a malicious member', () => {
       const records = [rubbish, forged, new Uint8Array([255, 1, 2]), new Uint8Array(300_000)];
       return { ...message, record: records[turn++ % records.length]! };
     });
-    // It says that it stored, and does not.
+    // Acknowledge writes without storing them.
     answer(liar, 'PUT_VALUE', async (message) => message);
 
     for (let i = 0; i < 4; i++) {
@@ -297,8 +301,8 @@ describe('a malicious member', () => {
     await stopped(nodes);
   });
 
-  it('that never answers delays no write that reaches a quorum, and no read', async () => {
-    // With a time-out and a request limit of a minute, waiting for it would fail the test.
+  it('that never responds delays neither reads nor writes that reach a quorum', async () => {
+    // Both timeouts are a minute, so waiting for the member would fail the test.
     const slow = { timeoutMs: 60_000, requestMs: 60_000, graceMs: 300 };
     const nodes = await cluster(5, slow);
     const silent = nodes[3]!;
@@ -314,14 +318,14 @@ describe('a malicious member', () => {
       expect((await nodes[1]!.store.get('c', suffix))?.value).toEqual(value);
       expect((await nodes[2]!.store.get('c', suffix, { merge: true }))?.value).toEqual(value);
     }
-    // A miss is told before the silent one ran into its time-out, which would be counted.
+    // The miss is reported before the silent member times out, which would count as an error.
     expect(await nodes[4]!.store.get('c', content('absent').suffix)).toBeUndefined();
     expect(nodes[4]!.counters.get('peerError')).toBe(0);
     expect(await nodes[0]!.store.probe()).toMatchObject({ status: 'healthy' });
     await stopped(nodes);
   });
 
-  it('majority that never answers costs a call its time and no more', async () => {
+  it('in an unresponsive majority delays a call only until its timeout', async () => {
     const nodes = await cluster(3, { timeoutMs: 300, requestMs: 200 });
     for (const node of nodes.slice(1)) {
       for (const type of ['PUT_VALUE', 'GET_VALUE'] as const) answer(node, type, stall);
@@ -335,8 +339,8 @@ describe('a malicious member', () => {
   });
 });
 
-describe('background work', () => {
-  it('replicates a record, written alone, to the members that come', async () => {
+describe('anti-entropy', () => {
+  it('replicates a record that was written alone to members that join later', async () => {
     const members: PeerId[] = [];
     const pace = { retryMs: 50, republishSoonMs: 60_000 };
     const nodes = await Promise.all([0, 1, 2].map(() => storeNode(() => members, pace)));
@@ -353,7 +357,7 @@ describe('background work', () => {
     await stopped(nodes);
   });
 
-  it('republishes what is journalled and what is held, after the start', async () => {
+  it('republishes the records in the journal and the datastore after the start', async () => {
     const nodes = await cluster(3, { republishSoonMs: 20 });
     const own = content('journalled');
     const held = content('held');
@@ -374,7 +378,7 @@ describe('background work', () => {
     await stopped(nodes);
   });
 
-  it('gives a new member its copies soon', async () => {
+  it('soon sends a new member its replicas', async () => {
     const members: PeerId[] = [];
     const pace = { republishSoonMs: 20 };
     const nodes = await Promise.all([0, 1].map(() => storeNode(() => members, pace)));
@@ -390,7 +394,7 @@ describe('background work', () => {
     await stopped(nodes);
   });
 
-  it('pushes no record that the disk damaged', async () => {
+  it('does not replicate a corrupt record', async () => {
     const nodes = await cluster(2, { republishSoonMs: 10 });
     const { suffix } = content('original');
     await plant(nodes[0]!, RULES.key('c', suffix), content('damaged').value);
@@ -403,7 +407,7 @@ describe('background work', () => {
 });
 
 describe('the probe', () => {
-  it('is healthy only after a value went out and came back, and cleans up', async () => {
+  it('is healthy only after a value was written and read back, and cleans up', async () => {
     const before = five[0]!.store.health;
     expect(before).toMatchObject({ status: 'degraded', reason: 'not probed yet' });
     const health = await five[0]!.store.probe();
@@ -416,19 +420,19 @@ describe('the probe', () => {
     expect(five[0]!.store.health).toBe(health);
   });
 
-  it('is degraded, with the reason, where the own store is full', async () => {
+  it('reports `degraded` with a reason if the local store is full', async () => {
     const nodes = await cluster(2, { datastore: { maxBytes: 10 } });
     const health = await nodes[0]!.store.probe();
     expect(health).toMatchObject({ status: 'degraded' });
     expect(health.reason).toContain('cannot store');
-    // The journal still takes what this node writes, and serves it.
+    // The journal still accepts and serves this node's writes.
     const { suffix, value } = content('journal only');
     expect(await nodes[0]!.store.put('c', suffix, value)).toMatchObject({ ack: 'local' });
     expect((await nodes[0]!.store.get('c', suffix))?.value).toEqual(value);
     await stopped(nodes);
   });
 
-  it('is failed where the disk is gone (P5)', async () => {
+  it('reports `failed` if the disk fails (P5)', async () => {
     const [node] = await cluster(1);
     const { db } = node!.level;
     const put = db.put.bind(db);

@@ -1,6 +1,6 @@
 /**
- * A `DhtStore` over members that live in this process, behind a kad-dht whose faults a test
- * chooses. All but the wire is the real thing.
+ * Test support: a fake kad-dht with in-memory members and injectable faults. A real `DhtStore` runs
+ * on top of it, so only the network is simulated.
  */
 import { type KadDHT, MessageType } from '@libp2p/kad-dht';
 import { peerIdFromString } from '@libp2p/peer-id';
@@ -19,8 +19,8 @@ export const MEMBERS = [SELF, ...OTHERS];
 const OTHERS_OF_LIBP2P = OTHERS.map((id) => peerIdFromString(id));
 
 /**
- * `up`: answers after `latencyMs`. `down`: connections break at once. `silent`: no answer within
- * any time. `gone`: nobody is connected.
+ * `up`: responds after `latencyMs`. `down`: requests fail immediately. `silent`: never responds.
+ * `gone`: no peer is connected.
  */
 export type Mode = 'up' | 'down' | 'silent' | 'gone';
 
@@ -34,15 +34,15 @@ interface Message {
   readonly record?: Uint8Array;
 }
 
-/** The other members behind one switch. */
+/** The other members, which all share one `mode`. */
 export class FakeNetwork {
-  /** What each member holds, by record name. */
+  /** Each member's records, by name. */
   readonly held = new Map(OTHERS.map((id) => [id, new Map<string, Uint8Array>()]));
-  /** Names of the records that members were asked to store, in order. */
+  /** The names of the records that members were asked to store, in order. */
   readonly stores: string[] = [];
   mode: Mode = 'up';
   latencyMs = 0;
-  /** Names that the others refuse to store, and names that they take and do not keep. */
+  /** Names that the members reject, and names that they acknowledge but do not store. */
   readonly refused = new Set<string>();
   readonly forgotten = new Set<string>();
   readonly #clock: Clock;
@@ -53,12 +53,12 @@ export class FakeNetwork {
     this.#rules = rules;
   }
 
-  /** The values of a record at all members that hold it. */
+  /** Returns a record's value from each member that holds it. */
   valuesOf(name: string): readonly Uint8Array[] {
     return [...this.held.values()].flatMap((values) => values.get(name) ?? []);
   }
 
-  /** What the store uses of kad-dht. */
+  /** The subset of kad-dht that the store uses. */
   get kad(): KadDHT {
     const network = this;
     const routingTable = {
@@ -88,7 +88,7 @@ export class FakeNetwork {
     const { mode } = this;
     const ms = mode === 'silent' ? Number.POSITIVE_INFINITY : mode === 'up' ? this.latencyMs : 0;
     if (ms > 0) await this.#pass(ms, signal);
-    // Who died while it was asked does not answer.
+    // A member that went down during the request does not respond.
     const isThere = mode === 'up' && this.mode === 'up' && !signal.aborted;
     const answer = isThere ? this.#answer(to.toString() as PeerId, message) : 'error';
     if (answer !== 'error') yield { name: 'PEER_RESPONSE', record: answer, providers: [] };
@@ -126,7 +126,7 @@ export class FakeNetwork {
   }
 }
 
-/** A guard in memory: what this node holds for others, without limits. */
+/** An in-memory datastore without quotas. */
 export function memoryGuard(
   rules: Rules,
   held = new Map<string, Uint8Array>(),
@@ -160,7 +160,7 @@ export function memoryGuard(
   return datastore as unknown as ValidatingDatastore;
 }
 
-/** `<namespace>/<suffix>`: a suffix has no slash. */
+/** Splits `<namespace>/<suffix>`. A suffix contains no slash. */
 function partsOf(name: string): { readonly namespace: string; readonly suffix: string } {
   const slash = name.indexOf('/');
   return { namespace: name.slice(0, slash), suffix: name.slice(slash + 1) };

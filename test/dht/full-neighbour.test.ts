@@ -1,4 +1,4 @@
-/** Two nodes, of which one is full: what it dropped does not come back from the other. */
+/** Records that a full node has evicted do not come back from its neighbour. */
 import { afterAll, expect, it } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { cluster, type Node, onDisk, plant, RULES, stopAll } from './support.ts';
@@ -9,7 +9,7 @@ const HOUR_MS = 3_600_000;
 const value = utf8Bytes('value');
 const keyOf = (name: string): Uint8Array => RULES.key('a', name);
 
-it('a copy is as old as what it was copied from', async () => {
+it('a replica inherits the age of its source', async () => {
   const [full, other] = (await cluster(2, { datastore: { maxRecords: 20 } })) as [Node, Node];
   const store = (name: string, hours: number) =>
     full.datastore.sentBy(

@@ -1,6 +1,7 @@
 /**
- * What kad-dht does by itself, and what it does under the guard: each hazard is first shown on the
- * bare library. If one of the first halves fails after an upgrade, the library mended it.
+ * Unsafe behaviours of kad-dht that need no attacker. Tests marked "bare" show each on the plain
+ * library, and tests marked "validated" show that the record store prevents it. If a "bare" test
+ * fails after an upgrade, the library has fixed the problem.
  */
 import { publicKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { Ed25519PublicKey } from '@libp2p/interface';
@@ -42,7 +43,7 @@ beforeAll(async () => {
 });
 afterAll(stopAll);
 
-/** The seqs on the disks of all nodes. */
+/** Returns the sequence number on each node's disk. */
 const seqs = async (nodes: readonly BareNode[], at = key): Promise<(number | undefined)[]> =>
   Promise.all(
     nodes.map(async (node) => {
@@ -59,7 +60,7 @@ describe('an older value', () => {
     expect(await seqs(bare)).toEqual([5, 5, 5, 5, 5]);
   });
 
-  it('guarded: is absorbed, by the very same message', async () => {
+  it('validated: changes nothing when sent in the same way', async () => {
     await ours[0]!.store.put('n', 'x', sequence('x', 10));
     await barePut(ours[1]!, key, sequence('x', 5));
     expect(await seqs(ours)).toEqual([10, 10, 10, 10, 10]);
@@ -68,16 +69,16 @@ describe('an older value', () => {
   });
 });
 
-describe('a refused write', () => {
-  it('bare: is reported as success, and served by the writer', async () => {
+describe('a rejected write', () => {
+  it('bare: is reported as a success and served by the writer', async () => {
     const bad = utf8Bytes('/ucxl/n/bad');
-    // `contentRouting.put` resolves although every other node refused.
+    // `contentRouting.put` resolves although every other node rejected the record.
     await bare[0]!.libp2p.contentRouting.put(bad, new Uint8Array(3));
     expect(await onDisk(bare[0]!, bad)).toEqual(new Uint8Array(3));
     expect(await barePut(bare[0]!, bad, new Uint8Array(3))).toMatchObject({ acks: 0, errors: 4 });
   });
 
-  it('guarded: never leaves the writer, nor its store', async () => {
+  it('validated: is neither sent nor stored by the writer', async () => {
     const bad = RULES.key('n', 'bad');
     const refused = ours[0]!.store.put('n', 'bad', new Uint8Array(3));
     await expect(refused).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
@@ -87,7 +88,7 @@ describe('a refused write', () => {
     );
   });
 
-  it('guarded: who refuses is no holder, and 0 acknowledgements are no success', async () => {
+  it('validated: does not count the peer as a holder, and fails with no acknowledgements', async () => {
     const lonely = await cluster(3);
     for (const node of lonely.slice(1)) {
       answer(node, 'PUT_VALUE', () => Promise.reject(new Error('disk full')));
@@ -110,12 +111,12 @@ describe('a key without two slashes', () => {
   const odd = utf8Bytes('odd');
   const record = pack(odd, new Uint8Array(3));
 
-  it('bare: is stored by the writer, unchecked', async () => {
+  it('bare: is stored by the writer without validation', async () => {
     await barePut(bare[0]!, odd, new Uint8Array(3));
     expect(await onDisk(bare[0]!, odd)).toEqual(new Uint8Array(3));
   });
 
-  it('guarded: is stored nowhere', async () => {
+  it('validated: is not stored anywhere', async () => {
     await expect(barePut(ours[0]!, odd, new Uint8Array(3))).rejects.toThrow();
     expect(await sendPut(ours[0]!, ours[1]!, odd, record)).toBe('refused');
     expect(await onDisk(ours[0]!, odd)).toBeUndefined();
@@ -123,45 +124,45 @@ describe('a key without two slashes', () => {
   });
 });
 
-describe('a namespace that nobody registered', () => {
+describe('an unregistered namespace', () => {
   const foreign = [utf8Bytes('/nope/x'), utf8Bytes('/ucxl/zz/x')];
-  // A public key record, valid for kad-dht: this one is of the sender itself.
+  // The sender's own public key record, which kad-dht accepts.
   const pk = async (node: BareNode): Promise<readonly [Uint8Array, Uint8Array]> => {
     const { publicKey } = node.libp2p.peerId;
     const key = Buffer.concat([utf8Bytes('/pk/'), node.libp2p.peerId.toMultihash().bytes]);
     return [new Uint8Array(key), publicKeyToProtobuf(publicKey as Ed25519PublicKey)];
   };
 
-  it('bare: public keys are stored for everybody', async () => {
+  it('bare: anyone can store a public key record', async () => {
     const [key, value] = await pk(bare[0]!);
     expect(await sendPut(bare[0]!, bare[1]!, key, pack(key, value))).toBe('stored');
   });
 
-  it('guarded: everything is refused and counted', async () => {
+  it('validated: every record is rejected and counted', async () => {
     const before = ours[1]!.counters.get('refused.namespace');
     for (const key of foreign) {
       expect(await sendPut(ours[0]!, ours[1]!, key, pack(key, sequence('x', 1)))).toBe('refused');
     }
     const [key, value] = await pk(ours[0]!);
     expect(await sendPut(ours[0]!, ours[1]!, key, pack(key, value))).toBe('refused');
-    // kad-dht itself turns `/nope/` away before anything of ours is asked.
+    // kad-dht rejects `/nope/` itself, before our validators run.
     expect(ours[1]!.counters.get('refused.namespace')).toBe(before + 2);
     for (const at of [...foreign, key]) expect(await onDisk(ours[1]!, at)).toBeUndefined();
   });
 });
 
-describe('a record under another key than the message names', () => {
+describe("a record whose key differs from the message's key", () => {
   const bait = RULES.key('n', 'bait');
   const victim = RULES.key('n', 'victim');
 
-  it('bare: overwrites the record of the key inside', async () => {
+  it('bare: overwrites the record under the inner key', async () => {
     await barePut(bare[0]!, victim, sequence('victim', 1));
     const swapped = pack(victim, sequence('bait', 99));
     expect(await sendPut(bare[0]!, bare[1]!, bait, swapped)).toBe('stored');
     expect(await seqs([bare[1]!], victim)).toEqual([99]);
   });
 
-  it('guarded: is refused unless it belongs under the key inside', async () => {
+  it('validated: is rejected unless it is valid for the inner key', async () => {
     await ours[0]!.store.put('n', 'victim', sequence('victim', 1));
     const swapped = pack(victim, sequence('bait', 99));
     expect(await sendPut(ours[0]!, ours[1]!, bait, swapped)).toBe('refused');
@@ -169,7 +170,7 @@ describe('a record under another key than the message names', () => {
     expect(await onDisk(ours[1]!, bait)).toBeUndefined();
   });
 
-  it('guarded: is no answer to a read, although it is valid under its own key', async () => {
+  it('validated: is ignored by a read, although it is valid under its own key', async () => {
     const { suffix, value } = content('asked for');
     const other = content('another');
     const target = RULES.key('c', suffix);
@@ -184,7 +185,7 @@ describe('a record under another key than the message names', () => {
     expect(found).toEqual({ value, source: 'dht', holders: [five[4]!.id] });
     const merged = await five[0]!.store.get('c', suffix, { merge: true });
     expect(merged?.value).toEqual(value);
-    // Also where the value itself does not name its key.
+    // This also holds if the value is not bound to its key.
     const swapped = pack(RULES.key('u', 'theirs'), Uint8Array.of(7));
     answer(five[1]!, 'GET_VALUE', async (m) => ({ ...m, record: swapped }));
     await plant(five[4]!, RULES.key('u', 'asked'), Uint8Array.of(1));
@@ -195,7 +196,7 @@ describe('a record under another key than the message names', () => {
   });
 });
 
-describe('a correction that fails', () => {
+describe('a failed read repair', () => {
   const at = utf8Bytes('/ucxl/n/fix');
   const scene = async (nodes: readonly BareNode[]): Promise<void> => {
     for (const node of nodes.slice(1, 4)) await plant(node, at, sequence('fix', 20));
@@ -217,7 +218,7 @@ describe('a correction that fails', () => {
     expect(seen).toContain(20);
   });
 
-  it('guarded: changes nothing for the reader', async () => {
+  it('validated: does not affect the reader', async () => {
     const five = await cluster(5);
     await scene(five);
     const found = await five[0]!.store.get('n', 'fix', { merge: true });
@@ -228,7 +229,7 @@ describe('a correction that fails', () => {
 
 describe('a value older than 48 h', () => {
   const week = new Date(Date.now() - 7 * DAYS);
-  it('bare: is forgotten by the read, and deleted', async () => {
+  it('bare: is ignored and deleted by a read', async () => {
     const old = utf8Bytes('/ucxl/n/old');
     await plant(bare[1]!, old, sequence('old', 1), week);
     await expect(
@@ -237,7 +238,7 @@ describe('a value older than 48 h', () => {
     expect(await onDisk(bare[1]!, old)).toBeUndefined();
   });
 
-  it('guarded: is found, and stays', async () => {
+  it('validated: is found and kept', async () => {
     const { suffix, value } = content('a week old');
     const old = RULES.key('c', suffix);
     await plant(ours[1]!, old, value, week);
@@ -248,7 +249,7 @@ describe('a value older than 48 h', () => {
 });
 
 describe('an empty routing table', () => {
-  it('bare: hangs until the caller gives up', async () => {
+  it('bare: hangs until the caller aborts', async () => {
     const lonely = await bareNode();
     const started = performance.now();
     const get = lonely.libp2p.contentRouting.get(key, { signal: AbortSignal.timeout(700) });
@@ -257,8 +258,8 @@ describe('an empty routing table', () => {
     await lonely.stop();
   });
 
-  it('guarded: is answered at once, and a put stands in the journal', async () => {
-    // Five members, and none of the others is there.
+  it('validated: calls return immediately, and a put is kept in the journal', async () => {
+    // The roster has five members, but none of the others is connected.
     const lonely = await storeNode(() => ours.map(({ id }) => id));
     const { suffix, value } = content('alone');
     const started = steadyClock.now();
@@ -267,7 +268,7 @@ describe('an empty routing table', () => {
     const outcome = await lonely.store.put('c', suffix, value);
     expect(outcome).toEqual({ ack: 'local', holders: [lonely.id], pending: 4 });
     expect((await lonely.store.probe()).status).toBe('degraded');
-    // Its default time-out is 3 s a call; four calls came back long before one would.
+    // The default timeout is 3 s per call, and four calls together took much less.
     expect(steadyClock.now() - started).toBeLessThan(1_500);
     await lonely.stop();
   });
@@ -276,13 +277,13 @@ describe('an empty routing table', () => {
 describe('a large value', () => {
   const mega = new Uint8Array(1_000_000);
 
-  it('bare: a megabyte is stored at every node', async () => {
+  it('bare: a megabyte is stored on every node', async () => {
     const { acks } = await barePut(bare[0]!, utf8Bytes('/ucxl/n/mega'), mega);
-    // One node refuses everything since the failed correction above.
+    // One node still rejects everything, because of the failed read repair above.
     expect(acks).toBe(3);
   });
 
-  it('guarded: is refused by the writer and, sent all the same, by the receiver', async () => {
+  it('validated: is rejected by the writer, and by the receiver if it is sent anyway', async () => {
     await expect(ours[0]!.store.put('n', 'mega', mega)).rejects.toThrow('at most 200');
     const key = RULES.key('n', 'mega');
     const before = ours[1]!.counters.get('refused.size');

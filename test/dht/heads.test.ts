@@ -1,4 +1,7 @@
-/** What may change: a majority of the home is asked, the newest wins, the stale are repaired. */
+/**
+ * Mutable records (heads): a read queries a majority of the replica set, the newest value wins, and
+ * stale replicas are repaired.
+ */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { NetworkEvent } from '../../src/dht/backends/dht-store.ts';
 import { nearest } from '../../src/dht/replica-set.ts';
@@ -24,7 +27,7 @@ beforeAll(async () => {
 });
 afterAll(stopAll);
 
-/** The three that should hold it, nearest first, and the others. */
+/** Returns the three members of the replica set, nearest first, and the other nodes. */
 function around(suffix: string): { home: Node[]; far: Node[]; key: Uint8Array } {
   const key = RULES.key('n', suffix);
   const order = nearest(
@@ -35,7 +38,7 @@ function around(suffix: string): { home: Node[]; far: Node[]; key: Uint8Array } 
   return { home: all.slice(0, 3), far: all.slice(3), key };
 }
 
-/** Puts the handlers of a node out of action for the length of `work`. */
+/** Makes the nodes unresponsive while `work` runs. */
 async function silent<T>(who: readonly Node[], work: () => Promise<T>): Promise<T> {
   const restore = who.flatMap((node) =>
     (['GET_VALUE', 'PUT_VALUE'] as const).map((type) =>
@@ -50,7 +53,7 @@ async function silent<T>(who: readonly Node[], work: () => Promise<T>): Promise<
 }
 
 describe('a head', () => {
-  it('written far from its home stands there, and nowhere else', async () => {
+  it('written outside its replica set is stored only in that set', async () => {
     const { home, far, key } = around('placed');
     const outcome = await far[3]!.store.put('n', 'placed', sequence('placed', 1));
     expect(outcome).toMatchObject({ ack: 'quorum', pending: 0 });
@@ -58,8 +61,8 @@ describe('a head', () => {
     for (const node of far) expect(await onDisk(node, key)).toBeUndefined();
   });
 
-  it('is the newest that any majority of its home took', async () => {
-    // Each pair of home members is a majority of three; each other pair meets it.
+  it('is read as the newest value that any majority of its replica set accepted', async () => {
+    // Each pair of replicas is a majority of three, and any two pairs intersect.
     for (const [i, pair] of [
       [0, 1],
       [0, 2],
@@ -77,18 +80,18 @@ describe('a head', () => {
     }
   });
 
-  it('does not pass for the newest when no majority of its home answered', async () => {
+  it('is not reported as the newest unless a majority of its replica set responded', async () => {
     const { home, far, key } = around('split');
     await plant(home[0]!, key, sequence('split', 1));
     for (const node of home.slice(1)) await plant(node, key, sequence('split', 2));
     const [, ...away] = home;
     const found = await silent(away, () => far[0]!.store.get('n', 'split', { merge: true }));
-    // Others than the home answered, more than a majority is: they prove nothing.
+    // Responses from outside the replica set do not count, however many there are.
     expect(found).toMatchObject({ majority: false });
     expect(found?.value && seqOf(found.value)).toBe(1);
   });
 
-  it('is the first valid copy when that is asked for, however many are silent', async () => {
+  it('is read from the first valid replica without `merge`, however many are silent', async () => {
     const { home, far, key } = around('fast');
     await plant(home[2]!, key, sequence('fast', 3));
     const started = steadyClock.now();
@@ -104,7 +107,7 @@ describe('the network', () => {
     return { events, end: node.store.onNetwork((event) => events.push(event)) };
   };
 
-  it('is reported good after puts, reads, plain misses and probes that it answered', async () => {
+  it('is reported as working after successful puts, reads, misses and probes', async () => {
     const { events, end } = listen(nodes[0]!);
     const { suffix, value } = content('reported');
     await nodes[0]!.store.put('c', suffix, value);
@@ -112,7 +115,7 @@ describe('the network', () => {
     await nodes[0]!.store.get('u', 'missed', { merge: true });
     await nodes[0]!.store.probe();
     expect(events.map(({ ok }) => ok)).toEqual([true, true, true, true]);
-    // Answered from the own disk, or put off: the network was not needed.
+    // Local reads and background puts do not need the network.
     await nodes[0]!.store.put('u', 'later', Uint8Array.of(1), { background: true });
     await nodes[0]!.store.get('u', 'later');
     await nodes[0]!.store.get('u', 'later', { localOnly: true });
@@ -122,7 +125,7 @@ describe('the network', () => {
     expect(events).toHaveLength(4);
   });
 
-  it('is reported bad, with the reason, after calls that it did not answer', async () => {
+  it('is reported as failing, with a reason, after calls without a response', async () => {
     const [self, ...others] = nodes;
     const { events, end } = listen(self!);
     await silent(others, async () => {
@@ -142,7 +145,7 @@ describe('the network', () => {
     expect(events.every(({ ms }) => ms > 100)).toBe(true);
   });
 
-  it('is reported good as long as anybody answers', async () => {
+  it('is reported as working as long as any member responds', async () => {
     const [self, one, ...others] = nodes;
     expect(one).toBeDefined();
     const { events, end } = listen(self!);
@@ -155,7 +158,7 @@ describe('the network', () => {
     expect(events.map(({ ok }) => ok)).toContain(true);
   });
 
-  it('of a cluster of one is not there to be reported', async () => {
+  it('is not reported in a cluster of one', async () => {
     const [alone] = await cluster(1);
     const { events } = listen(alone!);
     await alone!.store.put('u', 'alone', Uint8Array.of(1));
@@ -166,9 +169,9 @@ describe('the network', () => {
   });
 });
 
-// Behind all others: its reader is stopped, and answers nobody any more.
-describe('an old head', () => {
-  it('is repaired at stale holders behind the answer', async () => {
+// This must come last, because it stops its reader node.
+describe('a stale head', () => {
+  it('is repaired in the background after a read', async () => {
     const { home, far, key } = around('stale');
     for (const node of home.slice(0, 2)) await plant(node, key, sequence('stale', 1));
     await plant(home[2]!, key, sequence('stale', 7));

@@ -1,7 +1,7 @@
 /**
- * The hybrid store against a model, over random faults, crashes and concurrent writes: nothing
- * acknowledged is ever lost, no acknowledgement claims more than was read back, and every member
- * has all of it once the network is well.
+ * Model-based test of the hybrid store under random faults, crashes and concurrent writes. No
+ * acknowledged write may be lost, no acknowledgement may overstate the replicas, and all members
+ * must converge once the network recovers.
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
@@ -48,10 +48,10 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant('crash' as const) }) },
 );
 
-/** One history: labs that follow each other over one disk and one network. */
+/** One run: successive instances of the store on the same disk and network. */
 class History {
   at: Lab;
-  /** Highest sequence number a key was given, and was acknowledged with. */
+  /** For each key, the highest sequence number written and the highest acknowledged. */
   readonly #given = KEYS.map(() => 0);
   readonly #acked = KEYS.map(() => 0);
   #life = 0;
@@ -75,7 +75,7 @@ class History {
     const options = hasty ? { timeoutMs: 40 } : {};
     const put = this.at.store.put('n', name, sequence(name, seq), options);
     const judged = put.then((outcome) => {
-      // What a crashed store says reaches nobody.
+      // Ignore results from an instance that has crashed.
       if (life === this.#life) this.#judge(key, seq, outcome);
     });
     if (!wait) return void judged;
@@ -94,7 +94,7 @@ class History {
     expect(outcome).toEqual(outcomeOf(quorumSizes(5, 5), SELF, outcome.holders));
   }
 
-  /** What was not on the disk is gone; the network and what it holds stay. */
+  /** Discards everything in memory. The disk and the network survive. */
   async #crash(): Promise<void> {
     this.#life++;
     const { mode } = this.at.network;
@@ -133,7 +133,7 @@ async function pending(work: Promise<unknown>): Promise<boolean> {
   return (await Promise.race([work, settle().then(() => mark)])) === mark;
 }
 
-it('over random faults nothing acknowledged is lost, overstated or late for ever', async () => {
+it('under random faults, acknowledged writes are accurate, durable and eventually replicated', async () => {
   const schedule = fc.array(command, { minLength: 5, maxLength: 60 });
   await fc.assert(
     fc.asyncProperty(schedule, async (steps) => {

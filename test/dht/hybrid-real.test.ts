@@ -1,4 +1,4 @@
-/** The hybrid store over real nodes that fall silent and come back; times are those of the host. */
+/** The hybrid store on real nodes that stop responding and recover, with the real clock. */
 import { afterAll, expect, it } from 'vitest';
 import type { HybridEvent } from '../../src/dht/backends/hybrid-options.ts';
 import { HybridStore } from '../../src/dht/backends/hybrid-store.ts';
@@ -12,7 +12,7 @@ afterAll(stopAll);
 const TYPES = ['PUT_VALUE', 'GET_VALUE', 'FIND_NODE'] as const;
 const ROUNDS = 4;
 
-it('falls back and recovers, round after round, and every record arrives in the end', async () => {
+it('falls back and recovers repeatedly, and eventually replicates every record', async () => {
   const all = await cluster(3, { timeoutMs: 600, requestMs: 500, republishSoonMs: 600_000 });
   const [node, ...others] = all;
   const shared = { rules: RULES, clock: steadyClock, log: quietLogger };

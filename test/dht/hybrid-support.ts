@@ -1,4 +1,4 @@
-/** A hybrid store over members whose faults a test chooses, with a turned clock. */
+/** Test support: a hybrid store on a fake network with injectable faults and a manual clock. */
 import type { KeyValue } from '../../src/base/ports.ts';
 import { DhtStore } from '../../src/dht/backends/dht-store.ts';
 import type { HybridEvent, HybridOptions } from '../../src/dht/backends/hybrid-options.ts';
@@ -23,21 +23,21 @@ export interface Lab {
   readonly dht: DhtStore;
   readonly store: HybridStore;
   readonly events: HybridEvent[];
-  /** The disk below everything. */
+  /** The contents of the disk. */
   readonly map: Map<string, Uint8Array>;
-  /** What the node holds for others. */
+  /** The contents of the datastore. */
   readonly held: Map<string, Uint8Array>;
-  /** Turns the clock by `ms` in steps, with everything done in between. */
+  /** Advances the clock by `ms` in steps, running pending work after each. */
   turn(ms: number, step?: number): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** Lets everything run that needs no clock. */
+/** Runs all pending work that does not wait for the clock. */
 export async function settle(): Promise<void> {
   for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** @param before a lab that was killed: its disk and its network go on. */
+/** @param before a killed fixture whose disk and network are reused. */
 export async function lab(
   options: HybridOptions = {},
   before?: Pick<Lab, 'map' | 'held' | 'network'>,
@@ -57,7 +57,7 @@ export async function lab(
     counters: new Counters(),
     self: SELF,
     random: testRandom('hybrid'),
-    guard: memoryGuard(RULES, held),
+    datastore: memoryGuard(RULES, held),
     members: () => MEMBERS,
   };
   const journal = new Journal({ ...shared, disk: wrap(memoryKeyValue(map)).sub('journal') });

@@ -1,4 +1,4 @@
-/** The hybrid store over members whose faults are chosen; every time is the test clock's. */
+/** The hybrid store on a fake network with injectable faults. All times are on the test clock. */
 import { describe, expect, it } from 'vitest';
 import { encode } from '../../src/base/codec.ts';
 import { REFUSED_AFTER } from '../../src/dht/anti-entropy/replicate.ts';
@@ -15,7 +15,7 @@ const put = (at: Lab, text: string, options = {}) => {
 };
 const nameOf = (text: string): string => `c/${content(text).suffix}`;
 const copiesOf = (at: Lab, text: string): number => at.network.valuesOf(nameOf(text)).length;
-/** Three failures in a row. */
+/** Opens the breaker with three consecutive failures. */
 async function breakIt(at: Lab, mode: Mode = 'down'): Promise<void> {
   at.network.mode = 'down';
   for (let i = 0; i < 3; i++) await put(at, `break ${at.clock.now()} ${i}`);
@@ -24,8 +24,8 @@ async function breakIt(at: Lab, mode: Mode = 'down'): Promise<void> {
 }
 const names = (at: Lab) => at.events.map(({ type }) => type);
 
-describe('while the network answers, the hybrid store', () => {
-  it('goes to it with every write, and answers reads from the disk first', async () => {
+describe('while the network works, the hybrid store', () => {
+  it('replicates every write, and serves reads from the disk first', async () => {
     const at = await lab();
     const outcome = await put(at, 'a', { require: 'quorum' });
     expect(outcome).toMatchObject({ ack: 'quorum', pending: 0 });
@@ -43,7 +43,7 @@ describe('while the network answers, the hybrid store', () => {
     await at.stop();
   });
 
-  it('gives a call its own time, apart from the breaker', async () => {
+  it("applies a call's own timeout independently of the breaker", async () => {
     const at = await lab();
     at.network.mode = 'silent';
     const waiting = put(at, 'a', { timeoutMs: 500 });
@@ -60,7 +60,7 @@ describe('while the network answers, the hybrid store', () => {
 });
 
 describe('when the network fails, the hybrid store', () => {
-  it('falls back after as many failures as it was told, and says so once', async () => {
+  it('falls back at the configured threshold, and emits one event', async () => {
     const at = await lab({ thresholdErrors: 5 });
     at.network.mode = 'down';
     for (let i = 0; i < 4; i++) await put(at, `${i}`);
@@ -74,7 +74,7 @@ describe('when the network fails, the hybrid store', () => {
     await at.stop();
   });
 
-  it('answers from the disk at once, and claims no copy that was not read back (A7)', async () => {
+  it('returns immediately, and claims no replica that was not read back (A7)', async () => {
     const at = await lab();
     await breakIt(at, 'silent');
     const before = at.network.stores.length;
@@ -91,13 +91,13 @@ describe('when the network fails, the hybrid store', () => {
     await at.stop();
   });
 
-  it('asks the network for what the disk does not have, and not for long', async () => {
+  it('briefly tries the network for records that are not on the disk', async () => {
     const at = await lab();
     await breakIt(at, 'silent');
     const missing = at.store.get('c', content('nowhere').suffix, { timeoutMs: 60_000 });
     await at.turn(1_000, 100);
     expect(await missing).toEqual(UNCERTAIN);
-    // The breaker is open still, but who answers is believed.
+    // The breaker is still open, but a response is used if one arrives.
     at.network.mode = 'up';
     at.network.held.get(OTHERS[1]!)?.set(nameOf('there'), content('there').value);
     expect(at.store.hasFallenBack).toBe(true);
@@ -106,7 +106,7 @@ describe('when the network fails, the hybrid store', () => {
     await at.stop();
   });
 
-  it('ends the calls that wait for it long before their time is up', async () => {
+  it('aborts waiting calls long before their timeout', async () => {
     const at = await lab();
     at.network.mode = 'silent';
     const puts = [1, 2, 3, 4].map((i) => put(at, `waiting ${i}`, { timeoutMs: 60_000 }));
@@ -121,7 +121,7 @@ describe('when the network fails, the hybrid store', () => {
     await at.stop();
   });
 
-  it('notices by probing when nobody calls', async () => {
+  it('detects the failure by probing when there are no calls', async () => {
     const at = await lab();
     at.network.mode = 'down';
     await at.turn(29_000, 1_000);
@@ -131,16 +131,16 @@ describe('when the network fails, the hybrid store', () => {
     await at.stop();
   });
 
-  it('tries the network again behind a stop in the middle of a probe', async () => {
+  it('probes again after being stopped in the middle of a probe', async () => {
     const at = await lab();
     await breakIt(at, 'silent');
-    // The backoff is over: the network is being asked, and the switch goes to another backend.
+    // The back-off has expired and a probe is running when the backend is switched.
     await at.turn(1_500);
     await at.store.stop();
     at.network.mode = 'up';
     await at.turn(5_000);
     expect(at.store.hasFallenBack).toBe(true);
-    // The other backend has no breaker, so its copies are made.
+    // The other backend has no breaker, so the backlog is replicated.
     expect(at.dht.backlog).toBe(0);
     await at.store.start();
     await at.turn(1_500);
@@ -149,7 +149,7 @@ describe('when the network fails, the hybrid store', () => {
     await at.stop();
   });
 
-  it('does not fall back for a disk of its own that is full, when the others answer', async () => {
+  it('does not fall back because of a full local disk while the others respond', async () => {
     const at = await lab();
     const probe = at.dht.probe.bind(at.dht);
     at.dht.probe = async () => ({ ...(await probe()), status: 'degraded' });
@@ -159,8 +159,8 @@ describe('when the network fails, the hybrid store', () => {
   });
 });
 
-describe('when the network is back, it gets', () => {
-  it('all that was written meanwhile, with the newest values', async () => {
+describe('when the network recovers, the hybrid store replicates', () => {
+  it('everything written in the meantime, with the newest values', async () => {
     const at = await lab();
     await breakIt(at);
     for (const seq of [1, 2, 3]) await at.store.put('n', 'x', sequence('x', seq));
@@ -179,14 +179,14 @@ describe('when the network is back, it gets', () => {
     await at.stop();
   });
 
-  it('a write that came while an older value of its record was copied', async () => {
+  it('a write that arrived while an older value of the record was being replicated', async () => {
     const at = await lab();
     await breakIt(at);
     await at.store.put('u', 's', Uint8Array.of(1));
     at.network.mode = 'up';
     at.network.latencyMs = 300;
     while (!at.network.stores.includes('u/s')) await at.turn(50, 50);
-    // Its time is up before anybody answers.
+    // This put times out before any peer responds.
     const hasty = at.store.put('u', 's', Uint8Array.of(2), { timeoutMs: 50 });
     await at.turn(50, 50);
     expect(await hasty).toMatchObject({ ack: 'local', holders: [SELF] });
@@ -196,7 +196,7 @@ describe('when the network is back, it gets', () => {
     await at.stop();
   });
 
-  it('what a killed run left, however late the others come (A7, P2)', async () => {
+  it('the writes of a killed run, however late the others return (A7, P2)', async () => {
     const first = await lab();
     await breakIt(first, 'silent');
     for (const text of ['a', 'b']) await put(first, text);
@@ -213,13 +213,13 @@ describe('when the network is back, it gets', () => {
     await first.stop();
   });
 
-  it('what version 0.1 left in its queue, and that queue is left alone (A7)', async () => {
+  it('the records in the queue of version 0.1, without touching that queue (A7)', async () => {
     const first = await lab();
     await breakIt(first, 'silent');
     await put(first, 'queued');
     const row = encode({ v: 1, kind: 'put', name: nameOf('queued'), attempts: 2 });
     first.map.set('hybrid!queue!q000000000007', row);
-    // It held nothing for others of what it wrote without them.
+    // Version 0.1 did not put offline writes into the datastore.
     first.held.clear();
     const next = await lab({}, first);
     await next.turn(12_000);
@@ -228,7 +228,7 @@ describe('when the network is back, it gets', () => {
     await Promise.all([first, next].map((one) => one.stop()));
   });
 
-  it('also what there were no notes left for, which is said once (P3)', async () => {
+  it('records that overflowed the backlog, and reports the overflow once (P3)', async () => {
     const at = await lab();
     await breakIt(at);
     const texts = Array.from({ length: 1_100 }, (_, i) => `${i}`);
@@ -245,36 +245,39 @@ describe('when the network is back, it gets', () => {
   });
 });
 
-describe('a record that the others will not have', () => {
-  it.each(['refused', 'forgotten'] as const)('is told of once when it is %s', async (how) => {
-    const at = await lab();
-    at.network[how].add(nameOf('lost'));
-    expect(await put(at, 'lost')).toMatchObject(LOCAL);
-    expect((await put(at, 'good')).ack).toBe('quorum');
-    await at.turn(400_000, 1_000);
-    expect(at.events).toEqual([
-      {
-        type: 'dead_letter',
-        letter: {
-          id: `put ${nameOf('lost')}`,
-          kind: 'put',
-          name: nameOf('lost'),
-          code: 'NO_QUORUM',
-          attempts: REFUSED_AFTER,
-          reason: 'the members answer, and do not keep it',
-          wallMs: expect.any(Number),
+describe('a record that the other members do not store', () => {
+  it.each(['refused', 'forgotten'] as const)(
+    'is reported once as a dead letter when it is %s',
+    async (how) => {
+      const at = await lab();
+      at.network[how].add(nameOf('lost'));
+      expect(await put(at, 'lost')).toMatchObject(LOCAL);
+      expect((await put(at, 'good')).ack).toBe('quorum');
+      await at.turn(400_000, 1_000);
+      expect(at.events).toEqual([
+        {
+          type: 'dead_letter',
+          letter: {
+            id: `put ${nameOf('lost')}`,
+            kind: 'put',
+            name: nameOf('lost'),
+            code: 'NO_QUORUM',
+            attempts: REFUSED_AFTER,
+            reason: 'the members answer, and do not keep it',
+            wallMs: expect.any(Number),
+          },
         },
-      },
-    ]);
-    // It is no loss: the journal has it, and the others get it when they take it.
-    expect(await at.store.get('c', content('lost').suffix)).toBeDefined();
-    at.network[how].clear();
-    await at.turn(61_000, 1_000);
-    expect(copiesOf(at, 'lost')).toBe(4);
-    await at.stop();
-  });
+      ]);
+      // The record is not lost: it stays in the journal and is replicated once the others accept it.
+      expect(await at.store.get('c', content('lost').suffix)).toBeDefined();
+      at.network[how].clear();
+      await at.turn(61_000, 1_000);
+      expect(copiesOf(at, 'lost')).toBe(4);
+      await at.stop();
+    },
+  );
 
-  it('is not blamed for a network that fails', async () => {
+  it('is not reported as a dead letter while the network is failing', async () => {
     const at = await lab();
     await breakIt(at);
     await put(at, 'patient');
@@ -292,7 +295,7 @@ describe('a record that the others will not have', () => {
   });
 });
 
-it('100 failures: fallback within 100 ms of detection, recovery within 5 s of health', async () => {
+it('over 100 failures, falls back within 100 ms of detection and recovers within 5 s', async () => {
   const at = await lab();
   at.network.latencyMs = 20;
   const recoveries: number[] = [];
@@ -301,7 +304,7 @@ it('100 failures: fallback within 100 ms of detection, recovery within 5 s of he
     await breakIt(at, mode);
     expect(at.store.hasFallenBack).toBe(true);
     expect(await put(at, `round ${round}`)).toEqual(LOCAL);
-    // Health comes at any moment of the wait, also while a probe hangs.
+    // The network recovers at varying points in the back-off, including during a hanging probe.
     await at.turn(137 + ((round * 617) % 7_000), 137);
     expect(at.store.hasFallenBack).toBe(true);
     at.network.mode = 'up';

@@ -1,4 +1,4 @@
-/** What the journal lets go, and what it does not take. */
+/** The journal's eviction of old results, and its behaviour when the record store is full. */
 import { expect, it, vi } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
@@ -22,7 +22,7 @@ const held = async (journal: Journal): Promise<readonly string[]> => {
 const settled = (journal: Journal): Promise<void> =>
   vi.waitFor(async () => expect(await held(journal)).toHaveLength(3));
 
-it('keeps the newest results, also of those that an earlier version left', async () => {
+it('keeps the newest results, including those left by an earlier version', async () => {
   const [disk, order] = [memoryKeyValue(), memoryKeyValue()];
   const earlier = open(disk);
   for (const name of ['a', 'b', 'c', 'd']) await earlier.write(keyOf(name), value);
@@ -37,7 +37,7 @@ it('keeps the newest results, also of those that an earlier version left', async
   expect(await held(again)).toEqual(['e', 'f', 'g']);
 });
 
-it('takes results but no new content when the record store is full', async () => {
+it('accepts results but no new content when the record store is full', async () => {
   let hasCapacity = true;
   const journal = open(memoryKeyValue(), { hasCapacity: () => hasCapacity });
   const put = (text: string): Promise<Uint8Array> => {

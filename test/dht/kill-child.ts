@@ -1,6 +1,7 @@
 /**
- * Writes records until it is killed, and notes each acknowledged one in a file:
- * `node kill-child.ts FOLDER local|hybrid ROUND`. The hybrid store has lost its network.
+ * The child process of local-kill.test.ts: `node kill-child.ts FOLDER local|hybrid ROUND`. It
+ * writes records until it is killed, and logs each acknowledged one to a file. The hybrid store
+ * runs without a network.
  */
 import { openSync, writeSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
@@ -47,10 +48,10 @@ async function hybrid(): Promise<RecordStore> {
 
 const store = backend === 'hybrid' ? await hybrid() : local;
 const acknowledged = openSync(join(folder, 'acknowledged'), 'a');
-// It loads and compiles what the others use, and opens the breaker.
+// A first write warms up the code and opens the breaker.
 await store.put('p', 'first', proven('first', 0));
 console.log('writing');
-/** Four at a time; every fifth is a key that all of them write. */
+/** Four writers run concurrently, and every fifth write goes to a shared key. */
 const write = async (writer: number): Promise<never> => {
   for (let n = 0; ; n++) {
     const suffix = n % 5 === 0 ? 'common' : `r${round}-w${writer}-${n}`;

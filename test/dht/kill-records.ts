@@ -1,10 +1,13 @@
-/** Records that show damage: the first 32 bytes are the hash of the rest. */
+/**
+ * Test support: checksummed records that reveal corruption. The first 32 bytes are the hash of the
+ * rest.
+ */
 import { compareBytes, equalBytes, sha256, utf8Bytes } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { createRules } from '../../src/dht/rules.ts';
 import type { Namespace } from '../../src/dht/store.ts';
 
-/** The larger one of two stands. */
+/** The larger of two values wins. */
 const PROVEN: Namespace = {
   name: 'p',
   maxBytes: 131_072,
@@ -17,7 +20,7 @@ const PROVEN: Namespace = {
 };
 export const KILL_RULES = createRules([PROVEN]);
 
-/** Up to 20 KB that depend on nothing but the name and the version. */
+/** Returns up to 20 KB that depend only on the name and the version. */
 export function proven(suffix: string, version: number): Uint8Array {
   const text = `${String(version).padStart(6, '0')} ${suffix} `;
   const body = utf8Bytes(text.repeat(1 + ((version * 7_919 + suffix.length * 31) % 700)));

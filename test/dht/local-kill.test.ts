@@ -1,4 +1,4 @@
-/** What SIGKILL at any instant leaves of the journal (A7, P2, P5). */
+/** The journal survives SIGKILL at any moment (A7, P2, P5). */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -21,7 +21,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Starts a writer and kills it `ms` after its first write can have begun. */
+/** Starts a writer process and kills it `ms` after it begins writing. */
 async function killed(backend: 'local' | 'hybrid', round: number, ms: number): Promise<void> {
   const program = join(import.meta.dirname, 'kill-child.ts');
   const child: ChildProcess = spawn(
@@ -42,12 +42,12 @@ async function killed(backend: 'local' | 'hybrid', round: number, ms: number): P
   }
 }
 
-/** Highest acknowledged version of each key. */
+/** Returns the highest acknowledged version of each key. */
 function acknowledged(): ReadonlyMap<string, number> {
   const file = join(folder, 'acknowledged');
   const text = existsSync(file) ? readFileSync(file, 'utf8') : '';
   const highest = new Map<string, number>();
-  // After the last end of a line stands nothing, or what was cut.
+  // Skip the last element, which is empty or a truncated line.
   for (const line of text.split('\n').slice(0, -1)) {
     const [suffix = '', version] = line.split(' ');
     highest.set(suffix, Math.max(Number(version), highest.get(suffix) ?? 0));
@@ -69,13 +69,13 @@ async function check(): Promise<number> {
       expect(stands, suffix).toBeGreaterThanOrEqual(version);
       expect(value, suffix).toEqual(proven(suffix, stands));
     }
-    // Also what was not acknowledged is whole or not there.
+    // Unacknowledged writes must be either complete or absent.
     const listed = new Set<string>();
     for await (const key of journal.keys()) {
       expect(await journal.read(key)).toBeDefined();
       listed.add(nameOf(KILL_RULES.of(key)));
     }
-    // A pass over these names brings them to the others.
+    // Anti-entropy finds the records through this listing.
     for (const suffix of wanted.keys()) expect(listed.has(`p/${suffix}`), suffix).toBe(true);
     expect(counters.get('localCorrupt')).toBe(0);
     await journal.checkDisk();
@@ -86,7 +86,7 @@ async function check(): Promise<number> {
 }
 
 it.each(['local', 'hybrid'] as const)(
-  `%s: everything acknowledged reads back after each of ${ROUNDS} kills, and nothing is damaged`,
+  `%s: all acknowledged writes are intact after each of ${ROUNDS} kills`,
   async (backend) => {
     let before = 0;
     let most = 0;
@@ -98,7 +98,7 @@ it.each(['local', 'hybrid'] as const)(
       before = kept;
     }
     console.log(`${backend}: ${before} acknowledged records over ${ROUNDS} kills`);
-    // Else the kills came before any write, and show nothing.
+    // Otherwise the kills came before any write, and the test proves nothing.
     expect(most).toBeGreaterThan(10);
   },
 );

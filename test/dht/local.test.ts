@@ -1,4 +1,4 @@
-/** The journal and the backend that is nothing else: what this node has, without a network. */
+/** The journal and the local backend, which works without a network. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -28,7 +28,7 @@ const keysOf = async (journal: Journal): Promise<readonly Uint8Array[]> => {
 };
 
 describe('the local backend', () => {
-  it('gives back what was put, also after a restart', async () => {
+  it('returns what was put, even after a restart', async () => {
     const disk = await openDisk();
     const { suffix, value } = content('kept');
     await make(disk.store.root.sub('journal')).store.put('c', suffix, value);
@@ -36,12 +36,12 @@ describe('the local backend', () => {
     const found = await store.get('c', suffix);
     expect(found?.value && [...found.value]).toEqual([...value]);
     expect(found).toMatchObject({ source: 'local', holders: [self] });
-    // Nobody else was asked.
+    // No other member was queried, so a miss is uncertain.
     expect(await store.get('c', content('other').suffix)).toEqual(UNCERTAIN);
     await disk.remove();
   });
 
-  it('is on the disk before it says so (A7)', async () => {
+  it('syncs a write to disk before acknowledging it (A7)', async () => {
     const options: (WriteOptions | undefined)[] = [];
     const memory = memoryKeyValue();
     const spy: KeyValue = {
@@ -56,7 +56,7 @@ describe('the local backend', () => {
     expect(options).toEqual([{ sync: true }]);
   });
 
-  it('merges, concurrent writes included, and never goes back', async () => {
+  it('merges values, including concurrent writes, and never regresses', async () => {
     const { store } = make();
     await Promise.all([3, 1, 2, 5, 4].map((n) => store.put('u', 's', Uint8Array.of(n))));
     expect((await store.get('u', 's'))?.value).toEqual(Uint8Array.of(1, 2, 3, 4, 5));
@@ -65,7 +65,7 @@ describe('the local backend', () => {
     expect((await store.get('n', 'x'))?.value).toEqual(sequence('x', 9));
   });
 
-  it('refuses what does not belong under the key, and journals nothing of it', async () => {
+  it('rejects a value that does not match its key, and does not journal it', async () => {
     const { store, journal } = make();
     const bad = store.put('c', content('a').suffix, content('b').value);
     await expect(bad).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
@@ -75,7 +75,7 @@ describe('the local backend', () => {
     expect(await keysOf(journal)).toEqual([]);
   });
 
-  it('reaches `local` only, and says so when more is required', async () => {
+  it('reaches only the level `local`, and fails if more is required', async () => {
     const { store } = make();
     const { suffix, value } = content('x');
     expect(await store.put('c', suffix, value)).toMatchObject({ ack: 'local' });
@@ -84,7 +84,7 @@ describe('the local backend', () => {
     expect(await store.get('c', suffix)).toBeDefined();
   });
 
-  it('does not serve a value that the disk changed, and takes a good one over it', async () => {
+  it('does not serve a corrupt value, and lets a valid one replace it', async () => {
     const map = new Map<string, Uint8Array>();
     const { store, counters } = make(memoryKeyValue(map));
     await store.put('n', 'x', sequence('x', 9));
@@ -95,14 +95,14 @@ describe('the local backend', () => {
     expect((await store.get('n', 'x'))?.value).toEqual(sequence('x', 1));
   });
 
-  it('lists what it holds', async () => {
+  it('lists its records', async () => {
     const { store, journal } = make();
     await store.put('n', 'x', sequence('x', 1));
     await store.probe();
     expect(await keysOf(journal)).toEqual([RULES.key('n', 'x')]);
   });
 
-  it('is failed, with a reason, when the disk is (P5)', async () => {
+  it('reports `failed` with a reason when the disk fails (P5)', async () => {
     const full: KeyValue = {
       ...memoryKeyValue(),
       put: () => Promise.reject(new BzzzError('DISK_FAILED', 'no space left')),
@@ -122,7 +122,7 @@ describe('the local backend', () => {
     expect(await make().store.probe()).toMatchObject({ status: 'healthy', error_count: 0 });
   });
 
-  it('bounds what waits for a slow disk, and takes more when it is done (P3)', async () => {
+  it('bounds the writes queued for a slow disk, and accepts more once they finish (P3)', async () => {
     let release = (): void => {};
     const gate = new Promise<void>((resolve) => {
       release = resolve;
@@ -147,7 +147,7 @@ describe('the local backend', () => {
     expect(await store.put('n', 'x', sequence('x', 1))).toMatchObject({ ack: 'local' });
   });
 
-  it('is well again when the disk is, and has all that it acknowledged (P5)', async () => {
+  it('recovers with the disk and keeps all acknowledged writes (P5)', async () => {
     let full = false;
     const memory = memoryKeyValue();
     const disk: KeyValue = {
@@ -167,7 +167,7 @@ describe('the local backend', () => {
     expect(await store.probe()).toMatchObject({ status: 'healthy' });
   });
 
-  it('stores what it checked, whatever becomes of the caller’s bytes', async () => {
+  it('stores the validated bytes even if the caller modifies its buffer', async () => {
     const { store } = make();
     const { suffix, value } = content('mine');
     const before = new Uint8Array(value);

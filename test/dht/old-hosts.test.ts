@@ -1,4 +1,4 @@
-/** Records that hosts of an earlier version cannot read go to the others, and later to them too. */
+/** Records that need a feature tag are replicated only to hosts that support it. */
 import { afterAll, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
@@ -7,7 +7,7 @@ import { mesh, type Node, onDisk, RULES, stopAll, storeNode, until } from './sup
 
 afterAll(stopAll);
 
-it('a copy goes to no host without the tag, and to one that was updated since', async () => {
+it('sends no replica to a host without the tag until that host is upgraded', async () => {
   const nodes: Node[] = [];
   const old = new Set<PeerId>();
   const tags = { ...allOfToday, supports: (peer: PeerId) => !old.has(peer) };
@@ -29,7 +29,7 @@ it('a copy goes to no host without the tag, and to one that was updated since', 
   await until(async () => (await onDisk(late, key)) !== undefined);
 });
 
-it('a host that is the only new one keeps such a record, and does not doubt the network', async () => {
+it('the only upgraded host keeps such a record and reports no network failure', async () => {
   const nodes: Node[] = [];
   const tags = { ...allOfToday, supports: (peer: PeerId) => peer === nodes[0]?.id };
   const members = () => nodes.map(({ id }) => id);

@@ -1,4 +1,7 @@
-/** Provider records: what bare kad-dht does with them, and what holds here. */
+/**
+ * Provider records. Tests marked "bare" show the behaviour of plain kad-dht, and tests marked
+ * "ours" that of `Providers`.
+ */
 import { peerIdFromString } from '@libp2p/peer-id';
 import { CID } from 'multiformats/cid';
 import * as raw from 'multiformats/codecs/raw';
@@ -28,10 +31,10 @@ interface BareProviders {
   };
 }
 
-/** For machines with other work. */
+/** A generous timeout for busy machines. */
 const SLOW = { timeout: 10_000 };
 const cidOf = (text: string): string => contentCid(utf8Bytes(text)).toString();
-/** SHA-512 (0x13): a valid CID that kad-dht loses. */
+/** A valid CID with SHA-512 (0x13), which kad-dht silently drops. */
 const sha512Cid = CID.createV1(raw.code, createDigest(0x13, new Uint8Array(64).fill(7)));
 const PATIENT: ProvidersOptions = { requestMs: 10_000, timeoutMs: 20_000 };
 
@@ -50,7 +53,10 @@ async function collect(found: AsyncIterable<PeerId>): Promise<readonly PeerId[]>
   return all.sort();
 }
 
-/** What the library finds within a second; undefined when it is still at it then. */
+/**
+ * Returns the providers that plain kad-dht finds within a second, or undefined if it is still
+ * searching.
+ */
 async function bareFind(
   node: BareNode,
   cid: CID,
@@ -69,7 +75,7 @@ async function bareFind(
   return [...found];
 }
 
-/** How many peers the library says it told. */
+/** Returns the number of peers that plain kad-dht claims to have notified. */
 async function bareProvide(node: BareNode, cid: CID): Promise<number> {
   let told = 0;
   for await (const event of node.dht.provide(cid, { signal: AbortSignal.timeout(10_000) })) {
@@ -93,12 +99,12 @@ beforeAll(async () => {
 afterAll(stopAll);
 
 describe('a hash other than SHA-256', () => {
-  it('bare: told to everybody, and nobody knows it', async () => {
+  it('bare: is sent to all peers, but none stores it', async () => {
     expect(await bareProvide(bare[0]!, sha512Cid)).toBe(2);
     expect((await bareFind(bare[1]!, sha512Cid)) ?? []).toEqual([]);
   });
 
-  it('ours: refused by name, by who provides and by who asks', async () => {
+  it('ours: is rejected with a clear error by both `provide` and `find`', async () => {
     const error = { code: 'BAD_MESSAGE', message: expect.stringContaining('no pin of bzzz') };
     await expect(all[0]!.provide(sha512Cid.toString())).rejects.toMatchObject(error);
     await expect(collect(all[0]!.find(sha512Cid.toString()))).rejects.toMatchObject(error);
@@ -106,8 +112,8 @@ describe('a hash other than SHA-256', () => {
   });
 });
 
-describe('a record that is provided', () => {
-  it('is read back at all five, and found by everybody once', async () => {
+describe('a provider record', () => {
+  it('is read back from all five members, and each finds the provider once', async () => {
     const cid = cidOf('five');
     expect([...(await all[0]!.announce(cid))].sort()).toEqual([...members].sort());
     await all[3]!.provide(cid);
@@ -115,11 +121,11 @@ describe('a record that is provided', () => {
       expect(await collect(one.find(cid))).toEqual([members[0], members[3]].sort());
   });
 
-  it('is not counted where the peer did not take it', async () => {
+  it('is not counted on a peer that did not store it', async () => {
     const liar = await cluster(3);
     const ids = liar.map(({ id }) => id);
     for (const { dht } of liar.slice(1, 2)) {
-      // Says nothing and keeps nothing, which for ADD_PROVIDER is the same as success.
+      // Neither store nor respond. For ADD_PROVIDER this looks like success.
       const handlers = (
         dht as unknown as { rpc: { handlers: Record<string, { handle: unknown }> } }
       ).rpc;
@@ -130,7 +136,7 @@ describe('a record that is provided', () => {
     expect(liar[0]!.counters.get('falseAck')).toBe(1);
   });
 
-  it('is not named any more once it is withdrawn', async () => {
+  it('is no longer returned after it is withdrawn', async () => {
     const cid = cidOf('withdrawn');
     const alone = await storeNode(() => []);
     const providers = providersOf(alone, () => [alone.id]);
@@ -142,7 +148,7 @@ describe('a record that is provided', () => {
 });
 
 describe('a record older than 48 h', () => {
-  it('bare: is named until the next cleaning', async () => {
+  it('bare: is returned until the next cleanup', async () => {
     const cid = contentCid(utf8Bytes('old'));
     const { providers } = bare[0]!.dht as unknown as BareProviders;
     const time = new Date(Date.now() - 49 * 3_600_000);
@@ -150,7 +156,7 @@ describe('a record older than 48 h', () => {
     expect(await providers.getProviders(cid)).toHaveLength(1);
   });
 
-  it('ours: is named no more', async () => {
+  it('ours: is no longer returned', async () => {
     const two = await cluster(2);
     const ids = two.map(({ id }) => id);
     const cid = cidOf('old');
@@ -166,12 +172,12 @@ describe('a record older than 48 h', () => {
 });
 
 describe('an empty routing table', () => {
-  it('bare: hangs until the caller gives up', async () => {
+  it('bare: hangs until the caller aborts', async () => {
     const lonely = await bareNode();
     expect(await bareFind(lonely, contentCid(utf8Bytes('lonely')))).toBeUndefined();
   });
 
-  it('ours: an answer at once', async () => {
+  it('ours: returns immediately', async () => {
     const lonely = await storeNode(() => members);
     const providers = providersOf(lonely, () => members);
     const before = steadyClock.now();
@@ -183,14 +189,14 @@ describe('an empty routing table', () => {
 describe('a provider that left the peer store', () => {
   const gone = 'two provide, one left';
 
-  it('bare: hides the others', async () => {
+  it('bare: hides the other providers', async () => {
     const cid = contentCid(utf8Bytes(gone));
     for (const node of bare.slice(0, 2)) await bareProvide(node, cid);
-    // The library tells them without an answer, so they may still be writing.
+    // ADD_PROVIDER has no response, so the peers may still be writing.
     const { providers } = bare[2]!.dht as unknown as BareProviders;
     await expect.poll(async () => (await providers.getProviders(cid)).length, SLOW).toBe(2);
     expect((await bareFind(bare[2]!, cid))?.length).toBe(2);
-    // Peer stores forget whom they have not seen for six hours.
+    // Peer stores forget peers that they have not seen for six hours.
     await bare[2]!.libp2p.peerStore.delete(bare[0]!.libp2p.peerId);
     const { network } = inside(bare[1]!.dht);
     const question = { type: 'GET_PROVIDERS', key: cid.multihash.bytes };
@@ -204,12 +210,12 @@ describe('a provider that left the peer store', () => {
     expect(events).not.toContain('PEER_RESPONSE');
   });
 
-  it('ours: the others are named', async () => {
+  it('ours: the other providers are still returned', async () => {
     const cid = cidOf(gone);
     await all[0]!.provide(cid);
     await all[1]!.provide(cid);
     await five[2]!.libp2p.peerStore.delete(peerIdFromString(members[0]!));
-    // It has nothing of its own to say, and asks that one alone.
+    // This node has no local records and is connected only to that peer.
     const asker = await storeNode(() => members);
     await mesh([five[2]!, asker]);
     const found = await collect(providersOf(asker, () => members).find(cid));
@@ -217,8 +223,8 @@ describe('a provider that left the peer store', () => {
   });
 });
 
-describe('answers of others', () => {
-  it('name members only, and a silent peer costs its deadline alone', async () => {
+describe('responses from peers', () => {
+  it('yield only members, and a silent peer costs only its timeout', async () => {
     const three = await cluster(3);
     const ids = three.map(({ id }) => id);
     const strange = peerIdFromString('12D3KooWGRUaGPZ4kXnRYQ3v8eGvnn9h3mQX5bWjyGvTUFKE4Vwz');

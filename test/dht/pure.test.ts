@@ -1,4 +1,7 @@
-/** The pure parts: quorums, the backlog, slots, and the question to several peers. */
+/**
+ * Unit tests of the record store's small components: quorum arithmetic, the backlog, the request
+ * limiter, deadlines and fan-out.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -23,11 +26,14 @@ describe('a quorum', () => {
     [4, 4, 3, 2],
     [5, 5, 3, 3],
     [9, 5, 3, 3],
-  ])('of %i members: %i copies, %i are a quorum, %i meet every one', (members, r, q, blocking) => {
-    expect(quorumSizes(5, members)).toEqual({ replicas: r, quorum: q, readQuorum: blocking });
-  });
+  ])(
+    'of %i members has %i replicas, a write quorum of %i and a read quorum of %i',
+    (members, r, q, blocking) => {
+      expect(quorumSizes(5, members)).toEqual({ replicas: r, quorum: q, readQuorum: blocking });
+    },
+  );
 
-  it('meets every set of blocking holders in at least one member', () => {
+  it('for writes intersects every read quorum', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.integer({ min: 1, max: 9 }), (r, members) => {
         const need = quorumSizes(r, members);
@@ -37,7 +43,7 @@ describe('a quorum', () => {
     );
   });
 
-  it('counts this node’s own copy: alone it is a quorum, of five it takes two others', () => {
+  it("counts this node's replica: enough on its own in a cluster of one, but not of five", () => {
     const me = peer('me');
     const grade = (members: number, ...holders: string[]) =>
       outcomeOf(quorumSizes(5, members), me, holders.map(peer));
@@ -50,7 +56,7 @@ describe('a quorum', () => {
     expect(grade(2, 'me')).toMatchObject({ ack: 'local', pending: 1 });
   });
 
-  it('grades one after the other', () => {
+  it('orders the acknowledgement levels', () => {
     expect(meets('quorum', 'one')).toBe(true);
     expect(meets('one', 'quorum')).toBe(false);
     expect(meets('local', 'local')).toBe(true);
@@ -61,7 +67,7 @@ describe('the backlog', () => {
   const key = new Uint8Array(1);
   const options = { limit: 3, firstMs: 100, maxMs: 1_000 };
 
-  it('is bounded; the oldest note goes (P3)', () => {
+  it('is bounded and drops the oldest entry (P3)', () => {
     const backlog = new Backlog(options);
     for (const name of ['a', 'b', 'c']) expect(backlog.add(name, key, 0, true)).toBe(false);
     expect(backlog.add('a', key, 50, false)).toBe(false);
@@ -70,7 +76,7 @@ describe('the backlog', () => {
     expect(backlog.belowQuorum).toBe(3);
   });
 
-  it('waits twice as long after each failure, up to the limit, with jitter', () => {
+  it('doubles the delay after each failure, up to the limit, with jitter', () => {
     const backlog = new Backlog(options);
     const note = () => backlog.due(Number.MAX_VALUE, 1)[0]!;
     backlog.add('a', key, 0, true);
@@ -96,7 +102,7 @@ describe('the backlog', () => {
     expect([backlog.nextAt(), backlog.size]).toEqual([undefined, 0]);
   });
 
-  it('keeps a record that was written again while it was copied', () => {
+  it('keeps a record that was written again during an attempt', () => {
     const backlog = new Backlog(options);
     backlog.add('a', key, 0, false);
     const [before] = backlog.due(100, 1);
@@ -107,15 +113,15 @@ describe('the backlog', () => {
     expect(backlog.due(300, 1)).toMatchObject([{ name: 'a', attempts: 1, isBelowQuorum: true }]);
   });
 
-  it('gives a few at a time', () => {
+  it('returns due entries in limited batches', () => {
     const backlog = new Backlog(options);
     for (const name of ['a', 'b', 'c']) backlog.add(name, key, 0, true);
     expect(backlog.due(100, 2).map(({ name }) => name)).toEqual(['a', 'b']);
   });
 });
 
-describe('slots', () => {
-  it('run so many at once, in order, and refuse what would wait too long a line (P3)', async () => {
+describe('the request limiter', () => {
+  it('limits concurrency, runs requests in order, and rejects them when the queue is full (P3)', async () => {
     let busy = 0;
     const slots = new RequestLimiter(2, 2, () => busy++);
     const { signal } = new AbortController();
@@ -139,7 +145,7 @@ describe('slots', () => {
     await expect(slots.run(signal, async () => 7)).resolves.toBe(7);
   });
 
-  it('forget who gave up waiting, and free the place of work that failed', async () => {
+  it('removes aborted waiters, and frees the slot of a failed request', async () => {
     const slots = new RequestLimiter(1, 5, () => {});
     const stop = new AbortController();
     let release = (): void => {};
@@ -160,7 +166,7 @@ describe('slots', () => {
 });
 
 describe('a deadline', () => {
-  it('aborts in time, with the outer signal, or never once the work is over', () => {
+  it('aborts at its timeout or with the outer signal, but not after it has ended', () => {
     const clock = testClock();
     const outer = new AbortController();
     const [timed, ended, bound] = [1, 2, 3].map(() => deadline(clock, 100, outer.signal));
@@ -176,7 +182,7 @@ describe('a deadline', () => {
   });
 });
 
-describe('a question to several peers', () => {
+describe('fanOut', () => {
   const ask = (
     given: Partial<FanOutOptions<string>> & { replies: Record<string, string | number> },
   ) => {
@@ -196,7 +202,8 @@ describe('a question to several peers', () => {
         asked.push(to);
         signal.addEventListener('abort', () => cut.push(to));
         const reply = given.replies[to]!;
-        // Text answers at once, a number is the time in ms until the answer `late`, 'x' fails.
+        // A string is an immediate response, a number is the delay in ms before the response
+        // `late`, and 'x' fails.
         return new Promise((resolve, reject) => {
           if (reply === 'x') reject(new Error('x'));
           else if (typeof reply === 'string') resolve(reply);
@@ -211,7 +218,7 @@ describe('a question to several peers', () => {
     return { clock, asked, failed, cut, result };
   };
 
-  it('asks so many at once, and the next one for each that failed or did not fill', async () => {
+  it('queries `width` peers at once, and another for each response that fails or does not count', async () => {
     const { asked, failed, result } = ask({
       replies: { a: 'x', b: 'no', c: 'yes', d: 'yes', e: 'yes' },
     });
@@ -224,18 +231,18 @@ describe('a question to several peers', () => {
     expect(failed).toEqual(['a']);
   });
 
-  it('ends at once with nobody to ask', async () => {
+  it('returns immediately if there are no peers', async () => {
     expect((await ask({ replies: {} }).result).size).toBe(0);
   });
 
-  it('ends when it is answered, and cuts the others off', async () => {
+  it('returns on `done` and aborts the other requests', async () => {
     const { result, cut, failed } = ask({ replies: { a: 500, b: 'yes' }, decide: () => 'done' });
     expect([...(await result).keys()]).toEqual(['b']);
     expect(cut).toContain('a');
     expect(failed).toEqual([]);
   });
 
-  it('gives the slow ones a grace once it has enough', async () => {
+  it('gives slow peers a grace period after `enough`', async () => {
     const { clock, result } = ask({ replies: { a: 500, b: 'yes' }, decide: () => 'enough' });
     let over = false;
     void result.then(() => {
@@ -249,14 +256,14 @@ describe('a question to several peers', () => {
     expect([...(await result).keys()]).toEqual(['b']);
   });
 
-  it('ends with what it has when the time is up', async () => {
+  it('returns the responses so far at the timeout', async () => {
     const { clock, result } = ask({ replies: { a: 5_000, b: 'yes' } });
     await settle();
     clock.advance(1_000);
     expect([...(await result).keys()]).toEqual(['b']);
   });
 
-  it('can let the others go on, up to the deadline', async () => {
+  it('can let the other requests run until the timeout', async () => {
     const { clock, result, cut } = ask({
       replies: { a: 5_000, b: 'yes' },
       decide: () => 'done',
@@ -268,7 +275,7 @@ describe('a question to several peers', () => {
     expect(cut).toContain('a');
   });
 
-  it('asks nobody after the caller gave up', async () => {
+  it('sends no request if the caller has already aborted', async () => {
     const { asked, result } = ask({ replies: { a: 'yes' }, signal: AbortSignal.abort() });
     expect((await result).size).toBe(0);
     expect(asked).toEqual([]);

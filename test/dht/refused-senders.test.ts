@@ -1,4 +1,7 @@
-/** Who sent an invalid record is told, so that the operator can see which member does that. */
+/**
+ * The record store reports who sent an invalid record, so that the operator can identify that
+ * member.
+ */
 import { Libp2pRecord } from '@libp2p/record';
 import { afterAll, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -7,7 +10,7 @@ import { mesh, type Node, RULES, sendPut, sequence, stopAll, storeNode } from '.
 
 afterAll(stopAll);
 
-it('names the sender of an invalid record, and nobody for a good one', async () => {
+it('reports the sender of an invalid record, but not of a valid one', async () => {
   const told: PeerId[] = [];
   const nodes: Node[] = [];
   const members = () => nodes.map(({ id }) => id);

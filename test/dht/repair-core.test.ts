@@ -1,4 +1,7 @@
-/** When the copies of records are looked at again, and whose turn it is. */
+/**
+ * The repair state machine: when replicas are repaired after a membership change, and by which
+ * holder.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -21,13 +24,13 @@ const peers: readonly PeerId[] = await Promise.all(
 const [a, b, c, d] = peers as [PeerId, PeerId, PeerId, PeerId];
 type Leader = 'self' | 'other' | 'none';
 
-/** An effect, short. */
+/** Abbreviates an effect for assertions. */
 const brief = (effect: RepairEffect): object =>
   effect.type === 'order'
     ? effect
     : { type: 'pass', rank: effect.pass.rank, changed: [...effect.pass.changed] };
 
-/** A machine over three other members, fed by hand. */
+/** Creates a state machine with three other members, which the test steps manually. */
 function machine(members: readonly PeerId[] = [a, b, c]) {
   let state = initialRepairState(members);
   const feed = (event: RepairEvent): readonly object[] => {
@@ -43,7 +46,7 @@ function machine(members: readonly PeerId[] = [a, b, c]) {
 }
 
 describe('without a leader', () => {
-  it('a member that is away for long enough starts one pass, and the later ranks', () => {
+  it('a member that stays away starts one pass and schedules the later ranks', () => {
     const { tick } = machine();
     expect(tick(0, [a, b, c])).toEqual([]);
     expect(tick(1, [a, b])).toEqual([]);
@@ -55,17 +58,17 @@ describe('without a leader', () => {
     expect(tick(500, [a, b])).toEqual([]);
   });
 
-  it('a restart moves nothing', () => {
+  it('a restart triggers no repair', () => {
     const { tick } = machine();
     tick(0, [a, b]);
     tick(9, [a, b, c]);
-    // Away again: the time counts anew.
+    // The member leaves again, which restarts the grace period.
     tick(12, [a, b]);
     expect(tick(21, [a, b])).toEqual([]);
     expect(tick(22, [a, b])).toMatchObject([{ changed: [c] }]);
   });
 
-  it('all that died together are one pass, and who comes back is another', () => {
+  it('members that fail together share one pass, and a returning member gets another', () => {
     const { tick } = machine();
     tick(0, [a]);
     expect(tick(10, [a])).toEqual([{ type: 'pass', rank: 0, changed: [b, c] }]);
@@ -73,19 +76,19 @@ describe('without a leader', () => {
     expect(tick(110, [a, b])).toEqual([{ type: 'pass', rank: 0, changed: [b] }]);
   });
 
-  it('a member that came and went in a moment was given copies: it is one that went', () => {
+  it('a member that appears briefly counts as having left, because it received replicas', () => {
     const { tick } = machine();
     tick(0, [a, b, c, d]);
     expect(tick(5, [a, b, c])).toEqual([]);
     expect(tick(14, [a, b, c])).toEqual([]);
     expect(tick(15, [a, b, c])).toEqual([{ type: 'pass', rank: 0, changed: [d] }]);
-    // It was never settled, so it comes like a new one.
+    // It was never settled, so it now counts as a new member.
     tick(200, [a, b, c, d]);
     expect(tick(210, [a, b, c, d])).toEqual([{ type: 'pass', rank: 0, changed: [d] }]);
     expect(tick(220, [a, b, c, d])).toEqual([]);
   });
 
-  it('a new member that is away for a moment begins anew', () => {
+  it('a brief absence of a new member restarts its grace period', () => {
     const { tick } = machine();
     tick(0, [a, b, c, d]);
     tick(5, [a, b, c]);
@@ -94,7 +97,7 @@ describe('without a leader', () => {
     expect(tick(18, [a, b, c, d])).toEqual([{ type: 'pass', rank: 0, changed: [d] }]);
   });
 
-  it('a member that was admitted is one that came', () => {
+  it('a newly admitted member starts a pass', () => {
     const { tick } = machine();
     tick(0, [a, b, c, d]);
     expect(tick(10, [a, b, c, d])).toEqual([{ type: 'pass', rank: 0, changed: [d] }]);
@@ -102,7 +105,7 @@ describe('without a leader', () => {
 });
 
 describe('with a leader', () => {
-  it('who leads orders once, and begins when ordered', () => {
+  it('the leader orders a repair once, and starts it when it receives the order', () => {
     const { tick, ordered } = machine();
     tick(0, [a, b], 'self');
     expect(tick(10, [a, b], 'self')).toEqual([{ type: 'order', changed: [c] }]);
@@ -112,28 +115,28 @@ describe('with a leader', () => {
     expect(tick(42, [a, b], 'self')).toEqual([{ type: 'pass', rank: 1, changed: [c] }]);
   });
 
-  it('the others wait for the order, and begin by themselves when none comes', () => {
+  it('followers wait for the order, and start on their own if none arrives', () => {
     const { tick } = machine();
     tick(0, [a, b], 'other');
     expect(tick(29, [a, b], 'other')).toEqual([]);
     expect(tick(30, [a, b], 'other')).toEqual([{ type: 'pass', rank: 0, changed: [c] }]);
   });
 
-  it('an order that was lost is made up for by who gave it', () => {
+  it('the leader starts on its own if its order is lost', () => {
     const { tick } = machine();
     tick(0, [a, b], 'self');
     tick(10, [a, b], 'self');
     expect(tick(30, [a, b], 'self')).toEqual([{ type: 'pass', rank: 0, changed: [c] }]);
   });
 
-  it('an order names only what this node sees as well', () => {
+  it('an order applies only to changes that this node also sees', () => {
     const { tick, ordered } = machine();
     tick(0, [a, b], 'other');
     expect(ordered(5, [a, d])).toEqual([]);
     expect(ordered(5, [a, c])).toEqual([{ type: 'pass', rank: 0, changed: [c] }]);
   });
 
-  it('a member that came and went is ordered like others, and obeyed by who saw it settled', () => {
+  it('a member that appeared briefly is also ordered, and nodes that saw it settled obey', () => {
     const { tick, ordered } = machine();
     tick(0, [a, b, c, d], 'self');
     tick(5, [a, b, c], 'self');
@@ -143,15 +146,15 @@ describe('with a leader', () => {
     expect(ordered(18, [d])).toEqual([]);
   });
 
-  it('a leader that dies leaves the repair to everybody', () => {
+  it('every node repairs on its own if the leader fails', () => {
     const { tick } = machine();
     tick(0, [a, b], 'other');
     expect(tick(15, [a, b], 'none')).toEqual([{ type: 'pass', rank: 0, changed: [c] }]);
   });
 });
 
-describe('bounds', () => {
-  it('hold whatever comes and goes: each change is passed over once a rank', () => {
+describe('under any sequence of membership changes', () => {
+  it('each change gets one pass per rank', () => {
     const step = fc.record({
       present: fc.subarray([a, b, c, d]),
       leader: fc.constantFrom<Leader>('self', 'other', 'none'),
@@ -177,9 +180,9 @@ describe('bounds', () => {
   });
 });
 
-describe('the turn at a record', () => {
+describe('the repair rank for a record', () => {
   const keys = Array.from({ length: 300 }, (_, i) => utf8Bytes(`/ucxl/c/${i}`));
-  /** Turns of all that live, as each computes its own. */
+  /** Returns each surviving node's rank, as that node computes it. */
   const turns = (key: Uint8Array, dead: readonly PeerId[], copies = 5) => {
     const alive = peers.filter((peer) => !dead.includes(peer));
     return alive.map((self) => {
@@ -189,11 +192,11 @@ describe('the turn at a record', () => {
       return repairRank(key, pass, { self, present, replicas: copies });
     });
   };
-  /** Who should have had it, of those that live. */
+  /** Returns the surviving members of the replica set. */
   const left = (key: Uint8Array, dead: readonly PeerId[]) =>
     nearest(key, peers, 5).filter((peer) => !dead.includes(peer));
 
-  it('is the first of exactly one, when up to four of nine died', () => {
+  it('is 0 on exactly one node when up to four of nine have failed', () => {
     for (const count of [1, 2, 4]) {
       for (const key of keys) {
         const all = turns(key, peers.slice(0, count));
@@ -207,7 +210,7 @@ describe('the turn at a record', () => {
     }
   });
 
-  it('goes by who held it before, also while only some of the dead are known for sure', () => {
+  it('follows the previous replica set, even while only some failures are confirmed', () => {
     const [one, two, ...alive] = peers as [PeerId, PeerId, ...PeerId[]];
     for (const key of keys) {
       const firsts = alive.filter((self) => {
@@ -220,15 +223,15 @@ describe('the turn at a record', () => {
     }
   });
 
-  it('comes for what lost a holder, and for nothing else', () => {
+  it('exists only for records that lost a holder', () => {
     const touched = keys.filter((key) => turns(key, [a]).some((turn) => turn !== undefined));
     for (const key of keys) expect(touched.includes(key)).toBe(left(key, []).includes(a));
-    // Five of nine hold each record.
+    // Five of the nine nodes hold each record.
     expect(touched.length).toBeGreaterThan(300 * 0.4);
     expect(touched.length).toBeLessThan(300 * 0.7);
   });
 
-  it('is shared by the living about evenly', () => {
+  it('spreads the work evenly among the survivors', () => {
     const dead = peers.slice(0, 4);
     const firsts = [0, 0, 0, 0, 0];
     for (const key of keys)
@@ -237,7 +240,7 @@ describe('the turn at a record', () => {
     expect(Math.max(...firsts)).toBeLessThan(110);
   });
 
-  it('comes to copies outside the home when the whole home died', () => {
+  it('goes to replicas outside the replica set if the whole set has failed', () => {
     const key = keys[0]!;
     const home = nearest(key, peers, 5);
     const others = peers.filter((peer) => !home.includes(peer));

@@ -1,4 +1,4 @@
-/** A repair is about what stood when its members changed. */
+/** A repair covers only the records that existed when the membership changed. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
@@ -6,7 +6,7 @@ import { Repairer } from '../../src/dht/anti-entropy/repair.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { quietLogger, testClock, testSigner } from '../support/world.ts';
 
-it('what came after the change is not looked at, in any rank', async () => {
+it('no rank checks records that arrived after the change', async () => {
   const clock = testClock();
   const [self, other, gone] = (await Promise.all(
     ['self', 'other', 'gone'].map(async (name) => (await testSigner(name)).peerId),

@@ -1,9 +1,11 @@
-/** Copies come back after holders died, without a storm, over real nodes. */
+/**
+ * On real nodes, lost replicas are restored after holders fail, with a bounded number of requests.
+ */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { cluster, content, inside, type Node, onDisk, RULES, stopAll, until } from './support.ts';
 
 const PACE = { repairAfterMs: 400, repairRankMs: 2_000, republishSoonMs: 600_000 };
-/** All nodes share the cores with each other, and perhaps with more. */
+/** Generous, because all nodes share the same cores, possibly with other tests. */
 const PATIENCE_MS = 60_000;
 const RECORDS = Array.from({ length: 40 }, (_, i) => content(`repair ${i}`));
 const KEYS = RECORDS.map(({ suffix }) => RULES.key('c', suffix));
@@ -12,7 +14,7 @@ interface Counts {
   readonly GET_VALUE: number;
   readonly PUT_VALUE: number;
 }
-/** Requests that a node answers from here on, by kind. */
+/** Counts the requests that a node serves from now on, by type. */
 function counted(node: Node): Counts {
   const { handlers } = inside(node.dht).rpc;
   const counts = { GET_VALUE: 0, PUT_VALUE: 0 };
@@ -28,7 +30,7 @@ function counted(node: Node): Counts {
   return counts;
 }
 
-/** As the peering does it: who does not answer leaves the table. */
+/** Removes disconnected peers from the routing table, as the peering code does. */
 function evicting(nodes: readonly Node[]): void {
   for (const { libp2p, dht } of nodes) {
     libp2p.addEventListener('peer:disconnect', ({ detail }) => {
@@ -37,7 +39,7 @@ function evicting(nodes: readonly Node[]): void {
   }
 }
 
-/** Copies of each record on the disks of `nodes`. */
+/** Returns the number of replicas of each record on the disks of `nodes`. */
 const replication = (nodes: readonly Node[], keys = KEYS): Promise<readonly number[]> =>
   Promise.all(
     keys.map(async (key) => {
@@ -58,7 +60,7 @@ async function scene(): Promise<readonly Node[]> {
 }
 const end = (nodes: readonly Node[]) => Promise.all(nodes.map((node) => node.stop()));
 
-/** Waits until nobody has asked anybody for longer than ranks are apart. */
+/** Waits until there have been no requests for longer than the interval between ranks. */
 async function atRest(total: () => number): Promise<void> {
   let [before, since] = [total(), performance.now()];
   await until(() => {
@@ -73,7 +75,7 @@ const sum = (counts: readonly Counts[]) => ({
 
 afterAll(stopAll);
 
-describe('when four of nine die at once', () => {
+describe('when four of nine nodes fail at once', () => {
   let nodes: readonly Node[];
   let alive: readonly Node[];
   beforeAll(async () => {
@@ -81,38 +83,40 @@ describe('when four of nine die at once', () => {
     alive = nodes.slice(4);
   }, PATIENCE_MS);
 
-  it('every record still reads at every survivor, before any repair', async () => {
+  it('every survivor can read every record before any repair', async () => {
     await end(nodes.slice(0, 4));
     for (const node of alive) {
       for (const { suffix, value } of RECORDS) {
         expect((await node.store.get('c', suffix))?.value).toEqual(value);
       }
     }
-    // Nothing repairs yet: the background work has not begun.
+    // Anti-entropy has not started yet, so nothing has been repaired.
     expect(Math.min(...(await replication(alive)))).toBeLessThan(4);
   });
 
-  it('repair brings all copies back to five, each missing one written once', async () => {
+  it('repair restores five replicas and writes each missing one once', async () => {
     const missing = (await replication(alive)).reduce((total, n) => total + 5 - n, 0);
     expect(missing).toBeGreaterThan(40);
     const { writes, all } = sum(alive.map(counted));
     for (const node of alive) await node.store.start();
     await until(async () => Math.min(...(await replication(alive))) === 5, PATIENCE_MS);
     await atRest(all);
-    // A node keeps its own missing copy without a message.
+    // A node stores its own missing replica without sending a request.
     expect(writes()).toBeLessThanOrEqual(missing * 1.2);
-    // Three ranks look at each record: four others to ask, and what is missing to write and ask.
+    // Three ranks check each record on four other nodes, and each missing replica is written and
+    // read back.
     expect(all()).toBeLessThanOrEqual(RECORDS.length * 3 * 4 + missing * 2.4);
     for (const { store } of alive) expect(store.backlog).toBe(0);
     await end(alive);
   });
 });
 
-describe('when five of nine die at once', () => {
-  it('the four left have everything that was left, and come to rest', async () => {
+describe('when five of nine nodes fail at once', () => {
+  it('the four survivors replicate every surviving record and then go idle', async () => {
     const nodes = await scene();
     const alive = nodes.slice(5);
-    // Five holders of nine may be just the five that die: identities decide, and are new each time.
+    // Some records may lose all five holders. Which ones depends on the peer ids, which differ in
+    // each run.
     const copies = await replication(alive);
     const kept = KEYS.filter((_, i) => copies[i]! > 0);
     expect(kept.length).toBeGreaterThan(RECORDS.length / 4);
@@ -121,7 +125,8 @@ describe('when five of nine die at once', () => {
     await end(nodes.slice(0, 5));
     await until(async () => Math.min(...(await replication(alive, kept))) === 4, PATIENCE_MS);
     await atRest(all);
-    // As above, with three others, for each of the moments at which a death was noticed.
+    // The same bound as above with three other nodes, once for each moment at which a failure was
+    // detected.
     expect(all()).toBeLessThan(RECORDS.length * 3 * 9);
     await end(alive);
   });

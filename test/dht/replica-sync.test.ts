@@ -1,4 +1,4 @@
-/** Passes over what this node wrote itself, however much that is. */
+/** Passes over a large journal run in bounded batches. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { Repairer } from '../../src/dht/anti-entropy/repair.ts';
@@ -15,10 +15,13 @@ import {
 import { content, RULES } from './support.ts';
 
 const RECORDS = 600;
-/** The most records that may be looked at before others have their turn. */
+/** The maximum number of records that may be checked before yielding to other work. */
 const AT_ONCE = 256;
 
-/** An upkeep over a journal of many records that nobody holds; `looked` counts looks at them. */
+/**
+ * Creates a `ReplicaSync` over many records that are only in the journal, and counts how many it
+ * checks.
+ */
 async function scene() {
   const disk = memoryKeyValue();
   for (let i = 0; i < RECORDS; i++) {
@@ -44,7 +47,7 @@ const turns = async (): Promise<void> => {
   for (let i = 0; i < 50; i++) await new Promise((resolve) => setImmediate(resolve));
 };
 
-it('republishing looks at its own records in slices', async () => {
+it('republishing checks the journal in batches', async () => {
   const { upkeep, count } = await scene();
   const { signal } = new AbortController();
   let most = 0;
@@ -57,7 +60,7 @@ it('republishing looks at its own records in slices', async () => {
   expect(most).toBeLessThanOrEqual(AT_ONCE);
 });
 
-it('a repair looks at them in slices, with a pause behind each', async () => {
+it('a repair checks the journal in batches, with a pause after each', async () => {
   const { upkeep, count, clock, base } = await scene();
   const [self, gone] = (await Promise.all(
     ['self', 'gone'].map(async (name) => (await testSigner(name)).peerId),

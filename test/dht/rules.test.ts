@@ -1,4 +1,4 @@
-/** Keys and values: what may exist. */
+/** Validation of record keys and values, and the kad-dht configuration built on it. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { toBase32, utf8Bytes } from '../../src/base/bytes.ts';
@@ -19,7 +19,7 @@ const refusal = (work: () => unknown): string | undefined => {
 };
 
 describe('record keys', () => {
-  it('take a registered namespace and a suffix, and nothing else', () => {
+  it('consist of a registered namespace and a suffix', () => {
     const rule = RULES.of(utf8Bytes('/ucxl/c/abc'));
     expect([rule.namespace, rule.suffix, nameOf(rule)]).toEqual([CONTENT, 'abc', 'c/abc']);
     expect(RULES.key('c', 'abc')).toEqual(utf8Bytes('/ucxl/c/abc'));
@@ -40,11 +40,11 @@ describe('record keys', () => {
     ['a control character', '/ucxl/c/a\u0000', 'key'],
     ['a line feed behind it', '/ucxl/c/a\n', 'key'],
     ['200 characters', `/ucxl/c/${'a'.repeat(200)}`, 'key'],
-  ])('refuse %s', (_what, key, expected) => {
+  ])('are rejected: %s', (_what, key, expected) => {
     expect(refusal(() => RULES.of(utf8Bytes(key)))).toBe(expected);
   });
 
-  it('never throw anything but a refusal, whatever the bytes', () => {
+  it('cause only validation errors, for any bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (key) => {
         const found = refusal(() => RULES.of(key));
@@ -53,19 +53,19 @@ describe('record keys', () => {
     );
   });
 
-  it('refuse a namespace name twice, or one that no key can have', () => {
+  it('cannot use a duplicate or malformed namespace name', () => {
     expect(() => createRules([CONTENT, CONTENT])).toThrow('once');
     expect(() => createRules([{ ...CONTENT, name: 'A/b' }])).toThrow('namespace name');
   });
 
-  it('have the datastore key that kad-dht forms', () => {
+  it('map to the same datastore key as in kad-dht', () => {
     const key = utf8Bytes('/ucxl/c/abc');
     expect(datastoreKey('/dht', key)).toBe(`/dht/record/${toBase32(key)}`);
   });
 });
 
 describe('record values', () => {
-  it('pass size and the check of their namespace', () => {
+  it("are checked for size and by their namespace's validator", () => {
     const { suffix, value } = content('x');
     const key = RULES.key('c', suffix);
     expect(refusal(() => RULES.check(key, value))).toBeUndefined();
@@ -73,13 +73,13 @@ describe('record values', () => {
     expect(refusal(() => RULES.check(key, content('y').value))).toBe('invalid');
   });
 
-  it('are invalid, not a crash, when a check of hostile bytes throws something else', () => {
+  it('count as invalid if the validator throws an unexpected error', () => {
     const odd = { ...CONTENT, name: 'odd', validate: () => void JSON.parse('{') };
     const rules = createRules([odd]);
     expect(refusal(() => rules.check(rules.key('odd', 'x'), new Uint8Array(1)))).toBe('invalid');
   });
 
-  it('are refused as a union that grew too large; joining keeps the first then', () => {
+  it('cannot be merged into an oversized union, and `join` then keeps the first', () => {
     const rule = RULES.of(RULES.key('u', 'x'));
     const low = Uint8Array.of(1, 2, 3, 4, 5);
     const high = Uint8Array.of(6, 7, 8, 9);
@@ -91,7 +91,7 @@ describe('record values', () => {
 });
 
 describe('the probe', () => {
-  it('takes 24 bytes under a peer id, whose life is limited', () => {
+  it('accepts 24 bytes under a peer id, with a TTL', () => {
     const owner = `12D3KooW${'A'.repeat(44)}`;
     expect(RULES.of(RULES.key('probe', owner)).ttlMs).toBe(60_000);
     expect(refusal(() => RULES.check(RULES.key('probe', owner), new Uint8Array(24)))).toBe(
@@ -105,7 +105,7 @@ describe('the probe', () => {
     expect(RULES.of(RULES.key('c', 'abc')).ttlMs).toBeUndefined();
   });
 
-  it('merges alike in both orders', () => {
+  it('merges commutatively', () => {
     const value = fc.uint8Array({ minLength: 24, maxLength: 24 });
     fc.assert(
       fc.property(value, value, (a, b) => {
@@ -115,17 +115,17 @@ describe('the probe', () => {
   });
 });
 
-describe('the settings of kad-dht', () => {
+describe('the kad-dht settings', () => {
   const init = kadInit('tag', NAMESPACES);
 
-  it('are those of a LAN, in a protocol of the cluster alone', () => {
+  it('suit a LAN and use a cluster-specific protocol name', () => {
     expect(init.protocol).toBe('/bzzz/tag/kad/1.0.0');
     expect(init.clientMode).toBe(false);
     const { multiaddrs } = init.peerInfoMapper!({ id: null as never, multiaddrs: ['x' as never] });
     expect(multiaddrs).toEqual(['x']);
   });
 
-  it('check every namespace, and shut the one that kad-dht brings along', () => {
+  it('validate every namespace and disable the built-in `/pk/`', () => {
     const { ucxl, probe, pk } = init.validators!;
     const { suffix, value } = content('x');
     expect(refusal(() => ucxl!(RULES.key('c', suffix), value))).toBeUndefined();

@@ -1,4 +1,4 @@
-/** Messages that are being signed: who gets them, how much room they take, what is left of them. */
+/** The spool for large messages that are being signed: access control, capacity and cleanup. */
 import { existsSync, readdirSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -28,7 +28,7 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
     (thrown) => toBzzzError(thrown).code,
   );
 
-describe('messages between hosts', () => {
+describe('spooled messages', () => {
   let nodes: readonly BlockNode[];
   const node = (i: number): BlockNode => nodes[i]!;
   beforeAll(async () => {
@@ -37,7 +37,7 @@ describe('messages between hosts', () => {
   afterAll(() => Promise.all(nodes.map((one) => one.stop())));
   const spool = (i: number): Spool => node(i).spool;
 
-  it('come whole, part by part, from the host that has them', async () => {
+  it('are transferred intact, chunk by chunk, from a host that has them', async () => {
     const own = await spool(0).add(inParts(message), anybody, nothing);
     const taken: Uint8Array[] = [];
     const take = (part: Uint8Array): void => void taken.push(part.slice());
@@ -45,7 +45,7 @@ describe('messages between hosts', () => {
     expect(digest(Buffer.concat(taken))).toBe(digest(message));
     expect(await drain(there.read())).toEqual({ size: message.length, hash: digest(message) });
     await own.release();
-    // The first host is done with it; the second has it for the third.
+    // The first host has released the message, so the third gets it from the second.
     const from = [node(0).id, node(1).id];
     const third = await spool(2).fetch(own.list, from, anybody, nothing, signal);
     expect((await drain(third.read())).hash).toBe(digest(message));
@@ -53,19 +53,19 @@ describe('messages between hosts', () => {
     expect(nodes.map((one) => one.spool.usedBytes)).toEqual([0, 0, 0]);
   });
 
-  it('go to the members they are for, and to nobody else', async () => {
+  it('are served only to the permitted members', async () => {
     const own = await spool(0).add(inParts(message), (peer) => peer === node(1).id, nothing);
     const ask = (i: number) => spool(i).fetch(own.list, [node(0).id], anybody, nothing, signal);
     expect(await codeOf(ask(2))).toBe('NOT_FOUND');
     await (await ask(1)).release();
-    // It is no content that others could ask this host to prove.
+    // The message is not in the block store, so no peer can request a proof for it.
     expect(node(0).blocks.status().usedBytes).toBe(0);
     await own.release();
     expect(await codeOf(ask(1))).toBe('NOT_FOUND');
   });
 });
 
-describe('the room for messages', () => {
+describe('the spool', () => {
   let dir: string;
   beforeAll(async () => {
     dir = await mkdtemp(join(tmpdir(), 'bzzz-spool-'));
@@ -82,7 +82,7 @@ describe('the room for messages', () => {
     for (const spool of made.splice(0)) expect(spool.usedBytes).toBe(0);
   });
 
-  it('is limited; a refused message leaves nothing behind', async () => {
+  it('has a size limit, and a rejected message leaves nothing behind', async () => {
     const spool = spoolOf(5 * MIB);
     const first = await spool.add(inParts(message), anybody, nothing);
     expect(await codeOf(spool.add(inParts(message), anybody, nothing))).toBe('BUSY');
@@ -94,7 +94,7 @@ describe('the room for messages', () => {
     await second.release();
   });
 
-  it('takes no empty message, and none whose client goes away', async () => {
+  it('rejects an empty message, and one whose client disconnects', async () => {
     const spool = spoolOf();
     expect(await codeOf(spool.add(inParts(new Uint8Array()), anybody, nothing))).toBe(
       'BAD_REQUEST',
@@ -106,9 +106,9 @@ describe('the room for messages', () => {
     expect(await codeOf(spool.add(broken(), anybody, nothing))).toBe('INTERRUPTED');
   });
 
-  it('has no file with a name, even while a message is there', async () => {
+  it('leaves no named file, even while it holds a message', async () => {
     const spool = spoolOf();
-    // What a process left that was killed while it opened a file.
+    // A file left by a process that was killed while opening it.
     await writeFile(join(dir, 'spool'), '');
     const both = await Promise.all(
       ['a', 'b'].map((name) => spool.add(inParts(noise(name, 2 * MIB)), anybody, nothing)),
@@ -123,7 +123,7 @@ describe('the room for messages', () => {
     expect(await codeOf(drain(both[0]!.read()))).toBe('DISK_FAILED');
   });
 
-  it('says which disk failed', async () => {
+  it('reports a disk failure', async () => {
     const spool = new Spool({ open: spoolFiles(join(dir, 'none', 'spool')), fetch: noFetch });
     expect(await codeOf(spool.add(inParts(message), anybody, nothing))).toBe('DISK_FAILED');
   });

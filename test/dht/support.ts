@@ -1,4 +1,7 @@
-/** Real libp2p nodes on loopback, bare or with the record store; namespaces that can be checked. */
+/**
+ * Test support: real libp2p nodes on loopback, with plain kad-dht ("bare") or with the record
+ * store, and simple test namespaces.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -35,7 +38,7 @@ import { systemRandom } from '../../src/system/system.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { allOfToday, quietLogger, testKey } from '../support/world.ts';
 
-/** Content: the key is the hash of the value. */
+/** Content-addressed values: the key is the hash of the value. */
 export const CONTENT: Namespace = {
   name: 'c',
   maxBytes: 32_768,
@@ -46,7 +49,7 @@ export const CONTENT: Namespace = {
 };
 export const contentKey = (value: Uint8Array): string => toBase32(sha256(value));
 
-/** `seq` as 4 bytes, then the suffix: the higher one stands. */
+/** A 4-byte `seq` followed by the suffix. The higher `seq` wins. */
 export const SEQUENCE: Namespace = {
   name: 'n',
   maxBytes: 200,
@@ -66,7 +69,7 @@ export function sequence(suffix: string, seq: number): Uint8Array {
 export const seqOf = (value: Uint8Array): number =>
   new DataView(value.buffer, value.byteOffset, value.byteLength).getUint32(0);
 
-/** A set of single bytes in ascending order: the union stands. At most 8. */
+/** A grow-only set of at most 8 bytes, in ascending order. */
 export const UNION: Namespace = {
   name: 'u',
   maxBytes: 8,
@@ -78,7 +81,7 @@ export const UNION: Namespace = {
   merge: (_suffix, a, b) => Uint8Array.from([...new Set([...a, ...b])].sort((x, y) => x - y)),
 };
 
-/** Anything by one writer; the oldest make room when a store is full. */
+/** Arbitrary values from one writer. A full store evicts the oldest. */
 export const AGEING: Namespace = {
   name: 'a',
   maxBytes: 100,
@@ -88,13 +91,13 @@ export const AGEING: Namespace = {
   isEvictable: true,
 };
 
-/** The guard of a node that holds nothing for others. */
+/** An empty datastore. */
 export const NOTHING_HELD: Pick<ValidatingDatastore, 'load' | 'onStored'> = {
   load: async () => undefined,
   onStored: () => () => {},
 };
 
-/** What hosts of the first release cannot read. */
+/** Records that hosts of the first release cannot read. */
 export const NEWER: Namespace = {
   name: 'w',
   maxBytes: 100,
@@ -110,7 +113,7 @@ export const content = (text: string): { suffix: string; value: Uint8Array } => 
   return { suffix: contentKey(value), value };
 };
 
-/** What the tests reach into: fields of the class behind the interface. */
+/** Private members of the class that implements `KadDHT`, which tests use. */
 interface Inside {
   readonly routingTable: { readonly size: number; remove(peer: Libp2pPeerId): Promise<void> };
   readonly network: {
@@ -137,7 +140,7 @@ export interface BareNode {
   readonly signer: Signer;
   readonly libp2p: Libp2p<{ dht: KadDHT }>;
   readonly dht: KadDHT;
-  /** Below every guard. */
+  /** Direct access to the disk, without validation. */
   readonly disk: LevelDatastore;
   readonly level: Store;
   stop(): Promise<void>;
@@ -150,16 +153,19 @@ export interface Node extends BareNode {
 }
 
 const open: BareNode[] = [];
-/** Files of nodes that stopped: libp2p still writes down who it was connected to. */
+/**
+ * Cleanups for stopped nodes. They are deferred because libp2p still writes to its peer store after
+ * stopping.
+ */
 const left: (() => Promise<void>)[] = [];
-/** For `afterAll`: stops what a test left, and removes the files. */
+/** Stops all remaining nodes and removes their files. Use it in `afterAll`. */
 export async function stopAll(): Promise<void> {
   await Promise.all(open.splice(0).map((node) => node.stop()));
   await new Promise((resolve) => setTimeout(resolve, 300));
   await Promise.all(left.splice(0).map((remove) => remove()));
 }
 
-/** kad-dht asks for a ping service to try new contacts; a connection is proof enough here. */
+/** kad-dht needs a ping service to test new contacts. Opening a connection is enough here. */
 const reachable = (components: {
   connectionManager: { openConnection(peer: Libp2pPeerId): Promise<unknown> };
 }) => ({
@@ -171,7 +177,7 @@ const reachable = (components: {
 });
 
 let nodes = 0;
-/** The nodes of a process have keys by number; those of another one must have other numbers. */
+/** Node keys are derived from a counter, so each process must use a different range. */
 export const numberNodesFrom = (first: number): void => {
   nodes = first;
 };
@@ -198,10 +204,11 @@ async function start(
     datastore,
     addresses: { listen: ['/ip4/127.0.0.1/tcp/0'] },
     transports: [tcp()],
-    // On a busy machine it would grow until a whole answer fits in, and nobody would have to read.
+    // Cap the window. On a busy machine it would grow to fit a whole response, which removes
+    // backpressure.
     streamMuxers: [yamux({ streamOptions: { maxStreamWindowSize: 262_144 } })],
     connectionEncrypters: [noise()],
-    // Fifty hosts in one process would do little but ping each other.
+    // Fifty hosts in one process would spend most of their time pinging each other.
     connectionMonitor: { enabled: false },
     connectionManager: {
       inboundConnectionThreshold: 100,
@@ -232,10 +239,10 @@ async function start(
   return node;
 }
 
-/** The floor of kad-dht's own time-out is too low for a machine that runs all nodes and more. */
+/** kad-dht's own minimum timeout is too short for a machine that runs all nodes and other tests. */
 const UNHURRIED = { minTimeout: 60_000, maxTimeout: 60_000 };
 
-/** kad-dht as it comes, with the settings for a LAN and a selector that prefers the higher seq. */
+/** Starts plain kad-dht with LAN settings and a selector that prefers the higher `seq`. */
 export async function bareNode(): Promise<BareNode> {
   const disk = await openDisk();
   const { validators: _v, selectors: _s, ...lan } = kadInit('bare', NAMESPACES);
@@ -251,10 +258,10 @@ export async function bareNode(): Promise<BareNode> {
   return start(init, disk, new LevelDatastore(disk.store.db));
 }
 
-/** Times that a busy machine cannot exceed; tests of deadlines set their own. */
+/** Timeouts that even a busy machine does not reach. Tests of timeouts set their own. */
 const PATIENT: DhtOptions = { timeoutMs: 20_000, requestMs: 10_000, graceMs: 10_000 };
 
-/** The record store; `members` is the roster, live. */
+/** Starts a node with the record store. `members` returns the current roster. */
 export async function storeNode(
   members: () => readonly PeerId[],
   options: DhtOptions & {
@@ -295,7 +302,7 @@ export async function storeNode(
   return { ...bare, store, journal, datastore, counters, stop };
 }
 
-/** Connects everybody and waits until every table is full. */
+/** Connects all nodes to each other and waits until the routing tables are complete. */
 export async function mesh(all: readonly BareNode[]): Promise<void> {
   for (const [i, node] of all.entries()) {
     for (const other of all.slice(0, i)) await node.libp2p.dial(other.libp2p.getMultiaddrs());
@@ -303,7 +310,7 @@ export async function mesh(all: readonly BareNode[]): Promise<void> {
   await until(() => all.every((n) => inside(n.dht).routingTable.size >= all.length - 1));
 }
 
-/** A whole cluster of `n` nodes, its background work not started. */
+/** Starts a cluster of `n` nodes, without starting anti-entropy. */
 export async function cluster(
   n: number,
   options: DhtOptions & { datastore?: DatastoreOptions } = {},
@@ -327,7 +334,9 @@ export async function until(
   }
 }
 
-/** Writes a record under every check, as an attacker's or an older program's disk would have it. */
+/**
+ * Writes a record directly to disk, bypassing validation, as an attacker or an older version could.
+ */
 export async function plant(
   node: BareNode,
   key: Uint8Array,
@@ -338,13 +347,16 @@ export async function plant(
   await node.level.db.put(datastoreKey(KAD_PREFIX, key), raw);
 }
 
-/** The value that a node holds for others, straight from its disk. */
+/** Reads a node's replica directly from its disk. */
 export async function onDisk(node: BareNode, key: Uint8Array): Promise<Uint8Array | undefined> {
   const raw = await node.level.db.get(datastoreKey(KAD_PREFIX, key));
   return raw === undefined ? undefined : new Uint8Array(Libp2pRecord.deserialize(raw).value);
 }
 
-/** Replaces what a node answers to one kind of message. @returns what brings the old one back. */
+/**
+ * Replaces a node's handler for one message type.
+ * @returns a function that restores the original.
+ */
 export function answer(
   node: BareNode,
   type: 'PUT_VALUE' | 'GET_VALUE' | 'FIND_NODE',
@@ -358,7 +370,7 @@ export function answer(
   };
 }
 
-/** One PUT_VALUE as an attacker would send it: nothing on the sender's side looks at it. */
+/** Sends one PUT_VALUE without any validation on the sender's side, as an attacker would. */
 export async function sendPut(
   from: BareNode,
   to: BareNode,
@@ -378,7 +390,7 @@ export async function sendPut(
   return 'refused';
 }
 
-/** A put of the bare library: what it reports. */
+/** Puts through plain kad-dht and returns what it reports. */
 export async function barePut(
   node: BareNode,
   key: Uint8Array,

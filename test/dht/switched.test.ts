@@ -1,4 +1,7 @@
-/** The switched record store: which backend a call ends on, what is counted, what is told. */
+/**
+ * The switched record store: routing of calls to backends, metrics, and notifications about network
+ * use.
+ */
 import { describe, expect, it } from 'vitest';
 import { BackendMeter, RequestCounts } from '../../src/base/backend-meter.ts';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -11,7 +14,7 @@ import { testClock } from '../support/world.ts';
 
 const SELF = 'self' as PeerId;
 
-/** A backend over a disk that all share; each call waits until it is let go, if it is held. */
+/** A fake backend on a shared disk. After `hold`, calls block until they are released. */
 class Paper implements RecordStore {
   readonly asked: string[] = [];
   failWith: BzzzError | undefined;
@@ -83,7 +86,7 @@ class Paper implements RecordStore {
   }
 }
 
-/** What the hybrid backend counted itself. */
+/** The hybrid backend's own counts. */
 const HYBRID = { arms: new RequestCounts(), fallbacks: 2, recoveries: 1 };
 HYBRID.arms.add('mock', 7, true);
 HYBRID.arms.add('real', 15, true);
@@ -113,11 +116,11 @@ function world(backend: Backend = 'hybrid', percent = 100) {
 }
 
 const bytes = Uint8Array.of(1, 2, 3);
-/** Lets everything run that waits for nothing but its turn. */
+/** Runs all pending microtasks. */
 const settled = () => new Promise((done) => setImmediate(done));
 
 describe('the switched record store', () => {
-  it('asks the backend that is chosen, for every call', async () => {
+  it('routes every call to the selected backend', async () => {
     for (const backend of ['mock', 'real', 'hybrid'] as const) {
       const w = world('hybrid');
       w.set(backend);
@@ -140,13 +143,13 @@ describe('the switched record store', () => {
     }
   });
 
-  it('ends a call on the backend that it began on', async () => {
+  it('finishes a call on the backend on which it started', async () => {
     const w = world('hybrid');
     const release = w.backends.hybrid.hold();
     const put = w.store.put('i', 'a', bytes);
     await settled();
     w.set('mock');
-    // The network stays in use for as long as the call needs it.
+    // The network stays in use until the call has finished.
     expect([w.store.usesNetwork, w.told]).toEqual([true, []]);
     expect((await w.store.put('i', 'b', bytes)).ack).toBe('local');
     release();
@@ -189,7 +192,7 @@ describe('the switched record store', () => {
     for (const { asked } of Object.values(w.backends)) expect(asked.length).toBeGreaterThan(100);
   });
 
-  it('tells of what was written without the network, also of what ended late (A7)', async () => {
+  it('requests replication of local writes, including those that finish after the switch (A7)', async () => {
     const w = world('mock');
     expect(w.store.usesNetwork).toBe(false);
     const release = w.backends.mock.hold();
@@ -202,13 +205,13 @@ describe('the switched record store', () => {
     release();
     await Promise.all([late, reading]);
     expect(w.told).toEqual([true, true]);
-    // Nothing is news to the network in a switch between its own backends.
+    // Switching between the two network backends leaves nothing to replicate.
     w.set('hybrid');
     await w.store.put('i', 'b', bytes);
     expect(w.told).toEqual([true, true]);
   });
 
-  it('waits for the writes of before only, and not at all when it is local again', async () => {
+  it('waits only for writes from before the switch, and not at all after switching back', async () => {
     const w = world('mock');
     const release = w.backends.mock.hold();
     const before = w.store.put('i', 'before', bytes);
@@ -237,7 +240,7 @@ describe('the switched record store', () => {
     expect(w.told).toEqual([true, true, true, false]);
   });
 
-  it('tells when the share grows, and not when it shrinks', () => {
+  it('requests replication when the percentage grows, but not when it shrinks', () => {
     const w = world('hybrid', 30);
     w.set('hybrid', 60);
     expect(w.told).toEqual([true]);
@@ -245,7 +248,7 @@ describe('the switched record store', () => {
     expect(w.told).toEqual([true]);
   });
 
-  it('serves each key by its share, always the same one', async () => {
+  it('routes keys by percentage, and each key consistently', async () => {
     const w = world('real', 30);
     for (let round = 0; round < 2; round++) {
       for (let n = 0; n < 1_000; n++) await w.store.put('i', `${n}`, bytes);
@@ -262,7 +265,7 @@ describe('the switched record store', () => {
     ]);
   });
 
-  it('counts with the documented names, by who answered', async () => {
+  it('reports the documented metrics for the backend that served each call', async () => {
     const w = world('hybrid');
     const timed = async (work: Promise<unknown>, ms: number) => {
       w.clock.advance(ms);
@@ -272,12 +275,12 @@ describe('the switched record store', () => {
     await timed(w.store.put('i', 'a', bytes), 30);
     w.backends.real.failWith = new BzzzError('NO_QUORUM', 'too few');
     await timed(w.store.put('i', 'b', bytes), 10);
-    // The caller's own mistake is not the backend's.
+    // The caller's mistake does not count against the backend.
     w.backends.real.failWith = new BzzzError('BAD_MESSAGE', 'not a record');
     await timed(w.store.put('i', 'c', bytes), 2);
     w.set('mock');
     await timed(w.store.get('i', 'a'), 5);
-    // Counted by the hybrid backend, if at all.
+    // The hybrid backend counts its own calls.
     w.set('hybrid');
     await timed(w.store.get('i', 'a'), 1_000);
     expect(w.meter.metrics()).toEqual({
@@ -293,7 +296,7 @@ describe('the switched record store', () => {
     });
   });
 
-  it('has zeros, not gaps, where nothing was asked', () => {
+  it('reports zeros for backends without requests', () => {
     const meter = new BackendMeter('dht', () => ({ fallbacks: 0, recoveries: 0 }));
     expect(meter.metrics()).toEqual({
       component: 'dht',
@@ -308,7 +311,7 @@ describe('the switched record store', () => {
     });
   });
 
-  it('frees the backend when a reader of providers has had enough', async () => {
+  it('releases the backend when a consumer stops iterating over providers', async () => {
     const w = world('real');
     for await (const peer of w.store.findProviders('cid')) {
       expect(peer).toBe(SELF);

@@ -1,4 +1,4 @@
-/** Switching backends: requests of operators, events, and refusals. */
+/** Switching backends: operator commands, events and errors. */
 import { describe, expect, it } from 'vitest';
 import { BackendMeter } from '../../../src/base/backend-meter.ts';
 import { Switch } from '../../../src/base/switch.ts';
@@ -28,7 +28,7 @@ function world() {
 const all = (backend: 'mock' | 'real' | 'hybrid') => ({ backend, percent: 100 });
 
 describe('the backends of a node', () => {
-  it('tell of each change as an event, with who asked for it', () => {
+  it('emit an event for each change, saying who made it', () => {
     const { backends, events } = world();
     backends.set('dht', { backend: 'real', percent: 30 }, 'configuration');
     backends.isolate('discovery');
@@ -68,12 +68,12 @@ describe('the backends of a node', () => {
         },
       ],
     ]);
-    // What changes nothing is no event.
+    // A command that changes nothing emits no event.
     backends.set('dht', all('hybrid'));
     expect(events).toHaveLength(3);
   });
 
-  it('take back the last change of any of them when none is named', () => {
+  it('roll back the most recent change if no component is named', () => {
     const { backends } = world();
     backends.set('dht', all('mock'));
     backends.set('discovery', all('mock'));
@@ -84,7 +84,7 @@ describe('the backends of a node', () => {
     expect(() => backends.rollback()).toThrow(expect.objectContaining({ code: 'CONFLICT' }));
   });
 
-  it('say what is chosen and who answers', () => {
+  it('report the selected and the active backend', () => {
     const { backends, arm } = world();
     arm.now = 'mock';
     expect(backends.set('dht', { backend: 'real', percent: 40 })).toEqual({
@@ -104,7 +104,7 @@ describe('the backends of a node', () => {
     expect(backends.metrics().map((m) => m.component)).toEqual(['dht', 'discovery']);
   });
 
-  it('refuse what is none of them, and name the ones there are', () => {
+  it('reject an unknown component and list the known ones', () => {
     const { backends } = world();
     for (const act of [
       () => backends.set('dhd', all('mock')),

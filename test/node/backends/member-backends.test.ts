@@ -1,4 +1,6 @@
-/** The components whose network is the other members: the resolver, and the exchange of versions. */
+/**
+ * The backends of the components that depend on a majority of the members: `resolver` and `sync`.
+ */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
@@ -7,7 +9,7 @@ import { MemberBackends } from '../../../src/node/records/member-backends.ts';
 import { writeVersion } from '../../../src/node/records/sync-backends.ts';
 import { testClock } from '../../support/world.ts';
 
-/** One of three members. */
+/** Creates the backends of one of three members. */
 function world(backend: Backend) {
   const others = new Set(['b', 'c'] as PeerId[]);
   const events: string[] = [];
@@ -52,7 +54,7 @@ describe('without a majority of the members', () => {
     expect(backends.health.reason).toBe(reason);
   });
 
-  it('hybrid falls back, and recovers with one that returns; both are told once', () => {
+  it('hybrid falls back, recovers when a member returns, and emits each event once', () => {
     const { backends, events, lose, meet } = world('hybrid');
     lose();
     lose();
@@ -72,7 +74,7 @@ describe('without a majority of the members', () => {
 });
 
 describe('requests', () => {
-  it('are counted for the backend that answered; mistakes of callers are no errors', async () => {
+  it("are counted for the backend that served them, and callers' mistakes are not errors", async () => {
     const { backends } = world('hybrid');
     const fail = (code: 'NOT_FOUND' | 'NO_QUORUM') =>
       backends.serve('x', () => Promise.reject(new BzzzError(code, '')), Boolean);
@@ -90,7 +92,7 @@ describe('requests', () => {
   });
 });
 
-describe('a write of a version', () => {
+describe('writing a version', () => {
   const write = async (backend: Backend, options: object, isCutOff = false) => {
     const { backends, lose } = world(backend);
     if (isCutOff) lose();
@@ -102,7 +104,7 @@ describe('a write of a version', () => {
     return seen;
   };
 
-  it('on dht needs a quorum unless its caller says otherwise', async () => {
+  it('on dht requires a quorum unless the caller specifies otherwise', async () => {
     expect(await write('real', {})).toEqual([{ require: 'quorum' }]);
     for (const options of [{ require: 'local' }, { optimistic: true }]) {
       expect(await write('real', options, true)).toEqual([options]);
@@ -111,7 +113,7 @@ describe('a write of a version', () => {
     expect(await write('mock', {}, true)).toEqual([{}]);
   });
 
-  it('on dht is not begun out of touch, and the error says how to write all the same', async () => {
+  it('on dht fails up front without a majority, and the error says how to write anyway', async () => {
     await expect(write('real', {}, true)).rejects.toMatchObject({
       code: 'NO_QUORUM',
       exit: 5,

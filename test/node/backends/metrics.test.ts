@@ -1,4 +1,4 @@
-/** The Prometheus text: every documented metric with its value. */
+/** The Prometheus text output: every documented metric with its value. */
 import { describe, expect, it } from 'vitest';
 import { prometheusText } from '../../../src/status/metrics.ts';
 import { SAMPLE } from '../../support/metrics/sample.ts';
@@ -6,7 +6,7 @@ import { SAMPLE } from '../../support/metrics/sample.ts';
 const INPUT = { ...SAMPLE, figures: [] };
 
 describe('the Prometheus text', () => {
-  it('has every documented figure', async () => {
+  it('contains every documented metric', async () => {
     const lines = (await prometheusText(INPUT)).split('\n');
     const values = lines.filter((line) => line !== '' && !line.startsWith('#'));
     expect(values).toEqual([
@@ -58,7 +58,7 @@ describe('the Prometheus text', () => {
     }
   });
 
-  it('has figures with and without a label, and leaves out what is not known', () => {
+  it('renders metrics with and without labels, and omits unknown values', () => {
     const figure = { type: 'gauge', name: 'bzzz_x', help: 'X' } as const;
     const text = prometheusText({
       ...INPUT,
@@ -73,7 +73,7 @@ describe('the Prometheus text', () => {
     expect(text).not.toContain('bzzz_z');
   });
 
-  it('is of now, scrape after scrape', async () => {
+  it('does not accumulate values across scrapes', async () => {
     await prometheusText(INPUT);
     expect(await prometheusText(INPUT)).toContain('bzzz_mock_requests_total{component="dht"} 3\n');
   });

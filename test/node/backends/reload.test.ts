@@ -71,8 +71,8 @@ async function world(first: Env = {}) {
   return { env, hybrid, backends, liveSettings, reloading, chosen, told, other };
 }
 
-describe('reading the configuration again', () => {
-  it('applies backends, share, thresholds and pauses', async () => {
+describe('reloading the configuration', () => {
+  it('applies backends, rollout percentage, thresholds and intervals', async () => {
     const w = await world();
     w.env.now = {
       BZZZ_DHT_BACKEND: 'dht',
@@ -109,7 +109,7 @@ describe('reading the configuration again', () => {
     expect(w.reloading.effective.origins.get('rolloutPercent')?.layer).toBe('env');
   });
 
-  it('applies what other parts read, and tells the other hosts what they should share', async () => {
+  it('applies the settings of other components, and announces the shared ones to other hosts', async () => {
     const w = await world();
     w.env.now = {
       BZZZ_LOG_LEVEL: 'debug',
@@ -129,7 +129,7 @@ describe('reading the configuration again', () => {
     expect(w.other.filter(([what]) => what === 'told')).toHaveLength(1);
   });
 
-  it('applies the older switch and the fallback as well', async () => {
+  it('also applies the legacy switch and the fallback setting', async () => {
     const w = await world();
     for (const [env, backend] of [
       [{ BZZZ_USE_REAL_DHT: 'false' }, 'mock 100'],
@@ -142,7 +142,7 @@ describe('reading the configuration again', () => {
     }
   });
 
-  it('names what needs a restart, each time, and leaves it as it was', async () => {
+  it('reports settings that need a restart on every reload, and does not apply them', async () => {
     const w = await world();
     w.env.now = { BZZZ_REPLICATION: '3', BZZZ_ROLLOUT_PERCENT: '5' };
     const changed = { applied: ['dht.rollout_percent'], needRestart: ['dht.replication'] };
@@ -151,7 +151,7 @@ describe('reading the configuration again', () => {
     expect(await w.reloading.reload()).toEqual({ ...changed, applied: [] });
   });
 
-  it('leaves what an operator switched, unless the setting itself changed', async () => {
+  it("keeps an operator's backend switch unless the setting itself changed", async () => {
     const w = await world();
     w.backends.isolate('dht');
     w.env.now = { BZZZ_FALLBACK_BACKOFF: '5s' };
@@ -162,20 +162,20 @@ describe('reading the configuration again', () => {
     expect(w.backends.list()[0]).toMatchObject({ isolated: false, backend: 'real' });
   });
 
-  it('changes nothing when the configuration is bad, and says so', async () => {
+  it('changes nothing and reports an error if the configuration is invalid', async () => {
     const w = await world();
     w.env.error = new BzzzError('BAD_CONFIG', 'dht.backend = paper');
     expect(await w.reloading.reload()).toBeUndefined();
     expect(w.told).toEqual(['config.refused']);
     expect([w.chosen(), w.hybrid]).toEqual([Array(4).fill('hybrid 100'), []]);
-    // And the next good one is read.
+    // The next valid configuration is applied.
     delete w.env.error;
     w.env.now = { BZZZ_DHT_BACKEND: 'mock' };
     expect((await w.reloading.reload())?.applied).toEqual(['dht.backend']);
     expect(w.told).toEqual(['config.refused', 'backend.switched', 'config.reloaded']);
   });
 
-  it('reads one after the other however fast the signals come', async () => {
+  it('serializes reloads however fast the signals arrive', async () => {
     const w = await world();
     w.env.now = { BZZZ_DHT_BACKEND: 'mock' };
     const first = w.reloading.reload();

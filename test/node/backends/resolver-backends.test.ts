@@ -1,4 +1,4 @@
-/** What operators read on each backend of the resolver. */
+/** Operators' reads on each backend of the resolver. */
 import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { Backend } from '../../../src/base/switch.ts';
@@ -6,7 +6,7 @@ import { ResolverBackends } from '../../../src/node/records/resolver-backends.ts
 import { testClock } from '../../support/world.ts';
 
 const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
-/** One of five hosts. */
+/** Creates the resolver backends of one of five hosts. */
 function world(backend: Backend, isHeard = true) {
   const asked: string[] = [];
   const opened: unknown[] = [];
@@ -40,13 +40,13 @@ function world(backend: Backend, isHeard = true) {
 }
 
 describe('on dht', () => {
-  it('a read asks a majority first', async () => {
+  it('a read first queries a majority', async () => {
     const { reads, asked, opened } = world('real');
     await reads.open(PAGE);
     expect([asked, opened]).toEqual([[PAGE], [{}]]);
   });
 
-  it('it fails without a majority, and says how to read all the same', async () => {
+  it('a read fails without a majority, and the error says how to read anyway', async () => {
     const { reads, opened } = world('real', false);
     await expect(reads.open(PAGE)).rejects.toMatchObject({
       code: 'NO_QUORUM',
@@ -61,7 +61,7 @@ it.each([
   ['mock', { localOnly: true }, 'no other host was asked'],
   ['hybrid', {}, 'nobody has it'],
 ] as const)(
-  'on %s a read asks nobody first, and "not found" is true',
+  'on %s a read queries no peer first, and NOT_FOUND gives the right reason',
   async (backend, how, why) => {
     const { reads, asked, opened, found } = world(backend);
     found.error = new BzzzError('NOT_FOUND', 'nothing', { why: 'nobody has it' });

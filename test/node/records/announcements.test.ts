@@ -1,4 +1,4 @@
-/** What the last announcement of a member is, for those who ask at its address. */
+/** Reading a member's latest announcement at its registry address. */
 import { describe, expect, it } from 'vitest';
 import type { Signer } from '../../../src/base/ports.ts';
 import type { Backend } from '../../../src/base/switch.ts';
@@ -46,7 +46,10 @@ const formatOf = (who: Signer): string => {
   return `ucxl://${agent}:${role}@${project}:${task}/${path}`;
 };
 
-/** Hosts of one cluster; each has a book of what it heard. `old` do not know the question. */
+/**
+ * Creates the hosts of one cluster, each with its own announcement cache. Hosts in `old` do not
+ * support the lookup.
+ */
 function world(old: readonly Signer[] = []) {
   const net = new MemoryNet();
   const clock = testClock();
@@ -75,8 +78,8 @@ function world(old: readonly Signer[] = []) {
   return { host, clock, net };
 }
 
-describe('the kind', () => {
-  it('takes what a member signed about itself, at its own address and no other', () => {
+describe('the announcement record kind', () => {
+  it("accepts a member's signed announcement only at that member's address", () => {
     expect(kind.verify(at(ben), wordOf(ben))).toEqual({
       writer: ben.peerId,
       type: 'application/vnd.bzzz.announcement+cbor',
@@ -87,7 +90,7 @@ describe('the kind', () => {
     expect(() => kind.verify(elsewhere, wordOf(ben))).toThrow(/is not the address of what/);
   });
 
-  it('refuses it with any byte changed, and when it is too long', () => {
+  it('rejects an announcement that has any byte changed or is too long', () => {
     const good = wordOf(ben);
     for (let i = 0; i < good.length; i++) {
       const bad = Uint8Array.from(good, (byte, j) => (i === j ? byte ^ 1 : byte));
@@ -97,8 +100,8 @@ describe('the kind', () => {
   });
 });
 
-describe('the last announcement', () => {
-  it('is the one that was heard, with its age, and is stale when the member is silent', async () => {
+describe('the latest announcement', () => {
+  it('is returned with its age, and is stale if the member is silent', async () => {
     const { host, clock } = world();
     const { hear, open } = host(ada);
     hear(wordOf(ben, 7), 2_000);
@@ -117,7 +120,7 @@ describe('the last announcement', () => {
     expect(await open(ada)).toMatchObject({ stale: false, source: 'local' });
   });
 
-  it('comes from the member itself where nothing was heard lately', async () => {
+  it('is fetched from the member itself if none was received recently', async () => {
     const { host, clock } = world();
     const { open, hear } = host(ada);
     hear(wordOf(ben, 7));
@@ -133,7 +136,7 @@ describe('the last announcement', () => {
     });
   });
 
-  it('comes from another one that heard it, when the member is away', async () => {
+  it('is fetched from another host if the member is offline', async () => {
     const { host, clock } = world();
     const { open } = host(ada);
     await expect(open(ben)).rejects.toMatchObject({ code: 'NOT_FOUND' });
@@ -145,7 +148,7 @@ describe('the last announcement', () => {
     await expect(open(ben, 'mock')).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  it('is asked of a majority on the backend dht, unless the member itself answers', async () => {
+  it('needs a majority on the backend dht, unless the member itself responds', async () => {
     const { host } = world([dov, eve]);
     const { open, hear } = host(ada);
     hear(wordOf(ben, 5));
@@ -155,12 +158,12 @@ describe('the last announcement', () => {
     expect(await open(ben, 'real')).toMatchObject({ holders: [ben.peerId], source: 'sync' });
   });
 
-  it('is that of nobody for a stranger', async () => {
+  it('is not found for a non-member', async () => {
     const { open } = world().host(ada);
     await expect(open(fay)).rejects.toThrow(/nothing found/);
   });
 
-  it('of all members that were heard is found by a pattern', () => {
+  it('of every known member is found by a pattern', () => {
     const { hear, places } = world().host(ada);
     hear(wordOf(ben));
     const wanted = { agent: 'any', role: 'node', project: 'lab', task: 'registry', path: '**' };

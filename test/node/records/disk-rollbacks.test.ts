@@ -1,4 +1,4 @@
-/** When the warning about a voter with a rolled-back disk begins and ends. */
+/** When the warning about a voter with a rolled-back disk starts and ends. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { DiskRollbacks } from '../../../src/node/records/disk-rollbacks.ts';
@@ -23,7 +23,7 @@ const DEMOTED_AND_PROMOTED = [
   { kind: 'promote', peer: shed },
 ] as const;
 
-it('ends with the demotion, even if the host is promoted again at once', () => {
+it('ends the warning on demotion, even if the host is promoted again immediately', () => {
   const { disks } = setup();
   disks.noticed(shed);
   disks.rosterChanged([{ kind: 'demote', peer: cellar }]);
@@ -32,7 +32,7 @@ it('ends with the demotion, even if the host is promoted again at once', () => {
   expect(disks.list()).toEqual([]);
 });
 
-it('ends with the removal of the host', () => {
+it('ends the warning when the host is removed', () => {
   const { disks, roster } = setup();
   disks.noticed(shed);
   roster.voters = [attic, cellar];
@@ -40,7 +40,7 @@ it('ends with the removal of the host', () => {
   expect(disks.list()).toEqual([]);
 });
 
-it('does not begin on a host that learns of the demotion first, but does at the next rollback', () => {
+it('does not warn if the demotion is seen first, but warns at the next rollback', () => {
   const { disks, clock } = setup();
   disks.rosterChanged(DEMOTED_AND_PROMOTED);
   disks.noticed(shed);
@@ -50,9 +50,12 @@ it('does not begin on a host that learns of the demotion first, but does at the 
   expect(disks.list()).toEqual([shed]);
 });
 
-it.each([[[attic, cellar]], [[shed]]])('is only an event when the voters are %j', (voters) => {
-  const { disks, events, roster } = setup(voters);
-  disks.noticed(shed);
-  roster.voters = [attic, cellar, shed];
-  expect([disks.list(), events]).toEqual([[], ['disk.older']]);
-});
+it.each([[[attic, cellar]], [[shed]]])(
+  'emits an event but no warning when the voters are %j',
+  (voters) => {
+    const { disks, events, roster } = setup(voters);
+    disks.noticed(shed);
+    roster.voters = [attic, cellar, shed];
+    expect([disks.list(), events]).toEqual([[], ['disk.older']]);
+  },
+);
