@@ -17,7 +17,7 @@ import type { Logger } from '../../base/ports.ts';
 import type { QuotaName } from './quota.ts';
 
 const PREFIX = '/charges/';
-const entrySchema = z.strictObject({ bytes: z.int(), records: z.int() });
+const rowSchema = z.strictObject({ bytes: z.int(), records: z.int() });
 const ENTRY_BYTES = 64;
 
 /** A charge to one writer, or the sum of its charges. */
@@ -45,7 +45,7 @@ export class ChargeLedger {
       const [name, writer = ''] = key.slice(PREFIX.length).split('/');
       const quota = name === 'reserved' ? name : 'total';
       try {
-        this.#sums.set(key, { quota, writer, ...decode('charge', entrySchema, row, ENTRY_BYTES) });
+        this.#sums.set(key, { quota, writer, ...decode('charge', rowSchema, row, ENTRY_BYTES) });
       } catch (thrown) {
         if (!isBadMessage(thrown)) throw thrown;
         this.#log.warn({ writer }, 'resetting a damaged quota counter of the record store');
