@@ -352,7 +352,7 @@ const lineTo = (path: string): Connection => ({
 });
 
 function send(
-  { socket, hostHeader: called: nameOf, bearer }: Connection,
+  { socket, hostHeader, bearer }: Connection,
   method: Method,
   path: string,
   call: ClientCall,
@@ -370,7 +370,7 @@ function send(
       method,
       path: path + queryText(call.query ?? {}),
       headers: {
-        host: nameOf,
+        host: hostHeader,
         ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }),
         ...content,
         ...headers,
