@@ -1,8 +1,11 @@
 /**
- * The certificate of a key: its public key, its holders and its rules, with the signatures behind
- * them. It consists of links (link.ts), one per dealing of shares, and of the changes that operators
- * agreed to (consents.ts). This file reads a certificate by itself, checks that a change will fit,
- * and defines the record kind. What a host believes about a key is decided by history.ts.
+ * Key certificates. A certificate is the signed public record of a key: its public key, holders and
+ * rules. It contains links (link.ts), each recording one key generation, refresh or reshare, and
+ * the configuration changes that operators approved (consents.ts).
+ *
+ * This file verifies a certificate on its own, checks that a change will not make it too large, and
+ * defines how the record store handles it. Whether a host accepts a certificate as current is
+ * decided in history.ts.
  *
  * The record address is `ucxl://g-<base32(keyId[0..19])>:group@<cluster>:key/public`.
  * @module
@@ -44,32 +47,32 @@ export { encodeCertificate, keyIdOf } from './link.ts';
 /** Media type of a certificate record. */
 const CERTIFICATE_TYPE = 'application/vnd.bzzz.certificate+cbor';
 
-/** Estimated upper size of a signed statement without its points, in bytes. */
+/** Estimated upper bound on the size of a signed statement, excluding its curve points. */
 const STATEMENT_BYTES = 640;
-/** Upper size of an encoded point in a statement, for any suite, in bytes. */
+/** Upper bound on the size of an encoded curve point in a statement, for any suite. */
 const POINT_BYTES = 36;
-/** Estimated upper size of a signed consent, in bytes. */
+/** Estimated upper bound on the size of a signed consent. */
 const CONSENT_BYTES = 384;
-/** Bytes of the record that stay free, so that every key can still be retired. */
+/** Space reserved in the record, so that a key can always be retired. */
 const RETIREMENT_RESERVE_BYTES = 512 + LIMITS.parties * CONSENT_BYTES;
 
-/** A certificate that was read by itself, as a chain (chain.ts). */
+/** The result of {@link verifyCertificate}. */
 export interface Certified {
-  /** The key in its newest epoch. */
+  /** The key at its latest epoch. */
   readonly keyInfo: KeyInfo;
-  /** The proposal of the newest epoch. */
+  /** The proposal of the session that created the latest epoch. */
   readonly proposal: SignedProposal<DkgProposal>;
-  /** Hash of the newest link; the next epoch's proposal names it as `previous`. */
+  /** Hash of the latest link. The proposal for the next epoch carries it as `previous`. */
   readonly hash: Uint8Array;
   readonly chain: KeyHistory;
 }
 
-/** The record address of a key's certificate. `clusterName` is the one in the roster. */
+/** Returns the record address of a key's certificate. `clusterName` comes from the roster. */
 export const certificateAddress = (keyId: KeyId, clusterName: string): string =>
   series(fixed.certificateAddress(clusterName, keyId));
 
 /**
- * Checks that a certificate is consistent in itself. That does not make it the current one.
+ * Checks that a certificate is internally consistent. A valid certificate may still be outdated.
  * @throws BAD_MESSAGE with the reason.
  */
 export function verifyCertificate(
@@ -83,7 +86,9 @@ export function verifyCertificate(
   return { keyInfo: keyOf(chain), proposal: sealed, hash, chain };
 }
 
-/** The chain reading of a certificate; undefined if hosts without the tag `keys/3` refuse it. */
+/**
+ * Reads a certificate as hosts without the tag `keys/3` do. Returns undefined if they reject it.
+ */
 function readAsChain(parts: OpenedParts, deps: HistoryDeps): KeyHistory | undefined {
   try {
     return openChain(parts, deps);
@@ -93,16 +98,19 @@ function readAsChain(parts: OpenedParts, deps: HistoryDeps): KeyHistory | undefi
   }
 }
 
-/** Whether hosts without the tag `keys/3` read this state from its certificate. */
+/**
+ * Whether hosts without the tag `keys/3` would derive the same configuration from the certificate.
+ */
 export function isPortable(history: KeyHistory, deps: HistoryDeps): boolean {
   const chain = readAsChain(history, deps);
   return chain !== undefined && configHash(chain) === configHash(history);
 }
 
 /**
- * The state that a peer claims to have, for an operator to judge. Earlier holders can forge one.
- * @param hash the configuration hash that the peer reported; older hosts report none.
- * @returns undefined if the certificate does not lead to that hash.
+ * Returns the state that a peer claims to have, so that an operator can review it. It is not
+ * authoritative, because former holders can forge it.
+ * @param hash the configuration hash that the peer reported. Older hosts do not report one.
+ * @returns undefined if the certificate does not produce that hash.
  * @throws BAD_MESSAGE, TOO_LARGE.
  */
 export function claimedHistory(
@@ -117,8 +125,9 @@ export function claimedHistory(
 }
 
 /**
- * Checks that the certificate still fits into a record after a reshare. Every party does so before
- * it takes part: once it has attested, it waits for a certificate that would otherwise never come.
+ * Checks that the certificate will still fit in a record after a reshare. Every participant checks
+ * this before it joins. Otherwise it could sign its statement and then wait for a certificate that
+ * can never be stored.
  * @throws TOO_LARGE.
  */
 export function checkReshareFits(
@@ -130,7 +139,8 @@ export function checkReshareFits(
   const link = envelope.length + dkgPeers(proposal).length * statement;
   const replacesNewest = mayLeaveOut(history.at(-1), key, proposal);
   const links = history.length + (replacesNewest ? 0 : 1);
-  // The agreed change is stored too. It lists no more than the proposal, so it is no larger.
+  // A change of holders is stored as well. It contains no more than the proposal, so the proposal's
+  // size is an upper bound.
   const change = sameHolders(proposal, key) ? 0 : envelope.length + key.threshold * CONSENT_BYTES;
   const whole = certificate.length + link + change - (replacesNewest ? newest.length : 0);
   if (links >= MAX_LINKS || whole > LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES) {
@@ -138,7 +148,10 @@ export function checkReshareFits(
   }
 }
 
-/** The same check for a change of rules, which needs no new shares. @throws TOO_LARGE. */
+/**
+ * Checks that the certificate will still fit after a change of rules, which adds no link.
+ * @throws TOO_LARGE.
+ */
 export function checkRulesFit(
   { key, certificate, changes }: Pick<CertifiedKey, 'key' | 'certificate'> & { changes: number },
   { body, terms }: OpenChange,
@@ -151,7 +164,7 @@ export function checkRulesFit(
 }
 
 /**
- * The same check for the changes that repair a fork. They must also leave space for a reshare.
+ * Checks that the changes that resolve a fork will fit and leave space for one reshare.
  * @throws TOO_LARGE.
  */
 export function checkResolutionFits(branch: KeyHistory, changes: readonly OpenChange[]): void {
@@ -167,18 +180,21 @@ export function checkResolutionFits(branch: KeyHistory, changes: readonly OpenCh
 
 interface CertifiedKey {
   readonly key: KeyInfo;
-  /** The key at the earlier links of its certificate. */
+  /** The key at each earlier link of its certificate. */
   readonly history: readonly KeyInfo[];
   readonly certificate: Uint8Array;
   readonly newest: Uint8Array;
 }
 
-/** Bits of a change's hash that decide between two changes with the same number. */
+/**
+ * Number of bits of a change's hash that break the tie between two changes with the same number.
+ */
 const HASH_BITS = 40;
 
 /**
- * The order of replicas in the record store, which older hosts also use to ask for certificates: by
- * epoch, then by the number of changes, then retirement first, then by the smaller hash.
+ * Returns the rank of a certificate in the record store. The higher epoch wins, then the higher
+ * number of changes, then a retired key, then the smaller hash of the last change. Older hosts also
+ * compare ranks to decide which certificates to request.
  */
 export function orderOf(history: KeyHistory): HeadOrder {
   const { changes, retired } = history;
@@ -191,9 +207,9 @@ export function orderOf(history: KeyHistory): HeadOrder {
 }
 
 /**
- * Certificates as a record kind: a head record, whose replicas are ordered by {@link orderOf}. That
- * order does not show which certificate is current, because rival links and forks are valid too.
- * Clients therefore get the result of `Keyring.accepted`.
+ * Defines certificates as a record kind whose replicas are ranked by {@link certificateRank}. The
+ * rank does not prove that a certificate is current, because competing links and forks are valid
+ * too. Clients are therefore given the result of `Keyring.accepted`.
  */
 export function certificateKind(
   clusterId: ClusterId,

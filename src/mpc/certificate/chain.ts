@@ -1,14 +1,16 @@
 /**
- * Reads a certificate as a self-contained chain, the way hosts without the tag `keys/3` do.
+ * Validates a certificate as a self-contained chain, as hosts without the tag `keys/3` do. A
+ * certificate lists links (signed records of a key generation, refresh or reshare) and
+ * configuration changes that operators approved. The two lists are matched as in the table below.
  *
- * This reading accepts a reshare that has no consents, because the first release made those. So it
- * never decides what a host accepts from a peer; history.ts does. It is used to migrate stored
- * certificates, to tell what an older host will understand, to show a peer's state to the operator,
- * and to validate records.
+ * This accepts a reshare without operator consents, because the first release created those. It
+ * therefore never decides what a host accepts from a peer (history.ts does). It is used to migrate
+ * stored certificates, to predict what an older host will derive, to show a peer's state to the
+ * operator, and to validate records.
  *
  * | the next link has           | the next changes          | result                      |
  * | --------------------------- | ------------------------- | --------------------------- |
- * | the terms in force          | -                         | a refresh                   |
+ * | the current configuration   | -                         | a refresh                   |
  * | other holders or requesters | lead to those             | a reshare with consent      |
  * | other holders or requesters | do not, or there are none | a reshare without consent   |
  * | -                           | keep the holders          | new rules                   |
@@ -22,30 +24,35 @@ import type { OpenedParts } from './encoding.ts';
 import { firstLink, type HistoryDeps, type KeyHistory } from './history.ts';
 import { keyOfLink, refuseCertificate } from './link.ts';
 
-/** A position in the list of changes. */
+/** The state of the key after the first `applied` changes. */
 interface Position {
   readonly applied: number;
   readonly terms: KeyConfig;
   readonly retired: readonly Consent[] | undefined;
 }
 
-/** Whether the holders, threshold and requesters are the same: the terms that a link has. */
+/** Compares holders, threshold and requesters: the parts of a configuration that a link records. */
 const isDealtTo = (terms: KeyConfig, key: KeyInfo): boolean =>
   sameHolders(terms, key) && samePeers(terms.requesters, key.requesters);
 
-/** Checks the links and changes against each other. @throws BAD_MESSAGE with the reason. */
+/**
+ * Checks that the links and changes are consistent.
+ * @throws BAD_MESSAGE with the reason.
+ */
 export function openChain(parts: OpenedParts, deps: HistoryDeps): KeyHistory {
   const { links, changes } = parts;
   let { hash } = firstLink(parts);
   let key = keyOfLink(firstLink(parts));
 
-  /** Applies the next change; undefined if there is none that replaces these terms. */
+  /**
+   * Applies the next change. Returns undefined if there is none or it is for another configuration.
+   */
   const step = ({ applied, terms, retired }: Position): Position | undefined => {
     const agreed = changes[applied];
     if (agreed === undefined || retired !== undefined) return undefined;
     const change = openChange(agreed.body);
     if (!replacesTerms(change, key.keyId, applied, terms)) return undefined;
-    // Older hosts refuse a change unless every one of its consents counts.
+    // Older hosts reject a change unless every one of its consents is valid.
     const threshold = Math.max(terms.threshold, agreed.consents.length);
     const consents = quorumOf(
       change,

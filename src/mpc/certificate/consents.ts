@@ -1,16 +1,16 @@
 /**
- * Changes of a key's terms, and the signed answers of operators: consents and denials. `changes/`
- * collects the answers; the certificate of the key stores an agreed change with its consents, so
- * that everybody can check them.
+ * Changes to a key's configuration, and the signed votes that operators cast on them: consents and
+ * denials. `mpc/changes` collects the votes. An agreed change is stored in the key's certificate
+ * together with its consents, so that any host can verify it.
  *
- * A change names the terms that it replaces and the new ones, but not its requester. So the same
- * request on two hosts is one change. It is agreed once the operators of as many persistent holders
- * as the threshold have consented. The holders and the threshold are those of the terms that it
- * replaces.
+ * A change contains the hash of the old configuration and the new configuration, but not who asked
+ * for it, so the same request made on two hosts is one change. It is agreed once the operators of
+ * *t* persistent holders have consented, where *t* and the holders are those of the old
+ * configuration. With a smaller quorum, fewer than *t* hosts could take over the key.
  *
- * Fewer consents could take over a key that its threshold protects. A consent names the terms and
- * not the epoch, so that a refresh does not void it. The dealers' statements are no substitute:
- * hosts of the first release make them without asking their operator.
+ * A consent refers to the configuration and not to the epoch, so a refresh does not invalidate it.
+ * The statements that dealers sign in a reshare cannot replace consents, because hosts of the first
+ * release sign them without asking their operator.
  * @module
  */
 import { z } from 'zod';
@@ -23,59 +23,57 @@ import type { Signer } from '../../base/ports.ts';
 import { keyConfigHash, keyConfigOf, keyConfigSchema } from '../key-config.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
 
-/** Longest encoded change, in bytes; enough for 16 parties and 64 requesters. */
+/** Maximum size of an encoded change. Enough for 16 parties and 64 requesters. */
 export const CHANGE_BYTES = 16_384;
-/** Longest signed consent or denial, in bytes. */
+/** Maximum size of a signed consent or denial. */
 export const ANSWER_BYTES = 1_024;
-/** Validity of a consent, in ms: one day. */
+/** A consent is valid for one day. */
 export const CONSENT_MS = 86_400_000;
 
-/** Largest accepted difference between the clocks of two hosts, in ms: one hour. */
+/** Maximum clock skew tolerated between two hosts: one hour. */
 export const CLOCK_TOLERANCE_MS = 3_600_000;
 
-/** A change of a key's terms. */
+/** A change to a key's configuration. The field names are part of the wire format. */
 export interface KeyChange {
   readonly v: 1;
   readonly keyId: KeyId;
-  /** Counts the agreed changes of the key, from 1. */
+  /** Sequence number among the key's agreed changes, starting at 1. */
   readonly number: number;
-  /** {@link keyConfigHash} of `number` and the replaced terms. */
+  /** Hash of `number` and the configuration that this change replaces. */
   readonly before: Uint8Array;
-  /** The new terms; null retires the key. */
+  /** The new configuration, or null to retire the key. `terms` is the wire name. */
   readonly terms: KeyConfig | null;
 }
 
-/** A decoded change, with its encoding and the hash of that. */
+/** A decoded change, with its encoding (`body`) and the hash of the encoding (`id`). */
 export interface OpenChange extends KeyChange {
   readonly id: ChangeId;
   readonly body: Uint8Array;
 }
 
-/** An agreed change, as a certificate stores it. */
+/** An agreed change as it is stored in a certificate. */
 export interface AgreedChange {
   readonly body: Uint8Array;
   /** Signed envelopes. */
   readonly consents: readonly Uint8Array[];
 }
 
-/** An operator's signed yes. */
+/** An operator's signed approval of a change. */
 export interface Consent {
   readonly by: PeerId;
   readonly change: ChangeId;
-  /** When it was signed, by the author's wall clock. */
+  /** Time of signing, by the author's wall clock. */
   readonly timeMs: number;
-  /** When it expires. After that no host starts to apply the change because of it. */
+  /** Expiry time. After it, no host starts to apply the change on the strength of this consent. */
   readonly untilMs: number;
   readonly envelope: Uint8Array;
 }
 
-/** An operator's signed no. */
+/** An operator's signed rejection of a change. */
 export interface Denial {
   readonly by: PeerId;
   readonly change: ChangeId;
-  /**
-   * When it was signed, by the author's wall clock. The later answer of a host replaces earlier.
-   */
+  /** Time of signing, by the author's wall clock. A host's later vote replaces its earlier one. */
   readonly timeMs: number;
   readonly reason: string;
   readonly envelope: Uint8Array;
@@ -98,7 +96,7 @@ const consentSchema = z
   })
   .refine(({ timeMs, untilMs }) => untilMs - timeMs <= CONSENT_MS, 'it holds for too long');
 
-/** Longest reason for a denial, in characters; longer ones are cut. */
+/** Maximum length of a denial's reason, in characters. Longer reasons are truncated. */
 const REASON_LENGTH = 200;
 const denialSchema = z.strictObject({
   v: z.literal(1),
@@ -110,7 +108,10 @@ const denialSchema = z.strictObject({
 const consentDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/key/consent/1`;
 const denialDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/key/denial/1`;
 
-/** Creates the next change of a key. @param number of agreed changes so far. */
+/**
+ * Creates the next change for a key.
+ * @param number the number of changes agreed so far.
+ */
 export function planChangeOf(key: KeyInfo, number: number, terms: KeyConfig | null): OpenChange {
   const body = encode({
     v: 1,
@@ -122,14 +123,19 @@ export function planChangeOf(key: KeyInfo, number: number, terms: KeyConfig | nu
   return openChange(body);
 }
 
-/** Decodes a change. @throws BAD_MESSAGE. */
+/**
+ * Decodes a change and computes its id.
+ * @throws BAD_MESSAGE.
+ */
 export function openChange(body: Uint8Array): OpenChange {
   const change = decode('change of a key', changeSchema, body, CHANGE_BYTES);
   const id = toHex(taggedHash('bzzz/key/change/1', body)) as ChangeId;
   return { ...change, id, body: new Uint8Array(body) };
 }
 
-/** Whether a change replaces exactly these terms. */
+/**
+ * Whether a change applies to exactly this key and configuration, after `number` earlier changes.
+ */
 export const replacesTerms = (
   change: KeyChange,
   keyId: KeyId,
@@ -140,7 +146,7 @@ export const replacesTerms = (
   change.number === number + 1 &&
   equalBytes(change.before, keyConfigHash(number + 1, terms));
 
-/** Signs the consent of this host's operator. */
+/** Signs a consent on behalf of this host's operator. */
 export function sealConsent(
   change: ChangeId,
   timeMs: number,
@@ -152,7 +158,7 @@ export function sealConsent(
   return { ...consent, by: signer.peerId, envelope };
 }
 
-/** Signs the denial of this host's operator. */
+/** Signs a denial on behalf of this host's operator. */
 export function sealDenial(
   { change, timeMs, reason }: Pick<Denial, 'change' | 'timeMs' | 'reason'>,
   clusterId: ClusterId,
@@ -165,7 +171,10 @@ export function sealDenial(
 
 type Open = (domain: string, envelope: Uint8Array) => OpenedEnvelope;
 
-/** Opens a signed consent. @throws BAD_MESSAGE. */
+/**
+ * Verifies and decodes a signed consent.
+ * @throws BAD_MESSAGE.
+ */
 export function openConsent(
   envelope: Uint8Array,
   clusterId: ClusterId,
@@ -176,7 +185,10 @@ export function openConsent(
   return { by: signer, change, timeMs, untilMs, envelope: new Uint8Array(envelope) };
 }
 
-/** Opens a signed denial. @throws BAD_MESSAGE. */
+/**
+ * Verifies and decodes a signed denial.
+ * @throws BAD_MESSAGE.
+ */
 export function openDenial(
   envelope: Uint8Array,
   clusterId: ClusterId,
@@ -195,21 +207,22 @@ function limited(envelope: Uint8Array): Uint8Array {
   );
 }
 
-/** The holders whose operators decide about a change of these terms: the persistent ones. */
+/** Returns the persistent holders. Only their operators vote on a change to this configuration. */
 export const electorate = ({ parties }: Pick<KeyConfig, 'parties'>): readonly PeerId[] =>
   parties.flatMap(({ peerId, role }) => (role === 'persistent' ? [peerId] : []));
 
-/** Whether a peer may propose a change: persistent holders and requesters may. */
+/** Whether a peer may propose a change. Only persistent holders and requesters may. */
 export const mayAskFor = (
   terms: Pick<KeyConfig, 'parties' | 'requesters'>,
   peer: PeerId,
 ): boolean => electorate(terms).includes(peer) || terms.requesters.includes(peer);
 
 /**
- * Picks exactly a threshold of consents to a change, one per holder, preferring those that expire
- * last. Duplicates and the consents of other hosts are ignored.
- * @param replaced the terms that the change replaces.
- * @returns undefined if there are too few. @throws BAD_MESSAGE for a malformed or forged consent.
+ * Selects exactly *t* consents to a change, one per holder, preferring those that expire last.
+ * Ignores duplicates and consents from hosts that are not persistent holders.
+ * @param replaced the configuration that the change replaces. It determines *t* and the holders.
+ * @returns undefined if there are too few consents.
+ * @throws BAD_MESSAGE for a malformed or forged consent.
  */
 export function quorumOf(
   change: OpenChange,

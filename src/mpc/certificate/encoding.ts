@@ -1,12 +1,13 @@
 /**
- * The encoding of a certificate: a list of links (link.ts) and a list of agreed changes
- * (consents.ts). Nothing is verified here.
+ * Encodes and decodes key certificates, without verifying them. A certificate is a list of links
+ * (signed records of a key generation, refresh or reshare; see link.ts) and a list of agreed
+ * configuration changes (consents.ts). There are three format versions:
  *
- * | version | content                                                      | read by       |
- * | ------- | ------------------------------------------------------------ | ------------- |
- * | 1       | a single link, without a wrapper                             | every release |
- * | 2       | several links                                                | every release |
- * | 3       | links and changes, or a key generation proposal of version 2 | tag `keys/2`  |
+ * | version | content                                                    | readable by   |
+ * | ------- | ---------------------------------------------------------- | ------------- |
+ * | 1       | a single link, without a wrapper                           | every release |
+ * | 2       | several links                                              | every release |
+ * | 3       | links and changes, or a version 2 key generation proposal  | tag `keys/2`  |
  * @module
  */
 import { z } from 'zod';
@@ -44,13 +45,16 @@ export interface CertificateParts {
   readonly changes: readonly AgreedChange[];
 }
 
-/** Links whose signatures were verified, with the changes that go with them. */
+/** A certificate whose links have been verified individually. Its changes are still unverified. */
 export interface OpenedParts {
   readonly links: readonly OpenedLink[];
   readonly changes: readonly AgreedChange[];
 }
 
-/** @throws BAD_MESSAGE. */
+/**
+ * Splits a certificate of any version into links and changes.
+ * @throws BAD_MESSAGE.
+ */
 export function decodeParts(bytes: Uint8Array): CertificateParts {
   const raw = decode('the certificate of a key', anySchema, bytes, LIMITS.recordBytes);
   if (raw.v === 3) return raw as CertificateParts;
@@ -60,7 +64,7 @@ export function decodeParts(bytes: Uint8Array): CertificateParts {
 export const needsVersion3 = ({ links, changes }: OpenedParts): boolean =>
   changes.length > 0 || links[0]?.sealed.proposal.v === 2;
 
-/** Uses the lowest version that fits, so that as many releases as possible can read it. */
+/** Encodes with the lowest possible version, so that older releases can read the result. */
 export function encodeParts(parts: OpenedParts): Uint8Array {
   const links = parts.links.map(({ bytes }) => bytes);
   if (needsVersion3(parts)) return encode({ v: 3, links, changes: parts.changes });

@@ -1,15 +1,15 @@
 /**
- * The key history rule: a host advances its own state of a key, and a certificate that it receives
- * is only evidence. Every certificate, agreed change and session result goes through
- * {@link advance}. docs/key-history.md explains what the rule guarantees.
+ * The key history rule, which decides what a host believes about a key. Each host keeps its own
+ * state and treats a received certificate only as evidence. Every certificate, agreed change and
+ * session result goes through {@link advance}. docs/key-history.md describes the guarantees.
  *
  * The state has two parts:
  *
- * - The configuration: the number of changes so far and the terms, or "retired". It moves only by
- *   a change that a threshold of its own holders consented to. Configurations are never ranked, so
- *   no certificate can roll one back or replace it.
- * - The link in force: the record of one dealing of shares, signed by all holders of the
- *   configuration. Links can safely be ranked, because they confer no authority.
+ * - The configuration (holders, threshold and rules) with the number of changes so far, or
+ *   "retired". It advances only through a change that a threshold of its own holders consented to.
+ *   Configurations are never ranked, so no certificate can roll one back or replace it.
+ * - The current link: the record of the key generation, refresh or reshare that produced the
+ *   current shares, signed by all holders. Ranking links is safe, because they grant no authority.
  * @module
  */
 import type { ClusterId, KeyId } from '../../base/brands.ts';
@@ -47,13 +47,13 @@ import {
 } from './link.ts';
 
 /**
- * One host's state of a key. `links` begins with the key generation and ends with the link in
- * force; `changes` has every change that was applied, each with exactly a threshold of consents.
+ * One host's state of a key. `links` starts with the key generation and ends with the current link.
+ * `changes` lists every applied change, each with exactly a threshold of consents.
  */
 export interface KeyHistory extends OpenedParts {
-  /** The terms in force. A retired key keeps its last terms. */
+  /** The current configuration. A retired key keeps its last one. */
   readonly terms: KeyConfig;
-  /** The consents to retire the key; undefined while it is in use. */
+  /** The consents that retired the key, or undefined if it is not retired. */
   readonly retired: readonly Consent[] | undefined;
 }
 
@@ -61,14 +61,16 @@ export interface HistoryDeps extends CertificateDeps {
   readonly clusterId: ClusterId;
 }
 
-/** A change that has enough consents under the configuration before it. */
+/** A change with a quorum of consents from the holders of the preceding configuration, `before`. */
 export interface Step {
   readonly change: OpenChange;
   readonly before: KeyConfig;
   readonly consents: readonly Consent[];
 }
 
-/** Decides whether a walk may stop at a change, whose consents may have expired. */
+/**
+ * Whether a change is still supported by its holders. Returns false if its consents have expired.
+ */
 export type ExpiryFilter = (step: Step) => boolean;
 
 function linkAt({ links }: OpenedParts, index: 0 | -1): OpenedLink {
@@ -81,7 +83,7 @@ export const firstLink = (parts: OpenedParts): OpenedLink => linkAt(parts, 0);
 export const linkInForce = (history: KeyHistory): OpenedLink => linkAt(history, -1);
 export const keyIdIn = (parts: OpenedParts): KeyId => firstLink(parts).statement.keyId;
 
-/** The key with its current terms and the public shares of the link in force. */
+/** Returns the key with its current configuration and the verifying shares of the current link. */
 export const keyOf = (history: KeyHistory): KeyInfo =>
   keyAtLink(
     withKeyConfig(keyOfLink(firstLink(history)), history.terms),
@@ -89,22 +91,25 @@ export const keyOf = (history: KeyHistory): KeyInfo =>
     history.terms,
   );
 
-/** Links of later epochs are ignored. Holders can sign any number, and it must fit in messages. */
+/**
+ * Links with a higher epoch are ignored. Holders can sign any epoch number, but it has to fit in
+ * messages.
+ */
 export const MAX_EPOCH = 2 ** 32;
 
-/** All retired states have one hash: nothing follows them, so they never conflict. */
+/** All retired states share one hash. No change can follow them, so they never conflict. */
 const RETIRED_HASH = toHex(taggedHash('bzzz/key/retired/1'));
 
-/** Identifies the configuration. It is the hash that the next change names as `before`. */
+/** Identifies the configuration and its number of changes. The next change has it as `before`. */
 export const configHash = ({ changes, terms, retired }: KeyHistory): string =>
   retired === undefined ? toHex(keyConfigHash(changes.length + 1, terms)) : RETIRED_HASH;
 
-/** Whether the history passed through the configuration with this hash. */
+/** Whether an earlier configuration in the history had this hash. */
 export const hasPassed = ({ changes }: KeyHistory, hash: string): boolean =>
   changes.some(({ body }) => toHex(openChange(body).before) === hash);
 
 /**
- * Decodes a certificate and verifies each link by itself. {@link advance} checks the changes.
+ * Decodes a certificate and verifies each link on its own. {@link advance} verifies the changes.
  * @throws BAD_MESSAGE.
  */
 export function openEvidence(certificate: Uint8Array, deps: HistoryDeps): OpenedParts {
@@ -112,13 +117,19 @@ export function openEvidence(certificate: Uint8Array, deps: HistoryDeps): Opened
   return { links: links.map((link) => openLink(link, deps.clusterId, deps)), changes };
 }
 
-/** The state right after key generation. @throws BAD_MESSAGE unless the first link is one. */
+/**
+ * Returns the state right after key generation.
+ * @throws BAD_MESSAGE if the first link is not a key generation.
+ */
 export function initialHistory(evidence: OpenedParts): KeyHistory {
   const link = firstLink(evidence);
   return { links: [link], changes: [], terms: keyConfigOf(keyOfLink(link)), retired: undefined };
 }
 
-/** Reopens a state that this host stored as a certificate and its terms. @throws BAD_MESSAGE. */
+/**
+ * Rebuilds a state from the certificate and configuration that this host stored.
+ * @throws BAD_MESSAGE.
+ */
 export function reopenHistory(
   certificate: Uint8Array,
   terms: KeyConfig,
@@ -134,7 +145,8 @@ export function reopenHistory(
 }
 
 /**
- * Applies whatever the evidence proves from the configuration in force, and ignores the rest.
+ * Starting from the current configuration, applies every change and link that the evidence proves,
+ * and ignores the rest.
  * @returns `known` itself if the evidence proves nothing new.
  * @throws BAD_MESSAGE for a link of another key or a malformed change; TOO_LARGE if the changes
  * alone no longer fit in a record.
@@ -152,13 +164,15 @@ export function advance(
   );
   const usable = [current, ...offered].filter((link) => epochOf(link) >= epochOf(current));
   const steps = walk(known, evidence, deps);
-  // New holders can sign a link and further changes by themselves. So a handover counts only with
-  // current consents, or if old holders dealt the shares: they checked the consents at that time.
+  // New holders can sign a link and further changes without the old holders. A handover (a change
+  // of holders) therefore counts only if its consents have not expired, or if the old holders dealt
+  // the new shares, in which case they checked the consents at that time.
   const expired = steps.findIndex(
     (step) => isHandover(step) && !wasDealt(step, usable) && !isCurrent(step),
   );
   if (expired >= 0) steps.length = expired;
-  // Stop at the furthest configuration whose holders have shares. The one in force always has.
+  // Back up to the latest configuration whose holders have a link, and therefore shares. The
+  // current configuration always has one, so the loop ends.
   for (; ; steps.pop()) {
     const step = steps.at(-1);
     const terms = step === undefined ? known.terms : termsAfter(step);
@@ -167,7 +181,8 @@ export function advance(
       assert(step !== undefined, 'the link in force has the holders in force');
       continue;
     }
-    // Of other changes, only the last needs current consents: an honest holder built on the rest.
+    // Apart from handovers, only the last change needs unexpired consents. An honest holder
+    // consented to it, and so had accepted the earlier changes.
     if (step !== undefined && !isHandover(step) && !isCurrent(step)) continue;
     if (step === undefined && link === current) return known;
     const applied = steps.map(({ change, consents }) => ({
@@ -198,7 +213,10 @@ const wasDealt = (step: Step, links: readonly OpenedLink[]): boolean =>
     );
   });
 
-/** Whether a link is a refresh or reshare. @throws BAD_MESSAGE if it belongs to another key. */
+/**
+ * Whether a link is a refresh or reshare.
+ * @throws BAD_MESSAGE if it belongs to another key.
+ */
 function isResharing({ sealed, statement }: OpenedLink, current: OpenedLink): boolean {
   const isSameKey =
     statement.keyId === current.statement.keyId &&
@@ -208,7 +226,7 @@ function isResharing({ sealed, statement }: OpenedLink, current: OpenedLink): bo
   return sealed.proposal.kind === 'reshare';
 }
 
-/** Follows each change that names the preceding configuration and has its holders' consents. */
+/** Follows each change that applies to the preceding configuration and has a quorum of consents. */
 function walk(known: KeyHistory, evidence: OpenedParts, deps: HistoryDeps): Step[] {
   const keyId = keyIdIn(known);
   const steps: Step[] = [];
@@ -228,18 +246,19 @@ function walk(known: KeyHistory, evidence: OpenedParts, deps: HistoryDeps): Step
 const linksOf = (terms: KeyConfig, links: readonly OpenedLink[]): readonly OpenedLink[] =>
   links.filter(({ sealed }) => sameHolders(sealed.proposal, terms));
 
-/** By epoch, then by session id, so that all hosts choose the same one of two rival links. */
+/** Orders by epoch, then by session id, so that all hosts pick the same of two competing links. */
 const compareLinks = (a: OpenedLink, b: OpenedLink): number =>
   epochOf(a) - epochOf(b) || compareText(a.sealed.sid, b.sealed.sid);
 
-/** Of equal links the first one wins, so another copy of the link in force changes nothing. */
+/** On a tie the first link wins, so receiving another copy of the current link changes nothing. */
 const highest = (links: readonly OpenedLink[]): OpenedLink | undefined =>
   links.toSorted((a, b) => compareLinks(b, a))[0];
 
 /**
- * Keeps at most the first and the last link of each successive set of holders, so a certificate
- * grows only with consents. The rule needs none of these links. They name the earlier holders, and
- * hosts without the tag `keys/3` cannot follow a reshare without them.
+ * Keeps at most the first and last link of each successive set of holders, so that a certificate
+ * cannot grow without consents. {@link advance} does not need these older links. They are kept
+ * because they identify the former holders, and because hosts without the tag `keys/3` cannot
+ * follow a reshare without them.
  */
 function linksToKeep(
   known: KeyHistory,
@@ -270,7 +289,7 @@ function linksToKeep(
   return compactLinks([...older, ...kept]);
 }
 
-/** Drops intermediate links, oldest first, until the certificate fits. Changes are never dropped. */
+/** Drops intermediate links, oldest first, until the certificate fits. Never drops a change. */
 function fitted(history: KeyHistory, maxBytes: number): KeyHistory {
   const links = [...history.links];
   const { changes } = history;

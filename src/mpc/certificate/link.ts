@@ -1,10 +1,10 @@
 /**
- * One link of a certificate: a proposal, and the equal statements of all parties with a seat in it.
- * Key generation creates the first link; each refresh and reshare adds one that names the previous
- * link by its hash. A link is also a certificate by itself, of version 1.
+ * Certificate links. A link records one key generation, refresh or reshare: it contains the
+ * session's signed proposal and an identical statement of the result signed by every participant.
+ * Links form a hash chain that starts with the key generation. A single link is also a valid
+ * version 1 certificate.
  *
- * {@link openLink} checks everything that a link proves alone. Whether it may follow another one is
- * checked by {@link keyOfLink}.
+ * {@link openLink} verifies a link on its own. {@link keyOfLink} checks that it may follow another.
  * @module
  */
 import { z } from 'zod';
@@ -24,14 +24,14 @@ import { openStatement, type Statement } from './statement.ts';
 const linkSchema = z.strictObject({
   v: z.literal(1),
   proposal: field.bytesUpTo(LIMITS.sessionMessageBytes),
-  /** In seat order. */
+  /** In the order of the proposal's participants. */
   statements: z
     .array(field.bytesUpTo(LIMITS.sessionMessageBytes))
     .min(2)
     .max(2 * LIMITS.parties),
 });
 
-/** Replacements for tests and the simulator. By default the real functions and suites are used. */
+/** Overrides for tests and the simulator. The defaults are the real functions and suites. */
 export interface CertificateDeps {
   readonly open?: (domain: string, envelope: Uint8Array) => OpenedEnvelope;
   readonly suites?: Suites;
@@ -39,39 +39,47 @@ export interface CertificateDeps {
   readonly maxBytes?: number;
 }
 
-/** A link whose signatures and content were checked. */
+/** A link whose signatures and content have been verified. */
 export interface OpenedLink {
   readonly sealed: SignedProposal<DkgProposal>;
   readonly statement: Statement;
-  /** The next link names this hash. Equal for all valid copies, whatever their signature bytes. */
+  /**
+   * The next link refers to this hash. It excludes the signatures, so all valid copies share it.
+   */
   readonly hash: Uint8Array;
   readonly bytes: Uint8Array;
 }
 
-/** Throws BAD_MESSAGE with the reason why a certificate is invalid. */
+/** Throws BAD_MESSAGE with the reason that a certificate is invalid. */
 export const refuseCertificate = (why: string): never => {
   throw new BzzzError('BAD_MESSAGE', `the certificate of a key is not valid: ${why}`);
 };
 
-/** The bytes of an id. @throws INTERNAL unless it is hex. */
+/**
+ * Decodes a hex id.
+ * @throws INTERNAL if it is not hex.
+ */
 function bytesOfHex(hex: string): Uint8Array {
   const bytes = fromHex(hex);
   assert(bytes !== undefined, 'an id is hex');
   return bytes;
 }
 
-/** Lower-case hex of the tagged SHA-256 over session id and group key. */
+/** Derives a key id: the tagged SHA-256 of the session id and group key, in lowercase hex. */
 export const keyIdOf = (sid: SessionId, groupKey: Uint8Array): KeyId =>
   toHex(taggedHash('bzzz/key/1', bytesOfHex(sid), groupKey)) as KeyId;
 
-/** Encodes a link, which {@link openLink} opens. @param statements in seat order. */
+/**
+ * Encodes a link.
+ * @param statements in the order of the proposal's participants.
+ */
 export const encodeCertificate = (
   proposal: Uint8Array,
   statements: readonly Uint8Array[],
 ): Uint8Array => encode({ v: 1, proposal, statements });
 
 /**
- * Opens a link and checks everything that it proves by itself.
+ * Decodes a link and verifies everything that does not depend on other links.
  * @throws BAD_MESSAGE with the reason.
  */
 export function openLink(
@@ -108,7 +116,7 @@ export function openLink(
   return { sealed, statement: payload, hash, bytes: new Uint8Array(bytes) };
 }
 
-/** Whether a public outcome is the key in an import proposal. */
+/** Whether a session's public output matches the key in an import proposal. */
 export const isImport = (
   { groupKey, verifyingShares }: ImportedKey,
   outcome: Pick<Statement, 'groupKey' | 'verifyingShares'>,
@@ -118,9 +126,9 @@ export const isImport = (
   verifyingShares.every((share, i) => equalBytes(share, outcome.verifyingShares[i] ?? groupKey));
 
 /**
- * The key as a link certifies it, after a check that the link may follow the previous one.
- * @param before the previous epoch; undefined for the first link of a key.
- * @throws BAD_MESSAGE when it may not follow.
+ * Checks that a link may follow the previous one, and returns the key that it certifies.
+ * @param before the key and link hash of the previous epoch, or undefined for a key's first link.
+ * @throws BAD_MESSAGE if the link may not follow.
  */
 export function keyOfLink(
   { sealed, statement }: OpenedLink,
@@ -155,17 +163,17 @@ export function keyOfLink(
       refuseCertificate('not as many dealers as the threshold');
     }
   } else if (proposal.keyEpoch < key.epoch || holders.some((peer) => !seats.includes(peer))) {
-    // Links in between can be missing if all holders of the previous epoch signed this one.
+    // Intermediate links may be missing only if every holder of the previous link signed this one.
     refuseCertificate(`it does not follow epoch ${key.epoch}`);
   }
   return { ...key, ...dealt, epoch: proposal.keyEpoch + 1 };
 }
 
-/** The epoch of the shares that a link certifies. */
+/** Returns the epoch of the shares that a link certifies. */
 export const epochOf = ({ sealed: { proposal } }: OpenedLink): number =>
   proposal.kind === 'keygen' ? 0 : proposal.keyEpoch + 1;
 
-/** The key with the holders, public shares and epoch of a link. Checks nothing. */
+/** Returns `key` with the holders, verifying shares and epoch of a link. Does no validation. */
 export function keyAtLink(
   key: KeyInfo,
   link: OpenedLink,
@@ -181,8 +189,9 @@ export function keyAtLink(
 type Holders = Pick<KeyConfig, 'threshold' | 'parties'>;
 
 /**
- * Whether the middle one of three successive links can be left out of a certificate: all holders of
- * the first signed the last, and the middle one names no holders of its own.
+ * Whether the middle of three successive links can be omitted from a certificate. It can if every
+ * holder of the first link signed the last, and the middle link has the same holders as one of its
+ * neighbours.
  */
 export function mayLeaveOut(
   first: Holders | undefined,
@@ -197,7 +206,9 @@ export function mayLeaveOut(
   );
 }
 
-/** Leaves out every link that {@link mayLeaveOut} allows, so refreshes take no space. */
+/**
+ * Omits every link that {@link canOmitLink} allows, so that refreshes do not grow the certificate.
+ */
 export function compactLinks(links: readonly OpenedLink[]): readonly OpenedLink[] {
   const kept: OpenedLink[] = [];
   const proposalAt = (index: number): Holders | undefined => kept.at(index)?.sealed.proposal;

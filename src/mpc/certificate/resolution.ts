@@ -1,8 +1,9 @@
 /**
- * Plans the repair of a fork (`key resolve`). Two changes of one configuration can both be agreed,
- * and then the hosts that applied each are on different branches. The plan consists of ordinary
- * changes that lead every branch to the same terms and the same number, and therefore to the same
- * configuration hash. `advance` needs no special case for them.
+ * Plans the resolution of a fork in a key's history (`key resolve`). A fork arises when two
+ * different changes to one configuration are both agreed, and hosts apply one or the other. The
+ * plan consists of ordinary changes that bring every branch to the same configuration and the same
+ * number of changes, and therefore to the same configuration hash. `advance` (history.ts) applies
+ * them like any other change.
  * @module
  */
 import { sameHolders, sameKeyConfig, withKeyConfig } from '../key-config.ts';
@@ -11,13 +12,13 @@ import { type OpenChange, planChangeOf } from './consents.ts';
 import { type KeyHistory, keyOf, linkInForce } from './history.ts';
 import { epochOf } from './link.ts';
 
-/** A change, and the terms whose holders must consent to it. */
+/** A change, with the configuration whose holders must consent to it. */
 export interface PlannedChange {
   readonly change: OpenChange;
   readonly before: KeyConfig;
 }
 
-/** Why no change can lead a branch to the target; undefined if one can. */
+/** Returns why a branch cannot be brought to the target, or undefined if it can. */
 export function obstacle(branch: KeyHistory, target: KeyHistory): 'retired' | 'newer' | undefined {
   if (target.retired !== undefined) return undefined;
   if (branch.retired !== undefined) return 'retired';
@@ -26,10 +27,10 @@ export function obstacle(branch: KeyHistory, target: KeyHistory): 'retired' | 'n
 }
 
 /**
- * The changes that each branch needs, in the order of `branches`. A shorter branch is padded with
- * changes that alter nothing.
- * @param target the branch whose terms all shall have. It must be among `branches`.
- * @param branches none of them has an {@link obstacle}.
+ * Returns the changes that each branch needs, in the order of `branches`. Shorter branches are
+ * padded with no-op changes.
+ * @param target the branch whose configuration all will adopt. It must be one of `branches`.
+ * @param branches the caller has checked each with {@link resolutionObstacle}.
  */
 export function planResolution(
   target: KeyHistory,
@@ -40,7 +41,8 @@ export function planResolution(
       branch.retired ? [] : [planned(branch, branch.terms, 0, null)],
     );
   }
-  // A branch that has the terms already needs no step, so a half-applied plan keeps its number.
+  // A branch that already has the target configuration needs no extra change. Planning again after
+  // a partly applied plan therefore gives the same length.
   const lengths = branches.map(
     ({ changes, terms }) => changes.length + (sameKeyConfig(terms, target.terms) ? 0 : 1),
   );

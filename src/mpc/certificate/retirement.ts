@@ -1,11 +1,11 @@
 /**
- * Retirement: nobody may use a key again. The decision is an agreed change (consents.ts) in the
- * key's certificate and cannot be undone. Every holder that learns of it refuses to sign from then
- * on. Shares stay on disk until each operator wipes them.
+ * Key retirement, and the checks that refuse to use a retired or stopped key. Retirement is an
+ * agreed change (consents.ts) in the key's certificate and is permanent. Every holder that learns
+ * of it refuses to sign. Shares stay on disk until each operator wipes them.
  *
- * In the first release a single requester could retire a key with one signed statement. Such
- * statements stay valid, and are still written for hosts of that release, which understand nothing
- * else.
+ * In the first release, a single requester could retire a key with one signed statement. Such
+ * statements remain valid. They are still created for hosts of that release, which do not
+ * understand agreed changes.
  * @module
  */
 import { z } from 'zod';
@@ -17,44 +17,47 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Signer } from '../../base/ports.ts';
 import type { KeyInfo } from '../types.ts';
 
-/** Longest signed retirement statement, in bytes. */
+/** Maximum size of a signed retirement statement. */
 export const RETIREMENT_BYTES = 2_048;
 
 const schema = z.strictObject({
   v: z.literal(1),
   keyId: field.hash<KeyId>(),
   keyEpoch: field.uint,
-  /** Hash of the certificate of that epoch. */
+  /** Hash of that epoch's link. */
   previous: field.bytes(32),
   /** The author's wall clock, for display only. */
   timeMs: field.uint,
 });
 
-/** The retirement of a key, and the host that declared it. */
+/** Who retired a key, and when. */
 export interface Retirement {
   readonly by: PeerId;
   readonly timeMs: number;
-  /** The statement for hosts of the first release; undefined if this host has none. */
+  /** The signed statement for hosts of the first release, if this host has one. */
   readonly envelope: Uint8Array | undefined;
 }
 
-/** The data of a key that a retirement statement is checked against. */
+/** The key data needed to verify a retirement statement. */
 export interface RetirableKey {
   readonly key: KeyInfo;
   readonly hash: Uint8Array;
   readonly history: readonly KeyInfo[];
-  /** The proposer of the key generation. */
+  /** The host that proposed the key generation. */
   readonly creator: PeerId;
 }
 
-/** Signature domain of retirements in one cluster. */
 const retirementDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/key/retire/1`;
 
-/** The key that a statement names, which {@link openRetirement} has yet to check. */
+/**
+ * Returns the key id in a statement. Only {@link openRetirement} checks the author's permission.
+ */
 export const claimedKey = (envelope: Uint8Array, clusterId: ClusterId): KeyId =>
   read(envelope, clusterId).payload.keyId;
 
-/** Whether a peer may retire a key: its creator and its requesters in any epoch may. */
+/**
+ * Whether a peer may sign a retirement statement: the key's creator or a requester of any epoch.
+ */
 export const mayRetire = ({ key, history, creator }: RetirableKey, peer: PeerId): boolean =>
   peer === creator || [key, ...history].some(({ requesters }) => requesters.includes(peer));
 
@@ -77,9 +80,9 @@ export function sealRetirement(
 }
 
 /**
- * Opens and checks a retirement statement.
- * @throws BAD_MESSAGE: signature, schema, another key or certificate, or an author without the
- * right.
+ * Verifies and decodes a retirement statement.
+ * @throws BAD_MESSAGE if the signature or schema is invalid, the statement is for another key or
+ * link, or its author may not retire the key.
  */
 export function openRetirement(
   envelope: Uint8Array,
@@ -115,7 +118,7 @@ interface UsableKey {
   readonly isRestored: boolean;
 }
 
-/** @throws REFUSED_BY_POLICY while the state of a key comes from a backup and may be out of date. */
+/** @throws REFUSED_BY_POLICY if the key was restored from a backup and is not yet confirmed. */
 export function checkConfirmed({ key: { name, threshold }, isRestored }: UsableKey): void {
   if (!isRestored) return;
   throw new BzzzError('REFUSED_BY_POLICY', `key ${name} was restored from a backup on this host`, {
@@ -128,7 +131,7 @@ export function checkConfirmed({ key: { name, threshold }, isRestored }: UsableK
 /**
  * Checks that a key may be used on this host.
  * @param stops the keys that this host's operator has stopped.
- * @throws REFUSED_BY_POLICY if the key is retired, or stopped or unconfirmed on this host.
+ * @throws REFUSED_BY_POLICY if the key is retired, stopped, or restored and not yet confirmed.
  */
 export function checkInUse(entry: UsableKey, stops: { isStopped(keyId: KeyId): boolean }): void {
   const {

@@ -1,10 +1,11 @@
 /**
- * The statement that each party signs about a new key or epoch, after its share is on disk. The
- * equal statements of all parties make the certificate. Also has the parts that all messages of a
- * key generation share.
+ * The statement that each participant signs at the end of a key generation, refresh or reshare,
+ * once its new share is on disk. Identical statements from all participants make up a link of the
+ * key's certificate. This file also has the schema fields and signature check that all distributed
+ * key generation (DKG) messages share.
  *
- * The schemas here accept points and scalars that are invalid, up to a maximum length. The suite
- * checks them later: only a message that can be decoded can be used as evidence against its author.
+ * The schemas check only the length of points and scalars. The suite validates them later, because
+ * a message must be decodable to serve as evidence against its author.
  * @module
  */
 
@@ -18,7 +19,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { ELEMENT_BYTES } from '../suite-sizes.ts';
 import type { DkgPublic } from '../suites/types.ts';
 
-/** "My share of this key is on disk." */
+/** A participant's attestation that it has stored its share of this key. */
 export interface Statement extends DkgPublic {
   readonly v: 1;
   readonly sid: SessionId;
@@ -27,14 +28,17 @@ export interface Statement extends DkgPublic {
   readonly transcript: Uint8Array;
 }
 
-/** The first fields of every message of a key generation. */
+/** The fields that every DKG message starts with. */
 export const head = { v: z.literal(1), sid: field.hash<SessionId>() };
 /** An encoded point or scalar. */
 export const element = field.bytesUpTo(ELEMENT_BYTES);
-/** One more than the valid maximum, so that a raised threshold can be decoded and blamed. */
+/**
+ * Allows one more than the valid maximum, so that a commitment with a raised threshold can be
+ * decoded and its sender blamed.
+ */
 export const elements = z.array(element).max(LIMITS.parties + 1);
 
-/** Accepts no unknown fields, because a certificate must mean the same to every version. */
+/** Rejects unknown fields, because a certificate must mean the same to every release. */
 export const statementSchema = z.strictObject({
   ...head,
   keyId: field.hash<KeyId>(),
@@ -44,20 +48,23 @@ export const statementSchema = z.strictObject({
   transcript: field.bytes(32),
 });
 
-/** Signature domain of one kind of message in one cluster. */
+/** Returns the signature domain for one kind of DKG message in one cluster. */
 export const keygenDomain = (clusterId: ClusterId, kind: string): string =>
   `bzzz/${clusterId}/keygen/${kind}/1`;
 
-/** A message with a valid signature and schema. */
+/** A message whose signature and schema have been verified. */
 export interface Signed<P> {
   readonly author: PeerId;
   readonly payload: P;
-  /** The signed bytes. */
+  /** The encoded payload, which the signature covers. */
   readonly bytes: Uint8Array;
   readonly envelope: Uint8Array;
 }
 
-/** Opens an envelope as one kind of message. @throws BAD_MESSAGE: signature, domain or schema. */
+/**
+ * Verifies and decodes a DKG message.
+ * @throws BAD_MESSAGE for a wrong signature, domain or schema.
+ */
 export function openSigned<P>(
   clusterId: ClusterId,
   open: (domain: string, envelope: Uint8Array) => OpenedEnvelope,
@@ -85,7 +92,10 @@ export function openSigned<P>(
   };
 }
 
-/** Opens a signed statement. @throws BAD_MESSAGE. */
+/**
+ * Verifies and decodes a signed statement.
+ * @throws BAD_MESSAGE.
+ */
 export const openStatement = (
   clusterId: ClusterId,
   open: (domain: string, envelope: Uint8Array) => OpenedEnvelope,

@@ -1,30 +1,30 @@
 /**
- * Removes destroyed shares from the files of the database. The keystore uses it for every deletion
- * and replacement of a share.
+ * Secure deletion of shares from the database files. The keystore uses it whenever it deletes or
+ * replaces a share.
  *
- * A database deletes a row by writing a further entry. The old bytes stay in its files until they
- * are compacted, which can take years on a quiet host. So a marker is written before a share is
- * destroyed, and the files are compacted ("swept") afterwards. If the marker is still there at the
- * next start, the sweep did not finish, and runs again.
+ * LevelDB deletes a row by writing a tombstone. The old bytes stay in its files until compaction,
+ * which can take years on an idle host. We therefore write a marker, destroy the share, force a
+ * compaction (a "sweep") and then remove the marker. If the marker is present at startup, the sweep
+ * was interrupted and runs again.
  * @module
  */
 import { toBzzzError } from '../../base/errors.ts';
 import type { KeyValue } from '../../base/ports.ts';
 
-/** Key of the marker's row, which stands among the shares. */
+/** Database key of the marker, in the same namespace as the shares. */
 export const SWEEP_DUE = 'sweep';
-/** Value of the marker's row. */
+/** Database value of the marker. */
 export const DUE = Uint8Array.of(1);
 
-/** Destroys shares of one keystore. */
+/** Deletes shares securely from one keystore. */
 export class Erasure {
   readonly #kv: KeyValue;
   readonly #sweep: (() => Promise<void>) | undefined;
-  /** Changes in progress. A sweep may have passed the files that they write. */
+  /** Number of writes in progress. A running sweep may miss them, so the marker must stay. */
   #changing = 0;
-  /** The sweep that was requested last. */
+  /** The most recently requested sweep. */
   #last: Promise<void> = Promise.resolve();
-  /** Whether that sweep has yet to begin, so that it serves further requests too. */
+  /** Whether that sweep is still queued. If so, further requests share it. */
   #waits = false;
 
   private constructor(kv: KeyValue, sweep: (() => Promise<void>) | undefined) {
@@ -33,7 +33,7 @@ export class Erasure {
   }
 
   /**
-   * @param sweep removes deleted and replaced rows from the files; undefined if a store has none.
+   * @param sweep purges deleted and replaced rows from the files. Undefined for in-memory stores.
    */
   static async open(kv: KeyValue, sweep?: () => Promise<void>): Promise<Erasure> {
     const erasure = new Erasure(kv, sweep);
@@ -42,8 +42,8 @@ export class Erasure {
   }
 
   /**
-   * Runs a change that deletes or replaces shares. Resolves before the sweep has ended.
-   * @throws DISK_FAILED, and what `change` throws.
+   * Runs a write that deletes or replaces shares, and schedules a sweep without waiting for it.
+   * @throws DISK_FAILED, or any error from `change`.
    */
   async destroy(change: () => Promise<void>): Promise<void> {
     const sweep = this.#sweep;
@@ -59,8 +59,8 @@ export class Erasure {
   }
 
   /**
-   * Resolves when the files hold no bytes of shares that were destroyed before this call.
-   * @throws DISK_FAILED: some bytes may remain; the next start sweeps again.
+   * Resolves when all shares destroyed before this call are gone from the files.
+   * @throws DISK_FAILED if some bytes may remain. The next startup sweeps again.
    */
   async swept(): Promise<void> {
     try {
@@ -79,9 +79,10 @@ export class Erasure {
       const isLast = this.#changing === 0 && !this.#waits;
       if (isLast) await this.#kv.del(SWEEP_DUE, { sync: true });
     };
-    // Sweeps run one after the other, also after one has failed.
+    // Sweeps run one at a time, and a failure does not block the next.
     this.#last = this.#last.then(run, run);
-    // `swept` reports a failure to its callers. Without one, the marker stays, and `sweep` logs it.
+    // Avoid an unhandled rejection. `sweep` logs a failure, `swept` reports it, and the marker
+    // stays.
     this.#last.catch(() => {});
   }
 }

@@ -1,9 +1,9 @@
 /**
- * Reads the files of a key to import, and holds the terms under which operators import it: name,
- * rules and parties. The files are those of the Zcash Foundation's FROST library.
+ * Input for `key import`: parses key files from the Zcash Foundation's FROST library, and defines
+ * the configuration (name, rules and parties) that a key is imported with.
  *
- * The operator of every holder gives the terms on their own host. The digest of the terms shows
- * whether all gave the same.
+ * Each holder's operator enters the configuration on their own host. The hosts compare digests to
+ * check that all operators entered the same one.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -29,12 +29,14 @@ export type ImportTerms = Pick<
   KeygenProposal,
   'name' | 'suite' | 'threshold' | 'purpose' | 'requesters' | 'policy' | 'limits'
 > & {
-  /** By party index - 1. */
+  /** Party `i` is at position `i - 1`. */
   readonly parties: readonly PeerId[];
   readonly imported: ImportedKey;
 };
 
-/** Hash of the terms in hex: equal on all nodes that were given the same terms. */
+/**
+ * Returns a hex digest that is equal on all hosts that were given the same import configuration.
+ */
 export function termsDigest(terms: ImportTerms): string {
   const { name, suite, threshold, purpose, policy, parties, imported } = terms;
   const { messageBytes, perMinute } = terms.limits ?? {};
@@ -46,24 +48,24 @@ export function termsDigest(terms: ImportTerms): string {
   return toHex(taggedHash('bzzz/import/1', rules, parts));
 }
 
-/** The import terms in a proposal; undefined when it generates a new key. */
+/** Returns the import configuration of a proposal, or undefined if it generates a new key. */
 export function importTermsOf(proposal: KeygenProposal): ImportTerms | undefined {
   const { imported, parties } = proposal;
   if (imported === undefined) return undefined;
   return { ...proposal, parties: parties.map(({ peerId }) => peerId), imported };
 }
 
-/** The checked content of one party's two files. */
+/** The validated content of one party's two key files. */
 export interface ReadPackages extends ImportedShare {
   readonly suite: KeygenProposal['suite'];
   readonly threshold: number;
 }
 
 /**
- * Reads a party's key package and the public key package. Each is JSON, or hex of the binary
- * format. The caller wipes the share.
- * @throws BAD_MESSAGE: malformed, or files of two keys; SHARE_CORRUPT; NOT_SUPPORTED: party numbers
- * other than 1 to n.
+ * Parses a party's key package and the public key package. Each is JSON or the binary format in
+ * hex. The caller wipes the share.
+ * @throws BAD_MESSAGE if a file is malformed or the files belong to different keys; SHARE_CORRUPT;
+ * NOT_SUPPORTED if the parties are not numbered 1 to n.
  */
 export function readPackages(keyText: string, publicText: string, suites: Suites): ReadPackages {
   const everybody = read(publicText, publicFromJson, publicFromBytes);

@@ -1,13 +1,13 @@
 /**
- * Derives the key-encryption key (KEK) from a passphrase with argon2id (RFC 9106), on the runtime's
- * thread pool. lock.ts uses it.
+ * Derives the key-encryption key (KEK), which protects the shares on disk, from a passphrase. Uses
+ * argon2id (RFC 9106), which Node runs on its thread pool.
  * @module
  */
 import * as crypto from 'node:crypto';
 import { BzzzError } from '../../base/errors.ts';
 import { KEY_BYTES } from './sharefile.ts';
 
-/** The parameters of the derivation, which are stored with the shares. */
+/** Key derivation parameters. They are stored with the shares. */
 export interface KdfParameters {
   readonly name: 'argon2id' | 'none';
   readonly salt: Uint8Array;
@@ -15,16 +15,18 @@ export interface KdfParameters {
   readonly passes: number;
 }
 
-/** What to do where the stored settings of the encryption cannot be used. */
+/** Hint for errors about unusable stored encryption parameters. */
 export const PUT_BACKUP_BACK = 'put a backup back: `bzzz restore FILE --passphrase-file F --force`';
 
-/** RFC 9106 §4, second recommended option: 64 MiB and 3 passes; with one lane for small hosts. */
+/**
+ * The second recommended option of RFC 9106 §4 (64 MiB, 3 passes), with one lane for small hosts.
+ */
 export const KDF = { name: 'argon2id', memoryKiB: 65_536, passes: 3 } as const;
 
 /**
- * Derives 32 bytes. Takes about half a second.
- * @throws UNSUPPORTED_RUNTIME: this Node has no argon2; KEYSTORE_LOCKED: the stored parameters are
- * weaker than {@link KDF}, so somebody altered them.
+ * Derives a 32-byte key. Takes about half a second.
+ * @throws UNSUPPORTED_RUNTIME if this version of Node lacks argon2; KEYSTORE_LOCKED if the stored
+ * parameters are weaker than {@link KDF}, which means that they were tampered with.
  */
 export async function deriveKek(passphrase: Uint8Array, kdf: KdfParameters): Promise<Uint8Array> {
   if (typeof crypto.argon2 !== 'function') {

@@ -1,7 +1,7 @@
 /**
- * Decides whether a key that this host has never seen enters the key ring. Anybody can sign a
- * certificate with made-up identities, so the roster must know the creator and the first holders,
- * and each creator has a quota.
+ * Admission control for keys that this host has not seen before. Anyone can sign a certificate with
+ * made-up identities, so a key enters the keyring only if its creator and first holders are in the
+ * roster (the cluster's member list). Each creator also has a quota.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -12,11 +12,11 @@ import type { DkgProposal } from '../types.ts';
 
 export type Membership = Pick<RosterView, 'members' | 'statusOf'>;
 
-/** Capacity of the key ring, retired keys included. One creator can fill half of it. */
+/** Maximum number of keys in the keyring, including retired ones. One creator can use half. */
 const CAPACITY = 2 * LIMITS.keys;
 
 export class KeyAdmission {
-  /** Key ids and creators that the operator had this host forget. */
+  /** Key ids and creators that the operator blocked with `key forget`. */
   readonly forgotten: Set<string>;
   readonly #roster: () => Membership;
   readonly #byCreator = new Map<PeerId, number>();
@@ -27,21 +27,21 @@ export class KeyAdmission {
     this.forgotten = forgotten;
   }
 
-  /** Counts a key that was added to the key ring, or removed from it. */
+  /** Updates a creator's usage when a key is added (1) or removed (-1). */
   charge(creator: PeerId, count: 1 | -1): void {
     this.#byCreator.set(creator, (this.#byCreator.get(creator) ?? 0) + count);
     this.#total += count;
   }
 
-  /** A creator gets at most half of the capacity that the others leave free. */
+  /** A creator may use at most half of the capacity that other creators leave free. */
   hasRoom(creator: PeerId): boolean {
     return (this.#byCreator.get(creator) ?? 0) < CAPACITY - this.#total;
   }
 
   /**
-   * @param proposal of the key generation.
-   * @param isUsed whether that proposal has made a key already. Its participants could otherwise
-   * make any number of keys from it, and have its proposer charged.
+   * Checks that an unknown key may be stored. The second argument is its key generation proposal.
+   * @param isUsed whether that proposal has already produced a key. Its participants could
+   * otherwise create any number of keys from it and exhaust the proposer's quota.
    * @throws REFUSED_BY_POLICY, NOT_A_MEMBER, CONFLICT or TOO_LARGE, with `details.keyId`.
    */
   check(keyId: KeyId, { proposer, parties }: DkgProposal, isUsed: boolean): void {
@@ -53,7 +53,7 @@ export class KeyAdmission {
       });
     }
     const roster = this.#roster();
-    // The roster no longer has the role of a removed member.
+    // The roster does not record the role of a removed member, so any role is accepted for one.
     const outsider =
       roster.statusOf(proposer) === 'stranger'
         ? proposer
@@ -78,7 +78,7 @@ export class KeyAdmission {
   }
 }
 
-/** The error for a creator that has used its quota of keys. */
+/** The error for a creator that has exhausted its key quota. */
 export const noRoom = (
   creator: PeerId,
   details: Readonly<Record<string, unknown>> = {},

@@ -1,7 +1,6 @@
 /**
- * Finds the keys that need maintenance: shares that are due for a refresh or missing here, and
- * holders that are no longer members. The refresh job, the node's warnings and the backup check use
- * it.
+ * Finds keys that need maintenance: the shares are due for a refresh, this host's share is missing,
+ * or a holder has left the cluster. Used by the refresh job, status warnings and the backup check.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -9,28 +8,31 @@ import { counted } from '../../base/counted.ts';
 import type { KeyEntry } from './keyring.ts';
 import type { ShareStanding } from './share-book.ts';
 
-/** The state of a key that decides about maintenance. */
+/** The facts about a key that determine whether it needs maintenance. */
 export interface KeyAge {
   readonly keyId: string;
   readonly name: string;
   readonly epoch: number;
-  /** At the moment at which it is read. */
+  /** Age of the current shares, computed on each access. */
   readonly ageMs: number;
-  /** State of this node's share. */
+  /** Status of this host's share. */
   readonly standing: ShareStanding;
-  /** Whether this node has the share of the newest epoch on disk, so that it needs a backup. */
+  /** Whether this host has the current share on disk, and therefore needs a backup. */
   readonly stored: boolean;
-  /** Holders that are no longer members. */
+  /** Holders that are no longer cluster members. */
   readonly gone: readonly PeerId[];
-  /** Number of removed holders that would have to return before the key can sign again. */
+  /** Number of removed holders that would have to rejoin before the key can sign again. */
   readonly lacks: number;
-  /** Whether enough other holders are members to rebuild this node's share. */
+  /** Whether enough other holders are still members to repair this host's share. */
   readonly repairable: boolean;
-  /** Whether it can be refreshed: only if all its parties are persistent. */
+  /** Whether all parties are persistent. Otherwise the key cannot be refreshed. */
   readonly durable: boolean;
 }
 
-/** Computes the state of one key. @param wallMs wall clock. @param isMember by the roster. */
+/**
+ * Computes the maintenance facts for one key.
+ * @param isMember tests against the current roster.
+ */
 export const keyAge = (
   { key: { keyId, name, epoch, parties, threshold }, sinceMs }: KeyEntry,
   { self, standing }: { readonly self: PeerId; readonly standing: ShareStanding },
@@ -57,34 +59,38 @@ export const keyAge = (
   };
 };
 
-/** Keys that are due for a refresh. One with removed holders needs a reshare, not a refresh. */
+/**
+ * Returns the keys that are due for a refresh. A key with removed holders needs a reshare instead.
+ */
 export const dueKeys = (keys: readonly KeyAge[], everyMs: number): readonly KeyAge[] =>
   keys.filter(({ ageMs, gone, durable }) => durable && ageMs >= everyMs && gone.length === 0);
 
-/** By the age of the shares. The key itself does not change. */
+/** Classifies a key by the age of its shares. The key itself never expires. */
 export const VALIDITIES = ['active', 'expiring', 'expired'] as const;
 export type Validity = (typeof VALIDITIES)[number];
 
 const DAY_MS = 24 * 3_600_000;
-/** Age at which shares expire where no interval of refreshes is set. */
+/** Age at which shares count as expired if no refresh interval is configured. */
 const YEAR_MS = 365 * DAY_MS;
-/** Shares are `expiring` for the last week, or for the last quarter of a short interval. */
+/**
+ * Shares are `expiring` during the last week or last quarter of the interval, whichever is shorter.
+ */
 const NOTICE_MS = 7 * DAY_MS;
 
-/** @param everyMs interval of refreshes; undefined if there are none. */
+/** @param everyMs the refresh interval, or undefined if automatic refresh is off. */
 export function validityOf(ageMs: number, everyMs = YEAR_MS): Validity {
   if (ageMs >= everyMs) return 'expired';
   return ageMs >= everyMs - Math.min(NOTICE_MS, everyMs / 4) ? 'expiring' : 'active';
 }
 
-/** The command to give a key new holders. The operator has to fill in which ones. */
+/** The reshare command to suggest, with placeholders for the threshold and holders. */
 export const reshareCommand = ({ name }: Pick<KeyAge, 'name'>): string =>
   `bzzz key reshare ${name} --threshold T --participants PEER,...`;
 
-/** What helps when the other holders of a key are too few to rebuild a share. */
+/** Advice for when too few other holders remain to repair a share. */
 export const WITHOUT_REPAIR = 'restore a backup of that host that has the share, or make a new key';
 
-/** What may be wrong with keys, as it is said of several. */
+/** Kinds of problem, worded to follow "N more keys". */
 type Trouble =
   | 'have lost their share here'
   | 'have a share of an older epoch here'
@@ -93,10 +99,10 @@ type Trouble =
   | 'were not refreshed in time';
 
 /**
- * Tells the operator what to do, one sentence for each problem; of many keys with the same problem
- * it names the first.
- * @param everyMs interval of refreshes; undefined if there are none.
- * @param host this node, as commands name it.
+ * Returns one message per problem, telling the operator what to do. If many keys have the same
+ * problem, only the first few are named.
+ * @param everyMs the refresh interval, or undefined if automatic refresh is off.
+ * @param host this host's name, for use in the suggested commands.
  */
 export function keyReminders(
   keys: readonly KeyAge[],
@@ -113,7 +119,7 @@ export function keyReminders(
   });
 }
 
-/** More keys than these are not listed one by one. */
+/** If more keys than this share a problem, only {@link NAMED_KEYS} of them are listed. */
 const MANY = 8;
 const NAMED = 3;
 
@@ -125,7 +131,7 @@ function troublesOf(
   host: string,
 ): readonly (readonly [Trouble, string])[] {
   const { name, standing, repairable, gone, lacks, durable } = key;
-  // Most of thousands of keys, at each look of an open page.
+  // Fast path. An open web UI polls this for thousands of keys, most of them healthy.
   if (everyMs === undefined && standing === 'active' && gone.length === 0) return NONE;
   const out: (readonly [Trouble, string])[] = [];
   if (standing === 'lost' || standing === 'stale') {

@@ -1,6 +1,7 @@
 /**
- * An entry of the key ring: this host's state of a key, the values derived from it, and the facts
- * about the key that only this host knows.
+ * The keyring's entry for one key. It combines this host's state of the key
+ * (certificate/history.ts), values derived from that state, and local metadata. A "link" is the
+ * signed record of the key generation, refresh or reshare that created one epoch of shares.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -19,44 +20,46 @@ import type { Retirement } from '../certificate/retirement.ts';
 import { sameHolders } from '../key-config.ts';
 import type { KeyInfo } from '../types.ts';
 
-/** What this host stores beside the state of a key. Times are by its own wall clock. */
+/** Local metadata stored with the state of a key. Times are from this host's wall clock. */
 export interface LocalFacts {
   /** When this host first stored the key. */
   readonly knownSinceMs: number;
-  /** When this host stored the link in force. */
+  /** When this host stored the current link. */
   readonly sinceMs: number;
-  /** When the key was created; null if this host took no part in that. */
+  /** When the key was created, or null if this host did not take part. */
   readonly createdAtMs: number | null;
-  /** Another key had the name first, so this one is reachable only by its id. */
+  /** Another key had this name first, so this key can be addressed only by id. */
   readonly isShadowed: boolean;
-  /** The state comes from a backup, and too few holders have confirmed it since. */
+  /** The state was restored from a backup, and too few holders have confirmed it since. */
   readonly isRestored: boolean;
-  /** The epoch of the first reshare that this host attested under these holders, if any. */
+  /** Epoch of the first reshare that this host attested since the holders last changed, if any. */
   readonly reshareEpoch: number | null;
-  /** Whether hosts without the tag `keys/3` read this state from the certificate. */
+  /** Whether hosts without the tag `keys/3` derive the same state from the certificate. */
   readonly isPortable: boolean;
-  /** Undefined for a key in use. The first release retired keys by a statement, without a change. */
+  /**
+   * Set if the key is retired, either by an agreed change or by a statement of the first release.
+   */
   readonly retirement: Retirement | undefined;
 }
 
-/** A known key. `key` stays the same object until the key changes, so caches can refer to it. */
+/** A known key. `key` remains the same object until the key changes, so it can be a cache key. */
 export interface KeyEntry extends LocalFacts {
   readonly state: KeyHistory;
   readonly key: KeyInfo;
-  /** The encoded state, which is evidence for other hosts. */
+  /** The encoded state, which is sent to other hosts as evidence. */
   readonly certificate: Uint8Array;
   readonly configHash: string;
-  /** Hash of the link in force; the next epoch's proposal names it as `previous`. */
+  /** Hash of the current link. The proposal for the next epoch carries it as `previous`. */
   readonly hash: Uint8Array;
-  /** The link in force by itself. */
+  /** The encoded current link. */
   readonly newest: Uint8Array;
-  /** The key at the earlier links of its certificate, oldest first. */
+  /** The key at each earlier link of its certificate, oldest first. */
   readonly history: readonly KeyInfo[];
-  /** The proposer of the key generation. */
+  /** The host that proposed the key generation. */
   readonly creator: PeerId;
-  /** Number of agreed changes of its terms. */
+  /** Number of agreed changes to the configuration. */
   readonly changes: number;
-  /** The rank of the certificate for hosts without the tag `keys/3`. */
+  /** The certificate's rank, which hosts without the tag `keys/3` compare. */
   readonly order: HeadOrder;
   /** Whether only hosts with the tag `keys/2` can decode the certificate. */
   readonly isVersion3: boolean;
@@ -65,7 +68,7 @@ export interface KeyEntry extends LocalFacts {
 export function entryOf(state: KeyHistory, facts: LocalFacts): KeyEntry {
   const key = keyOf(state);
   const link = linkInForce(state);
-  // Operators see a retirement with the author and time of its first consent.
+  // The first consent supplies the author and time that operators see for a retirement.
   const [first] = state.retired ?? [];
   const retired = first && {
     by: first.by,
@@ -92,6 +95,6 @@ export function entryOf(state: KeyHistory, facts: LocalFacts): KeyEntry {
 export const isHolder = ({ parties }: Pick<KeyInfo, 'parties'>, peer: PeerId): boolean =>
   parties.some(({ peerId }) => peerId === peer);
 
-/** The local facts that carry over to the next state of a key. */
+/** Returns the metadata for a key's next state. A change of holders resets `reshareEpoch`. */
 export const factsFor = (state: KeyHistory, known: KeyEntry): LocalFacts =>
   sameHolders(state.terms, known.key) ? known : { ...known, reshareEpoch: null };

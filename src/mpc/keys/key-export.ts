@@ -1,6 +1,6 @@
 /**
- * Exports a key for other tools: the public key in their files, and key packages of the Zcash
- * Foundation's FROST library (key-package.ts).
+ * Exports keys for other tools: the public key in PEM, SSH, minisign or signify format, and key
+ * packages for the Zcash Foundation's FROST library (key-package.ts).
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -9,7 +9,7 @@ import type { KeyFormat, Suite } from '../suites/types.ts';
 import type { KeyInfo, KeyShare } from '../types.ts';
 import { type KeyPackage, type PublicKeyPackage, publicToJson } from './key-package.ts';
 
-/** This node's key package. @param share wiped by the caller. */
+/** Builds this host's key package. It refers to the secret share, which the caller wipes. */
 export const keyPackageOf = (key: KeyInfo, { index, signingShare }: KeyShare): KeyPackage => ({
   suite: key.suite,
   index,
@@ -21,7 +21,7 @@ export const keyPackageOf = (key: KeyInfo, { index, signingShare }: KeyShare): K
 
 export type KeyExportFormat = KeyFormat | 'zf-json' | 'minisign' | 'signify';
 
-/** The forms of messages that tools with such a key verify, by how their names begin. */
+/** For each export format, the name prefix of the message formats that its tool verifies. */
 const SIGNS: Readonly<Partial<Record<KeyExportFormat, string>>> = {
   ssh: 'ssh',
   minisign: 'minisign',
@@ -30,8 +30,8 @@ const SIGNS: Readonly<Partial<Record<KeyExportFormat, string>>> = {
 
 /**
  * Exports the public key.
- * @throws NOT_SUPPORTED when no standard tool reads such a key, or its rules allow no signature for
- *   the tool.
+ * @throws NOT_SUPPORTED if the tool cannot use a key of this suite, or the key's rules allow no
+ * signature that the tool could verify.
  */
 export function exportKey(key: KeyInfo, format: KeyExportFormat, suite: Suite): string {
   const form = SIGNS[format];
@@ -52,7 +52,6 @@ export function exportKey(key: KeyInfo, format: KeyExportFormat, suite: Suite): 
   });
 }
 
-/** The public key package of a key. */
 const publicPackageOf = (key: KeyInfo): PublicKeyPackage => ({
   suite: key.suite,
   verifyingShares: new Map(

@@ -1,8 +1,8 @@
 /**
  * Reads and writes the key files of the Zcash Foundation's FROST library (frost-core 2, `keys.rs`
- * and `serialization.rs`): as JSON with hex strings, and in its binary format. That is postcard
- * (https://postcard.jamesmunns.com/wire-format): fields in order, fixed arrays as they are, lengths
- * and numbers as varints.
+ * and `serialization.rs`), both as JSON with hex strings and in binary. The binary format is
+ * postcard (https://postcard.jamesmunns.com/wire-format): fields are in order, fixed-size arrays
+ * have no prefix, and lengths and numbers are varints.
  *
  * ```
  * header           version 0, CRC-32 of the ciphersuite's name (big-endian)         5 bytes
@@ -10,8 +10,8 @@
  * KeyPackage       header, identifier, signing share, verifying share, verifying key, min signers
  * ```
  *
- * An identifier is the index of a party as a scalar. Reading checks the format only; {@link
- * checkKeyPackage} checks that a share belongs to its key.
+ * An identifier is a party's index, encoded as a scalar. The parsers check only the format.
+ * {@link checkKeyPackage} checks that a signing share matches its verifying share.
  * @module
  */
 import { crc32 } from 'node:zlib';
@@ -23,18 +23,18 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Suite } from '../suites/types.ts';
 import type { SuiteName } from '../types.ts';
 
-/** The public half of a key. */
+/** The public data of a key, which is the same for all parties. */
 export interface PublicKeyPackage {
   readonly suite: SuiteName;
-  /** By party index. */
+  /** Keyed by party index. */
   readonly verifyingShares: ReadonlyMap<number, Uint8Array>;
-  /** The group key. */
+  /** The group public key. */
   readonly verifyingKey: Uint8Array;
-  /** The threshold. Files from before frost-core 2.2 do not have it. */
+  /** The threshold. Absent in files written before frost-core 2.2. */
   readonly minSigners?: number;
 }
 
-/** The key file of one party. `signingShare` is secret; the code that owns the object wipes it. */
+/** One party's key file. `signingShare` is secret, and the owner of the object must wipe it. */
 export interface KeyPackage {
   readonly suite: SuiteName;
   readonly index: number;
@@ -45,9 +45,9 @@ export interface KeyPackage {
 }
 
 interface Form {
-  /** `Ciphersuite::ID`. */
+  /** The library's `Ciphersuite::ID`. */
   readonly name: string;
-  /** Byte order of scalars. */
+  /** Whether scalars are little-endian. */
   readonly little: boolean;
   readonly pointBytes: number;
 }
@@ -67,24 +67,29 @@ const SCALAR_BYTES = 32;
 
 const EXPORT_AGAIN = 'export it again where it comes from, and bring it unchanged';
 
-/** An operator gave the file, so the hint of BAD_MESSAGE, which is about other hosts, is wrong. */
+/**
+ * Overrides the default hint of BAD_MESSAGE, which blames a peer. This file came from the operator.
+ */
 const refused = (message: string): BzzzError =>
   new BzzzError('BAD_MESSAGE', message, {
     why: 'a file of the Zcash Foundation’s FROST library is expected, as JSON or binary',
     hint: EXPORT_AGAIN,
   });
 
-/** The error for a key package, or a pair of them, that cannot be used. */
+/** The error for an unusable key package or a mismatched pair of packages. */
 export const badPackage = (why: string): BzzzError => refused(`${WHAT} cannot be used: ${why}`);
 
-/** The error for a key that is sound, but that bzzz cannot hold: another export changes nothing. */
+/** The error for a valid key that exceeds bzzz's limits. Exporting it again would not help. */
 const unfit = (message: string): BzzzError =>
   new BzzzError('BAD_MESSAGE', message, {
     why: `a key has up to ${LIMITS.parties} shares here, with numbers from 1 to 255`,
     hint: 'such a key cannot be imported; make a new one: `bzzz key create`',
   });
 
-/** @throws BAD_MESSAGE, naming the field. */
+/**
+ * Validates a value against a schema.
+ * @throws BAD_MESSAGE, naming the invalid field.
+ */
 function checked<T>(schema: z.ZodType<T>, value: unknown, what = WHAT): T {
   try {
     return check(what, schema, value);
@@ -106,7 +111,7 @@ const header = z.strictObject({ version: z.literal(VERSION), ciphersuite: z.stri
 const minSigners = z.int().min(2).max(LIMITS.parties);
 const headed = z.looseObject({ header });
 
-/** Writes indented JSON with a line feed at the end. */
+/** Serializes to indented JSON with a trailing newline. */
 export function publicToJson(pack: PublicKeyPackage): string {
   const { suite, verifyingShares, verifyingKey } = pack;
   const shares = [...verifyingShares].map(([index, share]): [string, string] => [
@@ -121,7 +126,7 @@ export function publicToJson(pack: PublicKeyPackage): string {
   });
 }
 
-/** Reads JSON. @throws BAD_MESSAGE, naming the field; UNSUPPORTED_SUITE. */
+/** @throws BAD_MESSAGE, naming the invalid field; UNSUPPORTED_SUITE. */
 export function publicFromJson(text: string): PublicKeyPackage {
   const raw = parsed(text);
   const suite = suiteNamed(checked(headed, raw).header.ciphersuite);
@@ -140,7 +145,7 @@ export function publicFromJson(text: string): PublicKeyPackage {
   return publicPackage(suite, shares, verifying_key, min_signers);
 }
 
-/** As {@link publicToJson}. The text contains the secret share. */
+/** Serializes to indented JSON with a trailing newline. The text contains the secret share. */
 export function keyToJson(pack: KeyPackage): string {
   const { suite, index, signingShare, verifyingShare, verifyingKey } = pack;
   return document({
@@ -153,7 +158,7 @@ export function keyToJson(pack: KeyPackage): string {
   });
 }
 
-/** Reads JSON. @throws BAD_MESSAGE, naming the field; UNSUPPORTED_SUITE. */
+/** @throws BAD_MESSAGE, naming the invalid field; UNSUPPORTED_SUITE. */
 export function keyFromJson(text: string): KeyPackage {
   const raw = parsed(text);
   const suite = suiteNamed(checked(headed, raw).header.ciphersuite);
@@ -196,12 +201,11 @@ function suiteNamed(name: string): SuiteName {
 
 // -- binary
 
-/** Writes the binary format. */
 export function publicToBytes(pack: PublicKeyPackage): Uint8Array {
   const { suite, verifyingShares, verifyingKey, minSigners: least } = pack;
   const rows = [...verifyingShares]
     .map(([index, share]) => ({ identifier: identifierOf(suite, index), share }))
-    // The library writes this map in the order of the identifiers.
+    // The library sorts this map by identifier.
     .sort((a, b) => indexOf(suite, a.identifier) - indexOf(suite, b.identifier));
   return joined([
     headerOf(suite),
@@ -212,7 +216,7 @@ export function publicToBytes(pack: PublicKeyPackage): Uint8Array {
   ]);
 }
 
-/** Reads the binary format. @throws BAD_MESSAGE; UNSUPPORTED_SUITE. */
+/** @throws BAD_MESSAGE; UNSUPPORTED_SUITE. */
 export function publicFromBytes(bytes: Uint8Array): PublicKeyPackage {
   const reader = new Reader(bytes);
   const suite = reader.header();
@@ -228,7 +232,7 @@ export function publicFromBytes(bytes: Uint8Array): PublicKeyPackage {
   return publicPackage(suite, shares, key, least);
 }
 
-/** Writes the binary format. The bytes contain the secret share. */
+/** The result contains the secret share. */
 export function keyToBytes(pack: KeyPackage): Uint8Array {
   const { suite, index, signingShare, verifyingShare, verifyingKey } = pack;
   const identifier = identifierOf(suite, index);
@@ -236,7 +240,7 @@ export function keyToBytes(pack: KeyPackage): Uint8Array {
   return joined([...parts, varintBytes(pack.minSigners)]);
 }
 
-/** Reads the binary format. @throws BAD_MESSAGE; UNSUPPORTED_SUITE. */
+/** @throws BAD_MESSAGE; UNSUPPORTED_SUITE. */
 export function keyFromBytes(bytes: Uint8Array): KeyPackage {
   const reader = new Reader(bytes);
   const suite = reader.header();
@@ -330,7 +334,7 @@ function identifierOf(suite: SuiteName, index: number): Uint8Array {
   return bytes;
 }
 
-/** The library allows any scalar as identifier; only party indices from 1 to 255 are read here. */
+/** The library allows any scalar as an identifier. We accept only party indices from 1 to 255. */
 function indexOf(suite: SuiteName, identifier: Uint8Array): number {
   const [index = 0, ...rest] = FORMS[suite].little ? identifier : identifier.toReversed();
   if (index > 0 && rest.every((byte) => byte === 0)) return index;

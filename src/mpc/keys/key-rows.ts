@@ -1,15 +1,16 @@
 /**
- * The rows of the key ring on disk, and the migration from earlier releases.
+ * Database layout of the keyring, and migration from earlier releases.
  *
- * | row             | content                                                               |
- * | --------------- | --------------------------------------------------------------------- |
- * | `h/<key id>`    | the state of a key, with a checksum                                   |
- * | `c/`, `d/<id>`  | its certificate for earlier releases; `d/` if it has version 3        |
- * | `f/<id>`        | a key, or the creator of keys, that the operator had this host forget |
- * | `restored`      | written by a restore; the next start marks each held key and deletes it |
+ * | row             | content                                                                     |
+ * | --------------- | --------------------------------------------------------------------------- |
+ * | `h/<key id>`    | this host's state of the key, with a checksum                               |
+ * | `c/`, `d/<id>`  | the key's certificate, for earlier releases; `d/` if it has version 3       |
+ * | `f/<id>`        | a key or key creator that the operator blocked with `key forget`            |
+ * | `restored` | set by a restore; the next startup marks held keys as restored, and clears it |
  *
- * A certificate row becomes the state only if the key has no state row. Otherwise it is evidence
- * like any other, because an earlier release may have changed it by its own rule after a downgrade.
+ * A certificate row becomes the key's state only if there is no state row. Otherwise it is treated
+ * like a certificate from a peer, because after a downgrade an earlier release may have changed it
+ * under weaker rules.
  * @module
  */
 import { z } from 'zod';
@@ -35,7 +36,7 @@ import { keyConfigSchema } from '../key-config.ts';
 import { entryOf, factsFor, isHolder, type KeyEntry } from './key-entry.ts';
 
 const STATE = 'h/';
-/** Version 3 has its own prefix, because the first release would treat it as damaged. */
+/** Version 3 has its own prefix, because the first release would treat such a row as corrupt. */
 const CERTIFICATE = { first: 'c/', version3: 'd/' } as const;
 const FORGOTTEN = 'f/';
 const RESTORED = 'restored';
@@ -69,11 +70,16 @@ export interface RowDeps extends HistoryDeps {
   readonly logger: Logger;
 }
 
-/** Notes that the rows came from a backup. @param kv the namespace of the key ring. */
+/**
+ * Records that the rows were restored from a backup.
+ * @param kv the keyring's namespace.
+ */
 export const markKeysRestored = (kv: KeyValue): Promise<void> =>
   kv.put(RESTORED, new Uint8Array(1));
 
-/** The writes that store an entry. A certificate that older hosts would misread is left out. */
+/**
+ * Returns the writes that store an entry. Omits a certificate that older releases would misread.
+ */
 export function putEntry(entry: KeyEntry): Writes {
   const { key, state, certificate, createdAtMs, sinceMs } = entry;
   const { knownSinceMs, isShadowed, isRestored, isPortable } = entry;
@@ -91,7 +97,7 @@ export function putEntry(entry: KeyEntry): Writes {
   const value = encode({ body, sha256: sha256(body) });
   const put = { type: 'put', key: STATE + key.keyId, value } as const;
   const { first, version3 } = CERTIFICATE;
-  // An outdated certificate must not stay either: it would bring back earlier rules.
+  // Delete the previous certificate too, or a downgrade would bring back the earlier rules.
   if (!isPortable) {
     return [
       put,
@@ -110,7 +116,7 @@ export function putEntry(entry: KeyEntry): Writes {
 export const deleteEntry = (keyId: KeyId): Writes =>
   [STATE, ...Object.values(CERTIFICATE)].map((prefix) => ({ type: 'del', key: prefix + keyId }));
 
-/** The write that blocks or unblocks a key id or a creator. */
+/** Returns the write that blocks or unblocks a key id or a creator. */
 export const setForgotten = (id: string, isForgotten: boolean): Writes => [
   isForgotten
     ? { type: 'put', key: FORGOTTEN + id, value: new Uint8Array(1) }
@@ -119,13 +125,13 @@ export const setForgotten = (id: string, isForgotten: boolean): Writes => [
 
 export interface StoredKeys {
   readonly entries: readonly KeyEntry[];
-  /** Key ids and peer ids. */
+  /** Blocked key ids and creators' peer ids. */
   readonly forgotten: Set<string>;
-  /** Key ids that have a state row, which is damaged. */
+  /** Ids of the keys whose state row is corrupt. */
   readonly damaged: ReadonlySet<string>;
 }
 
-/** Reads all rows and migrates those of earlier releases. Damaged rows are logged and left out. */
+/** Loads all keys and migrates rows from earlier releases. Logs and skips corrupt rows. */
 export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   const { kv, self, logger } = deps;
   const stored = new Map<string, KeyEntry>();
@@ -136,8 +142,8 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
     else stored.set(entry.key.keyId, entry);
   }
   const entries = new Map(stored);
-  // Version 3 first: if both rows exist, the other one was written later, by a release that
-  // knows nothing of consents.
+  // Read version 3 first. If both rows exist, the other one was written later, by a release that
+  // does not support consents.
   for (const prefix of [CERTIFICATE.version3, CERTIFICATE.first]) {
     for await (const [row, bytes] of kv.entries(prefix)) {
       const known = entries.get(row.slice(prefix.length));
@@ -147,7 +153,7 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   }
   const isRestored = (await kv.get(RESTORED)) !== undefined;
   const all = [...entries.values()].map((entry) => {
-    // A state that was rebuilt from a certificate row may be as outdated as a backup.
+    // A state rebuilt from a certificate row may be outdated, so treat it like a restored backup.
     const isDoubtful = isRestored || damaged.has(entry.key.keyId);
     return isDoubtful && isHolder(entry.key, self) ? { ...entry, isRestored: true } : entry;
   });
@@ -155,7 +161,7 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   if (isRestored) writes.push({ type: 'del', key: RESTORED });
   if (writes.length > 0) {
     await kv.batch(writes, { sync: true }).catch((error: unknown) => {
-      // A full disk must not stop the daemon. The next start derives the same entries again.
+      // A full disk must not stop the daemon. The next startup derives the same entries again.
       logger.error(
         { error: errorText(error), hint: CHECK_DISK },
         'could not store the state of keys',
@@ -171,7 +177,7 @@ function unlessDamaged(row: string, logger: Logger, read: () => KeyEntry): KeyEn
   try {
     return read();
   } catch (error) {
-    // Any member can send the certificate again, and the other keys still work.
+    // Not fatal: any member can send the certificate again, and the other keys still work.
     logger.error(
       { row, error: errorText(error), hint: CHECK_DISK },
       'what this host knows of a key was damaged on the disk; it asks the other members',
@@ -236,7 +242,7 @@ function readCertificate(
   return withStatement(entry, row.retirement, deps);
 }
 
-/** Adds a stored retirement statement, which is how the first release retired a key. */
+/** Adds a stored retirement statement, which is how the first release retired keys. */
 function withStatement(entry: KeyEntry, envelope: Uint8Array | null, deps: HistoryDeps): KeyEntry {
   if (envelope === null) return entry;
   const retirement = entry.retirement ?? openRetirement(envelope, entry, deps.clusterId);

@@ -1,9 +1,10 @@
 /**
- * Reads the files that the key-encryption key (KEK) comes from: the operator's passphrase file, or
- * a random key file that the node creates. No other file in `mpc` accesses the file system.
+ * Reads the secret behind the key-encryption key (KEK), which protects the shares on disk. The
+ * secret is in the operator's passphrase file or in a random key file that the node creates. This
+ * is the only file in `mpc` that accesses the file system.
  *
- * Files that other users can read are refused. A missing key file is created only while no share is
- * encrypted under it.
+ * Files that other users can read are rejected. A missing key file is created only if no share has
+ * been encrypted under it yet.
  * @module
  */
 import { constants, type Stats } from 'node:fs';
@@ -14,28 +15,28 @@ import type { Random } from '../../base/ports.ts';
 import { passphraseForms } from './passphrase.ts';
 import { KEY_BYTES, wipe } from './sharefile.ts';
 
-/** Longest passphrase file, in bytes. */
+/** Maximum size of a passphrase file. */
 const PASSPHRASE_BYTES = 4_096;
 
-/** The file that the KEK comes from. */
+/** The file that the KEK is derived from. */
 export interface KeySource {
   readonly kind: 'passphrase' | 'file';
-  /** For error messages. */
+  /** Used in error messages. */
   readonly path: string;
   /**
    * Reads the secret. The caller wipes the result.
-   * @param create whether a missing key file may be created, because nothing is encrypted yet.
-   * @returns possible forms of the secret, see passphrase.ts. Existing shares may be encrypted
-   * under any of them; new ones use the first.
-   * @throws KEYSTORE_LOCKED: missing or unusable; LOOSE_PERMISSIONS; DISK_FAILED.
+   * @param create whether to create a missing key file. Pass true only if nothing is encrypted yet.
+   * @returns candidate encodings of the secret (see passphrase.ts). Existing shares may be
+   * encrypted under any of them. New shares use the first.
+   * @throws KEYSTORE_LOCKED if the file is missing or unusable; LOOSE_PERMISSIONS; DISK_FAILED.
    */
   read(create: boolean): Promise<readonly Uint8Array[]>;
 }
 
 /**
  * Reads a passphrase file of at most 4,096 bytes.
- * @returns the possible forms, see {@link passphraseForms}. The caller wipes them.
- * @throws KEYSTORE_LOCKED: missing, empty or unusable; LOOSE_PERMISSIONS.
+ * @returns the result of {@link passphraseCandidates}, which the caller wipes.
+ * @throws KEYSTORE_LOCKED if the file is missing, empty or unusable; LOOSE_PERMISSIONS.
  */
 export async function readPassphrase(path: string): Promise<readonly Uint8Array[]> {
   const bytes = await readPrivate(path, PASSPHRASE_BYTES);
@@ -55,8 +56,8 @@ export async function readPassphrase(path: string): Promise<readonly Uint8Array[
 }
 
 /**
- * The passphrase file as source of the KEK. The unchanged bytes come first: the first release knows
- * no other form, and an operator may go back to it with this data directory.
+ * A KEK source backed by a passphrase file. The file's raw bytes are the first candidate, because
+ * the first release tries no others and an operator may downgrade to it with this data directory.
  */
 export const passphraseFile = (path: string): KeySource => ({
   kind: 'passphrase',
@@ -64,7 +65,7 @@ export const passphraseFile = (path: string): KeySource => ({
   read: async () => (await readPassphrase(path)).toReversed(),
 });
 
-/** A key file as source of the KEK: 32 random bytes, mode 0600, created at the first start. */
+/** A KEK source backed by a key file: 32 random bytes with mode 0600, created at first startup. */
 export function keyFile(path: string, random: Random): KeySource {
   return {
     kind: 'file',
@@ -72,7 +73,7 @@ export function keyFile(path: string, random: Random): KeySource {
     async read(create) {
       const found = await readPrivate(path, KEY_BYTES);
       if (found?.length === KEY_BYTES) return [found];
-      // The first release left an empty file when the power failed at its first start.
+      // The first release could leave an empty file if the power failed during its first startup.
       const isEmpty = found?.length === 0;
       if (found !== undefined && !isEmpty) {
         throw new BzzzError('KEYSTORE_LOCKED', `${path} is no key file`, {
@@ -93,7 +94,10 @@ export function keyFile(path: string, random: Random): KeySource {
   };
 }
 
-/** Reads a file that only its owner can access. @returns undefined when it does not exist. */
+/**
+ * Reads a file that only its owner may access.
+ * @returns undefined if it does not exist.
+ */
 async function readPrivate(path: string, maxBytes: number): Promise<Uint8Array | undefined> {
   let file: FileHandle;
   try {
@@ -128,13 +132,13 @@ async function readPrivate(path: string, maxBytes: number): Promise<Uint8Array |
 }
 
 /**
- * Whether root lent this user the file by an access list, as systemd does for `LoadCredential=`.
- * The rights of the list then show as those of the group root.
+ * Whether root granted this user access through an ACL, as systemd does for `LoadCredential=`. The
+ * ACL's permissions then appear in the mode as permissions of the group root.
  */
 const isCredential = ({ mode, uid, gid }: Stats): boolean =>
   (mode & 0o077) === 0o040 && uid === 0 && gid === 0 && process.getuid?.() !== 0;
 
-/** Writes a file durably. After a crash it is complete or does not exist. */
+/** Writes a file atomically and durably. After a crash it is either complete or absent. */
 async function writeWhole(path: string, bytes: Uint8Array): Promise<void> {
   const temporary = `${path}.tmp`;
   try {

@@ -1,8 +1,12 @@
 /**
- * The key ring: this host's state of every key in the cluster. All news about a key goes through
- * `advance` (certificate/history.ts); the only exception is the operator's {@link Keyring.trust}.
+ * The keyring: this host's view of every key in the cluster (public data only). Certificates from
+ * peers and results of sessions are only evidence, which `advance` (certificate/history.ts)
+ * validates against the state that this host already has. The one exception is
+ * {@link Keyring.trust}, an operator's override. A "link" is the signed record of a key generation,
+ * refresh or reshare.
  *
- * A new state is on disk before it takes effect, because listeners then erase the old share (K2).
+ * A new state is written to disk before listeners are notified, because they then erase the old
+ * share (K2).
  * @module
  */
 import type { ChangeId, ClusterId, KeyId, PeerId, SessionId } from '../../base/brands.ts';
@@ -49,33 +53,33 @@ export interface KeyringDeps {
   readonly roster: () => Membership;
   readonly wallMs: () => number;
   readonly logger: Logger;
-  /** Replacements for tests and simulators. */
+  /** Overrides for tests and simulators. */
   readonly certificates?: CertificateDeps;
 }
 
 /** Where a certificate came from. */
 export interface Source {
-  /** The authenticated peer that sent it as its own state. */
+  /** The authenticated peer that sent the certificate as its own state. */
   readonly from?: PeerId;
-  /** The key that the message is about; a certificate of another key is malformed. */
+  /** The expected key. A certificate for any other key is rejected. */
   readonly keyId?: KeyId;
-  /** When the key was created, if this host took part in that. */
+  /** When the key was created, if this host took part. */
   readonly createdAtMs?: number;
 }
 
 interface Added {
   readonly entry: KeyEntry;
-  /** Whether the key, its link or its configuration is new. */
+  /** Whether the key, its link or its configuration was new. */
   readonly added: boolean;
 }
 
 /**
- * A key that has been known here for this long keeps its name against later keys, in ms. Before
- * that, the order of arrival means little: a new member hears of all keys at once.
+ * Once a key has been known for this long, it keeps its name against keys that arrive later. Before
+ * that, arrival order means little, because a new member receives all keys at once.
  */
 const NAME_SETTLES_MS = 600_000;
 
-/** All known keys, by id, name and session. */
+/** All known keys, indexed by id, name and session. */
 export class Keyring {
   readonly #deps: KeyringDeps;
   readonly #rules: HistoryDeps;
@@ -83,14 +87,17 @@ export class Keyring {
   readonly #entries = new Map<KeyId, KeyEntry>();
   readonly #bySession = new Map<SessionId, KeyId>();
   readonly #byName = new Map<string, readonly KeyId[]>();
-  /** The changes that each holder of a key sent in its latest certificate, while they wait. */
+  /**
+   * Per key and holder, the changes with expired consents that the holder's latest certificate
+   * contained. See `#isCurrent`.
+   */
   readonly #deliveries = new Map<KeyId, Map<PeerId, Set<ChangeId>>>();
-  /** Keys whose rows were damaged at the start. */
+  /** Keys whose rows were corrupt at startup. */
   readonly #damaged: ReadonlySet<string>;
-  /** Cached result of {@link list}, because sorting thousands of keys takes long. */
+  /** Cached result of {@link list}, because sorting thousands of keys is slow. */
   #sorted: readonly KeyEntry[] | undefined;
   readonly #listeners = new Set<(entry: KeyEntry) => void>();
-  /** Serializes the updates of each key. */
+  /** Serializes updates per key. */
   readonly #queue = new KeyQueue();
 
   private constructor(deps: KeyringDeps, { forgotten, damaged }: StoredKeys) {
@@ -107,15 +114,15 @@ export class Keyring {
     return ring;
   }
 
-  /** See {@link claimedHistory}. */
+  /** Returns the unconfirmed state that a peer's certificate claims. See {@link claimedHistory}. */
   claimed(certificate: Uint8Array, hash: string | undefined): KeyHistory | undefined {
     return claimedHistory(openEvidence(certificate, this.#rules), hash, this.#rules);
   }
 
   /**
-   * Takes a certificate as evidence, and stores whatever it proves.
-   * @throws BAD_MESSAGE: malformed; for an unknown key, what {@link KeyAdmission.check} throws;
-   * TOO_LARGE; DISK_FAILED.
+   * Validates a certificate against this host's state, and stores whatever it proves.
+   * @throws BAD_MESSAGE if it is malformed; the errors of {@link KeyAdmission.check} for an unknown
+   * key; TOO_LARGE; DISK_FAILED.
    */
   async add(certificate: Uint8Array, source: Source = {}): Promise<Added> {
     const parts = decodeParts(certificate);
@@ -127,8 +134,10 @@ export class Keyring {
   }
 
   /**
-   * The certificate to give a client that looked a key up in the record store, where earlier holders
-   * could have put a forged history. @throws as {@link add}.
+   * Returns the certificate to give a client that looked up a key in the record store. Former
+   * holders could have stored a forged history there, so `found` is returned only if it matches
+   * this host's state.
+   * @throws the same errors as {@link add}.
    */
   async accepted(found: Uint8Array): Promise<Uint8Array> {
     const { entry } = await this.add(found);
@@ -141,9 +150,8 @@ export class Keyring {
   }
 
   /**
-   * Takes the link of a refresh or reshare as evidence.
-   * @param agreed the change that gave the key its new holders; undefined for a refresh.
-   * @throws as {@link add}.
+   * Like {@link add}, for the link of a refresh or reshare.
+   * @param agreed the change that approved the new holders. Undefined for a refresh.
    */
   async addEpoch(keyId: KeyId, link: Uint8Array, agreed?: AgreedChange): Promise<Added> {
     const { links } = decodeParts(link);
@@ -155,12 +163,15 @@ export class Keyring {
     );
   }
 
-  /** Takes an agreed change that needs no new shares as evidence. @throws as {@link add}. */
+  /** Like {@link add}, for an agreed change that needs no new shares. */
   addChange(keyId: KeyId, agreed: AgreedChange): Promise<Added> {
     return this.#apply(keyId, undefined, { links: [], changes: [agreed] }, {});
   }
 
-  /** Verifies each link once, and none that is known: signatures are most of the cost. */
+  /**
+   * Verifies the links, skipping known ones and duplicates, because signature checks dominate the
+   * cost.
+   */
   #open({ links, changes }: CertificateParts, known: readonly OpenedLink[]): OpenedParts {
     const opened = [...known];
     for (const bytes of links) {
@@ -170,7 +181,7 @@ export class Keyring {
     return { links: opened, changes };
   }
 
-  /** @param first the first link, from which an unknown key begins. */
+  /** @param first the certificate's first link, which is needed if the key is unknown. */
   #apply(
     keyId: KeyId,
     first: OpenedLink | undefined,
@@ -188,7 +199,7 @@ export class Keyring {
       const state = advance(known.state, evidence, this.#rules, (step) =>
         this.#isCurrent(step, source.from),
       );
-      // A peer may have sent the certificate before this host's own session ended.
+      // A peer may have sent the certificate before this host's own session finished.
       const createdAtMs = known.createdAtMs ?? source.createdAtMs ?? null;
       if (state !== known.state) {
         return { entry: await this.#replace(state, { ...known, createdAtMs }), added: true };
@@ -203,13 +214,15 @@ export class Keyring {
     const { sealed, statement } = first;
     const { keyId } = statement;
     const createdAtMs = source.createdAtMs ?? null;
-    // A participant made these checks before the session, and its share waits for this certificate.
+    // A participant already ran these checks before the session, and its share needs this
+    // certificate.
     if (createdAtMs === null) {
       this.#admission.check(keyId, sealed.proposal, this.#bySession.has(sealed.sid));
     }
     const evidence = this.#open(parts, [first]);
-    // A new member can only judge old consents where it is a holder, and it has nothing to lose
-    // elsewhere. Without this, it would never see the end of a key whose holders have left.
+    // Check consent expiry only for configurations in which this host is a holder. Elsewhere it has
+    // no share at risk, and a new member could otherwise never learn the final state of a key whose
+    // holders have left.
     const state = advance(
       initialHistory(evidence),
       evidence,
@@ -225,12 +238,12 @@ export class Keyring {
       createdAtMs,
       reshareEpoch: null,
       isShadowed: this.byName(keyOf(state).name).some(isSettled),
-      // A holder that lost its state knows as little as one that comes from a backup.
+      // A holder whose state was corrupt may be as outdated as one restored from a backup.
       isRestored: this.#damaged.has(keyId) && isHolder(state.terms, self),
       isPortable: isPortable(state, this.#rules),
       retirement: undefined,
     });
-    // Indexed before the write, so that keys that arrive together count against the quota.
+    // Index before writing, so that keys that arrive concurrently count against the quota.
     this.#index(entry);
     try {
       await this.#deps.kv.batch(putEntry(entry), { sync: true });
@@ -243,8 +256,9 @@ export class Keyring {
   }
 
   /**
-   * Consent expiry. A change takes effect if a threshold of holders stand by it now: each with a
-   * consent that has not expired, or by sending the change as part of its own state.
+   * Enforces consent expiry. A change takes effect only if a threshold of holders currently support
+   * it, each either with an unexpired consent or by having sent the change as part of its own
+   * state.
    */
   #isCurrent({ change, before, consents }: Step, from: PeerId | undefined): boolean {
     const nowMs = this.#deps.wallMs();
@@ -262,7 +276,7 @@ export class Keyring {
   }
 
   /**
-   * Replaces the state of a known key with a peer's, on the operator's order.
+   * Operator override (`key trust`): replaces the state of a known key with a peer's.
    * @throws NOT_FOUND; DISK_FAILED.
    */
   trust(state: KeyHistory): Promise<KeyEntry> {
@@ -275,7 +289,10 @@ export class Keyring {
     );
   }
 
-  /** Notes durably that this host is about to attest a reshare. @throws NOT_FOUND; DISK_FAILED. */
+  /**
+   * Durably records that this host is about to attest a reshare.
+   * @throws NOT_FOUND; DISK_FAILED.
+   */
   noteReshare({ key }: KeyEntry): Promise<void> {
     const { keyId, epoch } = key;
     return this.#queue.run(keyId, async () => {
@@ -285,7 +302,10 @@ export class Keyring {
     });
   }
 
-  /** Ends the hold on a key that was restored from a backup. @throws NOT_FOUND; DISK_FAILED. */
+  /**
+   * Marks a key that was restored from a backup as up to date.
+   * @throws NOT_FOUND; DISK_FAILED.
+   */
   confirm(keyId: KeyId): Promise<void> {
     return this.#queue.run(keyId, async () => {
       const known = this.#known(keyId);
@@ -294,8 +314,9 @@ export class Keyring {
   }
 
   /**
-   * Deletes keys, and refuses them from now on. The caller checks that none is held here.
-   * @param blocked the key id or the creator whose keys must not return.
+   * Deletes keys and blocks them from being added again. The caller must check that this host holds
+   * no share of them.
+   * @param blocked the key id to block, or the creator whose keys to block.
    * @throws DISK_FAILED.
    */
   async forget(keyIds: readonly KeyId[], blocked: string): Promise<void> {
@@ -312,7 +333,10 @@ export class Keyring {
     }
   }
 
-  /** Admits a forgotten key id or creator again. @returns false if it was not blocked. */
+  /**
+   * Undoes the block that {@link forget} placed.
+   * @returns false if the id was not blocked.
+   */
   async unblock(blocked: string): Promise<boolean> {
     if (!this.#admission.forgotten.has(blocked)) return false;
     await this.#deps.kv.batch(setForgotten(blocked, false), { sync: true });
@@ -320,7 +344,7 @@ export class Keyring {
   }
 
   /**
-   * Stores the retirement statement of a retired key, which only hosts of the first release need.
+   * Stores the retirement statement of a retired key. Only hosts of the first release need it.
    * @throws NOT_FOUND for an unknown key; BAD_MESSAGE if its author may not retire the key.
    */
   async addRetirementStatement(keyId: KeyId, envelope: Uint8Array): Promise<void> {
@@ -342,19 +366,21 @@ export class Keyring {
     return this.#entries.get(keyId);
   }
 
-  /** A key in all epochs that are known here, the newest first; empty for an unknown key. */
+  /** Returns a key at every known epoch, newest first. The list is empty for an unknown key. */
   epochsOf(keyId: KeyId): readonly KeyInfo[] {
     const entry = this.#entries.get(keyId);
     return entry === undefined ? [] : [entry.key, ...entry.history.toReversed()];
   }
 
-  /** The key that a session dealt, in its newest epoch. */
+  /** Returns the current entry of the key whose shares a session created. */
   bySession(sid: SessionId): KeyEntry | undefined {
     const keyId = this.#bySession.get(sid);
     return keyId === undefined ? undefined : this.#entries.get(keyId);
   }
 
-  /** The keys that a name refers to. There are several if they arrived at about the same time. */
+  /**
+   * Returns the keys with this name. There can be several if they arrived at about the same time.
+   */
   byName(name: string): readonly KeyEntry[] {
     const all = (this.#byName.get(name) ?? []).flatMap((keyId) => this.#entries.get(keyId) ?? []);
     const owners = all.filter(({ isShadowed }) => !isShadowed);
@@ -362,7 +388,6 @@ export class Keyring {
     return [own, owners].find((some) => some.length > 0) ?? all;
   }
 
-  /** Number of known keys. */
   get size(): number {
     return this.#entries.size;
   }
@@ -374,7 +399,7 @@ export class Keyring {
 
   /**
    * Finds a key by name or id.
-   * @throws NOT_FOUND; CONFLICT when several keys have the name.
+   * @throws NOT_FOUND; CONFLICT if the name is ambiguous.
    */
   get(nameOrId: string): KeyEntry {
     const byId = this.#entries.get(nameOrId as KeyId);
@@ -404,7 +429,7 @@ export class Keyring {
     return this.#sorted;
   }
 
-  /** Calls back for each new key, new link and new configuration. */
+  /** Registers a listener for new keys, links and configurations. */
   onChange(listener: (entry: KeyEntry) => void): Cancel {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);

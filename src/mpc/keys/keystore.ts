@@ -1,12 +1,13 @@
 /**
- * The shares of this node, encrypted on disk.
+ * Encrypted on-disk storage for this host's secret shares.
  *
- * A share is `pending` under its session's id until the certificate of its epoch is complete. Then
- * it becomes `active` under the key's id, and replaces the share of the epoch before in the same
- * atomic write. A party states that it has a share only after the pending one was written, read
- * back, decrypted and checked (K1). An active share becomes pending again if a rival link displaces
- * its own (pending-shares.ts). Deleted shares are also removed from the files of the database
- * (erasure.ts).
+ * A new share is `pending`, and stored under its session id, until all participants have signed the
+ * certificate for its epoch. It then becomes `active` under the key id, and the same atomic write
+ * replaces the previous epoch's share. A participant attests to its share only after the pending
+ * share has been written, read back, decrypted and verified (K1).
+ *
+ * An active share becomes pending again if a competing session for the same epoch wins
+ * (pending-shares.ts). Deleted shares are also purged from the database files (erasure.ts).
  * @module
  */
 
@@ -24,12 +25,12 @@ import type { KeySource } from './keyfile.ts';
 import { LOCK_ROW, makeLock, type Owner, openLock } from './lock.ts';
 import { claimedEpoch, openShare, type ShareHeader, sealShare, wipe } from './sharefile.ts';
 
-/** A share, with public data of its session. */
+/** A secret share, with public data from its session. */
 export interface StoredShare {
-  /** The code that owns the object wipes `signingShare`. */
+  /** The owner of the object must wipe `signingShare`. */
   readonly share: KeyShare;
   readonly epoch: number;
-  /** Public data that the session needs after a restart. The keystore does not interpret it. */
+  /** Public data that the session needs after a restart. It is opaque to the keystore. */
   readonly attached: Uint8Array;
 }
 
@@ -37,7 +38,7 @@ export interface KeystoreDeps extends Owner {
   readonly kv: KeyValue;
   readonly random: Random;
   readonly source: KeySource;
-  /** Removes deleted and replaced rows from the database files. Undefined for stores in memory. */
+  /** Purges deleted and replaced rows from the database files. Undefined for in-memory stores. */
   readonly sweep?: () => Promise<void>;
 }
 
@@ -49,13 +50,13 @@ const plainSchema = z.strictObject({
 
 const pendingRow = (sid: SessionId): string => `p/${sid}`;
 const activeRow = (keyId: KeyId): string => `a/${keyId}`;
-/** Row of a disabled share. Older versions do not look there, so they cannot sign with it. */
+/** Older releases do not read this prefix, so they cannot sign with a disabled share either. */
 const disabledRow = (keyId: KeyId): string => `s/${keyId}`;
 
-/** The unlocked store of shares. */
+/** An unlocked keystore. It holds the key-encryption key (KEK) until {@link close}. */
 export class Keystore {
   readonly #deps: KeystoreDeps;
-  /** Also used by code that destroys shares in other places. */
+  /** Public, because other code also deletes shares. */
   readonly erasure: Erasure;
   #kek: KeyObject | undefined;
 
@@ -66,9 +67,9 @@ export class Keystore {
   }
 
   /**
-   * Opens the store. The first call also decides whether the KEK comes from a passphrase or a file.
-   * @throws WRONG_PASSPHRASE; KEYSTORE_LOCKED: a wrong key file, or a passphrase where the shares
-   * need a key file or the reverse; LOOSE_PERMISSIONS; UNSUPPORTED_RUNTIME; DISK_FAILED.
+   * Opens the keystore. The first call fixes whether the KEK comes from a passphrase or a key file.
+   * @throws WRONG_PASSPHRASE; KEYSTORE_LOCKED for a wrong key file or the wrong kind of source;
+   * LOOSE_PERMISSIONS; UNSUPPORTED_RUNTIME; DISK_FAILED.
    */
   static async open(deps: KeystoreDeps): Promise<Keystore> {
     const { kv, source, random, sweep } = deps;
@@ -85,10 +86,10 @@ export class Keystore {
   }
 
   /**
-   * Stores a pending share, reads it back, decrypts it and has it checked by `verify` (K1). If any
-   * step fails, the share is deleted again.
-   * @param verify whether the share matches its verifying share.
-   * @throws CONFLICT: the session already has a pending share; DISK_FAILED; SHARE_CORRUPT.
+   * Stores a pending share, then reads it back, decrypts it and verifies it (K1). If any step
+   * fails, the share is deleted.
+   * @param verify checks the share against its verifying share.
+   * @throws CONFLICT if the session already has a pending share; DISK_FAILED; SHARE_CORRUPT.
    */
   async putPending(
     sid: SessionId,
@@ -97,7 +98,7 @@ export class Keystore {
   ): Promise<void> {
     const { kv } = this.#deps;
     const header = this.#header('pending', sid, stored.epoch);
-    // If a second write failed, the cleanup below would delete a share that was already attested.
+    // Never overwrite: if the write failed, the cleanup below would delete an attested share.
     if ((await kv.get(pendingRow(sid))) !== undefined) {
       throw new BzzzError('CONFLICT', `session ${sid} has made a share already`, {
         hint: `nothing to do; \`bzzz session show ${sid}\` tells how it ends`,
@@ -112,20 +113,24 @@ export class Keystore {
       if (!good) throw corrupt(header, 'what was read back is not the share of this party');
     } catch (thrown) {
       await kv.del(pendingRow(sid), { sync: true }).catch(() => {
-        // Only the first failure is reported. A share that stays is useless: nobody attested it.
+        // Report only the original failure. A leftover share is useless, because it was not
+        // attested.
       });
       throw toBzzzError(thrown, 'DISK_FAILED');
     }
   }
 
-  /** The decrypted pending share of a session. @throws SHARE_CORRUPT. */
+  /**
+   * Returns the decrypted pending share of a session.
+   * @throws SHARE_CORRUPT.
+   */
   async pending(sid: SessionId): Promise<StoredShare | undefined> {
     return this.#read('pending', sid, await this.#deps.kv.get(pendingRow(sid)));
   }
 
   /**
-   * Makes a pending share the active share of its key, in one atomic write. Can be repeated.
-   * @throws NOT_FOUND: neither a pending nor an active share; SHARE_CORRUPT.
+   * Atomically makes a pending share the active share of its key. Idempotent.
+   * @throws NOT_FOUND if there is neither a pending nor an active share; SHARE_CORRUPT.
    */
   async activate(sid: SessionId, keyId: KeyId): Promise<void> {
     const { kv } = this.#deps;
@@ -151,8 +156,8 @@ export class Keystore {
   }
 
   /**
-   * Stores a rebuilt share as the active one, replacing a damaged one. Checks it like
-   * {@link putPending}.
+   * Stores a repaired share as the active one, replacing any corrupt share. Verifies it as
+   * {@link putPending} does.
    * @throws DISK_FAILED, SHARE_CORRUPT.
    */
   async restore(
@@ -173,7 +178,7 @@ export class Keystore {
     throw corrupt(header, 'what was read back is not the share of this party');
   }
 
-  /** Turns the active or disabled share of a key into a pending one, in one atomic write. */
+  /** Atomically turns a key's active or disabled share into a pending share. */
   async displace(keyId: KeyId, id: SessionId, stored: StoredShare): Promise<void> {
     const value = this.#encrypt(this.#header('pending', id, stored.epoch), stored);
     await this.#deps.kv.batch(
@@ -186,23 +191,29 @@ export class Keystore {
     );
   }
 
-  /** Deletes a pending share. Only for a link that can never come into force. */
+  /** Deletes a pending share. Call this only if the session's result can never become current. */
   async dropPending(sid: SessionId): Promise<void> {
     await this.#drop(pendingRow(sid));
   }
 
-  /** The decrypted active share of a key. The caller wipes it. @throws SHARE_CORRUPT. */
+  /**
+   * Returns the decrypted active share of a key. The caller wipes it.
+   * @throws SHARE_CORRUPT.
+   */
   async share(keyId: KeyId): Promise<StoredShare | undefined> {
     return this.#read('active', keyId, await this.#deps.kv.get(activeRow(keyId)));
   }
 
-  /** The epoch of a key's active share; undefined if there is none. @throws SHARE_CORRUPT. */
+  /**
+   * Returns the epoch of a key's active share, or undefined if it has none.
+   * @throws SHARE_CORRUPT.
+   */
   async activeEpoch(keyId: KeyId): Promise<number | undefined> {
     const record = await this.#deps.kv.get(activeRow(keyId));
     return record === undefined ? undefined : claimedEpoch(record, `active share ${keyId}`);
   }
 
-  /** Moves the share of a key to a row that is not used for signing; see stopped-keys.ts. */
+  /** Moves a key's share to a row that signing does not read. See stopped-keys.ts. */
   disable(keyId: KeyId): Promise<void> {
     return this.#move(activeRow(keyId), disabledRow(keyId));
   }
@@ -212,42 +223,40 @@ export class Keystore {
     return this.#move(disabledRow(keyId), activeRow(keyId));
   }
 
-  /** The decrypted disabled share of a key. The caller wipes it. @throws SHARE_CORRUPT. */
+  /**
+   * Returns the decrypted disabled share of a key. The caller wipes it.
+   * @throws SHARE_CORRUPT.
+   */
   async disabledShare(keyId: KeyId): Promise<StoredShare | undefined> {
     return this.#read('active', keyId, await this.#deps.kv.get(disabledRow(keyId)));
   }
 
-  /** Keys with a disabled share. */
   async disabledKeys(): Promise<readonly KeyId[]> {
     return (await this.#ids('s/')) as KeyId[];
   }
 
-  /** Deletes a disabled share. */
   async dropDisabled(keyId: KeyId): Promise<void> {
     await this.#drop(disabledRow(keyId));
   }
 
-  /** Deletes the active share of a key. */
   async dropActive(keyId: KeyId): Promise<void> {
     await this.#drop(activeRow(keyId));
   }
 
-  /** Sessions with a pending share. */
   async pendingSessions(): Promise<readonly SessionId[]> {
     return (await this.#ids('p/')) as SessionId[];
   }
 
-  /** Keys with an active share. */
   async activeKeys(): Promise<readonly KeyId[]> {
     return (await this.#ids('a/')) as KeyId[];
   }
 
-  /** Drops the KEK. Later calls that need it throw KEYSTORE_LOCKED. */
+  /** Discards the KEK. Later calls that need it throw KEYSTORE_LOCKED. */
   close(): void {
     this.#kek = undefined;
   }
 
-  /** Moves a share in one atomic write, and destroys one that stands in the target row. */
+  /** Atomically moves a share to another row, and erases any share that the target row held. */
   async #move(from: string, to: string): Promise<void> {
     const { kv } = this.#deps;
     const value = await kv.get(from);
@@ -269,7 +278,7 @@ export class Keystore {
     await this.erasure.destroy(() => kv.del(row, { sync: true }));
   }
 
-  /** Runs a write to a row, and erases the old share if the row had one. */
+  /** Runs a write to a row, and securely erases the share that it overwrites, if any. */
   async #replace(row: string, change: () => Promise<void>): Promise<void> {
     const isFirst = (await this.#deps.kv.get(row)) === undefined;
     await (isFirst ? change() : this.erasure.destroy(change));

@@ -1,7 +1,8 @@
 /**
- * Creates and checks the key-encryption key (KEK) under which all shares of a node are encrypted.
- * It comes from a passphrase or a key file. A row beside the shares holds the parameters and an
- * encrypted test value, which shows whether a passphrase or key file is the right one.
+ * Creates and verifies the key-encryption key (KEK) that protects all of a host's shares. The KEK
+ * comes from a passphrase or a key file. The keystore's header row holds the derivation parameters
+ * and a key check value: a known plaintext, encrypted under the KEK, that reveals a wrong
+ * passphrase or key file.
  * @module
  */
 import { type KeyObject, timingSafeEqual } from 'node:crypto';
@@ -16,16 +17,16 @@ import { deriveKek, KDF, type KdfParameters, PUT_BACKUP_BACK } from './kdf.ts';
 import type { KeySource } from './keyfile.ts';
 import { open, seal, takeKey, wipe } from './sharefile.ts';
 
-/** Key of that row, which stands among the shares. */
+/** Database key of the header row, in the same namespace as the shares. */
 export const LOCK_ROW = 'meta';
 
-/** The node that the shares belong to. The encryption is bound to both values. */
+/** The host that owns the shares. Both values are authenticated as associated data. */
 export interface Owner {
   readonly clusterId: ClusterId;
   readonly self: PeerId;
 }
 
-/** The test value. */
+/** Plaintext of the key check value. */
 const CHECK = utf8Bytes('bzzz key check');
 const NO_KDF = { name: 'none', salt: new Uint8Array(0), memoryKiB: 0, passes: 0 } as const;
 
@@ -42,8 +43,8 @@ const rowSchema = z.strictObject({
 });
 
 /**
- * Creates a new KEK. A missing key file is created too.
- * @returns the KEK, and the row to store.
+ * Creates a new KEK, and the key file if it is missing.
+ * @returns the KEK and the header row to store.
  * @throws KEYSTORE_LOCKED, LOOSE_PERMISSIONS, UNSUPPORTED_RUNTIME, DISK_FAILED.
  */
 export async function makeLock(
@@ -59,9 +60,9 @@ export async function makeLock(
 }
 
 /**
- * Derives the KEK that belongs to a stored row.
- * @throws WRONG_PASSPHRASE; KEYSTORE_LOCKED: a passphrase in place of a key file or the reverse, a
- * wrong key file, or an altered row; LOOSE_PERMISSIONS, UNSUPPORTED_RUNTIME.
+ * Derives the KEK for a stored header row, and verifies it.
+ * @throws WRONG_PASSPHRASE; KEYSTORE_LOCKED for the wrong kind of source, a wrong key file or a
+ * modified row; LOOSE_PERMISSIONS, UNSUPPORTED_RUNTIME.
  */
 export async function openLock(
   row: Uint8Array,
@@ -78,10 +79,16 @@ export async function openLock(
   return kek;
 }
 
-/** Whether the KEK of a row comes from a passphrase or a file. @throws KEYSTORE_LOCKED: altered. */
+/**
+ * Returns the kind of source that a header row needs.
+ * @throws KEYSTORE_LOCKED if it is corrupt.
+ */
 export const lockKind = (row: Uint8Array): KeySource['kind'] => decodeRow(row).kind;
 
-/** The key from the first form that fits. Wipes all forms. Takes half a second for each tried. */
+/**
+ * Derives a key from each candidate secret until `isCorrect` accepts one. Each passphrase takes
+ * about half a second. Wipes all candidates.
+ */
 async function kekOf(
   source: KeySource,
   kdf: KdfParameters,

@@ -1,25 +1,26 @@
 /**
- * Shares that exist only in memory: those of delegates and of temporary parties. A restart loses
- * them.
+ * Shares that are kept only in memory, and so are lost on restart. Parties with two roles have
+ * them:
  *
- * | share of  | key certified | `key share` | after 15 minutes | process ends |
- * | --------- | ------------- | ----------- | ---------------- | ------------ |
- * | delegate  | signs         | see below   | wiped            | lost         |
- * | temporary | signs         | refused     | stays            | lost         |
+ * | role      | once the key is certified | `key share` | after 15 minutes | on exit |
+ * | --------- | ------------------------- | ----------- | ---------------- | ------- |
+ * | delegate  | signs                     | see below   | wiped            | lost    |
+ * | temporary | signs                     | refused     | kept             | lost    |
  *
- * The command `key share` writes a delegate's share to a file for its operator. It borrows the
- * share, and then reports whether the file was written:
+ * `key share` exports a delegate's share to a file for its operator, in two phases. The command
+ * borrows the share with `lend`, and then reports with `endLoan` whether it wrote the file:
  *
- * | state here | `lend`         | `endLoan`, written | `endLoan`, not written | after 15 minutes |
- * | ---------- | -------------- | ------------------ | ---------------------- | ---------------- |
- * | signs      | lent           | -                  | -                      | wiped            |
- * | lent       | lent once more | wiped              | signs                  | wiped            |
+ * | state  | `lend`     | `endLoan`, written | `endLoan`, not written | after 15 minutes |
+ * | ------ | ---------- | ------------------ | ---------------------- | ---------------- |
+ * | usable | lent       | -                  | -                      | wiped            |
+ * | lent   | lent again | wiped              | usable                 | wiped            |
  *
- * A lent share never signs here, because a command that was killed may have left a complete file.
- * Only the command that borrowed last can end the loan, so that two commands at once make one file.
+ * This host never signs with a lent share, because a command that was killed may have left a
+ * complete file. Only the latest borrower can end the loan, so two concurrent commands produce one
+ * file.
  *
- * The operator can pass the file back with `sign --share`, for one signature. That this party
- * attested its share is on disk, so a restart loses nothing else (K4).
+ * The operator can supply the file for a single signature with `sign --share`. The fact that this
+ * party attested its share is stored on disk, so a restart loses only the share itself (K4).
  * @module
  */
 import type { KeyId, SessionId } from '../../base/brands.ts';
@@ -35,11 +36,11 @@ interface Held {
   readonly stop: Cancel;
 }
 
-/** Whether parties of this role keep their share in memory only. */
+/** Whether parties with this role keep their share only in memory. */
 export const isInMemoryOnly = (role: Role | undefined): boolean =>
   role === 'delegate' || role === 'temporary';
 
-/** The shares in memory. Each is wiped when it is removed. */
+/** The in-memory shares. Each is wiped when it is removed. */
 export class MemoryShares {
   readonly #clock: Clock;
   readonly #delegateMs: number;
@@ -48,19 +49,19 @@ export class MemoryShares {
     { readonly share: KeyShare; readonly imported?: Uint8Array | undefined }
   >();
   readonly #active = new Map<KeyId, Held>();
-  /** Receipts of lent shares. A receipt stays valid after its share has expired. */
+  /** The receipt of each open loan. A receipt remains valid after its share has expired. */
   readonly #lent = new Map<KeyId, string>();
 
-  /** @param delegateMs time in ms after which a delegate's share is wiped. */
+  /** @param delegateMs how long a delegate's share is kept. */
   constructor(clock: Clock, delegateMs: number) {
     this.#clock = clock;
     this.#delegateMs = delegateMs;
   }
 
   /**
-   * Keeps a copy until the certificate arrives.
+   * Keeps a copy of a new share until its certificate arrives.
    * @param imported the public key, if the session is an import.
-   * @returns the copy, which the caller checks (K1).
+   * @returns the stored copy, which the caller verifies (K1).
    */
   putPending(sid: SessionId, share: KeyShare, imported?: Uint8Array): KeyShare {
     this.dropPending(sid);
@@ -83,9 +84,9 @@ export class MemoryShares {
   }
 
   /**
-   * Makes a pending share usable, because its key is certified. Can be repeated.
-   * @param gone is called when a delegate's share has expired.
-   * @returns whether there is a share of the key that can sign.
+   * Makes a pending share usable once its key is certified. Idempotent.
+   * @param onExpired called when a delegate's share expires.
+   * @returns whether the key has a usable share.
    */
   activate(
     {
@@ -109,13 +110,15 @@ export class MemoryShares {
     return true;
   }
 
-  /** A copy of the share for one signature. The caller wipes it. */
+  /** Returns a copy of the share for one signature. The caller wipes it. */
   open(keyId: KeyId, epoch: number): KeyShare | undefined {
     const held = this.#signs(keyId) ? this.#active.get(keyId) : undefined;
     return held?.epoch === epoch ? copyShare(held.share) : undefined;
   }
 
-  /** A copy for the operator. The caller wipes it, and ends the loan with the same `receipt`. */
+  /**
+   * Returns a copy for the operator. The caller wipes it, and passes `receipt` to {@link endLoan}.
+   */
   lend(keyId: KeyId, receipt: string): KeyShare | undefined {
     const held = this.#active.get(keyId);
     if (held === undefined) return undefined;
@@ -125,8 +128,8 @@ export class MemoryShares {
 
   /**
    * Ends a loan.
-   * @param written whether the file of the operator is complete; then the share here is wiped.
-   * @returns whether the share signs here again; undefined if it was lent again since.
+   * @param written whether the operator's file is complete. If so, this host's share is wiped.
+   * @returns whether the share is usable again, or undefined if a later loan has replaced this one.
    */
   endLoan(keyId: KeyId, receipt: string, written: boolean): boolean | undefined {
     if (this.#lent.get(keyId) !== receipt) return undefined;

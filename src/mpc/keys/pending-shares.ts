@@ -1,11 +1,12 @@
 /**
- * The shares on disk that are not in use: those of unfinished sessions, and those of a link that a
- * rival link of the same epoch displaced. Either link may still come into force, so these shares
- * are erased only when the key reaches a later epoch, or on `key retire --wipe`.
+ * Manages the shares on disk that are not in use. They come from unfinished sessions, or were
+ * displaced when a competing session for the same epoch won. (A "link" is the signed result of such
+ * a session.) Their link may still become current, so they are erased only when the key reaches a
+ * later epoch, or on `key retire --wipe`.
  *
- * An import is different: every attempt has its own key id, but the same private key. An attempt
- * that completed late would be a second key, outside the rules of the first, so its share is erased
- * as soon as the operator imports the key again.
+ * Imports are an exception. Every attempt has its own key id but the same private key, so an
+ * attempt that completed late would create a second key that bypasses the rules of the first. Its
+ * share is therefore erased as soon as the operator imports the key again.
  * @module
  */
 import { z } from 'zod';
@@ -22,7 +23,7 @@ import type { KeyInfo } from '../types.ts';
 import type { Keystore, StoredShare } from './keystore.ts';
 import { wipe } from './sharefile.ts';
 
-/** The data attached to a pending share names its key. */
+/** The fields of a pending share's attached data that identify its key. */
 const attachedSchema = z.looseObject({
   keyId: field.hash<KeyId>(),
   groupKey: field.bytesUpTo(ELEMENT_BYTES).optional(),
@@ -37,11 +38,14 @@ export interface PendingShare {
   readonly imported: Uint8Array | undefined;
 }
 
-/** A displaced share does not record its session, so it is filed under its verifying share. */
+/**
+ * Derives a stand-in session id from the verifying share. An active share does not record its
+ * session, but needs an id to become pending again.
+ */
 export const displacedId = (keyId: KeyId, verifyingShare: Uint8Array): SessionId =>
   toHex(taggedHash('bzzz/key/displaced/1', utf8Bytes(keyId), verifyingShare)) as SessionId;
 
-/** A damaged share can neither be identified nor used; the caller reports the key as lost. */
+/** Treats a corrupt share as absent. It cannot be identified or used, and is reported as lost. */
 async function unlessCorrupt(
   read: Promise<StoredShare | undefined>,
 ): Promise<StoredShare | undefined> {
@@ -56,7 +60,7 @@ async function unlessCorrupt(
 export class PendingShares {
   readonly #keystore: Keystore;
   readonly #suites: Suites;
-  /** Cache, so that each pending share is decrypted once. */
+  /** Cache, so that each pending share is decrypted only once. */
   #known = new Map<SessionId, PendingShare>();
 
   constructor(keystore: Keystore, suites: Suites) {
@@ -64,7 +68,7 @@ export class PendingShares {
     this.#suites = suites;
   }
 
-  /** All pending shares that can be read. */
+  /** Lists all readable pending shares. */
   async list(): Promise<readonly PendingShare[]> {
     const found = new Map<SessionId, PendingShare>();
     for (const id of await this.#keystore.pendingSessions()) {
@@ -76,8 +80,8 @@ export class PendingShares {
   }
 
   /**
-   * Erases the pending shares of a key from the epochs before `epoch`.
-   * @returns its other pending shares; none for epoch 0, at which nothing is looked at.
+   * Erases a key's pending shares from epochs before `epoch`.
+   * @returns the key's remaining pending shares. For epoch 0 it reads nothing and returns none.
    */
   async eraseBefore(keyId: KeyId, epoch: number): Promise<readonly PendingShare[]> {
     const all = epoch === 0 ? [] : (await this.list()).filter((pending) => pending.keyId === keyId);
@@ -93,9 +97,11 @@ export class PendingShares {
     }
   }
 
-  /** Makes the share in use a pending one if it has the key's epoch but belongs to a rival link. */
+  /**
+   * Demotes the key's share to pending if it has the current epoch but belongs to a competing link.
+   */
   async displaceRival({ keyId, epoch, suite, verifyingShares }: KeyInfo): Promise<void> {
-    // A key has only one link of epoch 0.
+    // Epoch 0 has no competing links: each key generation yields its own key id.
     if (epoch === 0) return;
     const keystore = this.#keystore;
     const stored =

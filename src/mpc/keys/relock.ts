@@ -1,14 +1,14 @@
 /**
- * Encrypts the shares of a node under another passphrase or key file. Runs only while no daemon
- * uses the data directory.
+ * Rotates the key-encryption key (KEK): re-encrypts a host's shares under a new passphrase or key
+ * file. No daemon may be using the data directory.
  *
- * | step                                             | after a crash in this step   |
- * | ------------------------------------------------ | ---------------------------- |
- * | create the new key file, if one is needed        | the old key opens the shares |
- * | re-encrypt all data keys, and replace the lock   | either key opens the shares  |
- * | remove the old data keys from the database files | the next start repeats it    |
+ * | step                                             | after a crash during this step |
+ * | ------------------------------------------------ | ------------------------------ |
+ * | create the new key file, if needed               | the old KEK is valid           |
+ * | rewrap all data keys and replace the header row  | the old or new KEK is valid    |
+ * | purge the old data keys from the database files  | the next startup repeats it    |
  *
- * The second step is one atomic write. Only the data keys are decrypted, never the shares.
+ * The second step is one atomic write. It decrypts only the per-share data keys, never the shares.
  * @module
  */
 import type { KeyObject } from 'node:crypto';
@@ -20,40 +20,41 @@ import { LOCK_ROW, lockKind, makeLock, type Owner, openLock } from './lock.ts';
 import { rewrapShare, type ShareHeader } from './sharefile.ts';
 
 export interface RelockDeps extends Owner {
-  /** The rows of the keystore. */
+  /** The keystore's namespace. */
   readonly kv: KeyValue;
   readonly random: Random;
-  /** Removes replaced rows from the database files. */
+  /** Purges replaced rows from the database files. */
   readonly sweep: () => Promise<void>;
 }
 
-/** Numbers of shares. */
 export interface Relocked {
-  /** Shares that are now encrypted under the new key. */
+  /** Number of shares that were re-encrypted under the new KEK. */
   readonly shares: number;
-  /** Shares that were damaged before, and were left unchanged. */
+  /** Number of shares that were already corrupt and were left unchanged. */
   readonly damaged: number;
 }
 
 const STATES: ReadonlyMap<string, ShareHeader['state']> = new Map([
   ['a/', 'active'],
-  // Disabled shares keep the encryption of active ones; see stopped-keys.ts.
+  // A disabled share is encrypted as an active one. See stopped-keys.ts.
   ['s/', 'active'],
   ['p/', 'pending'],
 ]);
 
-/** The old and the new source of the KEK. */
 export interface Change {
-  /** The old source. @param kind the kind of source that the shares are encrypted under now. */
+  /**
+   * Returns the old source.
+   * @param kind the kind of source that currently protects the shares.
+   */
   readonly from: (kind: KeySource['kind']) => KeySource;
-  /** The new source. If it already opens the shares, only the last step runs. */
+  /** The new source. If it already unlocks the keystore, only the last step runs. */
   readonly to: KeySource;
 }
 
 /**
- * Runs the steps above.
- * @throws WRONG_PASSPHRASE, KEYSTORE_LOCKED, LOOSE_PERMISSIONS: nothing changed; DISK_FAILED:
- * either the old or the new key opens the shares.
+ * Runs the steps in the table above.
+ * @throws WRONG_PASSPHRASE, KEYSTORE_LOCKED or LOOSE_PERMISSIONS, with nothing changed;
+ * DISK_FAILED, after which either the old or the new KEK is valid.
  */
 export async function relock(deps: RelockDeps, { from, to }: Change): Promise<Relocked> {
   const { kv, random, sweep } = deps;
@@ -86,9 +87,9 @@ async function opens(row: Uint8Array, source: KeySource, owner: Owner): Promise<
 }
 
 /**
- * Deletes the lock of a node that has no share, if it is of another kind than `kind`. The operator
- * of such a node can still choose between passphrase and key file.
- * @throws KEYSTORE_LOCKED for an altered lock.
+ * Deletes the header row if the keystore has no shares and uses another kind of source than `kind`.
+ * This lets the operator switch between a passphrase and a key file until the first share exists.
+ * @throws KEYSTORE_LOCKED if the row is corrupt.
  */
 export async function forgetUnusedLock(kv: KeyValue, kind: KeySource['kind']): Promise<void> {
   const row = await kv.get(LOCK_ROW);

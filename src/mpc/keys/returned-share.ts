@@ -1,6 +1,6 @@
 /**
- * Reads the share that an operator passes to `sign --share` for one signature. The node had given
- * it out with `key share` before, and no longer has it (memory-shares.ts).
+ * Parses the share that an operator supplies for a single signature with `sign --share`. This host
+ * exported the share earlier with `key share` and no longer has it (see memory-shares.ts).
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -13,9 +13,9 @@ import { keyFromJson } from './key-package.ts';
 import { wipe } from './sharefile.ts';
 
 /**
- * Reads a share from a key package and checks it. The caller wipes it.
- * @throws BAD_MESSAGE: malformed; BAD_REQUEST: of another key, party or node; SHARE_CORRUPT:
- * altered, or of another epoch.
+ * Parses a key package and verifies its share. The caller wipes the result.
+ * @throws BAD_MESSAGE if it is malformed; BAD_REQUEST if it belongs to another key or party;
+ * SHARE_CORRUPT if it was modified or is from another epoch.
  */
 export function readReturnedShare(
   text: string,

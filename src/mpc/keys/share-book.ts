@@ -1,20 +1,21 @@
 /**
- * Tracks this host's share of every key, opens shares for signing, and switches to the share of the
- * link in force. A share is erased only after a later epoch is on disk (K2). The share of a rival
- * link of the same epoch is kept as a pending share (pending-shares.ts).
+ * Tracks this host's secret share of every key, decrypts shares for signing, and keeps the share on
+ * disk in step with the key's current link (the signed record of its latest key generation, refresh
+ * or reshare). A share is erased only after a later epoch is on disk (K2). The share of a competing
+ * link for the same epoch is kept as a pending share (pending-shares.ts).
  *
- * | link in force lists the node | on disk                    | state   | action                 |
- * | ---------------------------- | -------------------------- | ------- | ---------------------- |
- * | as a party                   | a pending share of it      | active  | replaces the old share |
- * | as a party                   | an active share of it      | active  | signs                  |
- * | as a party                   | a share of an older epoch  | stale   | never signs            |
- * | as a party                   | no share, or a damaged one | lost    | needs `key repair`     |
- * | as a party, key retired      | no share: it was wiped     | none    |                        |
- * | as a party                   | disabled by `key stop`     | stopped | needs `key start`      |
- * | as a party, from a backup    | any share                  | stopped | waits for the holders  |
- * | no                           | a share of an older epoch  | none    | wipes it               |
+ * | this host is a party     | share on disk               | status  | consequence                |
+ * | ------------------------ | --------------------------- | ------- | -------------------------- |
+ * | yes                      | pending, of the current link | active | replaces the old share     |
+ * | yes                      | active, of the current link | active  | signs                      |
+ * | yes                      | of an older epoch           | stale   | never signs                |
+ * | yes                      | missing or corrupt          | lost    | needs `key repair`         |
+ * | yes, key retired         | wiped                       | none    |                            |
+ * | yes                      | disabled by `key stop`      | stopped | needs `key start`          |
+ * | yes, restored from backup | any | stopped | waits for the other holders |
+ * | no                       | of an older epoch           | none    | the share is wiped         |
  *
- * Delegates and temporary parties have their shares in memory, see memory-shares.ts.
+ * Delegates and temporary parties keep their shares in memory instead (memory-shares.ts).
  * @module
  */
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
@@ -35,10 +36,10 @@ import { displacedId, PendingShares } from './pending-shares.ts';
 import { copyShare, wipe } from './sharefile.ts';
 import type { StoppedKeys, StopReason } from './stopped-keys.ts';
 
-/** Default time after which a delegate's share is wiped, in ms: 15 minutes. */
+/** How long a delegate's share is kept by default: 15 minutes. */
 const DELEGATE_MS = 900_000;
 
-/** The state of this node's share of a key; see the table above. */
+/** The status of this host's share of a key. See the table above. */
 export type ShareStanding = 'active' | 'stale' | 'lost' | 'stopped' | 'none';
 
 export interface SharesDeps {
@@ -48,7 +49,7 @@ export interface SharesDeps {
   readonly stops: StoppedKeys;
   readonly suites: Suites;
   readonly clock: Clock;
-  /** Time in ms after which a delegate's share is wiped. @default 15 minutes */
+  /** How long a delegate's share is kept. @default 15 minutes */
   readonly delegateMs: number | undefined;
   readonly logger: Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
@@ -59,23 +60,24 @@ interface OpenShare {
   readonly share: KeyShare;
 }
 
-/** Most decrypted shares in memory; the least recently opened are wiped first. */
+/** Maximum number of cached decrypted shares. The one that was decrypted first is wiped first. */
 const OPEN_SHARES = 32;
 
-/** The shares of this node. */
 export class ShareBook {
-  /** Shares that exist in memory only. */
+  /** Shares that exist only in memory. */
   readonly memory: MemoryShares;
   /** Shares on disk that are not in use. */
   readonly pending: PendingShares;
   readonly #deps: SharesDeps;
   readonly #standing = new CountingMap<KeyId, ShareStanding>();
-  /** The link that the last successful update of each key was for. */
+  /**
+   * For each key, the session id of the link that its last successful {@link update} switched to.
+   */
   readonly #linkOnDisk = new Map<KeyId, SessionId>();
-  /** Keys with a pending share of the epoch in force. */
+  /** Keys that have a pending share for their current epoch. */
   readonly #rivals = new Set<KeyId>();
   readonly #open = new Map<KeyId, OpenShare>();
-  /** Runs the changes of one key one after the other. */
+  /** Serializes operations on the shares of each key. */
   readonly #changes = new KeyQueue();
 
   constructor(deps: SharesDeps) {
@@ -89,7 +91,10 @@ export class ShareBook {
     return this.#deps.stops.isStopped(keyId);
   }
 
-  /** Stops the use of a key on this host until {@link start}. @throws DISK_FAILED. */
+  /**
+   * Disables a key on this host until {@link start} is called.
+   * @throws DISK_FAILED.
+   */
   async stop(entry: KeyEntry, reason: StopReason): Promise<void> {
     const { stops, clock } = this.#deps;
     await this.#changes.run(entry.key.keyId, () =>
@@ -99,9 +104,10 @@ export class ShareBook {
   }
 
   /**
-   * Lifts the stop of a key.
-   * @param check gets the reason for the stop, which cannot change until the stop is lifted.
-   * @throws DISK_FAILED; what `check` throws.
+   * Re-enables a stopped key.
+   * @param check receives the reason for the stop and may throw to refuse. It runs in the key's
+   * queue, so the reason cannot change before the key is enabled.
+   * @throws DISK_FAILED, or any error from `check`.
    */
   async start(entry: KeyEntry, check: (reason: StopReason | undefined) => void): Promise<void> {
     const { stops } = this.#deps;
@@ -117,43 +123,46 @@ export class ShareBook {
     return this.#standing.get(keyId) ?? 'none';
   }
 
-  /** The keys of which this node still has the share of a rival link. A refresh erases it. */
+  /** The keys for which this host still has the share of a competing link. A refresh erases it. */
   get withRivalShares(): ReadonlySet<KeyId> {
     return this.#rivals;
   }
 
-  /** Grows whenever a {@link standing} changes. */
+  /** A counter that increases whenever a {@link status} changes. */
   get changes(): number {
     return this.#standing.changes;
   }
 
   /**
-   * Switches the share on disk to the link in force, as in the table above. Can be repeated.
+   * Switches the share on disk to the current link, as in the table above. Idempotent.
    * @throws DISK_FAILED.
    */
   update(entry: KeyEntry): Promise<ShareStanding> {
     const { keyId } = entry.key;
     return this.#changes.run(keyId, async () => {
       try {
-        // Another epoch may have been added while this call waited in the queue.
+        // Look the key up again: another epoch may have been added while this call was queued.
         return await this.#update(this.#deps.keyring.byId(keyId) ?? entry);
       } finally {
-        // The decrypted share in memory may belong to the old epoch.
+        // The cached share may belong to the old epoch.
         this.#forget(keyId);
       }
     });
   }
 
-  /** Destroys the share of an epoch that a session has not switched to. @throws DISK_FAILED. */
+  /**
+   * Destroys a session's share that has not been activated.
+   * @throws DISK_FAILED.
+   */
   async dropPending(sid: SessionId): Promise<void> {
     this.memory.dropPending(sid);
     await this.#deps.keystore.dropPending(sid);
   }
 
   /**
-   * Prepares an import, of which a host has one for each public key: erases the shares of earlier
-   * attempts.
-   * @throws CONFLICT if one of them has completed, and this host has a share of that key.
+   * Erases the shares of earlier attempts to import a public key. A host allows only one import per
+   * public key.
+   * @throws CONFLICT if an earlier attempt completed and this host holds a share of that key.
    */
   async clearImportsOf(groupKey: Uint8Array): Promise<void> {
     const twins = this.#deps.keyring
@@ -172,8 +181,8 @@ export class ShareBook {
   }
 
   /**
-   * Whether this host attested the import itself. Nothing less proves that the key is genuine: two
-   * members can certify an import of any public key, and reshare it to this host.
+   * Whether this host attested the import itself. Only that proves that the key is genuine, because
+   * any two members can certify an import of any public key and reshare it to this host.
    */
   #wasImportedHere(entry: KeyEntry): boolean {
     if (entry.key.imported !== true) return false;
@@ -181,17 +190,18 @@ export class ShareBook {
     return parties.some(({ peerId }) => peerId === this.#deps.self);
   }
 
-  /** Runs `change` while no other change of this key's shares runs. @throws as `change`. */
+  /** Runs `change` with exclusive access to this key's shares. */
   exclusively(keyId: KeyId, change: () => Promise<void>): Promise<void> {
     return this.#changes.run(keyId, change);
   }
 
   /**
-   * This node's share of one link of a key. The caller wipes it.
-   * @returns undefined if there is none of that link. @throws SHARE_CORRUPT.
+   * Returns this host's share for the link that `key` describes. The caller wipes it.
+   * @returns undefined if this host has no usable share of that link.
+   * @throws SHARE_CORRUPT.
    */
   open(key: KeyInfo): Promise<KeyShare | undefined> {
-    // In the queue, so that no switch to a rival link happens between the check and the read.
+    // Queued, so that the share cannot switch to a competing link between the check and the read.
     return this.#changes.run(key.keyId, () => this.#openNow(key));
   }
 
@@ -219,7 +229,7 @@ export class ShareBook {
     for (const keyId of [...this.#open.keys()]) this.#forget(keyId);
   }
 
-  /** Keeps a decrypted share in memory, because decrypting takes longer than signing. */
+  /** Caches a decrypted share, because decrypting takes longer than signing. */
   #keep(keyId: KeyId, opened: OpenShare): void {
     this.#forget(keyId);
     this.#open.set(keyId, opened);
@@ -236,9 +246,9 @@ export class ShareBook {
   }
 
   /**
-   * Lends a delegate's share to its operator. It does not sign here until {@link endLoan}. The
-   * caller wipes the copy.
-   * @throws NOT_FOUND: it is no longer here; REFUSED_BY_POLICY: this node is not a delegate.
+   * Lends a delegate's share to its operator. This host does not sign with it until
+   * {@link endLoan}. The caller wipes the copy.
+   * @throws NOT_FOUND if the share is gone; REFUSED_BY_POLICY if this host is not a delegate.
    */
   lend({ keyId, name, parties }: KeyInfo, receipt: string): KeyShare {
     const role = parties.find(({ peerId }) => peerId === this.#deps.self)?.role;
@@ -260,7 +270,8 @@ export class ShareBook {
   }
 
   /**
-   * @param written whether the operator's file is complete. @throws CONFLICT: it was lent again.
+   * @param written whether the operator's file is complete.
+   * @throws CONFLICT if a later loan has replaced this one.
    */
   endLoan({ keyId, name }: KeyInfo, receipt: string, written: boolean): void {
     const signs = this.memory.endLoan(keyId, receipt, written);
@@ -273,7 +284,9 @@ export class ShareBook {
   }
 
   /**
-   * Destroys all of this node's shares of a key, also in the database files. @throws DISK_FAILED.
+   * Erases all of this host's shares of a key, and waits until they are purged from the database
+   * files.
+   * @throws DISK_FAILED.
    */
   async wipe(entry: KeyEntry): Promise<void> {
     this.#forget(entry.key.keyId);
@@ -289,7 +302,9 @@ export class ShareBook {
     await keystore.erasure.swept();
   }
 
-  /** The keys among these of which this node has a share, or should have one and has not wiped it. */
+  /**
+   * Returns those of the given keys for which this host has a share on disk or is an active holder.
+   */
   async heldAmong(entries: readonly KeyEntry[]): Promise<ReadonlySet<KeyId>> {
     const { self, keystore } = this.#deps;
     const onDisk = new Set([
@@ -323,7 +338,7 @@ export class ShareBook {
       if (held !== undefined && !isParty && held < epoch) await keystore.dropActive(keyId);
       if (!isParty) await this.#deps.stops.wipe(keyId);
       if (isParty && this.isStopped(keyId)) {
-        // A reshare that ran when the key was stopped may have stored a new share.
+        // A reshare that was running when the key was stopped may have stored a new share.
         await keystore.disable(keyId);
         now = 'stopped';
       } else if (!isParty || (held === undefined && retirement !== undefined)) now = 'none';
@@ -355,7 +370,10 @@ export class ShareBook {
     return now;
   }
 
-  /** @returns whether the key has an active share now. */
+  /**
+   * Activates a session's pending share, if any.
+   * @returns whether the key has an active share.
+   */
   async #activate(sid: SessionId, keyId: KeyId): Promise<boolean> {
     try {
       await this.#deps.keystore.activate(sid, keyId);

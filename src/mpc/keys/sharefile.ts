@@ -1,14 +1,16 @@
 /**
- * Encrypts one share. Each share has its own random data key, and the key-encryption key (KEK)
- * encrypts the data keys. The cluster, key, epoch, party and state of a share are authenticated
- * with it, so a record that was copied to another place does not decrypt there.
+ * Envelope encryption of shares. Each share is encrypted under its own random data key, which is
+ * wrapped by the key-encryption key (KEK). The cluster, key, epoch, party and state of the share
+ * are authenticated as associated data, so a record that is copied to another row or host fails to
+ * decrypt.
  *
  * The cipher is AES-256-GCM (NIST SP 800-38D) from `node:crypto`. A data key encrypts one message,
- * so its nonce never repeats. The KEK encrypts few data keys, with random 96-bit nonces.
+ * so its nonce never repeats. The KEK wraps only a small number of data keys, with random 96-bit
+ * nonces.
  *
- * Buffers are overwritten after use, but JavaScript gives no guarantee: the runtime may have copied
- * them before, during garbage collection or when the heap grew. Nothing here runs in constant time,
- * except for what OpenSSL does. The KEK is in a `KeyObject`, outside the JavaScript heap.
+ * Buffers are zeroed after use, but this is best effort: the runtime may have copied them during
+ * garbage collection or heap growth. Only OpenSSL's part runs in constant time. The KEK is held in
+ * a `KeyObject`, outside the JavaScript heap.
  * @module
  */
 import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject } from 'node:crypto';
@@ -20,9 +22,9 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Random } from '../../base/ports.ts';
 import type { KeyShare } from '../types.ts';
 
-/** Version of the record, which is authenticated too. */
+/** Format version of the record. It is part of the associated data. */
 const SHARE_SCHEMA = 1;
-/** Length of the KEK and of data keys, in bytes. */
+/** Length of the KEK and of the data keys. */
 export const KEY_BYTES = 32;
 
 const NONCE_BYTES = 12;
@@ -32,9 +34,9 @@ const CIPHER = 'aes-256-gcm';
 /** Identifies a share. All fields are authenticated. */
 export interface ShareHeader {
   readonly clusterId: ClusterId;
-  /** `id` is the session's for pending shares, and the key's for active ones. */
+  /** `id` is a session id for a pending share, and a key id for an active share. */
   readonly state: 'pending' | 'active';
-  /** Hex session id or key id. */
+  /** In hex. */
   readonly id: string;
   readonly epoch: number;
   readonly party: PeerId;
@@ -52,13 +54,13 @@ export const wipe = (...buffers: readonly Uint8Array[]): void => {
   for (const buffer of buffers) buffer.fill(0);
 };
 
-/** Copies a share with its bytes. The caller wipes the copy. */
+/** Returns a deep copy of a share. The caller wipes it. */
 export const copyShare = ({ index, signingShare }: KeyShare): KeyShare => ({
   index,
   signingShare: signingShare.slice(),
 });
 
-/** Moves key bytes into a `KeyObject`, outside the JavaScript heap, and wipes them. */
+/** Copies key bytes into a `KeyObject`, outside the JavaScript heap, and wipes the original. */
 export function takeKey(bytes: Uint8Array): KeyObject {
   const key = createSecretKey(bytes);
   wipe(bytes);
@@ -77,7 +79,10 @@ const aad = (purpose: 'key' | 'body', header: ShareHeader): Uint8Array =>
     header.party,
   ]);
 
-/** Encrypts bytes. @param bound data to authenticate. @returns nonce, ciphertext and tag. */
+/**
+ * Encrypts with AES-256-GCM.
+ * @returns the nonce, ciphertext and tag, concatenated.
+ */
 export function seal(
   key: KeyObject,
   plaintext: Uint8Array,
@@ -91,7 +96,10 @@ export function seal(
   return new Uint8Array(Buffer.concat([nonce, ...body, cipher.getAuthTag()]));
 }
 
-/** Decrypts the result of {@link seal}. @returns undefined if key, bytes or bound data differ. */
+/**
+ * Reverses {@link encrypt}.
+ * @returns undefined if authentication fails.
+ */
 export function open(
   key: KeyObject,
   sealed: Uint8Array,
@@ -111,7 +119,7 @@ export function open(
     whole.set(last, first.length);
     return whole;
   } catch {
-    // Authentication failed. GCM does not reveal whether key, bytes or bound data are wrong.
+    // Authentication failed. GCM does not reveal whether the key, ciphertext or AAD was wrong.
     return undefined;
   } finally {
     wipe(first);
@@ -133,14 +141,15 @@ export function sealShare(
 }
 
 /**
- * The epoch in a record, which {@link openShare} has yet to authenticate. @throws SHARE_CORRUPT.
+ * Returns a record's epoch, which only {@link openShare} authenticates.
+ * @throws SHARE_CORRUPT.
  */
 export const claimedEpoch = (record: Uint8Array, what: string): number =>
   decodeRecord(record, what).epoch;
 
 /**
  * Decrypts a share. The caller wipes the result.
- * @throws SHARE_CORRUPT: altered, or encrypted for another header.
+ * @throws SHARE_CORRUPT if the record was modified or was encrypted with another header.
  */
 export function openShare(kek: KeyObject, header: ShareHeader, record: Uint8Array): Uint8Array {
   const what = `${header.state} share ${header.id}`;
@@ -151,7 +160,10 @@ export function openShare(kek: KeyObject, header: ShareHeader, record: Uint8Arra
   return plaintext ?? corrupt(what, 'its body does not open');
 }
 
-/** Encrypts the data key of a share under another KEK. @throws SHARE_CORRUPT. */
+/**
+ * Rewraps a share's data key under another KEK.
+ * @throws SHARE_CORRUPT.
+ */
 export function rewrapShare(
   { from, to }: { readonly from: KeyObject; readonly to: KeyObject },
   of: Omit<ShareHeader, 'epoch'>,

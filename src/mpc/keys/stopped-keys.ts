@@ -1,16 +1,16 @@
 /**
- * The keys that this host's operator has stopped here. The operator needs nobody's consent, and
- * other hosts keep using the key. The encrypted share moves to a row where no version of the
- * program looks for shares to sign with.
+ * The keys that the operator has stopped (disabled) on this host. Stopping needs nobody else's
+ * consent, and other hosts keep using the key. The encrypted share is moved to a row that no
+ * release reads for signing.
  *
- * | state   | event                      | next    |
- * | ------- | -------------------------- | ------- |
- * | in use  | `key stop` or `key retire` | stopped |
- * | stopped | `key start`                | in use  |
- * | stopped | the key gets other holders | wiped   |
+ * | state   | event                         | next state |
+ * | ------- | ----------------------------- | ---------- |
+ * | in use  | `key stop` or `key retire`    | stopped    |
+ * | stopped | `key start`                   | in use     |
+ * | stopped | the key moves to other holders | wiped     |
  *
- * The row that is written here decides. After a crash between that write and the move of the share,
- * the next start completes the move.
+ * The row written by this class is the commit point. If the host crashes before the share is moved,
+ * the next startup completes the move.
  * @module
  */
 import { z } from 'zod';
@@ -29,7 +29,6 @@ const schema = z.strictObject({
   atMs: field.uint,
 });
 
-/** The stopped keys of this host. */
 export class StoppedKeys {
   readonly #kv: KeyValue;
   readonly #keystore: Keystore;
@@ -40,7 +39,9 @@ export class StoppedKeys {
     this.#keystore = keystore;
   }
 
-  /** @throws BAD_MESSAGE for a damaged row: the node must not use a key that may be stopped. */
+  /**
+   * @throws BAD_MESSAGE for a corrupt row, because the node must not use a key that may be stopped.
+   */
   static async open(kv: KeyValue, keystore: Keystore): Promise<StoppedKeys> {
     const stops = new StoppedKeys(kv, keystore);
     for await (const [row, bytes] of kv.entries()) {
@@ -51,7 +52,7 @@ export class StoppedKeys {
     return stops;
   }
 
-  /** Grows whenever a key is stopped or started. */
+  /** A counter that increases whenever a key is stopped or started. */
   get changes(): number {
     return this.#reasons.changes;
   }
@@ -60,14 +61,15 @@ export class StoppedKeys {
     return this.#reasons.has(keyId);
   }
 
-  /** Why a key is stopped here; undefined if it is in use. */
+  /** Returns why a key is stopped on this host, or undefined if it is not. */
   reason(keyId: KeyId): StopReason | undefined {
     return this.#reasons.get(keyId);
   }
 
   /**
-   * Stops a key, durably. If it is stopped already, only the reason changes. `stopped` never
-   * replaces another reason, because it is the only one that clients other than the owner can lift.
+   * Durably stops a key. If it is already stopped, only the reason changes. `stopped` never
+   * overwrites another reason, because it is the only one that clients other than the owner may
+   * undo.
    */
   async stop(keyId: KeyId, given: StopReason, atMs: number): Promise<void> {
     const reason = given === 'stopped' ? (this.reason(keyId) ?? given) : given;
