@@ -275,7 +275,7 @@ export const METRICS: readonly MetricDefinition[] = [
     'key_shares',
     'Keys by the state of this node’s share',
     ({ party }) => {
-      const statuses = party.keyAges().map(({ standing }) => standing);
+      const statuses = party.keyAges().map(({ status: standing }) => standing);
       return new Map(
         [...new Set(statuses)].map((one) => [one, statuses.filter((s) => s === one).length]),
       );

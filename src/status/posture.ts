@@ -44,7 +44,8 @@ export async function postureOf(node: Node, config: Config): Promise<Posture> {
     expiredKeys: validities.filter((validity) => validity === 'expired').length,
     expiringKeys: validities.filter((validity) => validity === 'expiring').length,
     brokenKeys: keys.filter(
-      ({ standing, gone }) => standing === 'lost' || standing === 'stale' || gone.length > 0,
+      ({ status: standing, removedHolders: gone }) =>
+        standing === 'lost' || standing === 'stale' || gone.length > 0,
     ).length,
     deniedCalls: denied,
     falseSignatures,

@@ -13,7 +13,7 @@
  * @module
  */
 import type { KeyValue, KeyValueOp } from '../base/ports.ts';
-import { DUE, SWEEP_DUE } from '../mpc/keys/erasure.ts';
+import { SWEEP_MARKER_ROW, SWEEP_MARKER_VALUE } from '../mpc/keys/erasure.ts';
 
 export interface Migration {
   /** The format after this migration. */

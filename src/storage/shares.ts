@@ -8,7 +8,7 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Logger, Random } from '../base/ports.ts';
 import { type KeySource, keyFile, passphraseFile } from '../mpc/keys/keyfile.ts';
 import { Keystore, type KeystoreDeps } from '../mpc/keys/keystore.ts';
-import { forgetUnusedLock, type Relocked, relock } from '../mpc/keys/relock.ts';
+import { dropUnusedKek, type RotationResult, rotateKek } from '../mpc/keys/relock.ts';
 import { loadGenesis } from './cluster.ts';
 import { type DataDirPaths, exists, removePrivateFile } from './datadir.ts';
 import { loadIdentity, peerIdOf } from './identity.ts';
@@ -43,7 +43,7 @@ export async function openShares(
     }
   };
   const kv = store.root.sub('shares');
-  await forgetUnusedLock(kv, deps.source.kind);
+  await dropUnusedKek(kv, deps.source.kind);
   const keystore = await Keystore.open({ ...deps, kv, sweep });
   await dropKeyFile(paths, deps.source);
   return keystore;
@@ -53,13 +53,13 @@ export async function openShares(
  * Switches the shares to another passphrase file, or to a new key file. The daemon must be stopped.
  * @param current the configured passphrase file.
  * @param wanted the new one, if any.
- * @throws NOT_INITIALISED; the errors of {@link openStore} and {@link relock}.
+ * @throws NOT_INITIALISED; the errors of {@link openStore} and {@link rotateKek}.
  */
 export async function changePassphrase(
   paths: DataDirPaths,
   { current, wanted }: Readonly<Record<'current' | 'wanted', string | undefined>>,
   random: Random,
-): Promise<Relocked> {
+): Promise<RotationResult> {
   const [key, genesis] = [await loadIdentity(paths), await loadGenesis(paths)];
   if (key === undefined || genesis === undefined) {
     throw new BzzzError('NOT_INITIALISED', `${paths.dir} is not set up yet`);
@@ -68,7 +68,7 @@ export async function changePassphrase(
   try {
     const to = keySource(paths, wanted, random);
     const owner = { clusterId: genesis.clusterId, self: peerIdOf(key) };
-    const done = await relock(
+    const done = await rotateKek(
       { ...owner, random, kv: store.root.sub('shares'), sweep: () => store.sweep('shares') },
       { from: (kind) => keySource(paths, kind === 'file' ? undefined : current, random), to },
     );

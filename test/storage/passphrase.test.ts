@@ -11,7 +11,7 @@ import { toHex } from '../../src/base/bytes.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
 import type { KeySource } from '../../src/mpc/keys/keyfile.ts';
 import type { Keystore } from '../../src/mpc/keys/keystore.ts';
-import { relock } from '../../src/mpc/keys/relock.ts';
+import { rotateKek } from '../../src/mpc/keys/relock.ts';
 import { loadGenesis } from '../../src/storage/cluster.ts';
 import { type DataDirPaths, dataDirPaths, exists } from '../../src/storage/datadir.ts';
 import { loadIdentity, peerIdOf } from '../../src/storage/identity.ts';
@@ -194,7 +194,7 @@ describe('a crash', () => {
     const deps = { ...(await owner(dir)), kv, random: systemRandom };
     const sweep = () => live(() => store.sweep('shares'));
     try {
-      await relock({ ...deps, sweep }, { from: () => source(undefined), to: source(file) });
+      await rotateKek({ ...deps, sweep }, { from: () => source(undefined), to: source(file) });
       return true;
     } catch (thrown) {
       expect(String(thrown)).toContain('killed');

@@ -21,26 +21,26 @@ import { sameHolders } from '../key-config.ts';
 import { dkgPeers } from '../proposal.ts';
 import type { DkgProposal, KeyInfo, ReshareProposal, SignedProposal } from '../types.ts';
 import { openChain } from './chain.ts';
-import { type OpenChange, openChange } from './consents.ts';
+import { type DecodedChange, decodeChange } from './consents.ts';
 import {
   certificateFull,
   encodeParts,
   MAX_CHANGES,
   MAX_LINKS,
   needsVersion3,
-  type OpenedParts,
+  type ParsedCertificate,
 } from './encoding.ts';
 import {
   advance,
   configHash,
+  currentLink,
   type HistoryDeps,
   initialHistory,
   type KeyHistory,
   keyOf,
-  linkInForce,
   openEvidence,
 } from './history.ts';
-import { type CertificateDeps, epochOf, mayLeaveOut } from './link.ts';
+import { type CertificateDeps, canOmitLink, epochOf } from './link.ts';
 
 export { encodeCertificate, keyIdOf } from './link.ts';
 
@@ -57,7 +57,7 @@ const CONSENT_BYTES = 384;
 const RETIREMENT_RESERVE_BYTES = 512 + LIMITS.parties * CONSENT_BYTES;
 
 /** The result of {@link verifyCertificate}. */
-export interface Certified {
+export interface VerifiedCertificate {
   /** The key at its latest epoch. */
   readonly keyInfo: KeyInfo;
   /** The proposal of the session that created the latest epoch. */
@@ -79,17 +79,17 @@ export function verifyCertificate(
   bytes: Uint8Array,
   clusterId: ClusterId,
   certificateDeps: CertificateDeps = {},
-): Certified {
+): VerifiedCertificate {
   const deps = { ...certificateDeps, clusterId };
   const chain = openChain(openEvidence(bytes, deps), deps);
-  const { sealed, hash } = linkInForce(chain);
-  return { keyInfo: keyOf(chain), proposal: sealed, hash, chain };
+  const { signed, hash } = currentLink(chain);
+  return { keyInfo: keyOf(chain), proposal: signed, hash, chain };
 }
 
 /**
  * Reads a certificate as hosts without the tag `keys/3` do. Returns undefined if they reject it.
  */
-function readAsChain(parts: OpenedParts, deps: HistoryDeps): KeyHistory | undefined {
+function tryOpenChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHistory | undefined {
   try {
     return openChain(parts, deps);
   } catch (error) {
@@ -102,7 +102,7 @@ function readAsChain(parts: OpenedParts, deps: HistoryDeps): KeyHistory | undefi
  * Whether hosts without the tag `keys/3` would derive the same configuration from the certificate.
  */
 export function isPortable(history: KeyHistory, deps: HistoryDeps): boolean {
-  const chain = readAsChain(history, deps);
+  const chain = tryOpenChain(history, deps);
   return chain !== undefined && configHash(chain) === configHash(history);
 }
 
@@ -114,11 +114,11 @@ export function isPortable(history: KeyHistory, deps: HistoryDeps): boolean {
  * @throws BAD_MESSAGE, TOO_LARGE.
  */
 export function claimedHistory(
-  evidence: OpenedParts,
+  evidence: ParsedCertificate,
   hash: string | undefined,
   deps: HistoryDeps,
 ): KeyHistory | undefined {
-  const chain = readAsChain(evidence, deps);
+  const chain = tryOpenChain(evidence, deps);
   if (hash === undefined || (chain !== undefined && configHash(chain) === hash)) return chain;
   const replayed = advance(initialHistory(evidence), evidence, deps);
   return configHash(replayed) === hash ? replayed : undefined;
@@ -131,19 +131,19 @@ export function claimedHistory(
  * @throws TOO_LARGE.
  */
 export function checkReshareFits(
-  { key, history, certificate, newest }: CertifiedKey,
+  { key, earlierEpochs, certificate, linkBytes }: CertifiedKey,
   { proposal, envelope }: SignedProposal<ReshareProposal>,
 ): void {
   const { threshold, parties } = proposal;
   const statement = STATEMENT_BYTES + POINT_BYTES * (threshold + parties.length);
   const link = envelope.length + dkgPeers(proposal).length * statement;
-  const replacesNewest = mayLeaveOut(history.at(-1), key, proposal);
-  const links = history.length + (replacesNewest ? 0 : 1);
+  const replacesLatest = canOmitLink(earlierEpochs.at(-1), key, proposal);
+  const links = earlierEpochs.length + (replacesLatest ? 0 : 1);
   // A change of holders is stored as well. It contains no more than the proposal, so the proposal's
   // size is an upper bound.
   const change = sameHolders(proposal, key) ? 0 : envelope.length + key.threshold * CONSENT_BYTES;
-  const whole = certificate.length + link + change - (replacesNewest ? newest.length : 0);
-  if (links >= MAX_LINKS || whole > LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES) {
+  const totalBytes = certificate.length + link + change - (replacesLatest ? linkBytes.length : 0);
+  if (links >= MAX_LINKS || totalBytes > LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES) {
     throw certificateFull(key);
   }
 }
@@ -153,12 +153,19 @@ export function checkReshareFits(
  * @throws TOO_LARGE.
  */
 export function checkRulesFit(
-  { key, certificate, changes }: Pick<CertifiedKey, 'key' | 'certificate'> & { changes: number },
-  { body, terms }: OpenChange,
+  {
+    key,
+    certificate,
+    changeCount,
+  }: Pick<CertifiedKey, 'key' | 'certificate'> & { changeCount: number },
+  { body, terms: config }: DecodedChange,
 ): void {
-  if (terms === null) return;
-  const whole = certificate.length + body.length + key.threshold * CONSENT_BYTES;
-  if (changes + 1 >= MAX_CHANGES || whole > LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES) {
+  if (config === null) return;
+  const totalBytes = certificate.length + body.length + key.threshold * CONSENT_BYTES;
+  if (
+    changeCount + 1 >= MAX_CHANGES ||
+    totalBytes > LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES
+  ) {
     throw certificateFull(key);
   }
 }
@@ -167,13 +174,13 @@ export function checkRulesFit(
  * Checks that the changes that resolve a fork will fit and leave space for one reshare.
  * @throws TOO_LARGE.
  */
-export function checkResolutionFits(branch: KeyHistory, changes: readonly OpenChange[]): void {
+export function checkResolutionFits(branch: KeyHistory, changes: readonly DecodedChange[]): void {
   if (changes.every(({ terms }) => terms === null)) return;
-  const sizes = changes.map(({ body }) => body.length + branch.terms.threshold * CONSENT_BYTES);
-  const reshare = 2 * linkInForce(branch).bytes.length + Math.max(...sizes);
-  const whole = sizes.reduce((sum, size) => sum + size, encodeParts(branch).length + reshare);
+  const sizes = changes.map(({ body }) => body.length + branch.config.threshold * CONSENT_BYTES);
+  const reshare = 2 * currentLink(branch).bytes.length + Math.max(...sizes);
+  const totalBytes = sizes.reduce((sum, size) => sum + size, encodeParts(branch).length + reshare);
   const count = branch.changes.length + changes.length + 2;
-  if (count >= MAX_CHANGES || whole > LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES) {
+  if (count >= MAX_CHANGES || totalBytes > LIMITS.recordBytes - RETIREMENT_RESERVE_BYTES) {
     throw certificateFull(keyOf(branch));
   }
 }
@@ -181,9 +188,9 @@ export function checkResolutionFits(branch: KeyHistory, changes: readonly OpenCh
 interface CertifiedKey {
   readonly key: KeyInfo;
   /** The key at each earlier link of its certificate. */
-  readonly history: readonly KeyInfo[];
+  readonly earlierEpochs: readonly KeyInfo[];
   readonly certificate: Uint8Array;
-  readonly newest: Uint8Array;
+  readonly linkBytes: Uint8Array;
 }
 
 /**
@@ -196,12 +203,12 @@ const HASH_BITS = 40;
  * number of changes, then a retired key, then the smaller hash of the last change. Older hosts also
  * compare ranks to decide which certificates to request.
  */
-export function orderOf(history: KeyHistory): HeadOrder {
+export function certificateRank(history: KeyHistory): HeadOrder {
   const { changes, retired } = history;
-  const epoch = epochOf(linkInForce(history));
+  const epoch = epochOf(currentLink(history));
   const last = changes.at(-1);
   if (last === undefined) return [epoch, 0];
-  const hash = Number.parseInt(openChange(last.body).id.slice(0, HASH_BITS / 4), 16);
+  const hash = Number.parseInt(decodeChange(last.body).id.slice(0, HASH_BITS / 4), 16);
   const rank = 2 * changes.length + (retired === undefined ? 0 : 1);
   return [epoch, rank * 2 ** HASH_BITS + (2 ** HASH_BITS - 1 - hash)];
 }
@@ -240,6 +247,6 @@ export function certificateKind(
       needsVersion3(verifyCertificate(bytes, clusterId, deps).chain)
         ? ('keys/2' as const)
         : undefined,
-    order: (bytes) => orderOf(verifyCertificate(bytes, clusterId, deps).chain),
+    order: (bytes) => certificateRank(verifyCertificate(bytes, clusterId, deps).chain),
   };
 }

@@ -19,27 +19,27 @@
  */
 import { keyConfigOf, sameHolders, samePeers, withKeyConfig } from '../key-config.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
-import { type Consent, openChange, quorumOf, replacesTerms } from './consents.ts';
-import type { OpenedParts } from './encoding.ts';
+import { appliesTo, type Consent, decodeChange, selectQuorum } from './consents.ts';
+import type { ParsedCertificate } from './encoding.ts';
 import { firstLink, type HistoryDeps, type KeyHistory } from './history.ts';
-import { keyOfLink, refuseCertificate } from './link.ts';
+import { keyOfLink, rejectCertificate } from './link.ts';
 
 /** The state of the key after the first `applied` changes. */
 interface Position {
   readonly applied: number;
-  readonly terms: KeyConfig;
+  readonly config: KeyConfig;
   readonly retired: readonly Consent[] | undefined;
 }
 
 /** Compares holders, threshold and requesters: the parts of a configuration that a link records. */
-const isDealtTo = (terms: KeyConfig, key: KeyInfo): boolean =>
-  sameHolders(terms, key) && samePeers(terms.requesters, key.requesters);
+const matchesLink = (config: KeyConfig, key: KeyInfo): boolean =>
+  sameHolders(config, key) && samePeers(config.requesters, key.requesters);
 
 /**
  * Checks that the links and changes are consistent.
  * @throws BAD_MESSAGE with the reason.
  */
-export function openChain(parts: OpenedParts, deps: HistoryDeps): KeyHistory {
+export function openChain(parts: ParsedCertificate, deps: HistoryDeps): KeyHistory {
   const { links, changes } = parts;
   let { hash } = firstLink(parts);
   let key = keyOfLink(firstLink(parts));
@@ -47,44 +47,47 @@ export function openChain(parts: OpenedParts, deps: HistoryDeps): KeyHistory {
   /**
    * Applies the next change. Returns undefined if there is none or it is for another configuration.
    */
-  const step = ({ applied, terms, retired }: Position): Position | undefined => {
+  const step = ({ applied, config, retired }: Position): Position | undefined => {
     const agreed = changes[applied];
     if (agreed === undefined || retired !== undefined) return undefined;
-    const change = openChange(agreed.body);
-    if (!replacesTerms(change, key.keyId, applied, terms)) return undefined;
+    const change = decodeChange(agreed.body);
+    if (!appliesTo(change, key.keyId, applied, config)) return undefined;
     // Older hosts reject a change unless every one of its consents is valid.
-    const threshold = Math.max(terms.threshold, agreed.consents.length);
-    const consents = quorumOf(
+    const threshold = Math.max(config.threshold, agreed.consents.length);
+    const consents = selectQuorum(
       change,
       agreed.consents,
-      { ...terms, threshold },
+      { ...config, threshold },
       deps.clusterId,
       deps.open,
     );
     if (consents === undefined) {
-      return refuseCertificate(`a change lacks the consents of ${terms.threshold} holders`);
+      return rejectCertificate(`a change lacks the consents of ${config.threshold} holders`);
     }
     return change.terms === null
-      ? { applied: applied + 1, terms, retired: consents }
-      : { applied: applied + 1, terms: change.terms, retired: undefined };
+      ? { applied: applied + 1, config, retired: consents }
+      : { applied: applied + 1, config: change.terms, retired: undefined };
   };
 
-  let at: Position = { applied: 0, terms: keyConfigOf(key), retired: undefined };
+  let position: Position = { applied: 0, config: keyConfigOf(key), retired: undefined };
   for (const link of links.slice(1)) {
-    const dealt = keyOfLink(link, { key, hash });
-    let reached: Position | undefined = at;
-    while (reached !== undefined && (reached.retired || !isDealtTo(reached.terms, dealt))) {
+    const linkKey = keyOfLink(link, { key, hash });
+    let reached: Position | undefined = position;
+    while (reached !== undefined && (reached.retired || !matchesLink(reached.config, linkKey))) {
       reached = step(reached);
     }
-    const { threshold, parties, requesters } = dealt;
-    at = reached ?? { ...at, terms: { ...at.terms, threshold, parties, requesters } };
-    key = withKeyConfig(dealt, at.terms);
+    const { threshold, parties, requesters } = linkKey;
+    position = reached ?? {
+      ...position,
+      config: { ...position.config, threshold, parties, requesters },
+    };
+    key = withKeyConfig(linkKey, position.config);
     hash = link.hash;
   }
-  while (at.applied < changes.length) {
-    if (at.retired !== undefined) refuseCertificate('a change of a retired key');
-    at = step(at) ?? refuseCertificate('a change follows other terms');
-    if (!sameHolders(at.terms, key)) refuseCertificate('a change of holders without shares');
+  while (position.applied < changes.length) {
+    if (position.retired !== undefined) rejectCertificate('a change of a retired key');
+    position = step(position) ?? rejectCertificate('a change follows other terms');
+    if (!sameHolders(position.config, key)) rejectCertificate('a change of holders without shares');
   }
-  return { links, changes, terms: keyConfigOf(at.terms), retired: at.retired };
+  return { links, changes, config: keyConfigOf(position.config), retired: position.retired };
 }

@@ -24,11 +24,11 @@ import { keyConfigHash, keyConfigOf, keyConfigSchema } from '../key-config.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
 
 /** Maximum size of an encoded change. Enough for 16 parties and 64 requesters. */
-export const CHANGE_BYTES = 16_384;
+export const MAX_CHANGE_BYTES = 16_384;
 /** Maximum size of a signed consent or denial. */
-export const ANSWER_BYTES = 1_024;
+export const MAX_VOTE_BYTES = 1_024;
 /** A consent is valid for one day. */
-export const CONSENT_MS = 86_400_000;
+export const CONSENT_TTL_MS = 86_400_000;
 
 /** Maximum clock skew tolerated between two hosts: one hour. */
 export const CLOCK_TOLERANCE_MS = 3_600_000;
@@ -46,7 +46,7 @@ export interface KeyChange {
 }
 
 /** A decoded change, with its encoding (`body`) and the hash of the encoding (`id`). */
-export interface OpenChange extends KeyChange {
+export interface DecodedChange extends KeyChange {
   readonly id: ChangeId;
   readonly body: Uint8Array;
 }
@@ -94,15 +94,15 @@ const consentSchema = z
     timeMs: field.uint,
     untilMs: field.uint,
   })
-  .refine(({ timeMs, untilMs }) => untilMs - timeMs <= CONSENT_MS, 'it holds for too long');
+  .refine(({ timeMs, untilMs }) => untilMs - timeMs <= CONSENT_TTL_MS, 'it holds for too long');
 
 /** Maximum length of a denial's reason, in characters. Longer reasons are truncated. */
-const REASON_LENGTH = 200;
+const MAX_REASON_LENGTH = 200;
 const denialSchema = z.strictObject({
   v: z.literal(1),
   change: field.hash<ChangeId>(),
   timeMs: field.uint,
-  reason: field.text(REASON_LENGTH),
+  reason: field.text(MAX_REASON_LENGTH),
 });
 
 const consentDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/key/consent/1`;
@@ -112,23 +112,27 @@ const denialDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/key/de
  * Creates the next change for a key.
  * @param number the number of changes agreed so far.
  */
-export function planChangeOf(key: KeyInfo, number: number, terms: KeyConfig | null): OpenChange {
+export function createChange(
+  key: KeyInfo,
+  number: number,
+  config: KeyConfig | null,
+): DecodedChange {
   const body = encode({
     v: 1,
     keyId: key.keyId,
     number: number + 1,
     before: keyConfigHash(number + 1, key),
-    terms: terms === null ? null : keyConfigOf(terms),
+    terms: config === null ? null : keyConfigOf(config),
   });
-  return openChange(body);
+  return decodeChange(body);
 }
 
 /**
  * Decodes a change and computes its id.
  * @throws BAD_MESSAGE.
  */
-export function openChange(body: Uint8Array): OpenChange {
-  const change = decode('change of a key', changeSchema, body, CHANGE_BYTES);
+export function decodeChange(body: Uint8Array): DecodedChange {
+  const change = decode('change of a key', changeSchema, body, MAX_CHANGE_BYTES);
   const id = toHex(taggedHash('bzzz/key/change/1', body)) as ChangeId;
   return { ...change, id, body: new Uint8Array(body) };
 }
@@ -136,35 +140,35 @@ export function openChange(body: Uint8Array): OpenChange {
 /**
  * Whether a change applies to exactly this key and configuration, after `number` earlier changes.
  */
-export const replacesTerms = (
+export const appliesTo = (
   change: KeyChange,
   keyId: KeyId,
   number: number,
-  terms: KeyConfig,
+  config: KeyConfig,
 ): boolean =>
   change.keyId === keyId &&
   change.number === number + 1 &&
-  equalBytes(change.before, keyConfigHash(number + 1, terms));
+  equalBytes(change.before, keyConfigHash(number + 1, config));
 
 /** Signs a consent on behalf of this host's operator. */
-export function sealConsent(
+export function signConsent(
   change: ChangeId,
   timeMs: number,
   clusterId: ClusterId,
   signer: Signer,
 ): Consent {
-  const consent = { change, timeMs, untilMs: timeMs + CONSENT_MS };
+  const consent = { change, timeMs, untilMs: timeMs + CONSENT_TTL_MS };
   const envelope = signer.seal(consentDomain(clusterId), encode({ v: 1, ...consent }));
   return { ...consent, by: signer.peerId, envelope };
 }
 
 /** Signs a denial on behalf of this host's operator. */
-export function sealDenial(
+export function signDenial(
   { change, timeMs, reason }: Pick<Denial, 'change' | 'timeMs' | 'reason'>,
   clusterId: ClusterId,
   signer: Signer,
 ): Denial {
-  const denial = { change, timeMs, reason: reason.slice(0, REASON_LENGTH) };
+  const denial = { change, timeMs, reason: reason.slice(0, MAX_REASON_LENGTH) };
   const envelope = signer.seal(denialDomain(clusterId), encode({ v: 1, ...denial }));
   return { ...denial, by: signer.peerId, envelope };
 }
@@ -180,8 +184,8 @@ export function openConsent(
   clusterId: ClusterId,
   open: Open = openEnvelope,
 ): Consent {
-  const { signer, payload } = open(consentDomain(clusterId), limited(envelope));
-  const { change, timeMs, untilMs } = decode('consent', consentSchema, payload, ANSWER_BYTES);
+  const { signer, payload } = open(consentDomain(clusterId), checkVoteSize(envelope));
+  const { change, timeMs, untilMs } = decode('consent', consentSchema, payload, MAX_VOTE_BYTES);
   return { by: signer, change, timeMs, untilMs, envelope: new Uint8Array(envelope) };
 }
 
@@ -194,13 +198,13 @@ export function openDenial(
   clusterId: ClusterId,
   open: Open = openEnvelope,
 ): Denial {
-  const { signer, payload } = open(denialDomain(clusterId), limited(envelope));
-  const { change, timeMs, reason } = decode('denial', denialSchema, payload, ANSWER_BYTES);
+  const { signer, payload } = open(denialDomain(clusterId), checkVoteSize(envelope));
+  const { change, timeMs, reason } = decode('denial', denialSchema, payload, MAX_VOTE_BYTES);
   return { by: signer, change, timeMs, reason, envelope: new Uint8Array(envelope) };
 }
 
-function limited(envelope: Uint8Array): Uint8Array {
-  if (envelope.length <= ANSWER_BYTES) return envelope;
+function checkVoteSize(envelope: Uint8Array): Uint8Array {
+  if (envelope.length <= MAX_VOTE_BYTES) return envelope;
   throw new BzzzError(
     'BAD_MESSAGE',
     `an answer to the change of a key is too long: ${envelope.length} bytes`,
@@ -208,14 +212,14 @@ function limited(envelope: Uint8Array): Uint8Array {
 }
 
 /** Returns the persistent holders. Only their operators vote on a change to this configuration. */
-export const electorate = ({ parties }: Pick<KeyConfig, 'parties'>): readonly PeerId[] =>
+export const persistentHolders = ({ parties }: Pick<KeyConfig, 'parties'>): readonly PeerId[] =>
   parties.flatMap(({ peerId, role }) => (role === 'persistent' ? [peerId] : []));
 
 /** Whether a peer may propose a change. Only persistent holders and requesters may. */
-export const mayAskFor = (
-  terms: Pick<KeyConfig, 'parties' | 'requesters'>,
+export const mayProposeChange = (
+  config: Pick<KeyConfig, 'parties' | 'requesters'>,
   peer: PeerId,
-): boolean => electorate(terms).includes(peer) || terms.requesters.includes(peer);
+): boolean => persistentHolders(config).includes(peer) || config.requesters.includes(peer);
 
 /**
  * Selects exactly *t* consents to a change, one per holder, preferring those that expire last.
@@ -224,14 +228,14 @@ export const mayAskFor = (
  * @returns undefined if there are too few consents.
  * @throws BAD_MESSAGE for a malformed or forged consent.
  */
-export function quorumOf(
-  change: OpenChange,
+export function selectQuorum(
+  change: DecodedChange,
   envelopes: readonly Uint8Array[],
   replaced: KeyConfig,
   clusterId: ClusterId,
   open?: Open,
 ): readonly Consent[] | undefined {
-  const holders = electorate(replaced);
+  const holders = persistentHolders(replaced);
   const valid = envelopes
     .map((envelope) => openConsent(envelope, clusterId, open))
     .filter((consent) => consent.change === change.id && holders.includes(consent.by));

@@ -3,11 +3,11 @@
  * (signed records of a key generation, refresh or reshare; see link.ts) and a list of agreed
  * configuration changes (consents.ts). There are three format versions:
  *
- * | version | content                                                    | readable by   |
- * | ------- | ---------------------------------------------------------- | ------------- |
- * | 1       | a single link, without a wrapper                           | every release |
- * | 2       | several links                                              | every release |
- * | 3       | links and changes, or a version 2 key generation proposal  | tag `keys/2`  |
+ * | version | content                                                   | readable by   |
+ * | ------- | --------------------------------------------------------- | ------------- |
+ * | 1       | a single link, without a wrapper                          | every release |
+ * | 2       | several links                                             | every release |
+ * | 3       | links and changes, or a version 2 key generation proposal | tag `keys/2`  |
  * @module
  */
 import { z } from 'zod';
@@ -15,8 +15,8 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyInfo } from '../types.ts';
-import { type AgreedChange, ANSWER_BYTES, CHANGE_BYTES } from './consents.ts';
-import type { OpenedLink } from './link.ts';
+import { type AgreedChange, MAX_CHANGE_BYTES, MAX_VOTE_BYTES } from './consents.ts';
+import type { VerifiedLink } from './link.ts';
 
 /** Maximum number of links in a certificate. */
 export const MAX_LINKS = 256;
@@ -31,8 +31,8 @@ const agreedSchema = z.strictObject({
   changes: z
     .array(
       z.strictObject({
-        body: field.bytesUpTo(CHANGE_BYTES),
-        consents: z.array(field.bytesUpTo(ANSWER_BYTES)).min(1).max(LIMITS.parties),
+        body: field.bytesUpTo(MAX_CHANGE_BYTES),
+        consents: z.array(field.bytesUpTo(MAX_VOTE_BYTES)).min(1).max(LIMITS.parties),
       }),
     )
     .max(MAX_CHANGES),
@@ -46,8 +46,8 @@ export interface CertificateParts {
 }
 
 /** A certificate whose links have been verified individually. Its changes are still unverified. */
-export interface OpenedParts {
-  readonly links: readonly OpenedLink[];
+export interface ParsedCertificate {
+  readonly links: readonly VerifiedLink[];
   readonly changes: readonly AgreedChange[];
 }
 
@@ -61,11 +61,11 @@ export function decodeParts(bytes: Uint8Array): CertificateParts {
   return { links: raw.v === 2 ? (raw.links as readonly Uint8Array[]) : [bytes], changes: [] };
 }
 
-export const needsVersion3 = ({ links, changes }: OpenedParts): boolean =>
-  changes.length > 0 || links[0]?.sealed.proposal.v === 2;
+export const needsVersion3 = ({ links, changes }: ParsedCertificate): boolean =>
+  changes.length > 0 || links[0]?.signed.proposal.v === 2;
 
 /** Encodes with the lowest possible version, so that older releases can read the result. */
-export function encodeParts(parts: OpenedParts): Uint8Array {
+export function encodeParts(parts: ParsedCertificate): Uint8Array {
   const links = parts.links.map(({ bytes }) => bytes);
   if (needsVersion3(parts)) return encode({ v: 3, links, changes: parts.changes });
   const [first, ...more] = links;

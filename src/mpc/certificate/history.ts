@@ -20,12 +20,12 @@ import { keyConfigHash, keyConfigOf, sameHolders, withKeyConfig } from '../key-c
 import { dkgPeers } from '../proposal.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
 import {
+  appliesTo,
   type Consent,
-  type OpenChange,
-  openChange,
+  type DecodedChange,
+  decodeChange,
   openConsent,
-  quorumOf,
-  replacesTerms,
+  selectQuorum,
 } from './consents.ts';
 import {
   certificateFull,
@@ -33,7 +33,7 @@ import {
   encodeParts,
   MAX_CHANGES,
   MAX_LINKS,
-  type OpenedParts,
+  type ParsedCertificate,
 } from './encoding.ts';
 import {
   type CertificateDeps,
@@ -41,18 +41,18 @@ import {
   epochOf,
   keyAtLink,
   keyOfLink,
-  type OpenedLink,
   openLink,
-  refuseCertificate,
+  rejectCertificate,
+  type VerifiedLink,
 } from './link.ts';
 
 /**
  * One host's state of a key. `links` starts with the key generation and ends with the current link.
  * `changes` lists every applied change, each with exactly a threshold of consents.
  */
-export interface KeyHistory extends OpenedParts {
+export interface KeyHistory extends ParsedCertificate {
   /** The current configuration. A retired key keeps its last one. */
-  readonly terms: KeyConfig;
+  readonly config: KeyConfig;
   /** The consents that retired the key, or undefined if it is not retired. */
   readonly retired: readonly Consent[] | undefined;
 }
@@ -62,8 +62,8 @@ export interface HistoryDeps extends CertificateDeps {
 }
 
 /** A change with a quorum of consents from the holders of the preceding configuration, `before`. */
-export interface Step {
-  readonly change: OpenChange;
+export interface ChangeStep {
+  readonly change: DecodedChange;
   readonly before: KeyConfig;
   readonly consents: readonly Consent[];
 }
@@ -71,24 +71,24 @@ export interface Step {
 /**
  * Whether a change is still supported by its holders. Returns false if its consents have expired.
  */
-export type ExpiryFilter = (step: Step) => boolean;
+export type ExpiryFilter = (step: ChangeStep) => boolean;
 
-function linkAt({ links }: OpenedParts, index: 0 | -1): OpenedLink {
+function linkAt({ links }: ParsedCertificate, index: 0 | -1): VerifiedLink {
   const link = links.at(index);
   assert(link !== undefined, 'a certificate has a link');
   return link;
 }
 
-export const firstLink = (parts: OpenedParts): OpenedLink => linkAt(parts, 0);
-export const linkInForce = (history: KeyHistory): OpenedLink => linkAt(history, -1);
-export const keyIdIn = (parts: OpenedParts): KeyId => firstLink(parts).statement.keyId;
+export const firstLink = (parts: ParsedCertificate): VerifiedLink => linkAt(parts, 0);
+export const currentLink = (history: KeyHistory): VerifiedLink => linkAt(history, -1);
+export const keyIdIn = (parts: ParsedCertificate): KeyId => firstLink(parts).statement.keyId;
 
 /** Returns the key with its current configuration and the verifying shares of the current link. */
 export const keyOf = (history: KeyHistory): KeyInfo =>
   keyAtLink(
-    withKeyConfig(keyOfLink(firstLink(history)), history.terms),
-    linkInForce(history),
-    history.terms,
+    withKeyConfig(keyOfLink(firstLink(history)), history.config),
+    currentLink(history),
+    history.config,
   );
 
 /**
@@ -101,18 +101,18 @@ export const MAX_EPOCH = 2 ** 32;
 const RETIRED_HASH = toHex(taggedHash('bzzz/key/retired/1'));
 
 /** Identifies the configuration and its number of changes. The next change has it as `before`. */
-export const configHash = ({ changes, terms, retired }: KeyHistory): string =>
-  retired === undefined ? toHex(keyConfigHash(changes.length + 1, terms)) : RETIRED_HASH;
+export const configHash = ({ changes, config, retired }: KeyHistory): string =>
+  retired === undefined ? toHex(keyConfigHash(changes.length + 1, config)) : RETIRED_HASH;
 
 /** Whether an earlier configuration in the history had this hash. */
 export const hasPassed = ({ changes }: KeyHistory, hash: string): boolean =>
-  changes.some(({ body }) => toHex(openChange(body).before) === hash);
+  changes.some(({ body }) => toHex(decodeChange(body).before) === hash);
 
 /**
  * Decodes a certificate and verifies each link on its own. {@link advance} verifies the changes.
  * @throws BAD_MESSAGE.
  */
-export function openEvidence(certificate: Uint8Array, deps: HistoryDeps): OpenedParts {
+export function openEvidence(certificate: Uint8Array, deps: HistoryDeps): ParsedCertificate {
   const { links, changes } = decodeParts(certificate);
   return { links: links.map((link) => openLink(link, deps.clusterId, deps)), changes };
 }
@@ -121,9 +121,9 @@ export function openEvidence(certificate: Uint8Array, deps: HistoryDeps): Opened
  * Returns the state right after key generation.
  * @throws BAD_MESSAGE if the first link is not a key generation.
  */
-export function initialHistory(evidence: OpenedParts): KeyHistory {
+export function initialHistory(evidence: ParsedCertificate): KeyHistory {
   const link = firstLink(evidence);
-  return { links: [link], changes: [], terms: keyConfigOf(keyOfLink(link)), retired: undefined };
+  return { links: [link], changes: [], config: keyConfigOf(keyOfLink(link)), retired: undefined };
 }
 
 /**
@@ -132,16 +132,16 @@ export function initialHistory(evidence: OpenedParts): KeyHistory {
  */
 export function reopenHistory(
   certificate: Uint8Array,
-  terms: KeyConfig,
+  config: KeyConfig,
   deps: HistoryDeps,
 ): KeyHistory {
   const parts = openEvidence(certificate, deps);
   const last = parts.changes.at(-1);
-  const isRetired = last !== undefined && openChange(last.body).terms === null;
+  const isRetired = last !== undefined && decodeChange(last.body).terms === null;
   const retired = isRetired
     ? last.consents.map((envelope) => openConsent(envelope, deps.clusterId, deps.open))
     : undefined;
-  return { ...parts, terms, retired };
+  return { ...parts, config, retired };
 }
 
 /**
@@ -153,30 +153,30 @@ export function reopenHistory(
  */
 export function advance(
   known: KeyHistory,
-  evidence: OpenedParts,
+  evidence: ParsedCertificate,
   deps: HistoryDeps,
   isCurrent: ExpiryFilter = () => true,
 ): KeyHistory {
   if (known.retired !== undefined) return known;
-  const current = linkInForce(known);
+  const current = currentLink(known);
   const offered = evidence.links.filter(
     (link) => isResharing(link, current) && epochOf(link) <= MAX_EPOCH,
   );
   const usable = [current, ...offered].filter((link) => epochOf(link) >= epochOf(current));
-  const steps = walk(known, evidence, deps);
+  const steps = followChanges(known, evidence, deps);
   // New holders can sign a link and further changes without the old holders. A handover (a change
   // of holders) therefore counts only if its consents have not expired, or if the old holders dealt
   // the new shares, in which case they checked the consents at that time.
   const expired = steps.findIndex(
-    (step) => isHandover(step) && !wasDealt(step, usable) && !isCurrent(step),
+    (step) => isHandover(step) && !wasDealtByOldHolders(step, usable) && !isCurrent(step),
   );
   if (expired >= 0) steps.length = expired;
   // Back up to the latest configuration whose holders have a link, and therefore shares. The
   // current configuration always has one, so the loop ends.
   for (; ; steps.pop()) {
     const step = steps.at(-1);
-    const terms = step === undefined ? known.terms : termsAfter(step);
-    const link = highest(linksOf(terms, usable));
+    const config = step === undefined ? known.config : configAfter(step);
+    const link = highest(linksOf(config, usable));
     if (link === undefined) {
       assert(step !== undefined, 'the link in force has the holders in force');
       continue;
@@ -192,21 +192,22 @@ export function advance(
     const next: KeyHistory = {
       links: linksToKeep(known, steps, usable, link),
       changes: [...known.changes, ...applied],
-      terms,
+      config,
       retired: step?.change.terms === null ? step.consents : undefined,
     };
-    return fitted(next, deps.maxBytes ?? LIMITS.recordBytes);
+    return trimToFit(next, deps.maxBytes ?? LIMITS.recordBytes);
   }
 }
 
-const termsAfter = ({ change, before }: Step): KeyConfig => keyConfigOf(change.terms ?? before);
+const configAfter = ({ change, before }: ChangeStep): KeyConfig =>
+  keyConfigOf(change.terms ?? before);
 
-const isHandover = (step: Step): boolean => !sameHolders(termsAfter(step), step.before);
+const isHandover = (step: ChangeStep): boolean => !sameHolders(configAfter(step), step.before);
 
 /** Whether a threshold of the old holders signed one of these links for the new holders. */
-const wasDealt = (step: Step, links: readonly OpenedLink[]): boolean =>
-  linksOf(termsAfter(step), links).some(({ sealed }) => {
-    const signers = dkgPeers(sealed.proposal);
+const wasDealtByOldHolders = (step: ChangeStep, links: readonly VerifiedLink[]): boolean =>
+  linksOf(configAfter(step), links).some(({ signed }) => {
+    const signers = dkgPeers(signed.proposal);
     return (
       step.before.parties.filter(({ peerId }) => signers.includes(peerId)).length >=
       step.before.threshold
@@ -217,24 +218,28 @@ const wasDealt = (step: Step, links: readonly OpenedLink[]): boolean =>
  * Whether a link is a refresh or reshare.
  * @throws BAD_MESSAGE if it belongs to another key.
  */
-function isResharing({ sealed, statement }: OpenedLink, current: OpenedLink): boolean {
+function isResharing({ signed, statement }: VerifiedLink, current: VerifiedLink): boolean {
   const isSameKey =
     statement.keyId === current.statement.keyId &&
-    sealed.proposal.suite === current.sealed.proposal.suite &&
+    signed.proposal.suite === current.signed.proposal.suite &&
     equalBytes(statement.groupKey, current.statement.groupKey);
-  if (!isSameKey) refuseCertificate('a link is of another key');
-  return sealed.proposal.kind === 'reshare';
+  if (!isSameKey) rejectCertificate('a link is of another key');
+  return signed.proposal.kind === 'reshare';
 }
 
 /** Follows each change that applies to the preceding configuration and has a quorum of consents. */
-function walk(known: KeyHistory, evidence: OpenedParts, deps: HistoryDeps): Step[] {
+function followChanges(
+  known: KeyHistory,
+  evidence: ParsedCertificate,
+  deps: HistoryDeps,
+): ChangeStep[] {
   const keyId = keyIdIn(known);
-  const steps: Step[] = [];
-  let before = known.terms;
+  const steps: ChangeStep[] = [];
+  let before = known.config;
   for (const agreed of evidence.changes) {
-    const change = openChange(agreed.body);
-    if (!replacesTerms(change, keyId, known.changes.length + steps.length, before)) continue;
-    const consents = quorumOf(change, agreed.consents, before, deps.clusterId, deps.open);
+    const change = decodeChange(agreed.body);
+    if (!appliesTo(change, keyId, known.changes.length + steps.length, before)) continue;
+    const consents = selectQuorum(change, agreed.consents, before, deps.clusterId, deps.open);
     if (consents === undefined) continue;
     steps.push({ change, before, consents });
     if (change.terms === null) break;
@@ -243,15 +248,15 @@ function walk(known: KeyHistory, evidence: OpenedParts, deps: HistoryDeps): Step
   return steps;
 }
 
-const linksOf = (terms: KeyConfig, links: readonly OpenedLink[]): readonly OpenedLink[] =>
-  links.filter(({ sealed }) => sameHolders(sealed.proposal, terms));
+const linksOf = (config: KeyConfig, links: readonly VerifiedLink[]): readonly VerifiedLink[] =>
+  links.filter(({ signed }) => sameHolders(signed.proposal, config));
 
 /** Orders by epoch, then by session id, so that all hosts pick the same of two competing links. */
-const compareLinks = (a: OpenedLink, b: OpenedLink): number =>
-  epochOf(a) - epochOf(b) || compareText(a.sealed.sid, b.sealed.sid);
+const compareLinks = (a: VerifiedLink, b: VerifiedLink): number =>
+  epochOf(a) - epochOf(b) || compareText(a.signed.sid, b.signed.sid);
 
 /** On a tie the first link wins, so receiving another copy of the current link changes nothing. */
-const highest = (links: readonly OpenedLink[]): OpenedLink | undefined =>
+const highest = (links: readonly VerifiedLink[]): VerifiedLink | undefined =>
   links.toSorted((a, b) => compareLinks(b, a))[0];
 
 /**
@@ -262,35 +267,35 @@ const highest = (links: readonly OpenedLink[]): OpenedLink | undefined =>
  */
 function linksToKeep(
   known: KeyHistory,
-  steps: readonly Step[],
-  usable: readonly OpenedLink[],
-  inForce: OpenedLink,
-): readonly OpenedLink[] {
+  steps: readonly ChangeStep[],
+  usable: readonly VerifiedLink[],
+  current: VerifiedLink,
+): readonly VerifiedLink[] {
   const reshares = steps.filter(isHandover);
-  const sets = [known.terms, ...reshares.map(termsAfter)];
-  const kept = [inForce];
-  const earlier = (terms: KeyConfig | undefined): readonly OpenedLink[] =>
-    terms === undefined
+  const configs = [known.config, ...reshares.map(configAfter)];
+  const kept = [current];
+  const earlier = (config: KeyConfig | undefined): readonly VerifiedLink[] =>
+    config === undefined
       ? []
-      : linksOf(terms, usable).filter((link) => epochOf(link) < epochOf(kept[0] ?? inForce));
-  for (const [i, terms] of [...sets.entries()].reverse()) {
-    if (i < sets.length - 1) {
-      const last = highest(earlier(terms));
+      : linksOf(config, usable).filter((link) => epochOf(link) < epochOf(kept[0] ?? current));
+  for (const [i, config] of [...configs.entries()].reverse()) {
+    if (i < configs.length - 1) {
+      const last = highest(earlier(config));
       if (last !== undefined) kept.unshift(last);
     }
     if (i === 0) break;
-    const floor = Math.max(-1, ...earlier(sets[i - 1]).map(epochOf));
-    const [first] = earlier(terms)
+    const floor = Math.max(-1, ...earlier(configs[i - 1]).map(epochOf));
+    const [first] = earlier(config)
       .filter((link) => epochOf(link) > floor)
       .toSorted(compareLinks);
     if (first !== undefined) kept.unshift(first);
   }
-  const older = known.links.filter((link) => epochOf(link) < epochOf(kept[0] ?? inForce));
+  const older = known.links.filter((link) => epochOf(link) < epochOf(kept[0] ?? current));
   return compactLinks([...older, ...kept]);
 }
 
 /** Drops intermediate links, oldest first, until the certificate fits. Never drops a change. */
-function fitted(history: KeyHistory, maxBytes: number): KeyHistory {
+function trimToFit(history: KeyHistory, maxBytes: number): KeyHistory {
   const links = [...history.links];
   const { changes } = history;
   while (links.length > MAX_LINKS || encodeParts({ links, changes }).length > maxBytes) {

@@ -40,8 +40,8 @@ export interface CertificateDeps {
 }
 
 /** A link whose signatures and content have been verified. */
-export interface OpenedLink {
-  readonly sealed: SignedProposal<DkgProposal>;
+export interface VerifiedLink {
+  readonly signed: SignedProposal<DkgProposal>;
   readonly statement: Statement;
   /**
    * The next link refers to this hash. It excludes the signatures, so all valid copies share it.
@@ -51,7 +51,7 @@ export interface OpenedLink {
 }
 
 /** Throws BAD_MESSAGE with the reason that a certificate is invalid. */
-export const refuseCertificate = (why: string): never => {
+export const rejectCertificate = (why: string): never => {
   throw new BzzzError('BAD_MESSAGE', `the certificate of a key is not valid: ${why}`);
 };
 
@@ -59,7 +59,7 @@ export const refuseCertificate = (why: string): never => {
  * Decodes a hex id.
  * @throws INTERNAL if it is not hex.
  */
-function bytesOfHex(hex: string): Uint8Array {
+function decodeHexId(hex: string): Uint8Array {
   const bytes = fromHex(hex);
   assert(bytes !== undefined, 'an id is hex');
   return bytes;
@@ -67,7 +67,7 @@ function bytesOfHex(hex: string): Uint8Array {
 
 /** Derives a key id: the tagged SHA-256 of the session id and group key, in lowercase hex. */
 export const keyIdOf = (sid: SessionId, groupKey: Uint8Array): KeyId =>
-  toHex(taggedHash('bzzz/key/1', bytesOfHex(sid), groupKey)) as KeyId;
+  toHex(taggedHash('bzzz/key/1', decodeHexId(sid), groupKey)) as KeyId;
 
 /**
  * Encodes a link.
@@ -86,38 +86,40 @@ export function openLink(
   bytes: Uint8Array,
   clusterId: ClusterId,
   { open = openEnvelope, suites = SUITE_TABLE }: CertificateDeps = {},
-): OpenedLink {
+): VerifiedLink {
   const raw = decode('the certificate of a key', linkSchema, bytes, LIMITS.recordBytes);
-  const sealed = openProposal(raw.proposal, clusterId, open);
-  if (!isDkg(sealed)) return refuseCertificate('the proposal asks for no key');
-  const { sid, proposal } = sealed;
-  const seats = dkgPeers(proposal);
-  if (raw.statements.length !== seats.length) refuseCertificate('not one statement per party');
+  const signed = openProposal(raw.proposal, clusterId, open);
+  if (!isDkg(signed)) return rejectCertificate('the proposal asks for no key');
+  const { sid, proposal } = signed;
+  const participants = dkgPeers(proposal);
+  if (raw.statements.length !== participants.length)
+    rejectCertificate('not one statement per party');
   const statements = raw.statements.map((envelope) => openStatement(clusterId, open, envelope));
   const [first] = statements;
   assert(first !== undefined, 'a proposal has parties');
-  for (const [i, { author, bytes: signed }] of statements.entries()) {
-    if (author !== seats[i]) refuseCertificate(`statement ${i + 1} is not by party ${i + 1}`);
-    if (!equalBytes(signed, first.bytes)) {
-      refuseCertificate(`statement ${i + 1} differs from the first`);
+  for (const [i, { author, bytes: signedBytes }] of statements.entries()) {
+    if (author !== participants[i])
+      rejectCertificate(`statement ${i + 1} is not by party ${i + 1}`);
+    if (!equalBytes(signedBytes, first.bytes)) {
+      rejectCertificate(`statement ${i + 1} differs from the first`);
     }
   }
   const { payload } = first;
-  if (payload.sid !== sid) refuseCertificate('statements of another session');
+  if (payload.sid !== sid) rejectCertificate('statements of another session');
   const keyId = proposal.kind === 'keygen' ? keyIdOf(sid, payload.groupKey) : proposal.keyId;
-  if (payload.keyId !== keyId) refuseCertificate('wrong key id');
+  if (payload.keyId !== keyId) rejectCertificate('wrong key id');
   const { suite, threshold, parties } = proposal;
   const imported = proposal.kind === 'keygen' ? proposal.imported : undefined;
-  if (imported !== undefined && !isImport(imported, payload)) {
-    refuseCertificate('another key than the one to import');
+  if (imported !== undefined && !matchesImport(imported, payload)) {
+    rejectCertificate('another key than the one to import');
   }
   suiteOf(suite, suites).checkPublic(threshold, parties.length, payload);
-  const hash = taggedHash('bzzz/certificate/1', bytesOfHex(sid), first.bytes);
-  return { sealed, statement: payload, hash, bytes: new Uint8Array(bytes) };
+  const hash = taggedHash('bzzz/certificate/1', decodeHexId(sid), first.bytes);
+  return { signed, statement: payload, hash, bytes: new Uint8Array(bytes) };
 }
 
 /** Whether a session's public output matches the key in an import proposal. */
-export const isImport = (
+export const matchesImport = (
   { groupKey, verifyingShares }: ImportedKey,
   outcome: Pick<Statement, 'groupKey' | 'verifyingShares'>,
 ): boolean =>
@@ -131,55 +133,67 @@ export const isImport = (
  * @throws BAD_MESSAGE if the link may not follow.
  */
 export function keyOfLink(
-  { sealed, statement }: OpenedLink,
+  { signed, statement }: VerifiedLink,
   before?: { readonly key: KeyInfo; readonly hash: Uint8Array },
 ): KeyInfo {
-  const { sid, proposal } = sealed;
+  const { sid, proposal } = signed;
   const { groupKey, commitments, verifyingShares, keyId } = statement;
   const outcome = { groupKey, commitments, verifyingShares };
   const { suite, threshold, parties, requesters } = proposal;
-  const dealt = { suite, threshold, parties, requesters, sid, ...outcome };
+  const linkKey = { suite, threshold, parties, requesters, sid, ...outcome };
   if (proposal.kind === 'keygen') {
-    if (before !== undefined) refuseCertificate('a key generation follows another link');
+    if (before !== undefined) rejectCertificate('a key generation follows another link');
     const { name, purpose } = proposal;
-    const mark = proposal.imported === undefined ? {} : { imported: true as const };
-    return { keyId, name, purpose, ...mark, ...keyConfigOf(proposal), epoch: 0, ...dealt };
+    const importedFlag = proposal.imported === undefined ? {} : { imported: true as const };
+    return {
+      keyId,
+      name,
+      purpose,
+      ...importedFlag,
+      ...keyConfigOf(proposal),
+      epoch: 0,
+      ...linkKey,
+    };
   }
-  if (before === undefined) return refuseCertificate('the first link is not a key generation');
+  if (before === undefined) return rejectCertificate('the first link is not a key generation');
   const { key, hash } = before;
   const same = keyId === key.keyId && suite === key.suite && equalBytes(groupKey, key.groupKey);
-  if (!same) refuseCertificate('a link is of another key');
-  const seats = dkgPeers(proposal);
+  if (!same) rejectCertificate('a link is of another key');
+  const participants = dkgPeers(proposal);
   const holders = key.parties.map(({ peerId }) => peerId);
   if (proposal.keyEpoch === key.epoch) {
-    if (!equalBytes(proposal.previous, hash)) refuseCertificate('it follows another certificate');
-    const placed = [...seats, ...proposal.removed];
+    if (!equalBytes(proposal.previous, hash)) rejectCertificate('it follows another certificate');
+    const accountedFor = [...participants, ...proposal.removed];
     const dealers = proposal.dealers.filter((peer) => holders.includes(peer));
-    if (holders.some((peer) => !placed.includes(peer))) refuseCertificate('a holder is left out');
+    if (holders.some((peer) => !accountedFor.includes(peer)))
+      rejectCertificate('a holder is left out');
     if (proposal.witnesses.some((peer) => !holders.includes(peer))) {
-      refuseCertificate('a witness held no share');
+      rejectCertificate('a witness held no share');
     }
     if (dealers.length !== key.threshold || proposal.dealers.length !== key.threshold) {
-      refuseCertificate('not as many dealers as the threshold');
+      rejectCertificate('not as many dealers as the threshold');
     }
-  } else if (proposal.keyEpoch < key.epoch || holders.some((peer) => !seats.includes(peer))) {
+  } else if (
+    proposal.keyEpoch < key.epoch ||
+    holders.some((peer) => !participants.includes(peer))
+  ) {
     // Intermediate links may be missing only if every holder of the previous link signed this one.
-    refuseCertificate(`it does not follow epoch ${key.epoch}`);
+    rejectCertificate(`it does not follow epoch ${key.epoch}`);
   }
-  return { ...key, ...dealt, epoch: proposal.keyEpoch + 1 };
+  return { ...key, ...linkKey, epoch: proposal.keyEpoch + 1 };
 }
 
 /** Returns the epoch of the shares that a link certifies. */
-export const epochOf = ({ sealed: { proposal } }: OpenedLink): number =>
+export const epochOf = ({ signed: { proposal } }: VerifiedLink): number =>
   proposal.kind === 'keygen' ? 0 : proposal.keyEpoch + 1;
 
 /** Returns `key` with the holders, verifying shares and epoch of a link. Does no validation. */
 export function keyAtLink(
   key: KeyInfo,
-  link: OpenedLink,
-  { requesters }: Pick<KeyConfig, 'requesters'> = link.sealed.proposal,
+  link: VerifiedLink,
+  { requesters }: Pick<KeyConfig, 'requesters'> = link.signed.proposal,
 ): KeyInfo {
-  const { sid, proposal } = link.sealed;
+  const { sid, proposal } = link.signed;
   const { threshold, parties } = proposal;
   const { commitments, verifyingShares } = link.statement;
   const epoch = epochOf(link);
@@ -193,15 +207,15 @@ type Holders = Pick<KeyConfig, 'threshold' | 'parties'>;
  * holder of the first link signed the last, and the middle link has the same holders as one of its
  * neighbours.
  */
-export function mayLeaveOut(
+export function canOmitLink(
   first: Holders | undefined,
   middle: Holders | undefined,
   last: DkgProposal,
 ): boolean {
   if (first === undefined || middle === undefined) return false;
-  const seats = dkgPeers(last);
+  const participants = dkgPeers(last);
   return (
-    first.parties.every(({ peerId }) => seats.includes(peerId)) &&
+    first.parties.every(({ peerId }) => participants.includes(peerId)) &&
     (sameHolders(middle, first) || sameHolders(middle, last))
   );
 }
@@ -209,11 +223,11 @@ export function mayLeaveOut(
 /**
  * Omits every link that {@link canOmitLink} allows, so that refreshes do not grow the certificate.
  */
-export function compactLinks(links: readonly OpenedLink[]): readonly OpenedLink[] {
-  const kept: OpenedLink[] = [];
-  const proposalAt = (index: number): Holders | undefined => kept.at(index)?.sealed.proposal;
+export function compactLinks(links: readonly VerifiedLink[]): readonly VerifiedLink[] {
+  const kept: VerifiedLink[] = [];
+  const proposalAt = (index: number): Holders | undefined => kept.at(index)?.signed.proposal;
   for (const link of links) {
-    if (mayLeaveOut(proposalAt(-2), proposalAt(-1), link.sealed.proposal)) kept.pop();
+    if (canOmitLink(proposalAt(-2), proposalAt(-1), link.signed.proposal)) kept.pop();
     kept.push(link);
   }
   return kept;

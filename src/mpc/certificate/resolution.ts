@@ -8,22 +8,25 @@
  */
 import { sameHolders, sameKeyConfig, withKeyConfig } from '../key-config.ts';
 import type { KeyConfig } from '../types.ts';
-import { type OpenChange, planChangeOf } from './consents.ts';
-import { type KeyHistory, keyOf, linkInForce } from './history.ts';
+import { createChange, type DecodedChange } from './consents.ts';
+import { currentLink, type KeyHistory, keyOf } from './history.ts';
 import { epochOf } from './link.ts';
 
 /** A change, with the configuration whose holders must consent to it. */
 export interface PlannedChange {
-  readonly change: OpenChange;
+  readonly change: DecodedChange;
   readonly before: KeyConfig;
 }
 
 /** Returns why a branch cannot be brought to the target, or undefined if it can. */
-export function obstacle(branch: KeyHistory, target: KeyHistory): 'retired' | 'newer' | undefined {
+export function resolutionObstacle(
+  branch: KeyHistory,
+  target: KeyHistory,
+): 'retired' | 'newer' | undefined {
   if (target.retired !== undefined) return undefined;
   if (branch.retired !== undefined) return 'retired';
-  const isNewer = epochOf(linkInForce(branch)) > epochOf(linkInForce(target));
-  return isNewer && !sameHolders(branch.terms, target.terms) ? 'newer' : undefined;
+  const isNewer = epochOf(currentLink(branch)) > epochOf(currentLink(target));
+  return isNewer && !sameHolders(branch.config, target.config) ? 'newer' : undefined;
 }
 
 /**
@@ -38,28 +41,28 @@ export function planResolution(
 ): readonly (readonly PlannedChange[])[] {
   if (target.retired !== undefined) {
     return branches.map((branch) =>
-      branch.retired ? [] : [planned(branch, branch.terms, 0, null)],
+      branch.retired ? [] : [planChange(branch, branch.config, 0, null)],
     );
   }
   // A branch that already has the target configuration needs no extra change. Planning again after
   // a partly applied plan therefore gives the same length.
   const lengths = branches.map(
-    ({ changes, terms }) => changes.length + (sameKeyConfig(terms, target.terms) ? 0 : 1),
+    ({ changes, config }) => changes.length + (sameKeyConfig(config, target.config) ? 0 : 1),
   );
   const length = Math.max(...lengths);
   return branches.map((branch) =>
     Array.from({ length: length - branch.changes.length }, (_, i) =>
-      planned(branch, i === 0 ? branch.terms : target.terms, i, target.terms),
+      planChange(branch, i === 0 ? branch.config : target.config, i, target.config),
     ),
   );
 }
 
-const planned = (
+const planChange = (
   branch: KeyHistory,
   before: KeyConfig,
   offset: number,
   after: KeyConfig | null,
 ): PlannedChange => ({
-  change: planChangeOf(withKeyConfig(keyOf(branch), before), branch.changes.length + offset, after),
+  change: createChange(withKeyConfig(keyOf(branch), before), branch.changes.length + offset, after),
   before,
 });

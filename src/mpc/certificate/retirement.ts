@@ -18,7 +18,7 @@ import type { Signer } from '../../base/ports.ts';
 import type { KeyInfo } from '../types.ts';
 
 /** Maximum size of a signed retirement statement. */
-export const RETIREMENT_BYTES = 2_048;
+export const MAX_RETIREMENT_BYTES = 2_048;
 
 const schema = z.strictObject({
   v: z.literal(1),
@@ -41,8 +41,8 @@ export interface Retirement {
 /** The key data needed to verify a retirement statement. */
 export interface RetirableKey {
   readonly key: KeyInfo;
-  readonly hash: Uint8Array;
-  readonly history: readonly KeyInfo[];
+  readonly linkHash: Uint8Array;
+  readonly earlierEpochs: readonly KeyInfo[];
   /** The host that proposed the key generation. */
   readonly creator: PeerId;
 }
@@ -52,17 +52,17 @@ const retirementDomain = (clusterId: ClusterId): string => `bzzz/${clusterId}/ke
 /**
  * Returns the key id in a statement. Only {@link openRetirement} checks the author's permission.
  */
-export const claimedKey = (envelope: Uint8Array, clusterId: ClusterId): KeyId =>
-  read(envelope, clusterId).payload.keyId;
+export const retirementKeyId = (envelope: Uint8Array, clusterId: ClusterId): KeyId =>
+  openAndDecode(envelope, clusterId).payload.keyId;
 
 /**
  * Whether a peer may sign a retirement statement: the key's creator or a requester of any epoch.
  */
-export const mayRetire = ({ key, history, creator }: RetirableKey, peer: PeerId): boolean =>
-  peer === creator || [key, ...history].some(({ requesters }) => requesters.includes(peer));
+export const mayRetire = ({ key, earlierEpochs, creator }: RetirableKey, peer: PeerId): boolean =>
+  peer === creator || [key, ...earlierEpochs].some(({ requesters }) => requesters.includes(peer));
 
 /** Signs a retirement statement. @throws REFUSED_BY_POLICY if this host may not retire the key. */
-export function sealRetirement(
+export function signRetirement(
   known: RetirableKey,
   timeMs: number,
   clusterId: ClusterId,
@@ -75,7 +75,7 @@ export function sealRetirement(
       details: { rule: 'requester' },
     });
   }
-  const statement = { v: 1, keyId, keyEpoch: epoch, previous: known.hash, timeMs };
+  const statement = { v: 1, keyId, keyEpoch: epoch, previous: known.linkHash, timeMs };
   return signer.seal(retirementDomain(clusterId), encode(statement));
 }
 
@@ -89,13 +89,13 @@ export function openRetirement(
   known: RetirableKey,
   clusterId: ClusterId,
 ): Retirement {
-  const { signer, payload } = read(envelope, clusterId);
+  const { signer, payload } = openAndDecode(envelope, clusterId);
   const { keyId, epoch, name } = known.key;
-  const fits =
+  const isValid =
     payload.keyId === keyId &&
-    (payload.keyEpoch !== epoch || equalBytes(payload.previous, known.hash)) &&
+    (payload.keyEpoch !== epoch || equalBytes(payload.previous, known.linkHash)) &&
     mayRetire(known, signer);
-  if (!fits) {
+  if (!isValid) {
     throw new BzzzError(
       'BAD_MESSAGE',
       `${signer} may not retire key ${name}, or meant another certificate of it`,
@@ -104,12 +104,12 @@ export function openRetirement(
   return { by: signer, timeMs: payload.timeMs, envelope: new Uint8Array(envelope) };
 }
 
-function read(envelope: Uint8Array, clusterId: ClusterId) {
-  if (envelope.length > RETIREMENT_BYTES) {
+function openAndDecode(envelope: Uint8Array, clusterId: ClusterId) {
+  if (envelope.length > MAX_RETIREMENT_BYTES) {
     throw new BzzzError('BAD_MESSAGE', `a retirement is too long: ${envelope.length} bytes`);
   }
   const { signer, payload } = openEnvelope(retirementDomain(clusterId), envelope);
-  return { signer, payload: decode('a retirement', schema, payload, RETIREMENT_BYTES) };
+  return { signer, payload: decode('a retirement', schema, payload, MAX_RETIREMENT_BYTES) };
 }
 
 interface UsableKey {

@@ -29,7 +29,7 @@ export interface Statement extends DkgPublic {
 }
 
 /** The fields that every DKG message starts with. */
-export const head = { v: z.literal(1), sid: field.hash<SessionId>() };
+export const messageHeader = { v: z.literal(1), sid: field.hash<SessionId>() };
 /** An encoded point or scalar. */
 export const element = field.bytesUpTo(ELEMENT_BYTES);
 /**
@@ -40,7 +40,7 @@ export const elements = z.array(element).max(LIMITS.parties + 1);
 
 /** Rejects unknown fields, because a certificate must mean the same to every release. */
 export const statementSchema = z.strictObject({
-  ...head,
+  ...messageHeader,
   keyId: field.hash<KeyId>(),
   groupKey: element,
   commitments: elements,

@@ -12,16 +12,16 @@ import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, KeyValue, Logger } from '../../base/ports.ts';
 import {
-  ANSWER_BYTES,
-  CHANGE_BYTES,
   CLOCK_TOLERANCE_MS,
   type Consent,
+  type DecodedChange,
   type Denial,
-  electorate,
-  type OpenChange,
-  openChange,
+  decodeChange,
+  MAX_CHANGE_BYTES,
+  MAX_VOTE_BYTES,
   openConsent,
   openDenial,
+  persistentHolders,
 } from '../certificate/consents.ts';
 import { keyConfigOf } from '../key-config.ts';
 import type { Keyring } from '../keys/keyring.ts';
@@ -30,9 +30,9 @@ import type { ChangeMessage } from './wire.ts';
 
 const rowSchema = z.strictObject({
   v: z.literal(1),
-  body: field.bytesUpTo(CHANGE_BYTES),
-  consents: z.array(field.bytesUpTo(ANSWER_BYTES)).max(LIMITS.parties),
-  denials: z.array(field.bytesUpTo(ANSWER_BYTES)).max(LIMITS.parties),
+  body: field.bytesUpTo(MAX_CHANGE_BYTES),
+  consents: z.array(field.bytesUpTo(MAX_VOTE_BYTES)).max(LIMITS.parties),
+  denials: z.array(field.bytesUpTo(MAX_VOTE_BYTES)).max(LIMITS.parties),
   sinceMs: field.uint,
   opener: field.peerId,
 });
@@ -124,7 +124,7 @@ export class ChangeBook {
     { change, before }: Pick<PendingChange, 'change' | 'before'>,
   ): { readonly consents: readonly Consent[]; readonly denials: readonly Denial[] } {
     const { clusterId, clock } = this.#deps;
-    const holders = electorate(before);
+    const holders = persistentHolders(before);
     // A statement from the future would stay its author's latest one for ever.
     const latest = clock.wallMs() + CLOCK_TOLERANCE_MS;
     const counts = (statement: Pick<Consent, 'by' | 'change' | 'timeMs'>): boolean =>
@@ -140,8 +140,8 @@ export class ChangeBook {
   #load(row: string, bytes: Uint8Array): void {
     const { keyring, logger } = this.#deps;
     try {
-      const stored = decode('change', rowSchema, bytes, CHANGE_BYTES + 64 * ANSWER_BYTES);
-      const change: OpenChange = openChange(stored.body);
+      const stored = decode('change', rowSchema, bytes, MAX_CHANGE_BYTES + 64 * MAX_VOTE_BYTES);
+      const change: DecodedChange = decodeChange(stored.body);
       const key = keyring.byId(change.keyId)?.key;
       if (key === undefined) return;
       const empty: PendingChange = {

@@ -126,7 +126,7 @@ export class CertificateExchange {
     const upTo = rest.length > page.length ? page.at(-1)?.key.keyId : undefined;
     const known = page.filter(isListed).map((entry) => ({
       ...knownKey(entry),
-      changes: entry.changes,
+      changes: entry.changeCount,
       digest: digestOf(entry),
     }));
     return wire.certsRequest(known, { after: after ?? null, upTo: upTo ?? null });
@@ -232,7 +232,7 @@ const outranks = ({ order: [epoch, seq] }: KeyEntry, theirs: KnownKey | undefine
 function mayHaveNews(entry: KeyEntry, theirs: KnownKey | undefined): boolean {
   if (theirs === undefined) return true;
   const epochs = theirs.epoch - entry.key.epoch;
-  const changes = (theirs.changes ?? 0) - entry.changes;
+  const changes = (theirs.changes ?? 0) - entry.changeCount;
   const isAhead = epochs >= 0 && changes >= 0 && epochs + changes > 0;
   return !isAhead && theirs.digest !== digestOf(entry);
 }

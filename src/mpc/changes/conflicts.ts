@@ -5,7 +5,7 @@
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
-import { hasPassed, type KeyHistory, linkInForce } from '../certificate/history.ts';
+import { currentLink, hasPassed, type KeyHistory } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
@@ -74,7 +74,7 @@ export class Conflicts {
       peerHash: report.configHash,
     });
     // The name of this event in version 0.2, for the programs that wait for it.
-    const peerEpoch = report.history === undefined ? epoch : epochOf(linkInForce(report.history));
+    const peerEpoch = report.history === undefined ? epoch : epochOf(currentLink(report.history));
     emit('key.contested', {
       sessionId: report.configHash,
       keyId,
@@ -95,8 +95,8 @@ export class Conflicts {
 function isConflict(entry: KeyEntry, { peer, configHash, history }: Report): boolean {
   if (configHash === entry.configHash) return false;
   const holds =
-    isHolder(entry.key, peer) || (history !== undefined && isHolder(history.terms, peer));
+    isHolder(entry.key, peer) || (history !== undefined && isHolder(history.config, peer));
   // A peer that is merely behind will catch up, unless its shares are newer than the ones here.
-  const hasNewerShares = history !== undefined && epochOf(linkInForce(history)) > entry.key.epoch;
+  const hasNewerShares = history !== undefined && epochOf(currentLink(history)) > entry.key.epoch;
   return holds && (hasNewerShares || !hasPassed(entry.state, configHash));
 }

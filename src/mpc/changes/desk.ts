@@ -16,15 +16,15 @@ import type { RosterView } from '../../roster/types.ts';
 import { checkRulesFit } from '../certificate/certificate.ts';
 import {
   type AgreedChange,
+  appliesTo,
   CLOCK_TOLERANCE_MS,
-  electorate,
-  mayAskFor,
-  type OpenChange,
-  openChange,
-  planChangeOf,
-  replacesTerms,
-  sealConsent,
-  sealDenial,
+  createChange,
+  type DecodedChange,
+  decodeChange,
+  mayProposeChange,
+  persistentHolders,
+  signConsent,
+  signDenial,
 } from '../certificate/consents.ts';
 import { checkConfirmed } from '../certificate/retirement.ts';
 import { keyConfigOf, sameHolders } from '../key-config.ts';
@@ -150,15 +150,15 @@ export class ChangeDesk {
    */
   async ask(entry: KeyEntry, terms: KeyConfig | null, author?: PeerId): Promise<ChangeId> {
     const asker = author ?? this.#deps.signer.peerId;
-    const { key, changes } = entry;
-    const change = planChangeOf(key, changes, terms);
-    if (!mayAskFor(key, asker)) {
+    const { key, changeCount: changes } = entry;
+    const change = createChange(key, changes, terms);
+    if (!mayProposeChange(key, asker)) {
       throw new BzzzError('REFUSED_BY_POLICY', `this host may not change key ${key.name}`, {
         hint: 'ask on one of its holders or requesters; `bzzz key show` lists them',
         details: { rule: 'requester' },
       });
     }
-    if (electorate(key).length < key.threshold) {
+    if (persistentHolders(key).length < key.threshold) {
       throw new BzzzError('NOT_SUPPORTED', `key ${key.name} has too few persistent holders`, {
         why: `operators on ${key.threshold} of them would have to consent`,
         hint: 'make a new key',
@@ -191,7 +191,7 @@ export class ChangeDesk {
       const pending = this.#waiting(id, 'denied');
       const { clock, clusterId, signer } = this.#deps;
       const timeMs = timeAfter(pending, signer.peerId, clock.wallMs());
-      const denial = sealDenial({ change: id, timeMs, reason }, clusterId, signer);
+      const denial = signDenial({ change: id, timeMs, reason }, clusterId, signer);
       await this.#keep(withStatements(pending, { denials: [denial] }), true);
     });
   }
@@ -269,7 +269,7 @@ export class ChangeDesk {
 
   // -- consents and denials
 
-  #begin(change: OpenChange, entry: KeyEntry, opener: PeerId): PendingChange {
+  #begin(change: DecodedChange, entry: KeyEntry, opener: PeerId): PendingChange {
     const { key } = entry;
     checkRulesFit(entry, change);
     validateRules(change.terms?.allow, key.allow);
@@ -285,7 +285,7 @@ export class ChangeDesk {
   }
 
   #hasVote({ before }: PendingChange): boolean {
-    return electorate(before).includes(this.#deps.signer.peerId);
+    return persistentHolders(before).includes(this.#deps.signer.peerId);
   }
 
   #consented(pending: PendingChange): PendingChange {
@@ -294,7 +294,7 @@ export class ChangeDesk {
     validateRules(pending.change.terms?.allow, pending.before.allow);
     const { clock, clusterId, signer } = this.#deps;
     const timeMs = timeAfter(pending, signer.peerId, clock.wallMs());
-    const consent = sealConsent(pending.change.id, timeMs, clusterId, signer);
+    const consent = signConsent(pending.change.id, timeMs, clusterId, signer);
     return withStatements(pending, { consents: [consent] });
   }
 
@@ -326,7 +326,7 @@ export class ChangeDesk {
   /** Answers a host that sent changes with everything that is known of them here. */
   async #answer(from: PeerId, received: readonly ChangeMessage[]): Promise<Uint8Array> {
     await this.#receive(from, received);
-    const ids = received.map(({ body }) => openChange(body).id);
+    const ids = received.map(({ body }) => decodeChange(body).id);
     const known = ids.flatMap((id) => this.#book.get(id) ?? []);
     const others = this.#book.list().filter(({ change }) => !ids.includes(change.id));
     return encodeChanges(this.#toSend([...known, ...others]).slice(0, CHANGES_PER_MESSAGE));
@@ -334,10 +334,10 @@ export class ChangeDesk {
 
   async #receive(from: PeerId, all: readonly ChangeMessage[]): Promise<void> {
     const { keyring, learnKeys, logger } = this.#deps;
-    const changes = all.map((received) => [openChange(received.body), received] as const);
+    const changes = all.map((received) => [decodeChange(received.body), received] as const);
     // A host that sends a change knows the key as it was then, or a newer epoch.
     const isNew = ([{ keyId, number }]: (typeof changes)[number]): boolean =>
-      (keyring.byId(keyId)?.changes ?? -1) + 1 < number;
+      (keyring.byId(keyId)?.changeCount ?? -1) + 1 < number;
     if (changes.some(isNew)) await learnKeys(from);
     for (const [change, received] of changes) {
       try {
@@ -350,12 +350,12 @@ export class ChangeDesk {
     }
   }
 
-  async #take(from: PeerId, change: OpenChange, received: ChangeMessage): Promise<void> {
+  async #take(from: PeerId, change: DecodedChange, received: ChangeMessage): Promise<void> {
     const entry = this.#deps.keyring.byId(change.keyId);
     if (entry === undefined) return;
     const known = this.#book.get(change.id);
-    const { key, changes, retirement } = entry;
-    const isOpen = retirement === undefined && replacesTerms(change, key.keyId, changes, key);
+    const { key, changeCount: changes, retirement } = entry;
+    const isOpen = retirement === undefined && appliesTo(change, key.keyId, changes, key);
     if (known === undefined && !isOpen) return;
     const statements = this.#book.open(received, known ?? { change, before: keyConfigOf(key) });
     const ended = this.ended.get(change.id)?.pending;
@@ -367,7 +367,7 @@ export class ChangeDesk {
     const isBare = received.consents.length + received.denials.length === 0;
     const opener =
       yes.find(({ by }) => members.has(by))?.by ??
-      (isBare && mayAskFor(key, from) ? from : undefined);
+      (isBare && mayProposeChange(key, from) ? from : undefined);
     if (known === undefined && opener === undefined) return;
     const pending = withStatements(known ?? this.#begin(change, entry, opener ?? from), statements);
     // A change that is over on arrival is not kept: other hosts may have learned of it too late.
@@ -459,7 +459,7 @@ export class ChangeDesk {
     for (const listener of this.#listeners) listener(session);
   }
 
-  #end(pending: PendingChange, { key, changes }: KeyEntry): void {
+  #end(pending: PendingChange, { key, changeCount: changes }: KeyEntry): void {
     const { change, sinceMs } = pending;
     const { id, keyId, terms } = change;
     this.ended.add(id, { session: this.#document(pending), pending });
@@ -467,8 +467,7 @@ export class ChangeDesk {
     this.#turns.drop(id);
     const isFresh = this.#deps.clock.wallMs() - sinceMs < LATE_MS;
     const isDealt = terms !== null && !sameHolders(terms, key) && dealtUpon(pending) !== undefined;
-    if (isDealt && isFresh && replacesTerms(change, keyId, changes, key))
-      this.#book.setAside(pending);
+    if (isDealt && isFresh && appliesTo(change, keyId, changes, key)) this.#book.setAside(pending);
     else this.#background('forget a change', this.#book.drop(id));
   }
 
@@ -485,7 +484,7 @@ export class ChangeDesk {
       return;
     }
     const here = new Set([signer.peerId, ...direct.connected()]);
-    const all = electorate(pending.before).filter((peer) => pending.consents.has(peer));
+    const all = persistentHolders(pending.before).filter((peer) => pending.consents.has(peer));
     const present = all.filter((peer) => here.has(peer));
     const sessionMs = this.#turns.take(id, signer.peerId, present, clock.now());
     if (sessionMs === undefined) return;

@@ -5,7 +5,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import type { ErrorShape } from '../../base/errors.ts';
 import type { ChangeDocument, SessionDocument } from '../api/documents.ts';
-import { CONSENT_MS } from '../certificate/consents.ts';
+import { CONSENT_TTL_MS } from '../certificate/consents.ts';
 import type { PendingChange, Progress } from './pending-change.ts';
 
 /** A change in the form of a session. */
@@ -41,7 +41,7 @@ export function changeSession(
     ...(progress.state === 'open' ? { waitingFor: progress.waitingFor } : {}),
     parties: before.parties.map((party) => ({ ...party, state: said(party.peerId) })),
     createdAt: iso(sinceMs),
-    expiresAt: iso(sinceMs + CONSENT_MS),
+    expiresAt: iso(sinceMs + CONSENT_TTL_MS),
     ...(progress.state === 'over'
       ? { error: { code: 'REFUSED_BY_POLICY', message: progress.reason } }
       : {}),

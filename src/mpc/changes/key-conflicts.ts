@@ -7,7 +7,7 @@ import type { KeyId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { ForgetDocument } from '../api/documents.ts';
 import type { ForgetKeysRequest, TrustKeyRequest } from '../api/requests.ts';
-import { linkInForce } from '../certificate/history.ts';
+import { currentLink } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
 import { badRequest } from '../runtime/plan.ts';
 import type { Comparison } from './key-states.ts';
@@ -51,7 +51,7 @@ export async function trustKey(
   if (entry.configHash === hash) return;
   const [newest] = [...compared, ...states.conflicts.of(entry)]
     .flatMap((report) => (report.configHash === hash ? (report.history ?? []) : []))
-    .toSorted((a, b) => epochOf(linkInForce(b)) - epochOf(linkInForce(a)));
+    .toSorted((a, b) => epochOf(currentLink(b)) - epochOf(currentLink(a)));
   if (newest === undefined) {
     throw new BzzzError(
       'NOT_FOUND',

@@ -7,7 +7,7 @@ import { z } from 'zod';
 import type { KeyId, SessionId } from '../../base/brands.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { ANSWER_BYTES } from '../certificate/consents.ts';
+import { MAX_VOTE_BYTES } from '../certificate/consents.ts';
 import { MAX_CHANGES } from '../certificate/encoding.ts';
 
 /** Most consents that one host gives to the repair of one fork. */
@@ -37,7 +37,7 @@ const responseSchema = wireObject({
   state: stateSchema.nullable(),
   /** Present if the state differs from the requester's. */
   certificate,
-  consents: z.array(bytesUpTo(ANSWER_BYTES)).max(RESOLUTION_CONSENTS).readonly().exactOptional(),
+  consents: z.array(bytesUpTo(MAX_VOTE_BYTES)).max(RESOLUTION_CONSENTS).readonly().exactOptional(),
 });
 export type KeyStateResponse = z.infer<typeof responseSchema>;
 

@@ -9,7 +9,7 @@
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Cancel } from '../../base/ports.ts';
-import { type Consent, electorate } from '../certificate/consents.ts';
+import { type Consent, persistentHolders } from '../certificate/consents.ts';
 import { configHash } from '../certificate/history.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
@@ -244,7 +244,9 @@ export class KeyStates {
     const { keyId, name } = key;
     const hashes = this.#confirmations.get(keyId) ?? new Map<PeerId, string>();
     this.#confirmations.set(keyId, hashes.set(report.peer, report.configHash));
-    if (electorate(key).filter((holder) => hashes.get(holder) === own).length < key.threshold)
+    if (
+      persistentHolders(key).filter((holder) => hashes.get(holder) === own).length < key.threshold
+    )
       return;
     this.#confirmations.delete(keyId);
     await keyring.confirm(keyId);
@@ -252,7 +254,7 @@ export class KeyStates {
   }
 
   #changed(entry: KeyEntry): void {
-    const { key, changes } = entry;
+    const { key, changeCount: changes } = entry;
     // A new key has nothing to compare.
     const holds = isHolder(key, this.#deps.signer.peerId) && (key.epoch > 0 || changes > 0);
     const holders = holds ? key.parties.map(({ peerId }) => peerId) : [];

@@ -17,13 +17,13 @@
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import {
+  appliesTo,
   CLOCK_TOLERANCE_MS,
-  CONSENT_MS,
+  CONSENT_TTL_MS,
   type Consent,
+  type DecodedChange,
   type Denial,
-  electorate,
-  type OpenChange,
-  replacesTerms,
+  persistentHolders,
 } from '../certificate/consents.ts';
 import { sameHolders, sameKeyConfig, samePeers } from '../key-config.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
@@ -31,7 +31,7 @@ import type { KeyConfig } from '../types.ts';
 
 /** A change with the consents and denials of operators. */
 export interface PendingChange {
-  readonly change: OpenChange;
+  readonly change: DecodedChange;
   /** The terms that it replaces. */
   readonly before: KeyConfig;
   /** When this host learned of it, by its wall clock. */
@@ -82,12 +82,12 @@ export interface World {
   readonly toleranceMs?: number;
 }
 
-type KeyNow = Pick<KeyEntry, 'key' | 'changes' | 'retirement'>;
+type KeyNow = Pick<KeyEntry, 'key' | 'changeCount' | 'retirement'>;
 
-const isInForce = ({ terms, number }: OpenChange, now: KeyNow): boolean =>
+const isInForce = ({ terms, number }: DecodedChange, now: KeyNow): boolean =>
   terms === null
     ? now.retirement !== undefined
-    : now.changes >= number && sameKeyConfig(terms, now.key);
+    : now.changeCount >= number && sameKeyConfig(terms, now.key);
 
 /** Consents that count when this host acts on them, in the order of the key's parties. */
 function valid(
@@ -95,7 +95,7 @@ function valid(
   { key }: KeyNow,
   { isMember, nowMs, toleranceMs = 0 }: World,
 ): readonly Consent[] {
-  return electorate(key).flatMap((peer) => {
+  return persistentHolders(key).flatMap((peer) => {
     const consent = consents.get(peer);
     const counts =
       consent?.change === change.id && isMember(peer) && consent.untilMs + toleranceMs > nowMs;
@@ -106,19 +106,19 @@ function valid(
 /** @param now the key as it is known here. */
 export function progressOf(pending: PendingChange, now: KeyNow, world: World): Progress {
   const { change, denials, sinceMs } = pending;
-  const { key, changes, retirement } = now;
+  const { key, changeCount: changes, retirement } = now;
   if (isInForce(change, now)) return { state: 'done' };
   if (retirement !== undefined) return { state: 'over', reason: 'the key was retired' };
-  if (!replacesTerms(change, key.keyId, changes, key)) {
+  if (!appliesTo(change, key.keyId, changes, key)) {
     return { state: 'over', reason: 'the key has other terms since; ask again' };
   }
   const consents = valid(pending, now, world);
   if (consents.length >= key.threshold) {
     return { state: 'agreed', consents: consents.slice(0, key.threshold) };
   }
-  const open = electorate(key).filter((peer) => !denials.has(peer));
+  const open = persistentHolders(key).filter((peer) => !denials.has(peer));
   if (open.length < key.threshold) return { state: 'over', reason: denialsText(pending) };
-  if (world.nowMs - sinceMs >= CONSENT_MS) {
+  if (world.nowMs - sinceMs >= CONSENT_TTL_MS) {
     return { state: 'over', reason: 'too few operators consented within a day' };
   }
   const said = new Set(consents.map(({ by }) => by));
@@ -215,12 +215,12 @@ export const again = (ended: PendingChange, opener: PeerId, sinceMs: number): Pe
  */
 export function givesKeyTo(
   { change }: Pick<PendingChange, 'change'>,
-  { key, changes }: KeyNow,
+  { key, changeCount: changes }: KeyNow,
   next: Pick<KeyConfig, 'threshold' | 'parties' | 'requesters'>,
 ): boolean {
   const { terms } = change;
   if (terms === null || sameHolders(terms, key)) return false;
-  if (!replacesTerms(change, key.keyId, changes, key)) return false;
+  if (!appliesTo(change, key.keyId, changes, key)) return false;
   return sameHolders(terms, next) && samePeers(terms.requesters, next.requesters);
 }
 
@@ -231,6 +231,6 @@ export function givesKeyTo(
  * @returns undefined when there were never enough at one time.
  */
 export function dealtUpon({ before, given }: PendingChange): readonly Consent[] | undefined {
-  const said = electorate(before).flatMap((peer) => given.get(peer) ?? []);
+  const said = persistentHolders(before).flatMap((peer) => given.get(peer) ?? []);
   return said.length < before.threshold ? undefined : said.slice(0, before.threshold);
 }

@@ -12,10 +12,19 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { ResolutionDocument } from '../api/documents.ts';
 import type { ResolveKeyRequest } from '../api/requests.ts';
 import { checkResolutionFits } from '../certificate/certificate.ts';
-import { type Consent, electorate, openConsent, sealConsent } from '../certificate/consents.ts';
+import {
+  type Consent,
+  openConsent,
+  persistentHolders,
+  signConsent,
+} from '../certificate/consents.ts';
 import { encodeParts } from '../certificate/encoding.ts';
-import { configHash, firstLink, type KeyHistory, linkInForce } from '../certificate/history.ts';
-import { obstacle, type PlannedChange, planResolution } from '../certificate/resolution.ts';
+import { configHash, currentLink, firstLink, type KeyHistory } from '../certificate/history.ts';
+import {
+  type PlannedChange,
+  planResolution,
+  resolutionObstacle,
+} from '../certificate/resolution.ts';
 import { checkConfirmed } from '../certificate/retirement.ts';
 import { sameKeyConfig } from '../key-config.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
@@ -58,7 +67,7 @@ export async function resolveKey(
 
 /** Whether two histories differ in their padding at most. A retired key keeps its last terms. */
 const sameOutcome = (a: KeyHistory, b: KeyHistory): boolean =>
-  sameKeyConfig(a.terms, b.terms) && (a.retired === undefined) === (b.retired === undefined);
+  sameKeyConfig(a.config, b.config) && (a.retired === undefined) === (b.retired === undefined);
 
 /** Compares with all members. @returns undefined if there is nothing to resolve. */
 async function findFork(
@@ -122,7 +131,7 @@ const changedMeanwhile = (request: ResolveKeyRequest, { key: { name } }: KeyEntr
 function checkTarget(other: KeyHistory, target: KeyHistory, name: string): void {
   const isLong =
     target.retired === undefined && other.changes.length - target.changes.length >= MAX_PADDING;
-  const reason = obstacle(other, target) ?? (isLong ? 'longer' : undefined);
+  const reason = resolutionObstacle(other, target) ?? (isLong ? 'longer' : undefined);
   if (reason === undefined) return;
   const why = {
     retired: 'the other branch has retired the key, and retirement is final',
@@ -152,12 +161,12 @@ async function consentAndApply(
   }
   const steps = plan.flat();
   const signed = steps.filter(
-    (step) => electorate(step.before).includes(self) && isSafe(step, entry),
+    (step) => persistentHolders(step.before).includes(self) && isSafe(step, entry),
   );
   const own = [...new Set(signed.map(({ change }) => change.id))].map((id) =>
-    sealConsent(id, deps.clock.wallMs(), clusterId, deps.signer),
+    signConsent(id, deps.clock.wallMs(), clusterId, deps.signer),
   );
-  const voters = [...new Set(steps.flatMap(({ before }) => electorate(before)))];
+  const voters = [...new Set(steps.flatMap(({ before }) => persistentHolders(before)))];
   states.resolutionConsents.set(keyId, { consents: own, voters });
   const consents = [
     ...own,
@@ -170,7 +179,7 @@ async function consentAndApply(
     const votes = branch.map((step) => ({ ...step, given: votesFor(step, consents) }));
     const short = votes.filter(({ before, given }) => given.length < before.threshold);
     for (const { before, given } of short) {
-      for (const peer of electorate(before)) {
+      for (const peer of persistentHolders(before)) {
         if (peer !== self && !given.some(({ by }) => by === peer)) missing.add(peer);
       }
     }
@@ -179,7 +188,7 @@ async function consentAndApply(
       body: change.body,
       consents: given.slice(0, before.threshold).map(({ envelope }) => envelope),
     }));
-    const links = [...new Set([firstLink(target), linkInForce(target)])];
+    const links = [...new Set([firstLink(target), currentLink(target)])];
     await spread(keyId, encodeParts({ links, changes }), reports, parts);
   }
   return [...missing];
@@ -189,7 +198,10 @@ async function consentAndApply(
  * Whether a consent cannot undo a change that this host makes later: the step alters nothing, or
  * replaces a configuration whose number this host has reached.
  */
-const isSafe = ({ change, before }: PlannedChange, { changes, state }: KeyEntry): boolean =>
+const isSafe = (
+  { change, before }: PlannedChange,
+  { changeCount: changes, state }: KeyEntry,
+): boolean =>
   state.retired !== undefined ||
   change.number <= changes + 1 ||
   (change.terms !== null && sameKeyConfig(change.terms, before));
@@ -214,7 +226,7 @@ const votesFor = (
   { change, before }: PlannedChange,
   consents: readonly Consent[],
 ): readonly Consent[] =>
-  electorate(before).flatMap(
+  persistentHolders(before).flatMap(
     (peer) => consents.find((consent) => consent.by === peer && consent.change === change.id) ?? [],
   );
 

@@ -9,10 +9,10 @@ import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import {
-  claimedKey,
   mayRetire,
   openRetirement,
-  sealRetirement,
+  retirementKeyId,
+  signRetirement,
 } from '../certificate/retirement.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
@@ -55,7 +55,7 @@ export class Retirements {
 
   /** The statement of one host. @throws BAD_MESSAGE or NOT_A_MEMBER unless its author may ask. */
   async receive(envelope: Uint8Array): Promise<void> {
-    const entry = this.#deps.keyring.byId(claimedKey(envelope, this.#clusterId));
+    const entry = this.#deps.keyring.byId(retirementKeyId(envelope, this.#clusterId));
     // A node without the certificate learns both when it asks for certificates.
     if (entry === undefined || entry.retirement !== undefined) return;
     const { by, timeMs } = openRetirement(envelope, entry, this.#clusterId);
@@ -81,7 +81,7 @@ export class Retirements {
   async sendToOldHosts(entry: KeyEntry): Promise<void> {
     const { keyring, clock, signer, direct, tags, logger } = this.#deps;
     if (entry.retirement === undefined || !mayRetire(entry, signer.peerId)) return;
-    const envelope = sealRetirement(entry, clock.wallMs(), this.#clusterId, signer);
+    const envelope = signRetirement(entry, clock.wallMs(), this.#clusterId, signer);
     await keyring.addRetirementStatement(entry.key.keyId, envelope);
     for (const peer of direct.connected()) {
       if (tags.supports(peer, 'keys/2')) continue;

@@ -6,7 +6,7 @@
 import { z } from 'zod';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { ANSWER_BYTES, CHANGE_BYTES } from '../certificate/consents.ts';
+import { MAX_CHANGE_BYTES, MAX_VOTE_BYTES } from '../certificate/consents.ts';
 
 /** Direct topic. */
 export const CHANGE_TOPIC = 'mpc/change';
@@ -14,11 +14,11 @@ export const CHANGE_TOPIC = 'mpc/change';
 /** Changes in one message. A host with more sends the others when they change. */
 export const CHANGES_PER_MESSAGE = 16;
 
-const statements = z.array(field.bytesUpTo(ANSWER_BYTES)).max(LIMITS.parties);
+const statements = z.array(field.bytesUpTo(MAX_VOTE_BYTES)).max(LIMITS.parties);
 
 /** One change with the sealed consents and denials of all operators. */
 const changeSchema = wireObject({
-  body: field.bytesUpTo(CHANGE_BYTES),
+  body: field.bytesUpTo(MAX_CHANGE_BYTES),
   consents: statements,
   denials: statements,
 });

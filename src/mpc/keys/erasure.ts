@@ -12,20 +12,20 @@ import { toBzzzError } from '../../base/errors.ts';
 import type { KeyValue } from '../../base/ports.ts';
 
 /** Database key of the marker, in the same namespace as the shares. */
-export const SWEEP_DUE = 'sweep';
+export const SWEEP_MARKER_ROW = 'sweep';
 /** Database value of the marker. */
-export const DUE = Uint8Array.of(1);
+export const SWEEP_MARKER_VALUE = Uint8Array.of(1);
 
 /** Deletes shares securely from one keystore. */
 export class Erasure {
   readonly #kv: KeyValue;
   readonly #sweep: (() => Promise<void>) | undefined;
   /** Number of writes in progress. A running sweep may miss them, so the marker must stay. */
-  #changing = 0;
+  #activeWrites = 0;
   /** The most recently requested sweep. */
-  #last: Promise<void> = Promise.resolve();
+  #lastSweep: Promise<void> = Promise.resolve();
   /** Whether that sweep is still queued. If so, further requests share it. */
-  #waits = false;
+  #isSweepQueued = false;
 
   private constructor(kv: KeyValue, sweep: (() => Promise<void>) | undefined) {
     this.#kv = kv;
@@ -37,7 +37,8 @@ export class Erasure {
    */
   static async open(kv: KeyValue, sweep?: () => Promise<void>): Promise<Erasure> {
     const erasure = new Erasure(kv, sweep);
-    if (sweep !== undefined && (await kv.get(SWEEP_DUE)) !== undefined) erasure.#ask(sweep);
+    if (sweep !== undefined && (await kv.get(SWEEP_MARKER_ROW)) !== undefined)
+      erasure.#scheduleSweep(sweep);
     return erasure;
   }
 
@@ -48,13 +49,13 @@ export class Erasure {
   async destroy(change: () => Promise<void>): Promise<void> {
     const sweep = this.#sweep;
     if (sweep === undefined) return change();
-    this.#changing++;
+    this.#activeWrites++;
     try {
-      await this.#kv.put(SWEEP_DUE, DUE, { sync: true });
+      await this.#kv.put(SWEEP_MARKER_ROW, SWEEP_MARKER_VALUE, { sync: true });
       await change();
     } finally {
-      this.#changing--;
-      this.#ask(sweep);
+      this.#activeWrites--;
+      this.#scheduleSweep(sweep);
     }
   }
 
@@ -64,25 +65,25 @@ export class Erasure {
    */
   async swept(): Promise<void> {
     try {
-      await this.#last;
+      await this.#lastSweep;
     } catch (thrown) {
       throw toBzzzError(thrown, 'DISK_FAILED');
     }
   }
 
-  #ask(sweep: () => Promise<void>): void {
-    if (this.#waits) return;
-    this.#waits = true;
+  #scheduleSweep(sweep: () => Promise<void>): void {
+    if (this.#isSweepQueued) return;
+    this.#isSweepQueued = true;
     const run = async (): Promise<void> => {
-      this.#waits = false;
+      this.#isSweepQueued = false;
       await sweep();
-      const isLast = this.#changing === 0 && !this.#waits;
-      if (isLast) await this.#kv.del(SWEEP_DUE, { sync: true });
+      const isLast = this.#activeWrites === 0 && !this.#isSweepQueued;
+      if (isLast) await this.#kv.del(SWEEP_MARKER_ROW, { sync: true });
     };
     // Sweeps run one at a time, and a failure does not block the next.
-    this.#last = this.#last.then(run, run);
+    this.#lastSweep = this.#lastSweep.then(run, run);
     // Avoid an unhandled rejection. `sweep` logs a failure, `swept` reports it, and the marker
     // stays.
-    this.#last.catch(() => {});
+    this.#lastSweep.catch(() => {});
   }
 }

@@ -25,7 +25,7 @@ import {
 } from './key-package.ts';
 
 /** The part of an import proposal that does not depend on the proposer or the time. */
-export type ImportTerms = Pick<
+export type ImportConfig = Pick<
   KeygenProposal,
   'name' | 'suite' | 'threshold' | 'purpose' | 'requesters' | 'policy' | 'limits'
 > & {
@@ -37,10 +37,10 @@ export type ImportTerms = Pick<
 /**
  * Returns a hex digest that is equal on all hosts that were given the same import configuration.
  */
-export function termsDigest(terms: ImportTerms): string {
-  const { name, suite, threshold, purpose, policy, parties, imported } = terms;
-  const { messageBytes, perMinute } = terms.limits ?? {};
-  const requesters = [...terms.requesters].sort(compareText);
+export function importDigest(config: ImportConfig): string {
+  const { name, suite, threshold, purpose, policy, parties, imported } = config;
+  const { messageBytes, perMinute } = config.limits ?? {};
+  const requesters = [...config.requesters].sort(compareText);
   const limits = [messageBytes ?? null, perMinute ?? null];
   const { groupKey, verifyingShares } = imported;
   const rules = encode([name, suite, threshold, purpose, requesters, policy, limits]);
@@ -49,14 +49,14 @@ export function termsDigest(terms: ImportTerms): string {
 }
 
 /** Returns the import configuration of a proposal, or undefined if it generates a new key. */
-export function importTermsOf(proposal: KeygenProposal): ImportTerms | undefined {
+export function importConfigOf(proposal: KeygenProposal): ImportConfig | undefined {
   const { imported, parties } = proposal;
   if (imported === undefined) return undefined;
   return { ...proposal, parties: parties.map(({ peerId }) => peerId), imported };
 }
 
 /** The validated content of one party's two key files. */
-export interface ReadPackages extends ImportedShare {
+export interface ParsedPackages extends ImportedShare {
   readonly suite: KeygenProposal['suite'];
   readonly threshold: number;
 }
@@ -67,37 +67,41 @@ export interface ReadPackages extends ImportedShare {
  * @throws BAD_MESSAGE if a file is malformed or the files belong to different keys; SHARE_CORRUPT;
  * NOT_SUPPORTED if the parties are not numbered 1 to n.
  */
-export function readPackages(keyText: string, publicText: string, suites: Suites): ReadPackages {
-  const everybody = read(publicText, publicFromJson, publicFromBytes);
-  const own = read(keyText, keyFromJson, keyFromBytes);
+export function parsePackages(keyText: string, publicText: string, suites: Suites): ParsedPackages {
+  const publicPackage = parseJsonOrHex(publicText, publicFromJson, publicFromBytes);
+  const keyPackage = parseJsonOrHex(keyText, keyFromJson, keyFromBytes);
   try {
-    return joined(own, everybody, suites);
+    return combinePackages(keyPackage, publicPackage, suites);
   } catch (error) {
-    own.signingShare.fill(0);
+    keyPackage.signingShare.fill(0);
     throw error;
   }
 }
 
-function joined(own: KeyPackage, everybody: PublicKeyPackage, suites: Suites): ReadPackages {
-  const { suite: name, index, signingShare, verifyingShare, verifyingKey, minSigners } = own;
+function combinePackages(
+  keyPackage: KeyPackage,
+  publicPackage: PublicKeyPackage,
+  suites: Suites,
+): ParsedPackages {
+  const { suite: name, index, signingShare, verifyingShare, verifyingKey, minSigners } = keyPackage;
   const same =
-    name === everybody.suite &&
-    equalBytes(verifyingKey, everybody.verifyingKey) &&
-    (everybody.minSigners ?? minSigners) === minSigners;
+    name === publicPackage.suite &&
+    equalBytes(verifyingKey, publicPackage.verifyingKey) &&
+    (publicPackage.minSigners ?? minSigners) === minSigners;
   if (!same) throw badPackage('the public one is of another key');
-  const shares = Array.from({ length: everybody.verifyingShares.size }, (_, i) => {
-    const share = everybody.verifyingShares.get(i + 1);
+  const shares = Array.from({ length: publicPackage.verifyingShares.size }, (_, i) => {
+    const share = publicPackage.verifyingShares.get(i + 1);
     if (share !== undefined) return share;
     throw new BzzzError('NOT_SUPPORTED', `no party ${i + 1} in the public key package`, {
       why: 'the parties of a key are numbered from 1 without a gap',
       hint: 'make the key anew where it comes from, or make a new one here',
     });
   });
-  if (!equalBytes(verifyingShare, everybody.verifyingShares.get(index) ?? new Uint8Array())) {
+  if (!equalBytes(verifyingShare, publicPackage.verifyingShares.get(index) ?? new Uint8Array())) {
     throw badPackage(`the public one has another share for party ${index}`);
   }
   const suite = suiteOf(name, suites);
-  checkKeyPackage(own, suite);
+  checkKeyPackage(keyPackage, suite);
   const outcome = publicOf(suite, minSigners, shares);
   if (!equalBytes(outcome.groupKey, verifyingKey)) {
     throw badPackage('the shares are not those of its verifying key');
@@ -114,7 +118,11 @@ function publicOf(suite: Suite, threshold: number, shares: readonly Uint8Array[]
   }
 }
 
-function read<T>(text: string, fromJson: (text: string) => T, fromBytes: (b: Uint8Array) => T): T {
+function parseJsonOrHex<T>(
+  text: string,
+  fromJson: (text: string) => T,
+  fromBytes: (b: Uint8Array) => T,
+): T {
   const trimmed = text.trim();
   if (trimmed.startsWith('{')) return fromJson(trimmed);
   const bytes = fromHex(trimmed);

@@ -16,7 +16,8 @@ export interface KdfParameters {
 }
 
 /** Hint for errors about unusable stored encryption parameters. */
-export const PUT_BACKUP_BACK = 'put a backup back: `bzzz restore FILE --passphrase-file F --force`';
+export const RESTORE_BACKUP_HINT =
+  'put a backup back: `bzzz restore FILE --passphrase-file F --force`';
 
 /**
  * The second recommended option of RFC 9106 §4 (64 MiB, 3 passes), with one lane for small hosts.
@@ -36,7 +37,7 @@ export async function deriveKek(passphrase: Uint8Array, kdf: KdfParameters): Pro
   if (kdf.name !== 'argon2id' || weak) {
     throw new BzzzError('KEYSTORE_LOCKED', 'the settings of the encryption were changed', {
       why: 'those that are stored are weaker than any that bzzz writes',
-      hint: `${PUT_BACKUP_BACK}; and find out who can write to the data directory`,
+      hint: `${RESTORE_BACKUP_HINT}; and find out who can write to the data directory`,
     });
   }
   return new Promise((resolve, reject) => {

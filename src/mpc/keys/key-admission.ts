@@ -34,7 +34,7 @@ export class KeyAdmission {
   }
 
   /** A creator may use at most half of the capacity that other creators leave free. */
-  hasRoom(creator: PeerId): boolean {
+  hasCapacity(creator: PeerId): boolean {
     return (this.#byCreator.get(creator) ?? 0) < CAPACITY - this.#total;
   }
 
@@ -74,12 +74,12 @@ export class KeyAdmission {
         details,
       });
     }
-    if (!this.hasRoom(proposer)) throw noRoom(proposer, details);
+    if (!this.hasCapacity(proposer)) throw keyQuotaExceeded(proposer, details);
   }
 }
 
 /** The error for a creator that has exhausted its key quota. */
-export const noRoom = (
+export const keyQuotaExceeded = (
   creator: PeerId,
   details: Readonly<Record<string, unknown>> = {},
 ): BzzzError =>

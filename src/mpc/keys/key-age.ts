@@ -6,7 +6,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import type { KeyEntry } from './keyring.ts';
-import type { ShareStanding } from './share-book.ts';
+import type { ShareStatus } from './share-book.ts';
 
 /** The facts about a key that determine whether it needs maintenance. */
 export interface KeyAge {
@@ -16,17 +16,17 @@ export interface KeyAge {
   /** Age of the current shares, computed on each access. */
   readonly ageMs: number;
   /** Status of this host's share. */
-  readonly standing: ShareStanding;
+  readonly status: ShareStatus;
   /** Whether this host has the current share on disk, and therefore needs a backup. */
   readonly stored: boolean;
   /** Holders that are no longer cluster members. */
-  readonly gone: readonly PeerId[];
+  readonly removedHolders: readonly PeerId[];
   /** Number of removed holders that would have to rejoin before the key can sign again. */
-  readonly lacks: number;
+  readonly missingHolders: number;
   /** Whether enough other holders are still members to repair this host's share. */
   readonly repairable: boolean;
   /** Whether all parties are persistent. Otherwise the key cannot be refreshed. */
-  readonly durable: boolean;
+  readonly isRefreshable: boolean;
 }
 
 /**
@@ -35,35 +35,38 @@ export interface KeyAge {
  */
 export const keyAge = (
   { key: { keyId, name, epoch, parties, threshold }, sinceMs }: KeyEntry,
-  { self, standing }: { readonly self: PeerId; readonly standing: ShareStanding },
+  { self, status }: { readonly self: PeerId; readonly status: ShareStatus },
   wallMs: () => number,
   isMember: (peer: PeerId) => boolean,
 ): KeyAge => {
-  const gone = parties.flatMap(({ peerId }) => (isMember(peerId) ? [] : peerId));
-  const there = parties.length - gone.length;
+  const removedHolders = parties.flatMap(({ peerId }) => (isMember(peerId) ? [] : peerId));
+  const remaining = parties.length - removedHolders.length;
   const own = parties.find(({ peerId }) => peerId === self);
-  const others = own === undefined || gone.includes(self) ? there : there - 1;
+  const others = own === undefined || removedHolders.includes(self) ? remaining : remaining - 1;
   return {
     keyId,
     name,
     epoch,
-    standing,
+    status,
     get ageMs() {
       return Math.max(0, wallMs() - sinceMs);
     },
-    lacks: Math.max(0, threshold - there),
-    stored: standing === 'active' && own?.role === 'persistent',
+    missingHolders: Math.max(0, threshold - remaining),
+    stored: status === 'active' && own?.role === 'persistent',
     repairable: others >= threshold,
-    gone,
-    durable: parties.every(({ role }) => role === 'persistent'),
+    removedHolders,
+    isRefreshable: parties.every(({ role }) => role === 'persistent'),
   };
 };
 
 /**
  * Returns the keys that are due for a refresh. A key with removed holders needs a reshare instead.
  */
-export const dueKeys = (keys: readonly KeyAge[], everyMs: number): readonly KeyAge[] =>
-  keys.filter(({ ageMs, gone, durable }) => durable && ageMs >= everyMs && gone.length === 0);
+export const dueKeys = (keys: readonly KeyAge[], intervalMs: number): readonly KeyAge[] =>
+  keys.filter(
+    ({ ageMs, removedHolders, isRefreshable }) =>
+      isRefreshable && ageMs >= intervalMs && removedHolders.length === 0,
+  );
 
 /** Classifies a key by the age of its shares. The key itself never expires. */
 export const VALIDITIES = ['active', 'expiring', 'expired'] as const;
@@ -77,10 +80,10 @@ const YEAR_MS = 365 * DAY_MS;
  */
 const NOTICE_MS = 7 * DAY_MS;
 
-/** @param everyMs the refresh interval, or undefined if automatic refresh is off. */
-export function validityOf(ageMs: number, everyMs = YEAR_MS): Validity {
-  if (ageMs >= everyMs) return 'expired';
-  return ageMs >= everyMs - Math.min(NOTICE_MS, everyMs / 4) ? 'expiring' : 'active';
+/** @param intervalMs the refresh interval, or undefined if automatic refresh is off. */
+export function validityOf(ageMs: number, intervalMs = YEAR_MS): Validity {
+  if (ageMs >= intervalMs) return 'expired';
+  return ageMs >= intervalMs - Math.min(NOTICE_MS, intervalMs / 4) ? 'expiring' : 'active';
 }
 
 /** The reshare command to suggest, with placeholders for the threshold and holders. */
@@ -88,10 +91,11 @@ export const reshareCommand = ({ name }: Pick<KeyAge, 'name'>): string =>
   `bzzz key reshare ${name} --threshold T --participants PEER,...`;
 
 /** Advice for when too few other holders remain to repair a share. */
-export const WITHOUT_REPAIR = 'restore a backup of that host that has the share, or make a new key';
+export const CANNOT_REPAIR_HINT =
+  'restore a backup of that host that has the share, or make a new key';
 
 /** Kinds of problem, worded to follow "N more keys". */
-type Trouble =
+type Problem =
   | 'have lost their share here'
   | 'have a share of an older epoch here'
   | 'cannot sign, because holders were removed'
@@ -101,63 +105,63 @@ type Trouble =
 /**
  * Returns one message per problem, telling the operator what to do. If many keys have the same
  * problem, only the first few are named.
- * @param everyMs the refresh interval, or undefined if automatic refresh is off.
+ * @param intervalMs the refresh interval, or undefined if automatic refresh is off.
  * @param host this host's name, for use in the suggested commands.
  */
 export function keyReminders(
   keys: readonly KeyAge[],
-  everyMs: number | undefined,
+  intervalMs: number | undefined,
   host: string,
 ): readonly string[] {
-  const troubles = keys.flatMap((key) => troublesOf(key, everyMs, host));
-  const found = Map.groupBy(troubles, ([trouble]) => trouble);
-  return [...found].flatMap(([trouble, all]) => {
-    const sentences = all.map(([, sentence]) => sentence);
-    if (sentences.length <= MANY) return sentences;
-    const more = counted(sentences.length - NAMED, 'more key', 'more keys');
-    return [...sentences.slice(0, NAMED), `${more} ${trouble}: \`bzzz key ls\``];
+  const problems = keys.flatMap((key) => problemsOf(key, intervalMs, host));
+  const found = Map.groupBy(problems, ([problem]) => problem);
+  return [...found].flatMap(([problem, all]) => {
+    const messages = all.map(([, message]) => message);
+    if (messages.length <= MAX_LISTED_KEYS) return messages;
+    const more = counted(messages.length - NAMED_KEYS, 'more key', 'more keys');
+    return [...messages.slice(0, NAMED_KEYS), `${more} ${problem}: \`bzzz key ls\``];
   });
 }
 
 /** If more keys than this share a problem, only {@link NAMED_KEYS} of them are listed. */
-const MANY = 8;
-const NAMED = 3;
+const MAX_LISTED_KEYS = 8;
+const NAMED_KEYS = 3;
 
 const NONE: readonly never[] = [];
 
-function troublesOf(
+function problemsOf(
   key: KeyAge,
-  everyMs: number | undefined,
+  intervalMs: number | undefined,
   host: string,
-): readonly (readonly [Trouble, string])[] {
-  const { name, standing, repairable, gone, lacks, durable } = key;
+): readonly (readonly [Problem, string])[] {
+  const { name, status, repairable, removedHolders, missingHolders, isRefreshable } = key;
   // Fast path. An open web UI polls this for thousands of keys, most of them healthy.
-  if (everyMs === undefined && standing === 'active' && gone.length === 0) return NONE;
-  const out: (readonly [Trouble, string])[] = [];
-  if (standing === 'lost' || standing === 'stale') {
-    const what = standing === 'lost' ? 'lost' : 'of an older epoch';
+  if (intervalMs === undefined && status === 'active' && removedHolders.length === 0) return NONE;
+  const out: (readonly [Problem, string])[] = [];
+  if (status === 'lost' || status === 'stale') {
+    const condition = status === 'lost' ? 'lost' : 'of an older epoch';
     const remedy = repairable
       ? `: \`bzzz key repair ${name} ${host}\``
-      : `, and the others are too few to rebuild it: ${WITHOUT_REPAIR}`;
-    const trouble =
-      standing === 'lost' ? 'have lost their share here' : 'have a share of an older epoch here';
-    out.push([trouble, `the share of key ${name} here is ${what}${remedy}`]);
+      : `, and the others are too few to rebuild it: ${CANNOT_REPAIR_HINT}`;
+    const problem =
+      status === 'lost' ? 'have lost their share here' : 'have a share of an older epoch here';
+    out.push([problem, `the share of key ${name} here is ${condition}${remedy}`]);
   }
-  if (lacks > 0) {
-    const who = `${lacks} of its removed holders`;
-    const remedy = `invite ${who} again (\`bzzz invite\`), or make a new key`;
+  if (missingHolders > 0) {
+    const holders = `${missingHolders} of its removed holders`;
+    const remedy = `invite ${holders} again (\`bzzz invite\`), or make a new key`;
     out.push(['cannot sign, because holders were removed', `key ${name} cannot sign: ${remedy}`]);
-  } else if (gone.length > 0) {
+  } else if (removedHolders.length > 0) {
     const remedy = `\`${reshareCommand({ name })}\``;
-    const sentence = `key ${name} has holders that were removed: ${remedy}`;
-    out.push(['have holders that were removed', sentence]);
+    const message = `key ${name} has holders that were removed: ${remedy}`;
+    out.push(['have holders that were removed', message]);
   }
-  if (durable && everyMs !== undefined && key.ageMs >= everyMs) {
-    const sentence = `key ${name} was not refreshed for ${days(key.ageMs)}`;
-    out.push(['were not refreshed in time', `${sentence}: \`bzzz key refresh ${name}\``]);
+  if (isRefreshable && intervalMs !== undefined && key.ageMs >= intervalMs) {
+    const message = `key ${name} was not refreshed for ${formatAge(key.ageMs)}`;
+    out.push(['were not refreshed in time', `${message}: \`bzzz key refresh ${name}\``]);
   }
   return out;
 }
 
-const days = (ms: number): string =>
+const formatAge = (ms: number): string =>
   ms < DAY_MS ? `${Math.floor(ms / 1_000)} s` : `${Math.floor(ms / DAY_MS)} days`;

@@ -6,14 +6,14 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import type { HeadOrder } from '../../ucxl/kinds.ts';
-import { orderOf } from '../certificate/certificate.ts';
+import { certificateRank } from '../certificate/certificate.ts';
 import { encodeParts, needsVersion3 } from '../certificate/encoding.ts';
 import {
   configHash,
+  currentLink,
   firstLink,
   type KeyHistory,
   keyOf,
-  linkInForce,
 } from '../certificate/history.ts';
 import { keyAtLink } from '../certificate/link.ts';
 import type { Retirement } from '../certificate/retirement.ts';
@@ -21,7 +21,7 @@ import { sameHolders } from '../key-config.ts';
 import type { KeyInfo } from '../types.ts';
 
 /** Local metadata stored with the state of a key. Times are from this host's wall clock. */
-export interface LocalFacts {
+export interface KeyMetadata {
   /** When this host first stored the key. */
   readonly knownSinceMs: number;
   /** When this host stored the current link. */
@@ -43,51 +43,51 @@ export interface LocalFacts {
 }
 
 /** A known key. `key` remains the same object until the key changes, so it can be a cache key. */
-export interface KeyEntry extends LocalFacts {
+export interface KeyEntry extends KeyMetadata {
   readonly state: KeyHistory;
   readonly key: KeyInfo;
   /** The encoded state, which is sent to other hosts as evidence. */
   readonly certificate: Uint8Array;
   readonly configHash: string;
   /** Hash of the current link. The proposal for the next epoch carries it as `previous`. */
-  readonly hash: Uint8Array;
+  readonly linkHash: Uint8Array;
   /** The encoded current link. */
-  readonly newest: Uint8Array;
+  readonly linkBytes: Uint8Array;
   /** The key at each earlier link of its certificate, oldest first. */
-  readonly history: readonly KeyInfo[];
+  readonly earlierEpochs: readonly KeyInfo[];
   /** The host that proposed the key generation. */
   readonly creator: PeerId;
   /** Number of agreed changes to the configuration. */
-  readonly changes: number;
+  readonly changeCount: number;
   /** The certificate's rank, which hosts without the tag `keys/3` compare. */
   readonly order: HeadOrder;
   /** Whether only hosts with the tag `keys/2` can decode the certificate. */
   readonly isVersion3: boolean;
 }
 
-export function entryOf(state: KeyHistory, facts: LocalFacts): KeyEntry {
+export function createEntry(state: KeyHistory, metadata: KeyMetadata): KeyEntry {
   const key = keyOf(state);
-  const link = linkInForce(state);
+  const link = currentLink(state);
   // The first consent supplies the author and time that operators see for a retirement.
   const [first] = state.retired ?? [];
   const retired = first && {
     by: first.by,
     timeMs: first.timeMs,
-    envelope: facts.retirement?.envelope,
+    envelope: metadata.retirement?.envelope,
   };
   return {
-    ...facts,
-    retirement: retired ?? facts.retirement,
+    ...metadata,
+    retirement: retired ?? metadata.retirement,
     state,
     key,
     certificate: encodeParts(state),
     configHash: configHash(state),
-    hash: link.hash,
-    newest: link.bytes,
-    history: state.links.slice(0, -1).map((earlier) => keyAtLink(key, earlier)),
-    creator: firstLink(state).sealed.proposal.proposer,
-    changes: state.changes.length,
-    order: orderOf(state),
+    linkHash: link.hash,
+    linkBytes: link.bytes,
+    earlierEpochs: state.links.slice(0, -1).map((earlier) => keyAtLink(key, earlier)),
+    creator: firstLink(state).signed.proposal.proposer,
+    changeCount: state.changes.length,
+    order: certificateRank(state),
     isVersion3: needsVersion3(state),
   };
 }
@@ -96,5 +96,5 @@ export const isHolder = ({ parties }: Pick<KeyInfo, 'parties'>, peer: PeerId): b
   parties.some(({ peerId }) => peerId === peer);
 
 /** Returns the metadata for a key's next state. A change of holders resets `reshareEpoch`. */
-export const factsFor = (state: KeyHistory, known: KeyEntry): LocalFacts =>
-  sameHolders(state.terms, known.key) ? known : { ...known, reshareEpoch: null };
+export const nextMetadata = (state: KeyHistory, known: KeyEntry): KeyMetadata =>
+  sameHolders(state.config, known.key) ? known : { ...known, reshareEpoch: null };

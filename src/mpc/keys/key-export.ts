@@ -22,7 +22,7 @@ export const keyPackageOf = (key: KeyInfo, { index, signingShare }: KeyShare): K
 export type KeyExportFormat = KeyFormat | 'zf-json' | 'minisign' | 'signify';
 
 /** For each export format, the name prefix of the message formats that its tool verifies. */
-const SIGNS: Readonly<Partial<Record<KeyExportFormat, string>>> = {
+const MESSAGE_FORMAT_PREFIXES: Readonly<Partial<Record<KeyExportFormat, string>>> = {
   ssh: 'ssh',
   minisign: 'minisign',
   signify: 'raw',
@@ -34,8 +34,8 @@ const SIGNS: Readonly<Partial<Record<KeyExportFormat, string>>> = {
  * signature that the tool could verify.
  */
 export function exportKey(key: KeyInfo, format: KeyExportFormat, suite: Suite): string {
-  const form = SIGNS[format];
-  if (form !== undefined && key.allow?.every((rule) => !rule.form.startsWith(form))) {
+  const prefix = MESSAGE_FORMAT_PREFIXES[format];
+  if (prefix !== undefined && key.allow?.every((rule) => !rule.form.startsWith(prefix))) {
     throw new BzzzError('NOT_SUPPORTED', `key ${key.name} signs nothing for ${format}`, {
       why: `its rules allow only ${key.allow.map((rule) => rule.form).join(', ')}`,
       hint: 'use a key with other rules; `bzzz key rules NAME --allow F` changes them',

@@ -44,24 +44,24 @@ export interface KeyPackage {
   readonly minSigners: number;
 }
 
-interface Form {
+interface Ciphersuite {
   /** The library's `Ciphersuite::ID`. */
   readonly name: string;
   /** Whether scalars are little-endian. */
-  readonly little: boolean;
+  readonly littleEndian: boolean;
   readonly pointBytes: number;
 }
 
-const FORMS: Readonly<Record<SuiteName, Form>> = {
-  ed25519: { name: 'FROST-ED25519-SHA512-v1', little: true, pointBytes: 32 },
-  'secp256k1-tr': { name: 'FROST-secp256k1-SHA256-TR-v1', little: false, pointBytes: 33 },
-  secp256k1: { name: 'FROST-secp256k1-SHA256-v1', little: false, pointBytes: 33 },
-  p256: { name: 'FROST-P256-SHA256-v1', little: false, pointBytes: 33 },
-  ristretto255: { name: 'FROST-RISTRETTO255-SHA512-v1', little: true, pointBytes: 32 },
+const CIPHERSUITES: Readonly<Record<SuiteName, Ciphersuite>> = {
+  ed25519: { name: 'FROST-ED25519-SHA512-v1', littleEndian: true, pointBytes: 32 },
+  'secp256k1-tr': { name: 'FROST-secp256k1-SHA256-TR-v1', littleEndian: false, pointBytes: 33 },
+  secp256k1: { name: 'FROST-secp256k1-SHA256-v1', littleEndian: false, pointBytes: 33 },
+  p256: { name: 'FROST-P256-SHA256-v1', littleEndian: false, pointBytes: 33 },
+  ristretto255: { name: 'FROST-RISTRETTO255-SHA512-v1', littleEndian: true, pointBytes: 32 },
 };
-const SUITE_NAMES = Object.keys(FORMS) as SuiteName[];
+const SUITE_NAMES = Object.keys(CIPHERSUITES) as SuiteName[];
 
-const WHAT = 'the key package';
+const SUBJECT = 'the key package';
 const VERSION = 0;
 const SCALAR_BYTES = 32;
 
@@ -70,17 +70,18 @@ const EXPORT_AGAIN = 'export it again where it comes from, and bring it unchange
 /**
  * Overrides the default hint of BAD_MESSAGE, which blames a peer. This file came from the operator.
  */
-const refused = (message: string): BzzzError =>
+const invalidFile = (message: string): BzzzError =>
   new BzzzError('BAD_MESSAGE', message, {
     why: 'a file of the Zcash Foundation’s FROST library is expected, as JSON or binary',
     hint: EXPORT_AGAIN,
   });
 
 /** The error for an unusable key package or a mismatched pair of packages. */
-export const badPackage = (why: string): BzzzError => refused(`${WHAT} cannot be used: ${why}`);
+export const badPackage = (why: string): BzzzError =>
+  invalidFile(`${SUBJECT} cannot be used: ${why}`);
 
 /** The error for a valid key that exceeds bzzz's limits. Exporting it again would not help. */
-const unfit = (message: string): BzzzError =>
+const unsupportedKey = (message: string): BzzzError =>
   new BzzzError('BAD_MESSAGE', message, {
     why: `a key has up to ${LIMITS.parties} shares here, with numbers from 1 to 255`,
     hint: 'such a key cannot be imported; make a new one: `bzzz key create`',
@@ -90,17 +91,17 @@ const unfit = (message: string): BzzzError =>
  * Validates a value against a schema.
  * @throws BAD_MESSAGE, naming the invalid field.
  */
-function checked<T>(schema: z.ZodType<T>, value: unknown, what = WHAT): T {
+function validate<T>(schema: z.ZodType<T>, value: unknown, label = SUBJECT): T {
   try {
-    return check(what, schema, value);
+    return check(label, schema, value);
   } catch (thrown) {
-    throw refused(toBzzzError(thrown).message);
+    throw invalidFile(toBzzzError(thrown).message);
   }
 }
 
 // -- JSON
 
-const hexOf = (length: number) =>
+const hexBytes = (length: number) =>
   z.string().transform((text, context) => {
     const bytes = fromHex(text);
     if (bytes?.length === length) return bytes;
@@ -109,7 +110,7 @@ const hexOf = (length: number) =>
   });
 const header = z.strictObject({ version: z.literal(VERSION), ciphersuite: z.string() });
 const minSigners = z.int().min(2).max(LIMITS.parties);
-const headed = z.looseObject({ header });
+const withHeader = z.looseObject({ header });
 
 /** Serializes to indented JSON with a trailing newline. */
 export function publicToJson(pack: PublicKeyPackage): string {
@@ -118,8 +119,8 @@ export function publicToJson(pack: PublicKeyPackage): string {
     toHex(identifierOf(suite, index)),
     toHex(share),
   ]);
-  return document({
-    header: { version: VERSION, ciphersuite: FORMS[suite].name },
+  return toJson({
+    header: { version: VERSION, ciphersuite: CIPHERSUITES[suite].name },
     verifying_shares: Object.fromEntries(shares),
     verifying_key: toHex(verifyingKey),
     ...(pack.minSigners === undefined ? {} : { min_signers: pack.minSigners }),
@@ -128,18 +129,18 @@ export function publicToJson(pack: PublicKeyPackage): string {
 
 /** @throws BAD_MESSAGE, naming the invalid field; UNSUPPORTED_SUITE. */
 export function publicFromJson(text: string): PublicKeyPackage {
-  const raw = parsed(text);
-  const suite = suiteNamed(checked(headed, raw).header.ciphersuite);
-  const point = hexOf(FORMS[suite].pointBytes);
+  const raw = parseJson(text);
+  const suite = suiteNamed(validate(withHeader, raw).header.ciphersuite);
+  const point = hexBytes(CIPHERSUITES[suite].pointBytes);
   const schema = z.strictObject({
     header,
     verifying_shares: z.record(z.string(), point),
     verifying_key: point,
     min_signers: minSigners.exactOptional(),
   });
-  const { verifying_shares, verifying_key, min_signers } = checked(schema, raw);
+  const { verifying_shares, verifying_key, min_signers } = validate(schema, raw);
   const shares = Object.entries(verifying_shares).map(([identifier, share]) => {
-    const bytes = checked(hexOf(SCALAR_BYTES), identifier, `${WHAT}: identifier`);
+    const bytes = validate(hexBytes(SCALAR_BYTES), identifier, `${SUBJECT}: identifier`);
     return [indexOf(suite, bytes), share] as const;
   });
   return publicPackage(suite, shares, verifying_key, min_signers);
@@ -148,8 +149,8 @@ export function publicFromJson(text: string): PublicKeyPackage {
 /** Serializes to indented JSON with a trailing newline. The text contains the secret share. */
 export function keyToJson(pack: KeyPackage): string {
   const { suite, index, signingShare, verifyingShare, verifyingKey } = pack;
-  return document({
-    header: { version: VERSION, ciphersuite: FORMS[suite].name },
+  return toJson({
+    header: { version: VERSION, ciphersuite: CIPHERSUITES[suite].name },
     identifier: toHex(identifierOf(suite, index)),
     signing_share: toHex(signingShare),
     verifying_share: toHex(verifyingShare),
@@ -160,10 +161,10 @@ export function keyToJson(pack: KeyPackage): string {
 
 /** @throws BAD_MESSAGE, naming the invalid field; UNSUPPORTED_SUITE. */
 export function keyFromJson(text: string): KeyPackage {
-  const raw = parsed(text);
-  const suite = suiteNamed(checked(headed, raw).header.ciphersuite);
-  const point = hexOf(FORMS[suite].pointBytes);
-  const scalar = hexOf(SCALAR_BYTES);
+  const raw = parseJson(text);
+  const suite = suiteNamed(validate(withHeader, raw).header.ciphersuite);
+  const point = hexBytes(CIPHERSUITES[suite].pointBytes);
+  const scalar = hexBytes(SCALAR_BYTES);
   const schema = z.strictObject({
     header,
     identifier: scalar,
@@ -172,7 +173,7 @@ export function keyFromJson(text: string): KeyPackage {
     verifying_key: point,
     min_signers: minSigners,
   });
-  const pack = checked(schema, raw);
+  const pack = validate(schema, raw);
   return {
     suite,
     index: indexOf(suite, pack.identifier),
@@ -183,9 +184,9 @@ export function keyFromJson(text: string): KeyPackage {
   };
 }
 
-const document = (value: object): string => `${JSON.stringify(value, null, 2)}\n`;
+const toJson = (value: object): string => `${JSON.stringify(value, null, 2)}\n`;
 
-function parsed(text: string): unknown {
+function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
@@ -194,25 +195,28 @@ function parsed(text: string): unknown {
 }
 
 function suiteNamed(name: string): SuiteName {
-  const found = SUITE_NAMES.find((suite) => FORMS[suite].name === name);
+  const found = SUITE_NAMES.find((suite) => CIPHERSUITES[suite].name === name);
   if (found !== undefined) return found;
-  throw new BzzzError('UNSUPPORTED_SUITE', `${WHAT} has the ciphersuite ${JSON.stringify(name)}`);
+  throw new BzzzError(
+    'UNSUPPORTED_SUITE',
+    `${SUBJECT} has the ciphersuite ${JSON.stringify(name)}`,
+  );
 }
 
 // -- binary
 
 export function publicToBytes(pack: PublicKeyPackage): Uint8Array {
-  const { suite, verifyingShares, verifyingKey, minSigners: least } = pack;
+  const { suite, verifyingShares, verifyingKey, minSigners: threshold } = pack;
   const rows = [...verifyingShares]
     .map(([index, share]) => ({ identifier: identifierOf(suite, index), share }))
     // The library sorts this map by identifier.
     .sort((a, b) => indexOf(suite, a.identifier) - indexOf(suite, b.identifier));
-  return joined([
+  return concat([
     headerOf(suite),
     varintBytes(rows.length),
     ...rows.flatMap(({ identifier, share }) => [identifier, share]),
     verifyingKey,
-    ...(least === undefined ? [] : [Uint8Array.of(1), varintBytes(least)]),
+    ...(threshold === undefined ? [] : [Uint8Array.of(1), varintBytes(threshold)]),
   ]);
 }
 
@@ -220,16 +224,18 @@ export function publicToBytes(pack: PublicKeyPackage): Uint8Array {
 export function publicFromBytes(bytes: Uint8Array): PublicKeyPackage {
   const reader = new Reader(bytes);
   const suite = reader.header();
-  const { pointBytes } = FORMS[suite];
+  const { pointBytes } = CIPHERSUITES[suite];
   const count = reader.number('number of shares', LIMITS.parties);
   const shares = Array.from({ length: count }, () => {
     const index = indexOf(suite, reader.take(SCALAR_BYTES, 'identifier'));
     return [index, reader.take(pointBytes, 'verifying share')] as const;
   });
   const key = reader.take(pointBytes, 'verifying key');
-  const least = reader.isAtEnd ? undefined : reader.optional('minimum of signers', LIMITS.parties);
+  const threshold = reader.isAtEnd
+    ? undefined
+    : reader.optional('minimum of signers', LIMITS.parties);
   reader.end();
-  return publicPackage(suite, shares, key, least);
+  return publicPackage(suite, shares, key, threshold);
 }
 
 /** The result contains the secret share. */
@@ -237,14 +243,14 @@ export function keyToBytes(pack: KeyPackage): Uint8Array {
   const { suite, index, signingShare, verifyingShare, verifyingKey } = pack;
   const identifier = identifierOf(suite, index);
   const parts = [headerOf(suite), identifier, signingShare, verifyingShare, verifyingKey];
-  return joined([...parts, varintBytes(pack.minSigners)]);
+  return concat([...parts, varintBytes(pack.minSigners)]);
 }
 
 /** @throws BAD_MESSAGE; UNSUPPORTED_SUITE. */
 export function keyFromBytes(bytes: Uint8Array): KeyPackage {
   const reader = new Reader(bytes);
   const suite = reader.header();
-  const { pointBytes } = FORMS[suite];
+  const { pointBytes } = CIPHERSUITES[suite];
   const pack: KeyPackage = {
     suite,
     index: indexOf(suite, reader.take(SCALAR_BYTES, 'identifier')),
@@ -257,25 +263,25 @@ export function keyFromBytes(bytes: Uint8Array): KeyPackage {
   return pack;
 }
 
-const joined = (parts: readonly Uint8Array[]): Uint8Array => new Uint8Array(Buffer.concat(parts));
+const concat = (parts: readonly Uint8Array[]): Uint8Array => new Uint8Array(Buffer.concat(parts));
 
 function headerOf(suite: SuiteName): Uint8Array {
   const bytes = Buffer.alloc(5);
   bytes.writeUInt8(VERSION);
-  bytes.writeUInt32BE(crc32(utf8Bytes(FORMS[suite].name)), 1);
+  bytes.writeUInt32BE(crc32(utf8Bytes(CIPHERSUITES[suite].name)), 1);
   return bytes;
 }
 
 class Reader {
   readonly #bytes: Uint8Array;
-  #at = 0;
+  #offset = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
   }
 
   get isAtEnd(): boolean {
-    return this.#at === this.#bytes.length;
+    return this.#offset === this.#bytes.length;
   }
 
   header(): SuiteName {
@@ -283,46 +289,47 @@ class Reader {
     const suite = SUITE_NAMES.find((name) => equalBytes(headerOf(name), found));
     if (suite !== undefined) return suite;
     if (found[0] !== VERSION) {
-      throw new BzzzError('BAD_MESSAGE', `${WHAT} has version ${found[0]}`, {
+      throw new BzzzError('BAD_MESSAGE', `${SUBJECT} has version ${found[0]}`, {
         why: `only version ${VERSION} is known here`,
         hint: `export it with a release of that library that writes version ${VERSION}`,
       });
     }
     const id = toHex(found.subarray(1));
-    throw new BzzzError('UNSUPPORTED_SUITE', `${WHAT} has a ciphersuite with the id ${id}`);
+    throw new BzzzError('UNSUPPORTED_SUITE', `${SUBJECT} has a ciphersuite with the id ${id}`);
   }
 
-  take(length: number, what: string): Uint8Array {
-    const end = this.#at + length;
-    if (end > this.#bytes.length) throw badPackage(`it ends within the ${what}`);
-    const part = this.#bytes.slice(this.#at, end);
-    this.#at = end;
+  take(length: number, label: string): Uint8Array {
+    const end = this.#offset + length;
+    if (end > this.#bytes.length) throw badPackage(`it ends within the ${label}`);
+    const part = this.#bytes.slice(this.#offset, end);
+    this.#offset = end;
     return part;
   }
 
-  number(what: string, atMost: number): number {
+  number(label: string, max: number): number {
     let value = 0;
     for (let shift = 0; shift <= 14; shift += 7) {
-      const [byte = 0] = this.take(1, what);
+      const [byte = 0] = this.take(1, label);
       value |= (byte & 0x7f) << shift;
       if (byte < 0x80) {
         if (byte === 0 && shift > 0) break;
-        if (value > atMost)
-          throw unfit(`${WHAT} has too high a ${what}: ${value}, not up to ${atMost}`);
+        if (value > max)
+          throw unsupportedKey(`${SUBJECT} has too high a ${label}: ${value}, not up to ${max}`);
         return value;
       }
     }
-    throw badPackage(`the ${what} is no number that can be read`);
+    throw badPackage(`the ${label} is no number that can be read`);
   }
 
-  optional(what: string, atMost: number): number | undefined {
-    const [isThere = 0] = this.take(1, what);
-    if (isThere > 1) throw badPackage(`the ${what} is no number that can be read`);
-    return isThere === 1 ? this.number(what, atMost) : undefined;
+  optional(label: string, max: number): number | undefined {
+    const [isPresent = 0] = this.take(1, label);
+    if (isPresent > 1) throw badPackage(`the ${label} is no number that can be read`);
+    return isPresent === 1 ? this.number(label, max) : undefined;
   }
 
   end(): void {
-    if (!this.isAtEnd) throw badPackage(`it has ${this.#bytes.length - this.#at} bytes too many`);
+    if (!this.isAtEnd)
+      throw badPackage(`it has ${this.#bytes.length - this.#offset} bytes too many`);
   }
 }
 
@@ -330,27 +337,31 @@ class Reader {
 
 function identifierOf(suite: SuiteName, index: number): Uint8Array {
   const bytes = new Uint8Array(SCALAR_BYTES);
-  bytes[FORMS[suite].little ? 0 : SCALAR_BYTES - 1] = index;
+  bytes[CIPHERSUITES[suite].littleEndian ? 0 : SCALAR_BYTES - 1] = index;
   return bytes;
 }
 
 /** The library allows any scalar as an identifier. We accept only party indices from 1 to 255. */
 function indexOf(suite: SuiteName, identifier: Uint8Array): number {
-  const [index = 0, ...rest] = FORMS[suite].little ? identifier : identifier.toReversed();
+  const [index = 0, ...rest] = CIPHERSUITES[suite].littleEndian
+    ? identifier
+    : identifier.toReversed();
   if (index > 0 && rest.every((byte) => byte === 0)) return index;
-  throw unfit(`${WHAT} has identifier ${toHex(identifier)}, no party index from 1 to 255`);
+  throw unsupportedKey(
+    `${SUBJECT} has identifier ${toHex(identifier)}, no party index from 1 to 255`,
+  );
 }
 
 function publicPackage(
   suite: SuiteName,
   shares: readonly (readonly [number, Uint8Array])[],
   verifyingKey: Uint8Array,
-  least: number | undefined,
+  threshold: number | undefined,
 ): PublicKeyPackage {
   const verifyingShares = new Map(shares);
   if (verifyingShares.size !== shares.length) throw badPackage('an identifier stands there twice');
   const pack = { suite, verifyingShares, verifyingKey };
-  return least === undefined ? pack : { ...pack, minSigners: least };
+  return threshold === undefined ? pack : { ...pack, minSigners: threshold };
 }
 
 /**
@@ -360,7 +371,11 @@ function publicPackage(
 export function checkKeyPackage(pack: KeyPackage, suite: Suite): void {
   const share = { index: pack.index, signingShare: pack.signingShare };
   if (equalBytes(suite.verifyingShareOf(share), pack.verifyingShare)) return;
-  throw new BzzzError('SHARE_CORRUPT', `the share in ${WHAT} does not fit its public half there`, {
-    hint: EXPORT_AGAIN,
-  });
+  throw new BzzzError(
+    'SHARE_CORRUPT',
+    `the share in ${SUBJECT} does not fit its public half there`,
+    {
+      hint: EXPORT_AGAIN,
+    },
+  );
 }

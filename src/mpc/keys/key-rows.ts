@@ -1,12 +1,12 @@
 /**
  * Database layout of the keyring, and migration from earlier releases.
  *
- * | row             | content                                                                     |
- * | --------------- | --------------------------------------------------------------------------- |
- * | `h/<key id>`    | this host's state of the key, with a checksum                               |
- * | `c/`, `d/<id>`  | the key's certificate, for earlier releases; `d/` if it has version 3       |
- * | `f/<id>`        | a key or key creator that the operator blocked with `key forget`            |
- * | `restored` | set by a restore; the next startup marks held keys as restored, and clears it |
+ * | row            | content                                                               |
+ * | -------------- | --------------------------------------------------------------------- |
+ * | `h/<key id>`   | this host's state of the key, with a checksum                         |
+ * | `c/`, `d/<id>` | the key's certificate, for earlier releases; `d/` if it has version 3 |
+ * | `f/<id>`       | a key or key creator that the operator blocked with `key forget`      |
+ * | `restored`     | set by a restore; the next startup marks the held keys and clears it  |
  *
  * A certificate row becomes the key's state only if there is no state row. Otherwise it is treated
  * like a certificate from a peer, because after a downgrade an earlier release may have changed it
@@ -30,10 +30,10 @@ import {
   openEvidence,
   reopenHistory,
 } from '../certificate/history.ts';
-import { compactLinks, epochOf, refuseCertificate } from '../certificate/link.ts';
-import { openRetirement, RETIREMENT_BYTES } from '../certificate/retirement.ts';
+import { compactLinks, epochOf, rejectCertificate } from '../certificate/link.ts';
+import { MAX_RETIREMENT_BYTES, openRetirement } from '../certificate/retirement.ts';
 import { keyConfigSchema } from '../key-config.ts';
-import { entryOf, factsFor, isHolder, type KeyEntry } from './key-entry.ts';
+import { createEntry, isHolder, type KeyEntry, nextMetadata } from './key-entry.ts';
 
 const STATE = 'h/';
 /** Version 3 has its own prefix, because the first release would treat such a row as corrupt. */
@@ -47,7 +47,7 @@ const certificateSchema = z.strictObject({
   certificate: field.bytesUpTo(LIMITS.recordBytes),
   createdAtMs: field.uint.nullable(),
   sinceMs: field.uint,
-  retirement: field.bytesUpTo(RETIREMENT_BYTES).nullable(),
+  retirement: field.bytesUpTo(MAX_RETIREMENT_BYTES).nullable(),
 });
 const stateSchema = certificateSchema.extend({
   terms: keyConfigSchema,
@@ -87,7 +87,7 @@ export function putEntry(entry: KeyEntry): Writes {
   const common = { v: 1, certificate, createdAtMs, sinceMs, retirement };
   const body = encode({
     ...common,
-    terms: state.terms,
+    terms: state.config,
     reshareEpoch: entry.reshareEpoch,
     knownSinceMs,
     isShadowed,
@@ -137,7 +137,7 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   const stored = new Map<string, KeyEntry>();
   const damaged = new Set<string>();
   for await (const [row, bytes] of kv.entries(STATE)) {
-    const entry = unlessDamaged(row, logger, () => readState(bytes, deps));
+    const entry = skipIfCorrupt(row, logger, () => readState(bytes, deps));
     if (entry === undefined) damaged.add(row.slice(STATE.length));
     else stored.set(entry.key.keyId, entry);
   }
@@ -147,15 +147,15 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   for (const prefix of [CERTIFICATE.version3, CERTIFICATE.first]) {
     for await (const [row, bytes] of kv.entries(prefix)) {
       const known = entries.get(row.slice(prefix.length));
-      const entry = unlessDamaged(row, logger, () => readCertificate(bytes, known, deps));
+      const entry = skipIfCorrupt(row, logger, () => readCertificate(bytes, known, deps));
       if (entry !== undefined) entries.set(entry.key.keyId, entry);
     }
   }
   const isRestored = (await kv.get(RESTORED)) !== undefined;
   const all = [...entries.values()].map((entry) => {
     // A state rebuilt from a certificate row may be outdated, so treat it like a restored backup.
-    const isDoubtful = isRestored || damaged.has(entry.key.keyId);
-    return isDoubtful && isHolder(entry.key, self) ? { ...entry, isRestored: true } : entry;
+    const mayBeOutdated = isRestored || damaged.has(entry.key.keyId);
+    return mayBeOutdated && isHolder(entry.key, self) ? { ...entry, isRestored: true } : entry;
   });
   const writes = all.filter((entry) => entry !== stored.get(entry.key.keyId)).flatMap(putEntry);
   if (isRestored) writes.push({ type: 'del', key: RESTORED });
@@ -173,7 +173,7 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   return { entries: all, forgotten, damaged };
 }
 
-function unlessDamaged(row: string, logger: Logger, read: () => KeyEntry): KeyEntry | undefined {
+function skipIfCorrupt(row: string, logger: Logger, read: () => KeyEntry): KeyEntry | undefined {
   try {
     return read();
   } catch (error) {
@@ -196,13 +196,13 @@ function readState(bytes: Uint8Array, deps: HistoryDeps): KeyEntry {
     certificate,
     terms,
     retirement,
-    ...facts
+    ...metadata
   } = decode('key', stateSchema, body, ROW_BYTES);
-  const entry = entryOf(reopenHistory(certificate, terms, deps), {
-    ...facts,
+  const entry = createEntry(reopenHistory(certificate, terms, deps), {
+    ...metadata,
     retirement: undefined,
   });
-  return withStatement(entry, retirement, deps);
+  return withRetirementStatement(entry, retirement, deps);
 }
 
 function readCertificate(
@@ -218,18 +218,20 @@ function readCertificate(
     const entry =
       state === known.state
         ? known
-        : entryOf(state, {
-            ...factsFor(state, known),
+        : createEntry(state, {
+            ...nextMetadata(state, known),
             sinceMs,
             isPortable: isPortable(state, deps),
           });
-    return entry.retirement === undefined ? withStatement(entry, row.retirement, deps) : entry;
+    return entry.retirement === undefined
+      ? withRetirementStatement(entry, row.retirement, deps)
+      : entry;
   }
   const evidence = openEvidence(certificate, deps);
   if (evidence.links.some((link) => epochOf(link) > MAX_EPOCH))
-    refuseCertificate('its epoch is too high');
+    rejectCertificate('its epoch is too high');
   const state = { ...openChain(evidence, deps), links: compactLinks(evidence.links) };
-  const entry = entryOf(state, {
+  const entry = createEntry(state, {
     createdAtMs,
     sinceMs,
     knownSinceMs: createdAtMs ?? sinceMs,
@@ -239,11 +241,15 @@ function readCertificate(
     isPortable: isPortable(state, deps),
     retirement: undefined,
   });
-  return withStatement(entry, row.retirement, deps);
+  return withRetirementStatement(entry, row.retirement, deps);
 }
 
 /** Adds a stored retirement statement, which is how the first release retired keys. */
-function withStatement(entry: KeyEntry, envelope: Uint8Array | null, deps: HistoryDeps): KeyEntry {
+function withRetirementStatement(
+  entry: KeyEntry,
+  envelope: Uint8Array | null,
+  deps: HistoryDeps,
+): KeyEntry {
   if (envelope === null) return entry;
   const retirement = entry.retirement ?? openRetirement(envelope, entry, deps.clusterId);
   return { ...entry, retirement: { ...retirement, envelope } };

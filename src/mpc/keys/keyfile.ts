@@ -12,11 +12,11 @@ import { type FileHandle, open, rename } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
-import { passphraseForms } from './passphrase.ts';
+import { passphraseCandidates } from './passphrase.ts';
 import { KEY_BYTES, wipe } from './sharefile.ts';
 
 /** Maximum size of a passphrase file. */
-const PASSPHRASE_BYTES = 4_096;
+const MAX_PASSPHRASE_BYTES = 4_096;
 
 /** The file that the KEK is derived from. */
 export interface KeySource {
@@ -39,16 +39,16 @@ export interface KeySource {
  * @throws KEYSTORE_LOCKED if the file is missing, empty or unusable; LOOSE_PERMISSIONS.
  */
 export async function readPassphrase(path: string): Promise<readonly Uint8Array[]> {
-  const bytes = await readPrivate(path, PASSPHRASE_BYTES);
+  const bytes = await readPrivate(path, MAX_PASSPHRASE_BYTES);
   if (bytes === undefined) {
     throw new BzzzError('KEYSTORE_LOCKED', `there is no passphrase file ${path}`, {
       why: 'without its passphrase nothing can be decrypted',
       hint: 'check the path',
     });
   }
-  const forms = passphraseForms(bytes);
+  const candidates = passphraseCandidates(bytes);
   wipe(bytes);
-  if (forms.length > 0) return forms;
+  if (candidates.length > 0) return candidates;
   throw new BzzzError('KEYSTORE_LOCKED', `passphrase file ${path} is empty`, {
     why: 'the whole text of the file is the passphrase',
     hint: 'name the right file',
@@ -88,7 +88,7 @@ export function keyFile(path: string, random: Random): KeySource {
         });
       }
       const key = random.bytes(KEY_BYTES);
-      await writeWhole(path, key);
+      await writeAtomically(path, key);
       return [key];
     },
   };
@@ -139,7 +139,7 @@ const isCredential = ({ mode, uid, gid }: Stats): boolean =>
   (mode & 0o077) === 0o040 && uid === 0 && gid === 0 && process.getuid?.() !== 0;
 
 /** Writes a file atomically and durably. After a crash it is either complete or absent. */
-async function writeWhole(path: string, bytes: Uint8Array): Promise<void> {
+async function writeAtomically(path: string, bytes: Uint8Array): Promise<void> {
   const temporary = `${path}.tmp`;
   try {
     {

@@ -16,32 +16,46 @@ import { BzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import type { Cancel, KeyValue, Logger } from '../../base/ports.ts';
 import { claimedHistory, isPortable } from '../certificate/certificate.ts';
-import { type AgreedChange, CLOCK_TOLERANCE_MS, electorate } from '../certificate/consents.ts';
-import { type CertificateParts, decodeParts, type OpenedParts } from '../certificate/encoding.ts';
+import {
+  type AgreedChange,
+  CLOCK_TOLERANCE_MS,
+  persistentHolders,
+} from '../certificate/consents.ts';
+import {
+  type CertificateParts,
+  decodeParts,
+  type ParsedCertificate,
+} from '../certificate/encoding.ts';
 import {
   advance,
+  type ChangeStep,
   configHash,
+  currentLink,
   type HistoryDeps,
   initialHistory,
   type KeyHistory,
   keyIdIn,
   keyOf,
-  linkInForce,
   openEvidence,
-  type Step,
 } from '../certificate/history.ts';
 import {
   type CertificateDeps,
   compactLinks,
-  type OpenedLink,
   openLink,
-  refuseCertificate,
+  rejectCertificate,
+  type VerifiedLink,
 } from '../certificate/link.ts';
 import { openRetirement } from '../certificate/retirement.ts';
 import { sameHolders } from '../key-config.ts';
 import type { KeyInfo } from '../types.ts';
 import { KeyAdmission, type Membership } from './key-admission.ts';
-import { entryOf, factsFor, isHolder, type KeyEntry, type LocalFacts } from './key-entry.ts';
+import {
+  createEntry,
+  isHolder,
+  type KeyEntry,
+  type KeyMetadata,
+  nextMetadata,
+} from './key-entry.ts';
 import { deleteEntry, loadKeys, putEntry, type StoredKeys, setForgotten } from './key-rows.ts';
 
 export type { KeyEntry } from './key-entry.ts';
@@ -58,7 +72,7 @@ export interface KeyringDeps {
 }
 
 /** Where a certificate came from. */
-export interface Source {
+export interface CertificateSource {
   /** The authenticated peer that sent the certificate as its own state. */
   readonly from?: PeerId;
   /** The expected key. A certificate for any other key is rejected. */
@@ -67,7 +81,7 @@ export interface Source {
   readonly createdAtMs?: number;
 }
 
-interface Added {
+interface AddResult {
   readonly entry: KeyEntry;
   /** Whether the key, its link or its configuration was new. */
   readonly added: boolean;
@@ -82,7 +96,7 @@ const NAME_SETTLES_MS = 600_000;
 /** All known keys, indexed by id, name and session. */
 export class Keyring {
   readonly #deps: KeyringDeps;
-  readonly #rules: HistoryDeps;
+  readonly #historyDeps: HistoryDeps;
   readonly #admission: KeyAdmission;
   readonly #entries = new Map<KeyId, KeyEntry>();
   readonly #bySession = new Map<SessionId, KeyId>();
@@ -103,7 +117,7 @@ export class Keyring {
   private constructor(deps: KeyringDeps, { forgotten, damaged }: StoredKeys) {
     this.#deps = deps;
     this.#damaged = damaged;
-    this.#rules = { ...deps.certificates, clusterId: deps.clusterId };
+    this.#historyDeps = { ...deps.certificates, clusterId: deps.clusterId };
     this.#admission = new KeyAdmission(deps.roster, forgotten);
   }
 
@@ -116,7 +130,7 @@ export class Keyring {
 
   /** Returns the unconfirmed state that a peer's certificate claims. See {@link claimedHistory}. */
   claimed(certificate: Uint8Array, hash: string | undefined): KeyHistory | undefined {
-    return claimedHistory(openEvidence(certificate, this.#rules), hash, this.#rules);
+    return claimedHistory(openEvidence(certificate, this.#historyDeps), hash, this.#historyDeps);
   }
 
   /**
@@ -124,12 +138,12 @@ export class Keyring {
    * @throws BAD_MESSAGE if it is malformed; the errors of {@link KeyAdmission.check} for an unknown
    * key; TOO_LARGE; DISK_FAILED.
    */
-  async add(certificate: Uint8Array, source: Source = {}): Promise<Added> {
+  async add(certificate: Uint8Array, source: CertificateSource = {}): Promise<AddResult> {
     const parts = decodeParts(certificate);
     const [first = certificate] = parts.links;
-    const origin = openLink(first, this.#deps.clusterId, this.#rules);
+    const origin = openLink(first, this.#deps.clusterId, this.#historyDeps);
     const { keyId } = origin.statement;
-    if (keyId !== (source.keyId ?? keyId)) refuseCertificate('it is of another key');
+    if (keyId !== (source.keyId ?? keyId)) rejectCertificate('it is of another key');
     return this.#apply(keyId, origin, parts, source);
   }
 
@@ -145,7 +159,7 @@ export class Keyring {
     const isSame =
       read !== undefined &&
       configHash(read) === entry.configHash &&
-      linkInForce(read).sealed.sid === entry.key.sid;
+      currentLink(read).signed.sid === entry.key.sid;
     return isSame ? found : entry.certificate;
   }
 
@@ -153,7 +167,7 @@ export class Keyring {
    * Like {@link add}, for the link of a refresh or reshare.
    * @param agreed the change that approved the new holders. Undefined for a refresh.
    */
-  async addEpoch(keyId: KeyId, link: Uint8Array, agreed?: AgreedChange): Promise<Added> {
+  async addEpoch(keyId: KeyId, link: Uint8Array, agreed?: AgreedChange): Promise<AddResult> {
     const { links } = decodeParts(link);
     return this.#apply(
       keyId,
@@ -164,7 +178,7 @@ export class Keyring {
   }
 
   /** Like {@link add}, for an agreed change that needs no new shares. */
-  addChange(keyId: KeyId, agreed: AgreedChange): Promise<Added> {
+  addChange(keyId: KeyId, agreed: AgreedChange): Promise<AddResult> {
     return this.#apply(keyId, undefined, { links: [], changes: [agreed] }, {});
   }
 
@@ -172,11 +186,11 @@ export class Keyring {
    * Verifies the links, skipping known ones and duplicates, because signature checks dominate the
    * cost.
    */
-  #open({ links, changes }: CertificateParts, known: readonly OpenedLink[]): OpenedParts {
+  #open({ links, changes }: CertificateParts, known: readonly VerifiedLink[]): ParsedCertificate {
     const opened = [...known];
     for (const bytes of links) {
       if (opened.some((link) => equalBytes(link.bytes, bytes))) continue;
-      opened.push(openLink(bytes, this.#deps.clusterId, this.#rules));
+      opened.push(openLink(bytes, this.#deps.clusterId, this.#historyDeps));
     }
     return { links: opened, changes };
   }
@@ -184,19 +198,19 @@ export class Keyring {
   /** @param first the certificate's first link, which is needed if the key is unknown. */
   #apply(
     keyId: KeyId,
-    first: OpenedLink | undefined,
+    first: VerifiedLink | undefined,
     parts: CertificateParts,
-    source: Source,
-  ): Promise<Added> {
+    source: CertificateSource,
+  ): Promise<AddResult> {
     return this.#queue.run(keyId, async () => {
       const known = this.#entries.get(keyId);
       if (known === undefined) {
-        if (first?.sealed.proposal.kind !== 'keygen') throw unknownKey(keyId);
+        if (first?.signed.proposal.kind !== 'keygen') throw unknownKey(keyId);
         return this.#addKey(first, parts, source);
       }
       const evidence = this.#open(parts, known.state.links);
       if (source.from !== undefined) this.#deliveries.get(keyId)?.delete(source.from);
-      const state = advance(known.state, evidence, this.#rules, (step) =>
+      const state = advance(known.state, evidence, this.#historyDeps, (step) =>
         this.#isCurrent(step, source.from),
       );
       // A peer may have sent the certificate before this host's own session finished.
@@ -209,15 +223,19 @@ export class Keyring {
     });
   }
 
-  async #addKey(first: OpenedLink, parts: CertificateParts, source: Source): Promise<Added> {
+  async #addKey(
+    first: VerifiedLink,
+    parts: CertificateParts,
+    source: CertificateSource,
+  ): Promise<AddResult> {
     const { self, wallMs } = this.#deps;
-    const { sealed, statement } = first;
+    const { signed, statement } = first;
     const { keyId } = statement;
     const createdAtMs = source.createdAtMs ?? null;
     // A participant already ran these checks before the session, and its share needs this
     // certificate.
     if (createdAtMs === null) {
-      this.#admission.check(keyId, sealed.proposal, this.#bySession.has(sealed.sid));
+      this.#admission.check(keyId, signed.proposal, this.#bySession.has(signed.sid));
     }
     const evidence = this.#open(parts, [first]);
     // Check consent expiry only for configurations in which this host is a holder. Elsewhere it has
@@ -226,21 +244,21 @@ export class Keyring {
     const state = advance(
       initialHistory(evidence),
       evidence,
-      this.#rules,
+      this.#historyDeps,
       (step) => !isHolder(step.before, self) || this.#isCurrent(step, source.from),
     );
     const nowMs = wallMs();
     const isSettled = (rival: KeyEntry): boolean =>
       rival.creator === self || nowMs - rival.knownSinceMs >= NAME_SETTLES_MS;
-    const entry = entryOf(state, {
+    const entry = createEntry(state, {
       knownSinceMs: nowMs,
       sinceMs: nowMs,
       createdAtMs,
       reshareEpoch: null,
       isShadowed: this.byName(keyOf(state).name).some(isSettled),
       // A holder whose state was corrupt may be as outdated as one restored from a backup.
-      isRestored: this.#damaged.has(keyId) && isHolder(state.terms, self),
-      isPortable: isPortable(state, this.#rules),
+      isRestored: this.#damaged.has(keyId) && isHolder(state.config, self),
+      isPortable: isPortable(state, this.#historyDeps),
       retirement: undefined,
     });
     // Index before writing, so that keys that arrive concurrently count against the quota.
@@ -260,9 +278,9 @@ export class Keyring {
    * it, each either with an unexpired consent or by having sent the change as part of its own
    * state.
    */
-  #isCurrent({ change, before, consents }: Step, from: PeerId | undefined): boolean {
+  #isCurrent({ change, before, consents }: ChangeStep, from: PeerId | undefined): boolean {
     const nowMs = this.#deps.wallMs();
-    const holders = electorate(before);
+    const holders = persistentHolders(before);
     const delivered = this.#deliveries.get(change.keyId) ?? new Map<PeerId, Set<ChangeId>>();
     if (from !== undefined && holders.includes(from)) {
       delivered.set(from, (delivered.get(from) ?? new Set<ChangeId>()).add(change.id));
@@ -284,7 +302,7 @@ export class Keyring {
     return this.#queue.run(keyId, () =>
       this.#replace(
         { ...state, links: compactLinks(state.links) },
-        { ...this.#known(keyId), retirement: undefined, isRestored: false },
+        { ...this.#require(keyId), retirement: undefined, isRestored: false },
       ),
     );
   }
@@ -293,10 +311,10 @@ export class Keyring {
    * Durably records that this host is about to attest a reshare.
    * @throws NOT_FOUND; DISK_FAILED.
    */
-  noteReshare({ key }: KeyEntry): Promise<void> {
+  recordReshare({ key }: KeyEntry): Promise<void> {
     const { keyId, epoch } = key;
     return this.#queue.run(keyId, async () => {
-      const known = this.#known(keyId);
+      const known = this.#require(keyId);
       if (!sameHolders(known.key, key) || known.reshareEpoch !== null) return;
       await this.#store({ ...known, reshareEpoch: epoch + 1 });
     });
@@ -308,7 +326,7 @@ export class Keyring {
    */
   confirm(keyId: KeyId): Promise<void> {
     return this.#queue.run(keyId, async () => {
-      const known = this.#known(keyId);
+      const known = this.#require(keyId);
       if (known.isRestored) this.#notify(await this.#store({ ...known, isRestored: false }));
     });
   }
@@ -349,14 +367,14 @@ export class Keyring {
    */
   async addRetirementStatement(keyId: KeyId, envelope: Uint8Array): Promise<void> {
     await this.#queue.run(keyId, async () => {
-      const known = this.#known(keyId);
+      const known = this.#require(keyId);
       if (known.retirement === undefined || known.retirement.envelope !== undefined) return;
       const checked = openRetirement(envelope, known, this.#deps.clusterId).envelope;
       await this.#store({ ...known, retirement: { ...known.retirement, envelope: checked } });
     });
   }
 
-  #known(keyId: KeyId): KeyEntry {
+  #require(keyId: KeyId): KeyEntry {
     const known = this.#entries.get(keyId);
     if (known === undefined) throw unknownKey(keyId);
     return known;
@@ -369,7 +387,7 @@ export class Keyring {
   /** Returns a key at every known epoch, newest first. The list is empty for an unknown key. */
   epochsOf(keyId: KeyId): readonly KeyInfo[] {
     const entry = this.#entries.get(keyId);
-    return entry === undefined ? [] : [entry.key, ...entry.history.toReversed()];
+    return entry === undefined ? [] : [entry.key, ...entry.earlierEpochs.toReversed()];
   }
 
   /** Returns the current entry of the key whose shares a session created. */
@@ -393,8 +411,8 @@ export class Keyring {
   }
 
   /** Whether this member may create another key. */
-  hasRoom(creator: PeerId): boolean {
-    return this.#admission.hasRoom(creator);
+  hasCapacity(creator: PeerId): boolean {
+    return this.#admission.hasCapacity(creator);
   }
 
   /**
@@ -436,13 +454,13 @@ export class Keyring {
   }
 
   async #replace(state: KeyHistory, known: KeyEntry): Promise<KeyEntry> {
-    const isNewLink = linkInForce(state).sealed.sid !== known.key.sid;
-    const facts: LocalFacts = {
-      ...factsFor(state, known),
+    const isNewLink = currentLink(state).signed.sid !== known.key.sid;
+    const metadata: KeyMetadata = {
+      ...nextMetadata(state, known),
       sinceMs: isNewLink ? this.#deps.wallMs() : known.sinceMs,
-      isPortable: isPortable(state, this.#rules),
+      isPortable: isPortable(state, this.#historyDeps),
     };
-    const entry = await this.#store(entryOf(state, facts));
+    const entry = await this.#store(createEntry(state, metadata));
     this.#notify(entry);
     return entry;
   }
@@ -460,21 +478,21 @@ export class Keyring {
   #index(entry: KeyEntry): void {
     const { keyId, name } = entry.key;
     const before = this.#entries.get(keyId);
-    for (const { sealed } of before?.state.links ?? []) this.#bySession.delete(sealed.sid);
+    for (const { signed } of before?.state.links ?? []) this.#bySession.delete(signed.sid);
     if (before === undefined) {
       this.#byName.set(name, [...(this.#byName.get(name) ?? []), keyId].sort());
       this.#admission.charge(entry.creator, 1);
     }
     this.#entries.set(keyId, entry);
-    for (const { sid } of [...entry.history, entry.key]) this.#bySession.set(sid, keyId);
+    for (const { sid } of [...entry.earlierEpochs, entry.key]) this.#bySession.set(sid, keyId);
     this.#sorted = undefined;
   }
 
-  #unindex({ key, history, creator }: KeyEntry): void {
+  #unindex({ key, earlierEpochs, creator }: KeyEntry): void {
     const { keyId, name } = key;
     this.#entries.delete(keyId);
     this.#deliveries.delete(keyId);
-    for (const { sid } of [...history, key]) this.#bySession.delete(sid);
+    for (const { sid } of [...earlierEpochs, key]) this.#bySession.delete(sid);
     const others = (this.#byName.get(name) ?? []).filter((other) => other !== keyId);
     if (others.length === 0) this.#byName.delete(name);
     else this.#byName.set(name, others);

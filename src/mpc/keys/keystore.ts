@@ -22,8 +22,8 @@ import { ELEMENT_BYTES } from '../suite-sizes.ts';
 import type { KeyShare } from '../types.ts';
 import { Erasure } from './erasure.ts';
 import type { KeySource } from './keyfile.ts';
-import { LOCK_ROW, makeLock, type Owner, openLock } from './lock.ts';
-import { claimedEpoch, openShare, type ShareHeader, sealShare, wipe } from './sharefile.ts';
+import { createKek, KEK_HEADER_ROW, type Owner, unlockKek } from './lock.ts';
+import { claimedEpoch, encryptShare, openShare, type ShareHeader, wipe } from './sharefile.ts';
 
 /** A secret share, with public data from its session. */
 export interface StoredShare {
@@ -73,14 +73,14 @@ export class Keystore {
    */
   static async open(deps: KeystoreDeps): Promise<Keystore> {
     const { kv, source, random, sweep } = deps;
-    const row = await kv.get(LOCK_ROW);
+    const row = await kv.get(KEK_HEADER_ROW);
     let kek: KeyObject;
     if (row === undefined) {
-      const lock = await makeLock(source, deps, random);
-      await kv.put(LOCK_ROW, lock.row, { sync: true });
-      kek = lock.kek;
+      const created = await createKek(source, deps, random);
+      await kv.put(KEK_HEADER_ROW, created.row, { sync: true });
+      kek = created.kek;
     } else {
-      kek = await openLock(row, source, deps);
+      kek = await unlockKek(row, source, deps);
     }
     return new Keystore(deps, await Erasure.open(kv, sweep), kek);
   }
@@ -106,11 +106,11 @@ export class Keystore {
     }
     try {
       await kv.put(pendingRow(sid), this.#encrypt(header, stored), { sync: true });
-      const back = await this.pending(sid);
-      if (back === undefined) throw corrupt(header, 'it was written but cannot be read back');
-      const good = verify(back.share);
-      wipe(back.share.signingShare);
-      if (!good) throw corrupt(header, 'what was read back is not the share of this party');
+      const readBack = await this.pending(sid);
+      if (readBack === undefined) throw corrupt(header, 'it was written but cannot be read back');
+      const isValid = verify(readBack.share);
+      wipe(readBack.share.signingShare);
+      if (!isValid) throw corrupt(header, 'what was read back is not the share of this party');
     } catch (thrown) {
       await kv.del(pendingRow(sid), { sync: true }).catch(() => {
         // Report only the original failure. A leftover share is useless, because it was not
@@ -169,11 +169,11 @@ export class Keystore {
     const header = this.#header('active', keyId, stored.epoch);
     const record = this.#encrypt(header, stored);
     await this.#replace(activeRow(keyId), () => kv.put(activeRow(keyId), record, { sync: true }));
-    const back = await this.share(keyId);
-    if (back === undefined) throw corrupt(header, 'it was written but cannot be read back');
-    const good = back.epoch === stored.epoch && verify(back.share);
-    wipe(back.share.signingShare);
-    if (good) return;
+    const readBack = await this.share(keyId);
+    if (readBack === undefined) throw corrupt(header, 'it was written but cannot be read back');
+    const isValid = readBack.epoch === stored.epoch && verify(readBack.share);
+    wipe(readBack.share.signingShare);
+    if (isValid) return;
     await this.#drop(activeRow(keyId));
     throw corrupt(header, 'what was read back is not the share of this party');
   }
@@ -295,7 +295,7 @@ export class Keystore {
     return { clusterId, state, id, epoch, party: self };
   }
 
-  #key(): KeyObject {
+  #requireKek(): KeyObject {
     if (this.#kek === undefined)
       throw new BzzzError('KEYSTORE_LOCKED', 'the daemon has closed its shares', {
         why: 'it is stopping',
@@ -307,7 +307,7 @@ export class Keystore {
   #encrypt(header: ShareHeader, { share, attached }: StoredShare): Uint8Array {
     const plain = encode({ index: share.index, signingShare: share.signingShare, attached });
     try {
-      return sealShare(this.#key(), header, plain, this.#deps.random);
+      return encryptShare(this.#requireKek(), header, plain, this.#deps.random);
     } finally {
       wipe(plain);
     }
@@ -317,7 +317,7 @@ export class Keystore {
     if (record === undefined) return undefined;
     const epoch = claimedEpoch(record, `${state} share ${id}`);
     const header = this.#header(state, id, epoch);
-    const plain = openShare(this.#key(), header, record);
+    const plain = openShare(this.#requireKek(), header, record);
     try {
       const { index, signingShare, attached } = decode('share', plainSchema, plain, plain.length);
       return { share: { index, signingShare }, epoch, attached };

@@ -13,12 +13,12 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Random } from '../../base/ports.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
-import { deriveKek, KDF, type KdfParameters, PUT_BACKUP_BACK } from './kdf.ts';
+import { deriveKek, KDF, type KdfParameters, RESTORE_BACKUP_HINT } from './kdf.ts';
 import type { KeySource } from './keyfile.ts';
-import { open, seal, takeKey, wipe } from './sharefile.ts';
+import { decrypt, encrypt, takeKey, wipe } from './sharefile.ts';
 
 /** Database key of the header row, in the same namespace as the shares. */
-export const LOCK_ROW = 'meta';
+export const KEK_HEADER_ROW = 'meta';
 
 /** The host that owns the shares. Both values are authenticated as associated data. */
 export interface Owner {
@@ -27,7 +27,7 @@ export interface Owner {
 }
 
 /** Plaintext of the key check value. */
-const CHECK = utf8Bytes('bzzz key check');
+const CHECK_PLAINTEXT = utf8Bytes('bzzz key check');
 const NO_KDF = { name: 'none', salt: new Uint8Array(0), memoryKiB: 0, passes: 0 } as const;
 
 const rowSchema = z.strictObject({
@@ -47,15 +47,15 @@ const rowSchema = z.strictObject({
  * @returns the KEK and the header row to store.
  * @throws KEYSTORE_LOCKED, LOOSE_PERMISSIONS, UNSUPPORTED_RUNTIME, DISK_FAILED.
  */
-export async function makeLock(
+export async function createKek(
   source: KeySource,
   owner: Owner,
   random: Random,
 ): Promise<{ readonly kek: KeyObject; readonly row: Uint8Array }> {
   const kdf = source.kind === 'passphrase' ? { ...KDF, salt: random.bytes(16) } : NO_KDF;
-  const kek = await kekOf(source, kdf, await source.read(true), () => true);
+  const kek = await findKek(source, kdf, await source.read(true), () => true);
   if (kek === undefined) throw wrongKey(source);
-  const check = seal(kek, CHECK, bound(owner), random);
+  const check = encrypt(kek, CHECK_PLAINTEXT, associatedData(owner), random);
   return { kek, row: encode({ v: 1, kind: source.kind, kdf, check }) };
 }
 
@@ -64,16 +64,16 @@ export async function makeLock(
  * @throws WRONG_PASSPHRASE; KEYSTORE_LOCKED for the wrong kind of source, a wrong key file or a
  * modified row; LOOSE_PERMISSIONS, UNSUPPORTED_RUNTIME.
  */
-export async function openLock(
+export async function unlockKek(
   row: Uint8Array,
   source: KeySource,
   owner: Owner,
 ): Promise<KeyObject> {
   const { kind, kdf, check } = decodeRow(row);
-  if (kind !== source.kind) throw otherSource(kind, source);
-  const kek = await kekOf(source, kdf, await source.read(false), (key) => {
-    const opened = open(key, check, bound(owner));
-    return opened?.length === CHECK.length && timingSafeEqual(opened, CHECK);
+  if (kind !== source.kind) throw wrongSourceKind(kind, source);
+  const kek = await findKek(source, kdf, await source.read(false), (key) => {
+    const opened = decrypt(key, check, associatedData(owner));
+    return opened?.length === CHECK_PLAINTEXT.length && timingSafeEqual(opened, CHECK_PLAINTEXT);
   });
   if (kek === undefined) throw wrongKey(source);
   return kek;
@@ -83,30 +83,32 @@ export async function openLock(
  * Returns the kind of source that a header row needs.
  * @throws KEYSTORE_LOCKED if it is corrupt.
  */
-export const lockKind = (row: Uint8Array): KeySource['kind'] => decodeRow(row).kind;
+export const kekSourceKind = (row: Uint8Array): KeySource['kind'] => decodeRow(row).kind;
 
 /**
  * Derives a key from each candidate secret until `isCorrect` accepts one. Each passphrase takes
  * about half a second. Wipes all candidates.
  */
-async function kekOf(
+async function findKek(
   source: KeySource,
   kdf: KdfParameters,
-  forms: readonly Uint8Array[],
-  fits: (key: KeyObject) => boolean,
+  candidates: readonly Uint8Array[],
+  isCorrect: (key: KeyObject) => boolean,
 ): Promise<KeyObject | undefined> {
   try {
-    for (const form of forms) {
-      const key = takeKey(source.kind === 'passphrase' ? await deriveKek(form, kdf) : form);
-      if (fits(key)) return key;
+    for (const candidate of candidates) {
+      const key = takeKey(
+        source.kind === 'passphrase' ? await deriveKek(candidate, kdf) : candidate,
+      );
+      if (isCorrect(key)) return key;
     }
     return undefined;
   } finally {
-    wipe(...forms);
+    wipe(...candidates);
   }
 }
 
-const bound = ({ clusterId, self }: Owner): Uint8Array =>
+const associatedData = ({ clusterId, self }: Owner): Uint8Array =>
   encode(['bzzz/share/check', 1, clusterId, self]);
 
 function decodeRow(bytes: Uint8Array): z.infer<typeof rowSchema> {
@@ -114,13 +116,13 @@ function decodeRow(bytes: Uint8Array): z.infer<typeof rowSchema> {
     return decode('keystore header', rowSchema, bytes, 1_024);
   } catch (cause) {
     throw new BzzzError('KEYSTORE_LOCKED', 'the settings of the encryption are damaged', {
-      hint: PUT_BACKUP_BACK,
+      hint: RESTORE_BACKUP_HINT,
       cause,
     });
   }
 }
 
-function otherSource(stored: KeySource['kind'], source: KeySource): BzzzError {
+function wrongSourceKind(stored: KeySource['kind'], source: KeySource): BzzzError {
   return stored === 'passphrase'
     ? new BzzzError('KEYSTORE_LOCKED', 'the shares are encrypted under a passphrase, none is set', {
         hint: 'set BZZZ_KEY_PASSPHRASE_FILE',

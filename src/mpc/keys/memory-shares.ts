@@ -30,10 +30,10 @@ import type { Role } from '../../roster/types.ts';
 import type { KeyShare } from '../types.ts';
 import { copyShare, wipe } from './sharefile.ts';
 
-interface Held {
+interface ActiveShare {
   readonly share: KeyShare;
   readonly epoch: number;
-  readonly stop: Cancel;
+  readonly cancelExpiry: Cancel;
 }
 
 /** Whether parties with this role keep their share only in memory. */
@@ -48,7 +48,7 @@ export class MemoryShares {
     SessionId,
     { readonly share: KeyShare; readonly imported?: Uint8Array | undefined }
   >();
-  readonly #active = new Map<KeyId, Held>();
+  readonly #active = new Map<KeyId, ActiveShare>();
   /** The receipt of each open loan. A receipt remains valid after its share has expired. */
   readonly #lent = new Map<KeyId, string>();
 
@@ -95,24 +95,25 @@ export class MemoryShares {
       epoch,
     }: { readonly sid: SessionId; readonly keyId: KeyId; readonly epoch: number },
     role: Role,
-    gone: () => void,
+    onExpired: () => void,
   ): boolean {
     const share = this.#pending.get(sid)?.share;
-    if (share === undefined) return this.#signs(keyId);
+    if (share === undefined) return this.#isUsable(keyId);
     this.#pending.delete(sid);
     this.#drop(keyId);
-    const end = (): void => {
+    const expire = (): void => {
       this.#drop(keyId);
-      gone();
+      onExpired();
     };
-    const stop = role === 'delegate' ? this.#clock.after(this.#delegateMs, end) : () => {};
-    this.#active.set(keyId, { share, epoch, stop });
+    const cancelExpiry =
+      role === 'delegate' ? this.#clock.after(this.#delegateMs, expire) : () => {};
+    this.#active.set(keyId, { share, epoch, cancelExpiry });
     return true;
   }
 
   /** Returns a copy of the share for one signature. The caller wipes it. */
   open(keyId: KeyId, epoch: number): KeyShare | undefined {
-    const held = this.#signs(keyId) ? this.#active.get(keyId) : undefined;
+    const held = this.#isUsable(keyId) ? this.#active.get(keyId) : undefined;
     return held?.epoch === epoch ? copyShare(held.share) : undefined;
   }
 
@@ -135,7 +136,7 @@ export class MemoryShares {
     if (this.#lent.get(keyId) !== receipt) return undefined;
     this.#lent.delete(keyId);
     if (written) this.#drop(keyId);
-    return this.#signs(keyId);
+    return this.#isUsable(keyId);
   }
 
   /** Removes the share and returns the only copy, which the caller wipes. */
@@ -153,14 +154,14 @@ export class MemoryShares {
     for (const keyId of [...this.#active.keys()]) this.#drop(keyId);
   }
 
-  #signs(keyId: KeyId): boolean {
+  #isUsable(keyId: KeyId): boolean {
     return this.#active.has(keyId) && !this.#lent.has(keyId);
   }
 
   #drop(keyId: KeyId): void {
     const held = this.#active.get(keyId);
     if (held === undefined) return;
-    held.stop();
+    held.cancelExpiry();
     wipe(held.share.signingShare);
     this.#active.delete(keyId);
   }

@@ -15,7 +15,7 @@
  */
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
 
-const MARKS = [
+const BYTE_ORDER_MARKS = [
   { encoding: 'utf-8', mark: Uint8Array.of(0xef, 0xbb, 0xbf) },
   { encoding: 'utf-16le', mark: Uint8Array.of(0xff, 0xfe) },
   { encoding: 'utf-16be', mark: Uint8Array.of(0xfe, 0xff) },
@@ -28,11 +28,11 @@ const MARKS = [
  * @param file the content of the passphrase file.
  * @returns an empty list for an empty file. The caller wipes the candidates and `file`.
  */
-export function passphraseForms(file: Uint8Array): readonly Uint8Array[] {
-  const asItStands = withoutLineEnd(file);
-  const text = textOf(file);
-  const forms = text === undefined || equalBytes(text, asItStands) ? [] : [text];
-  return [...forms, asItStands].filter(({ length }) => length > 0);
+export function passphraseCandidates(file: Uint8Array): readonly Uint8Array[] {
+  const raw = withoutLineEnd(file);
+  const text = decodeWithBom(file);
+  const decoded = text === undefined || equalBytes(text, raw) ? [] : [text];
+  return [...decoded, raw].filter(({ length }) => length > 0);
 }
 
 /** Removes one trailing LF, CR LF or CR. */
@@ -46,8 +46,10 @@ function withoutLineEnd(bytes: Uint8Array): Uint8Array {
 /**
  * Converts text with a byte order mark to UTF-8. Returns undefined without a mark or valid text.
  */
-function textOf(file: Uint8Array): Uint8Array | undefined {
-  const found = MARKS.find(({ mark }) => equalBytes(mark, file.subarray(0, mark.length)));
+function decodeWithBom(file: Uint8Array): Uint8Array | undefined {
+  const found = BYTE_ORDER_MARKS.find(({ mark }) =>
+    equalBytes(mark, file.subarray(0, mark.length)),
+  );
   if (found === undefined) return undefined;
   const rest = file.subarray(found.mark.length);
   if (found.encoding === 'utf-8') return withoutLineEnd(rest);

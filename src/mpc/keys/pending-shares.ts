@@ -61,7 +61,7 @@ export class PendingShares {
   readonly #keystore: Keystore;
   readonly #suites: Suites;
   /** Cache, so that each pending share is decrypted only once. */
-  #known = new Map<SessionId, PendingShare>();
+  #cache = new Map<SessionId, PendingShare>();
 
   constructor(keystore: Keystore, suites: Suites) {
     this.#keystore = keystore;
@@ -72,10 +72,10 @@ export class PendingShares {
   async list(): Promise<readonly PendingShare[]> {
     const found = new Map<SessionId, PendingShare>();
     for (const id of await this.#keystore.pendingSessions()) {
-      const pending = this.#known.get(id) ?? (await this.#identify(id));
+      const pending = this.#cache.get(id) ?? (await this.#identify(id));
       if (pending !== undefined) found.set(id, pending);
     }
-    this.#known = found;
+    this.#cache = found;
     return [...found.values()];
   }
 

@@ -2,11 +2,11 @@
  * Rotates the key-encryption key (KEK): re-encrypts a host's shares under a new passphrase or key
  * file. No daemon may be using the data directory.
  *
- * | step                                             | after a crash during this step |
- * | ------------------------------------------------ | ------------------------------ |
- * | create the new key file, if needed               | the old KEK is valid           |
- * | rewrap all data keys and replace the header row  | the old or new KEK is valid    |
- * | purge the old data keys from the database files  | the next startup repeats it    |
+ * | step                                            | after a crash during this step |
+ * | ----------------------------------------------- | ------------------------------ |
+ * | create the new key file, if needed              | the old KEK is valid           |
+ * | rewrap all data keys and replace the header row | the old or new KEK is valid    |
+ * | purge the old data keys from the database files | the next startup repeats it    |
  *
  * The second step is one atomic write. It decrypts only the per-share data keys, never the shares.
  * @module
@@ -14,12 +14,12 @@
 import type { KeyObject } from 'node:crypto';
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyValue, KeyValueOp, Random } from '../../base/ports.ts';
-import { DUE, Erasure, SWEEP_DUE } from './erasure.ts';
+import { Erasure, SWEEP_MARKER_ROW, SWEEP_MARKER_VALUE } from './erasure.ts';
 import type { KeySource } from './keyfile.ts';
-import { LOCK_ROW, lockKind, makeLock, type Owner, openLock } from './lock.ts';
+import { createKek, KEK_HEADER_ROW, kekSourceKind, type Owner, unlockKek } from './lock.ts';
 import { rewrapShare, type ShareHeader } from './sharefile.ts';
 
-export interface RelockDeps extends Owner {
+export interface RotateKekDeps extends Owner {
   /** The keystore's namespace. */
   readonly kv: KeyValue;
   readonly random: Random;
@@ -27,7 +27,7 @@ export interface RelockDeps extends Owner {
   readonly sweep: () => Promise<void>;
 }
 
-export interface Relocked {
+export interface RotationResult {
   /** Number of shares that were re-encrypted under the new KEK. */
   readonly shares: number;
   /** Number of shares that were already corrupt and were left unchanged. */
@@ -41,7 +41,7 @@ const STATES: ReadonlyMap<string, ShareHeader['state']> = new Map([
   ['p/', 'pending'],
 ]);
 
-export interface Change {
+export interface KekSources {
   /**
    * Returns the old source.
    * @param kind the kind of source that currently protects the shares.
@@ -56,29 +56,33 @@ export interface Change {
  * @throws WRONG_PASSPHRASE, KEYSTORE_LOCKED or LOOSE_PERMISSIONS, with nothing changed;
  * DISK_FAILED, after which either the old or the new KEK is valid.
  */
-export async function relock(deps: RelockDeps, { from, to }: Change): Promise<Relocked> {
+export async function rotateKek(
+  deps: RotateKekDeps,
+  { from, to }: KekSources,
+): Promise<RotationResult> {
   const { kv, random, sweep } = deps;
-  const row = await kv.get(LOCK_ROW);
-  let done: Relocked = { shares: 0, damaged: 0 };
-  if (row === undefined || !(await opens(row, to, deps))) {
-    const old = row === undefined ? undefined : await openLock(row, from(lockKind(row)), deps);
-    const lock = await makeLock(to, deps, random);
-    const { shares, damaged } = await rewrapped(deps, old, lock.kek);
-    done = { shares: shares.length, damaged };
-    const head = [
-      { type: 'put', key: LOCK_ROW, value: lock.row },
-      { type: 'put', key: SWEEP_DUE, value: DUE },
+  const row = await kv.get(KEK_HEADER_ROW);
+  let result: RotationResult = { shares: 0, damaged: 0 };
+  if (row === undefined || !(await unlocks(row, to, deps))) {
+    const old =
+      row === undefined ? undefined : await unlockKek(row, from(kekSourceKind(row)), deps);
+    const created = await createKek(to, deps, random);
+    const { shares, damaged } = await rewrapAll(deps, old, created.kek);
+    result = { shares: shares.length, damaged };
+    const headerWrites = [
+      { type: 'put', key: KEK_HEADER_ROW, value: created.row },
+      { type: 'put', key: SWEEP_MARKER_ROW, value: SWEEP_MARKER_VALUE },
     ] as const;
-    await kv.batch([...shares, ...head], { sync: true });
+    await kv.batch([...shares, ...headerWrites], { sync: true });
   }
   await (await Erasure.open(kv, sweep)).swept();
-  return done;
+  return result;
 }
 
-async function opens(row: Uint8Array, source: KeySource, owner: Owner): Promise<boolean> {
-  if (lockKind(row) !== source.kind) return false;
+async function unlocks(row: Uint8Array, source: KeySource, owner: Owner): Promise<boolean> {
+  if (kekSourceKind(row) !== source.kind) return false;
   try {
-    await openLock(row, source, owner);
+    await unlockKek(row, source, owner);
     return true;
   } catch (thrown) {
     if (thrown instanceof BzzzError && thrown.code === 'WRONG_PASSPHRASE') return false;
@@ -91,15 +95,15 @@ async function opens(row: Uint8Array, source: KeySource, owner: Owner): Promise<
  * This lets the operator switch between a passphrase and a key file until the first share exists.
  * @throws KEYSTORE_LOCKED if the row is corrupt.
  */
-export async function forgetUnusedLock(kv: KeyValue, kind: KeySource['kind']): Promise<void> {
-  const row = await kv.get(LOCK_ROW);
-  if (row === undefined || lockKind(row) === kind) return;
+export async function dropUnusedKek(kv: KeyValue, kind: KeySource['kind']): Promise<void> {
+  const row = await kv.get(KEK_HEADER_ROW);
+  if (row === undefined || kekSourceKind(row) === kind) return;
   for await (const [key] of kv.entries()) if (STATES.has(key.slice(0, 2))) return;
-  await kv.del(LOCK_ROW, { sync: true });
+  await kv.del(KEK_HEADER_ROW, { sync: true });
 }
 
-async function rewrapped(
-  { kv, random, clusterId, self }: RelockDeps,
+async function rewrapAll(
+  { kv, random, clusterId, self }: RotateKekDeps,
   from: KeyObject | undefined,
   to: KeyObject,
 ): Promise<{ readonly shares: readonly KeyValueOp[]; readonly damaged: number }> {
@@ -108,9 +112,9 @@ async function rewrapped(
   for await (const [key, record] of kv.entries()) {
     const state = STATES.get(key.slice(0, 2));
     if (state === undefined || from === undefined) continue;
-    const of = { clusterId, state, id: key.slice(2), party: self };
+    const header = { clusterId, state, id: key.slice(2), party: self };
     try {
-      const value = rewrapShare({ from, to }, of, record, random);
+      const value = rewrapShare({ from, to }, header, record, random);
       shares.push({ type: 'put', key, value });
     } catch (thrown) {
       if (!(thrown instanceof BzzzError) || thrown.code !== 'SHARE_CORRUPT') throw thrown;

@@ -4,16 +4,16 @@
  * or reshare). A share is erased only after a later epoch is on disk (K2). The share of a competing
  * link for the same epoch is kept as a pending share (pending-shares.ts).
  *
- * | this host is a party     | share on disk               | status  | consequence                |
- * | ------------------------ | --------------------------- | ------- | -------------------------- |
- * | yes                      | pending, of the current link | active | replaces the old share     |
- * | yes                      | active, of the current link | active  | signs                      |
- * | yes                      | of an older epoch           | stale   | never signs                |
- * | yes                      | missing or corrupt          | lost    | needs `key repair`         |
- * | yes, key retired         | wiped                       | none    |                            |
- * | yes                      | disabled by `key stop`      | stopped | needs `key start`          |
- * | yes, restored from backup | any | stopped | waits for the other holders |
- * | no                       | of an older epoch           | none    | the share is wiped         |
+ * | this host is a party | share on disk                | status  | consequence            |
+ * | -------------------- | ---------------------------- | ------- | ---------------------- |
+ * | yes                  | pending, of the current link | active  | replaces the old share |
+ * | yes                  | active, of the current link  | active  | signs                  |
+ * | yes                  | of an older epoch            | stale   | never signs            |
+ * | yes                  | missing or corrupt           | lost    | needs `key repair`     |
+ * | yes, key retired     | wiped                        | none    |                        |
+ * | yes                  | disabled by `key stop`       | stopped | needs `key start`      |
+ * | yes, from a backup   | any                          | stopped | waits for confirmation |
+ * | no                   | of an older epoch            | none    | the share is wiped     |
  *
  * Delegates and temporary parties keep their shares in memory instead (memory-shares.ts).
  * @module
@@ -40,9 +40,9 @@ import type { StoppedKeys, StopReason } from './stopped-keys.ts';
 const DELEGATE_MS = 900_000;
 
 /** The status of this host's share of a key. See the table above. */
-export type ShareStanding = 'active' | 'stale' | 'lost' | 'stopped' | 'none';
+export type ShareStatus = 'active' | 'stale' | 'lost' | 'stopped' | 'none';
 
-export interface SharesDeps {
+export interface ShareStoreDeps {
   readonly self: PeerId;
   readonly keyring: Pick<Keyring, 'byId' | 'list'>;
   readonly keystore: Keystore;
@@ -55,32 +55,32 @@ export interface SharesDeps {
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
 }
 
-interface OpenShare {
+interface CachedShare {
   readonly epoch: number;
   readonly share: KeyShare;
 }
 
 /** Maximum number of cached decrypted shares. The one that was decrypted first is wiped first. */
-const OPEN_SHARES = 32;
+const MAX_CACHED_SHARES = 32;
 
-export class ShareBook {
+export class ShareStore {
   /** Shares that exist only in memory. */
   readonly memory: MemoryShares;
   /** Shares on disk that are not in use. */
   readonly pending: PendingShares;
-  readonly #deps: SharesDeps;
-  readonly #standing = new CountingMap<KeyId, ShareStanding>();
+  readonly #deps: ShareStoreDeps;
+  readonly #statuses = new CountingMap<KeyId, ShareStatus>();
   /**
    * For each key, the session id of the link that its last successful {@link update} switched to.
    */
   readonly #linkOnDisk = new Map<KeyId, SessionId>();
   /** Keys that have a pending share for their current epoch. */
   readonly #rivals = new Set<KeyId>();
-  readonly #open = new Map<KeyId, OpenShare>();
+  readonly #cache = new Map<KeyId, CachedShare>();
   /** Serializes operations on the shares of each key. */
-  readonly #changes = new KeyQueue();
+  readonly #queue = new KeyQueue();
 
-  constructor(deps: SharesDeps) {
+  constructor(deps: ShareStoreDeps) {
     this.#deps = deps;
     this.pending = new PendingShares(deps.keystore, deps.suites);
     this.memory = new MemoryShares(deps.clock, deps.delegateMs ?? DELEGATE_MS);
@@ -97,7 +97,7 @@ export class ShareBook {
    */
   async stop(entry: KeyEntry, reason: StopReason): Promise<void> {
     const { stops, clock } = this.#deps;
-    await this.#changes.run(entry.key.keyId, () =>
+    await this.#queue.run(entry.key.keyId, () =>
       stops.stop(entry.key.keyId, reason, clock.wallMs()),
     );
     await this.update(entry);
@@ -112,15 +112,15 @@ export class ShareBook {
   async start(entry: KeyEntry, check: (reason: StopReason | undefined) => void): Promise<void> {
     const { stops } = this.#deps;
     const { keyId } = entry.key;
-    await this.#changes.run(keyId, async () => {
+    await this.#queue.run(keyId, async () => {
       check(stops.reason(keyId));
       await stops.start(keyId);
     });
     await this.update(entry);
   }
 
-  standing(keyId: KeyId): ShareStanding {
-    return this.#standing.get(keyId) ?? 'none';
+  status(keyId: KeyId): ShareStatus {
+    return this.#statuses.get(keyId) ?? 'none';
   }
 
   /** The keys for which this host still has the share of a competing link. A refresh erases it. */
@@ -130,22 +130,22 @@ export class ShareBook {
 
   /** A counter that increases whenever a {@link status} changes. */
   get changes(): number {
-    return this.#standing.changes;
+    return this.#statuses.changes;
   }
 
   /**
    * Switches the share on disk to the current link, as in the table above. Idempotent.
    * @throws DISK_FAILED.
    */
-  update(entry: KeyEntry): Promise<ShareStanding> {
+  update(entry: KeyEntry): Promise<ShareStatus> {
     const { keyId } = entry.key;
-    return this.#changes.run(keyId, async () => {
+    return this.#queue.run(keyId, async () => {
       try {
         // Look the key up again: another epoch may have been added while this call was queued.
         return await this.#update(this.#deps.keyring.byId(keyId) ?? entry);
       } finally {
         // The cached share may belong to the old epoch.
-        this.#forget(keyId);
+        this.#evict(keyId);
       }
     });
   }
@@ -165,15 +165,15 @@ export class ShareBook {
    * @throws CONFLICT if an earlier attempt completed and this host holds a share of that key.
    */
   async clearImportsOf(groupKey: Uint8Array): Promise<void> {
-    const twins = this.#deps.keyring
+    const duplicates = this.#deps.keyring
       .list()
       .filter((entry) => equalBytes(entry.key.groupKey, groupKey) && this.#wasImportedHere(entry));
-    for (const twin of twins) {
-      const standing = await this.update(twin);
-      if (twin.retirement !== undefined || standing === 'none' || standing === 'lost') continue;
-      throw new BzzzError('CONFLICT', `this key was already imported as ${twin.key.name}`, {
+    for (const duplicate of duplicates) {
+      const status = await this.update(duplicate);
+      if (duplicate.retirement !== undefined || status === 'none' || status === 'lost') continue;
+      throw new BzzzError('CONFLICT', `this key was already imported as ${duplicate.key.name}`, {
         why: 'a second copy would sign outside the rules of the first',
-        hint: `use that key, or end it first: \`bzzz key retire ${twin.key.name}\``,
+        hint: `use that key, or end it first: \`bzzz key retire ${duplicate.key.name}\``,
       });
     }
     this.memory.eraseImportsOf(groupKey);
@@ -186,13 +186,13 @@ export class ShareBook {
    */
   #wasImportedHere(entry: KeyEntry): boolean {
     if (entry.key.imported !== true) return false;
-    const { parties } = firstLink(entry.state).sealed.proposal;
+    const { parties } = firstLink(entry.state).signed.proposal;
     return parties.some(({ peerId }) => peerId === this.#deps.self);
   }
 
   /** Runs `change` with exclusive access to this key's shares. */
   exclusively(keyId: KeyId, change: () => Promise<void>): Promise<void> {
-    return this.#changes.run(keyId, change);
+    return this.#queue.run(keyId, change);
   }
 
   /**
@@ -202,7 +202,7 @@ export class ShareBook {
    */
   open(key: KeyInfo): Promise<KeyShare | undefined> {
     // Queued, so that the share cannot switch to a competing link between the check and the read.
-    return this.#changes.run(key.keyId, () => this.#openNow(key));
+    return this.#queue.run(key.keyId, () => this.#openNow(key));
   }
 
   async #openNow({ keyId, epoch, sid }: KeyInfo): Promise<KeyShare | undefined> {
@@ -211,12 +211,12 @@ export class ShareBook {
     if (epoch > 0 && this.#linkOnDisk.get(keyId) !== sid) return undefined;
     const memory = this.memory.open(keyId, epoch);
     if (memory !== undefined) return memory;
-    const known = this.#open.get(keyId);
+    const known = this.#cache.get(keyId);
     if (known?.epoch === epoch) return copyShare(known.share);
     const stored = await this.#deps.keystore.share(keyId);
     if (stored === undefined) return undefined;
     if (stored.epoch === epoch) {
-      this.#keep(keyId, { epoch, share: stored.share });
+      this.#addToCache(keyId, { epoch, share: stored.share });
       return copyShare(stored.share);
     }
     wipe(stored.share.signingShare);
@@ -226,23 +226,23 @@ export class ShareBook {
   /** Wipes all shares in memory. */
   close(): void {
     this.memory.close();
-    for (const keyId of [...this.#open.keys()]) this.#forget(keyId);
+    for (const keyId of [...this.#cache.keys()]) this.#evict(keyId);
   }
 
   /** Caches a decrypted share, because decrypting takes longer than signing. */
-  #keep(keyId: KeyId, opened: OpenShare): void {
-    this.#forget(keyId);
-    this.#open.set(keyId, opened);
-    for (const oldest of this.#open.keys()) {
-      if (this.#open.size <= OPEN_SHARES) return;
-      this.#forget(oldest);
+  #addToCache(keyId: KeyId, opened: CachedShare): void {
+    this.#evict(keyId);
+    this.#cache.set(keyId, opened);
+    for (const oldest of this.#cache.keys()) {
+      if (this.#cache.size <= MAX_CACHED_SHARES) return;
+      this.#evict(oldest);
     }
   }
 
-  #forget(keyId: KeyId): void {
-    const opened = this.#open.get(keyId);
+  #evict(keyId: KeyId): void {
+    const opened = this.#cache.get(keyId);
     if (opened !== undefined) wipe(opened.share.signingShare);
-    this.#open.delete(keyId);
+    this.#cache.delete(keyId);
   }
 
   /**
@@ -265,7 +265,7 @@ export class ShareBook {
         hint: 'look for the file that it was written to; if there is none, make a new key',
       });
     }
-    this.#standing.set(keyId, 'none');
+    this.#statuses.set(keyId, 'none');
     return share;
   }
 
@@ -274,13 +274,13 @@ export class ShareBook {
    * @throws CONFLICT if a later loan has replaced this one.
    */
   endLoan({ keyId, name }: KeyInfo, receipt: string, written: boolean): void {
-    const signs = this.memory.endLoan(keyId, receipt, written);
-    if (signs === undefined) {
+    const isUsable = this.memory.endLoan(keyId, receipt, written);
+    if (isUsable === undefined) {
       throw new BzzzError('CONFLICT', `the share of key ${name} was taken again meanwhile`, {
         hint: 'use the file that the later `bzzz key share` wrote',
       });
     }
-    if (signs) this.#standing.set(keyId, 'active');
+    if (isUsable) this.#statuses.set(keyId, 'active');
   }
 
   /**
@@ -289,11 +289,11 @@ export class ShareBook {
    * @throws DISK_FAILED.
    */
   async wipe(entry: KeyEntry): Promise<void> {
-    this.#forget(entry.key.keyId);
+    this.#evict(entry.key.keyId);
     const taken = this.memory.take(entry.key.keyId);
     if (taken !== undefined) wipe(taken.signingShare);
     const { keystore, stops } = this.#deps;
-    await this.#changes.run(entry.key.keyId, async () => {
+    await this.#queue.run(entry.key.keyId, async () => {
       await this.pending.eraseBefore(entry.key.keyId, Infinity);
       await keystore.dropActive(entry.key.keyId);
       await stops.wipe(entry.key.keyId);
@@ -318,14 +318,14 @@ export class ShareBook {
     return new Set(entries.filter(isHeld).map(({ key }) => key.keyId));
   }
 
-  async #update({ key, retirement, isRestored }: KeyEntry): Promise<ShareStanding> {
+  async #update({ key, retirement, isRestored }: KeyEntry): Promise<ShareStatus> {
     const { self, keystore } = this.#deps;
     const { keyId, sid, epoch, parties } = key;
     const party = parties.find(({ peerId }) => peerId === self);
     const isParty = party !== undefined;
     this.#linkOnDisk.delete(keyId);
     if (isParty && isInMemoryOnly(party.role)) return this.#updateInMemory(key, party.role);
-    let now: ShareStanding;
+    let status: ShareStatus;
     try {
       await this.pending.displaceRival(key);
       const point = party && key.verifyingShares[party.index - 1];
@@ -334,40 +334,42 @@ export class ShareBook {
         (point !== undefined &&
           epoch > 0 &&
           (await this.#activate(displacedId(keyId, point), keyId)));
-      const held = isActive ? await keystore.activeEpoch(keyId) : undefined;
-      if (held !== undefined && !isParty && held < epoch) await keystore.dropActive(keyId);
+      const activeEpoch = isActive ? await keystore.activeEpoch(keyId) : undefined;
+      if (activeEpoch !== undefined && !isParty && activeEpoch < epoch)
+        await keystore.dropActive(keyId);
       if (!isParty) await this.#deps.stops.wipe(keyId);
       if (isParty && this.isStopped(keyId)) {
         // A reshare that was running when the key was stopped may have stored a new share.
         await keystore.disable(keyId);
-        now = 'stopped';
-      } else if (!isParty || (held === undefined && retirement !== undefined)) now = 'none';
-      else if (held === undefined) now = 'lost';
-      else if (held !== epoch) now = 'stale';
-      else now = isRestored ? 'stopped' : 'active';
+        status = 'stopped';
+      } else if (!isParty || (activeEpoch === undefined && retirement !== undefined))
+        status = 'none';
+      else if (activeEpoch === undefined) status = 'lost';
+      else if (activeEpoch !== epoch) status = 'stale';
+      else status = isRestored ? 'stopped' : 'active';
     } catch (thrown) {
       const error = toBzzzError(thrown, 'DISK_FAILED');
       if (error.code !== 'SHARE_CORRUPT') throw error;
-      now = isParty ? 'lost' : 'none';
+      status = isParty ? 'lost' : 'none';
     }
     this.#linkOnDisk.set(keyId, sid);
-    this.#note(key, now);
+    this.#setStatus(key, status);
     const left = await this.pending.eraseBefore(keyId, epoch);
     if (left.some((pending) => pending.epoch === epoch)) this.#rivals.add(keyId);
     else this.#rivals.delete(keyId);
-    return now;
+    return status;
   }
 
-  #updateInMemory(key: KeyInfo, role: Role): ShareStanding {
+  #updateInMemory(key: KeyInfo, role: Role): ShareStatus {
     const { emit } = this.#deps;
     const { keyId, name } = key;
-    const gone = (): void => {
-      this.#standing.set(keyId, 'none');
+    const onExpired = (): void => {
+      this.#statuses.set(keyId, 'none');
       emit('key.share-expired', { keyId, name });
     };
-    const now = this.memory.activate(key, role, gone) ? 'active' : 'none';
-    this.#standing.set(keyId, now);
-    return now;
+    const status = this.memory.activate(key, role, onExpired) ? 'active' : 'none';
+    this.#statuses.set(keyId, status);
+    return status;
   }
 
   /**
@@ -385,16 +387,16 @@ export class ShareBook {
     }
   }
 
-  #note({ keyId, name, epoch }: KeyEntry['key'], now: ShareStanding): void {
-    const before = this.#standing.get(keyId);
-    this.#standing.set(keyId, now);
-    if (before === now || (now !== 'stale' && now !== 'lost')) return;
+  #setStatus({ keyId, name, epoch }: KeyEntry['key'], status: ShareStatus): void {
+    const before = this.#statuses.get(keyId);
+    this.#statuses.set(keyId, status);
+    if (before === status || (status !== 'stale' && status !== 'lost')) return;
     const { logger, emit, self } = this.#deps;
-    const what = now === 'lost' ? 'is gone' : `is older than its epoch ${epoch}`;
+    const condition = status === 'lost' ? 'is gone' : `is older than its epoch ${epoch}`;
     logger.error(
       { keyId, name, epoch, hint: `\`bzzz key repair ${name} ${self}\` rebuilds it` },
-      `the share of key ${name} ${what}`,
+      `the share of key ${name} ${condition}`,
     );
-    emit(`key.${now}`, { keyId, name, epoch });
+    emit(`key.${status}`, { keyId, name, epoch });
   }
 }

@@ -23,7 +23,7 @@ import type { Random } from '../../base/ports.ts';
 import type { KeyShare } from '../types.ts';
 
 /** Format version of the record. It is part of the associated data. */
-const SHARE_SCHEMA = 1;
+const RECORD_VERSION = 1;
 /** Length of the KEK and of the data keys. */
 export const KEY_BYTES = 32;
 
@@ -43,7 +43,7 @@ export interface ShareHeader {
 }
 
 const recordSchema = z.strictObject({
-  v: z.literal(SHARE_SCHEMA),
+  v: z.literal(RECORD_VERSION),
   epoch: field.uint,
   wrappedKey: field.bytes(NONCE_BYTES + KEY_BYTES + TAG_BYTES),
   body: field.bytesUpTo(LIMITS.recordBytes),
@@ -70,7 +70,7 @@ export function takeKey(bytes: Uint8Array): KeyObject {
 const aad = (purpose: 'key' | 'body', header: ShareHeader): Uint8Array =>
   encode([
     'bzzz/share',
-    SHARE_SCHEMA,
+    RECORD_VERSION,
     purpose,
     header.clusterId,
     header.state,
@@ -83,15 +83,15 @@ const aad = (purpose: 'key' | 'body', header: ShareHeader): Uint8Array =>
  * Encrypts with AES-256-GCM.
  * @returns the nonce, ciphertext and tag, concatenated.
  */
-export function seal(
+export function encrypt(
   key: KeyObject,
   plaintext: Uint8Array,
-  bound: Uint8Array,
+  associatedData: Uint8Array,
   random: Random,
 ): Uint8Array {
   const nonce = random.bytes(NONCE_BYTES);
   const cipher = createCipheriv(CIPHER, key, nonce, { authTagLength: TAG_BYTES });
-  cipher.setAAD(bound);
+  cipher.setAAD(associatedData);
   const body = [cipher.update(plaintext), cipher.final()];
   return new Uint8Array(Buffer.concat([nonce, ...body, cipher.getAuthTag()]));
 }
@@ -100,24 +100,24 @@ export function seal(
  * Reverses {@link encrypt}.
  * @returns undefined if authentication fails.
  */
-export function open(
+export function decrypt(
   key: KeyObject,
-  sealed: Uint8Array,
-  bound: Uint8Array,
+  ciphertext: Uint8Array,
+  associatedData: Uint8Array,
 ): Uint8Array | undefined {
-  if (sealed.length < NONCE_BYTES + TAG_BYTES) return undefined;
-  const nonce = sealed.subarray(0, NONCE_BYTES);
-  const end = sealed.length - TAG_BYTES;
+  if (ciphertext.length < NONCE_BYTES + TAG_BYTES) return undefined;
+  const nonce = ciphertext.subarray(0, NONCE_BYTES);
+  const end = ciphertext.length - TAG_BYTES;
   const decipher = createDecipheriv(CIPHER, key, nonce, { authTagLength: TAG_BYTES });
-  decipher.setAAD(bound);
-  decipher.setAuthTag(sealed.subarray(end));
-  const first = decipher.update(sealed.subarray(NONCE_BYTES, end));
+  decipher.setAAD(associatedData);
+  decipher.setAuthTag(ciphertext.subarray(end));
+  const first = decipher.update(ciphertext.subarray(NONCE_BYTES, end));
   try {
     const last = decipher.final();
-    const whole = new Uint8Array(first.length + last.length);
-    whole.set(first);
-    whole.set(last, first.length);
-    return whole;
+    const plaintext = new Uint8Array(first.length + last.length);
+    plaintext.set(first);
+    plaintext.set(last, first.length);
+    return plaintext;
   } catch {
     // Authentication failed. GCM does not reveal whether the key, ciphertext or AAD was wrong.
     return undefined;
@@ -127,37 +127,37 @@ export function open(
 }
 
 /** Encrypts a share. The caller wipes `plaintext`. */
-export function sealShare(
+export function encryptShare(
   kek: KeyObject,
   header: ShareHeader,
   plaintext: Uint8Array,
   random: Random,
 ): Uint8Array {
   const dataKeyBytes = random.bytes(KEY_BYTES);
-  const wrappedKey = seal(kek, dataKeyBytes, aad('key', header), random);
+  const wrappedKey = encrypt(kek, dataKeyBytes, aad('key', header), random);
   const dataKey = takeKey(dataKeyBytes);
-  const body = seal(dataKey, plaintext, aad('body', header), random);
-  return encode({ v: SHARE_SCHEMA, epoch: header.epoch, wrappedKey, body });
+  const body = encrypt(dataKey, plaintext, aad('body', header), random);
+  return encode({ v: RECORD_VERSION, epoch: header.epoch, wrappedKey, body });
 }
 
 /**
  * Returns a record's epoch, which only {@link openShare} authenticates.
  * @throws SHARE_CORRUPT.
  */
-export const claimedEpoch = (record: Uint8Array, what: string): number =>
-  decodeRecord(record, what).epoch;
+export const claimedEpoch = (record: Uint8Array, label: string): number =>
+  decodeRecord(record, label).epoch;
 
 /**
  * Decrypts a share. The caller wipes the result.
  * @throws SHARE_CORRUPT if the record was modified or was encrypted with another header.
  */
 export function openShare(kek: KeyObject, header: ShareHeader, record: Uint8Array): Uint8Array {
-  const what = `${header.state} share ${header.id}`;
-  const { wrappedKey, body } = decodeRecord(record, what);
-  const dataKeyBytes = open(kek, wrappedKey, aad('key', header));
-  if (dataKeyBytes === undefined) return corrupt(what, 'its data key does not open');
-  const plaintext = open(takeKey(dataKeyBytes), body, aad('body', header));
-  return plaintext ?? corrupt(what, 'its body does not open');
+  const label = `${header.state} share ${header.id}`;
+  const { wrappedKey, body } = decodeRecord(record, label);
+  const dataKeyBytes = decrypt(kek, wrappedKey, aad('key', header));
+  if (dataKeyBytes === undefined) return corrupt(label, 'its data key does not open');
+  const plaintext = decrypt(takeKey(dataKeyBytes), body, aad('body', header));
+  return plaintext ?? corrupt(label, 'its body does not open');
 }
 
 /**
@@ -166,28 +166,28 @@ export function openShare(kek: KeyObject, header: ShareHeader, record: Uint8Arra
  */
 export function rewrapShare(
   { from, to }: { readonly from: KeyObject; readonly to: KeyObject },
-  of: Omit<ShareHeader, 'epoch'>,
+  header: Omit<ShareHeader, 'epoch'>,
   record: Uint8Array,
   random: Random,
 ): Uint8Array {
-  const what = `${of.state} share ${of.id}`;
-  const fields = decodeRecord(record, what);
-  const bound = aad('key', { ...of, epoch: fields.epoch });
-  const dataKey = open(from, fields.wrappedKey, bound);
-  if (dataKey === undefined) return corrupt(what, 'its data key does not open');
-  const wrappedKey = seal(to, dataKey, bound, random);
+  const label = `${header.state} share ${header.id}`;
+  const fields = decodeRecord(record, label);
+  const associatedData = aad('key', { ...header, epoch: fields.epoch });
+  const dataKey = decrypt(from, fields.wrappedKey, associatedData);
+  if (dataKey === undefined) return corrupt(label, 'its data key does not open');
+  const wrappedKey = encrypt(to, dataKey, associatedData, random);
   wipe(dataKey);
   return encode({ ...fields, wrappedKey });
 }
 
-function decodeRecord(record: Uint8Array, what: string): z.infer<typeof recordSchema> {
+function decodeRecord(record: Uint8Array, label: string): z.infer<typeof recordSchema> {
   try {
-    return decode(what, recordSchema, record, 2 * LIMITS.recordBytes);
+    return decode(label, recordSchema, record, 2 * LIMITS.recordBytes);
   } catch (cause) {
-    return corrupt(what, 'it is no share record', cause);
+    return corrupt(label, 'it is no share record', cause);
   }
 }
 
-function corrupt(what: string, why: string, cause?: unknown): never {
-  throw new BzzzError('SHARE_CORRUPT', `${what} cannot be opened`, { why, cause });
+function corrupt(label: string, why: string, cause?: unknown): never {
+  throw new BzzzError('SHARE_CORRUPT', `${label} cannot be opened`, { why, cause });
 }

@@ -3,11 +3,11 @@
  * consent, and other hosts keep using the key. The encrypted share is moved to a row that no
  * release reads for signing.
  *
- * | state   | event                         | next state |
- * | ------- | ----------------------------- | ---------- |
- * | in use  | `key stop` or `key retire`    | stopped    |
- * | stopped | `key start`                   | in use     |
- * | stopped | the key moves to other holders | wiped     |
+ * | state   | event                          | next state |
+ * | ------- | ------------------------------ | ---------- |
+ * | in use  | `key stop` or `key retire`     | stopped    |
+ * | stopped | `key start`                    | in use     |
+ * | stopped | the key moves to other holders | wiped      |
  *
  * The row written by this class is the commit point. If the host crashes before the share is moved,
  * the next startup completes the move.

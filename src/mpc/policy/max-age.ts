@@ -45,7 +45,8 @@ export function maxAgeWarnings(
   refreshMs = 0,
 ): readonly string[] {
   if (maxAgeMs === undefined) return [];
-  const canRefresh = ({ durable, gone }: KeyAge): boolean => durable && gone.length === 0;
+  const canRefresh = ({ isRefreshable, removedHolders }: KeyAge): boolean =>
+    isRefreshable && removedHolders.length === 0;
   const affected = keys
     .filter((key) => validityOf(key.ageMs, maxAgeMs) !== 'active')
     .filter((key) => key.ageMs >= refreshMs || !canRefresh(key))

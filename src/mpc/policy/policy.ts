@@ -10,7 +10,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { userIdOf } from '../formats/files/openpgp-write.ts';
-import { noRoom } from '../keys/key-admission.ts';
+import { keyQuotaExceeded } from '../keys/key-admission.ts';
 import { NAME_TAKEN_HINT, refusalHint } from '../request-errors.ts';
 import type { KeygenProposal, KeyInfo, Proposal, SignProposal } from '../types.ts';
 import { validateRules } from './formats/rule-text.ts';
@@ -41,7 +41,7 @@ export interface PolicyContext {
   readonly running: readonly Running[];
   readonly suites: { has(suite: Proposal['suite']): boolean };
   /** Whether the key ring has room for another key. */
-  readonly hasRoom: (creator: PeerId) => boolean;
+  readonly hasKeyCapacity: (creator: PeerId) => boolean;
   /** Its clock, in ms since 1970. */
   readonly wallMs: number;
 }
@@ -132,7 +132,7 @@ export function checkKeygen(
     });
   }
   // Checked now: after the session, all parties would have attested and wait for a certificate.
-  if (!context.hasRoom(proposal.proposer)) throw noRoom(proposal.proposer);
+  if (!context.hasKeyCapacity(proposal.proposer)) throw keyQuotaExceeded(proposal.proposer);
 }
 
 /**

@@ -115,7 +115,7 @@ export class SessionRegistry {
           bytes: sizeOf(body),
         })),
       suites: deps.suites,
-      hasRoom: (creator) => deps.keyring.hasRoom(creator),
+      hasKeyCapacity: (creator) => deps.keyring.hasCapacity(creator),
       wallMs: deps.clock.wallMs(),
     };
   }

@@ -10,7 +10,7 @@ import { fromHex, toHex } from '../../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { BzzzError, type ErrorShape, isBadMessage } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { RETIREMENT_BYTES } from '../certificate/retirement.ts';
+import { MAX_RETIREMENT_BYTES } from '../certificate/retirement.ts';
 import { TOKEN_BYTES } from '../join-token.ts';
 import { EVENT_BYTES } from '../sessions/events.ts';
 import { SIGNED_META_BYTES } from '../sessions/meta.ts';
@@ -185,7 +185,7 @@ const certsAnswerSchema: z.ZodType<CertsAnswer> = wireObject({
   v: z.literal(1),
   certificates: z.array(field.bytesUpTo(LIMITS.recordBytes)).max(LIMITS.keys).readonly(),
   /** Statements about keys that the asker has, or gets with this answer. */
-  retirements: z.array(field.bytesUpTo(RETIREMENT_BYTES)).max(LIMITS.keys).readonly(),
+  retirements: z.array(field.bytesUpTo(MAX_RETIREMENT_BYTES)).max(LIMITS.keys).readonly(),
   more: z.boolean(),
   next: field.hash<KeyId>().exactOptional(),
 });

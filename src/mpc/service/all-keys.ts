@@ -7,7 +7,7 @@
 import { memoizeLast } from '../../base/memoize.ts';
 import type { KeyDocument } from '../api/documents.ts';
 import { type KeyAge, keyAge } from '../keys/key-age.ts';
-import type { ShareStanding } from '../keys/share-book.ts';
+import type { ShareStatus } from '../keys/share-book.ts';
 import type { Services } from '../runtime/services.ts';
 
 /** A key in use, and how this node stands to it. */
@@ -15,7 +15,7 @@ export interface KeyGlance {
   readonly key: Pick<KeyDocument, 'name' | 'keyId' | 'threshold'> & {
     readonly parties: readonly { readonly peerId: string }[];
   };
-  readonly standing: ShareStanding | 'pending';
+  readonly standing: ShareStatus | 'pending';
 }
 
 /** Of one node. */
@@ -38,7 +38,7 @@ export class AllKeys {
         if (retirement !== undefined) return [];
         return {
           key,
-          standing: stops.isStopped(key.keyId) ? 'stopped' : shares.standing(key.keyId),
+          standing: stops.isStopped(key.keyId) ? 'stopped' : shares.status(key.keyId),
         };
       }),
     );
@@ -54,10 +54,10 @@ export class AllKeys {
       all
         .filter(({ key, retirement }) => retirement === undefined && !stops.isStopped(key.keyId))
         .map((entry) => {
-          const standing = shares.standing(entry.key.keyId);
+          const standing = shares.status(entry.key.keyId);
           return keyAge(
             entry,
-            { self, standing },
+            { self, status: standing },
             () => clock.wallMs(),
             (peer) => members.has(peer),
           );

@@ -6,13 +6,13 @@
 import { toHex } from '../../base/bytes.ts';
 import type { KeyDocument, OpenChangeDocument, SessionDocument } from '../api/documents.ts';
 import { certificateAddress } from '../certificate/certificate.ts';
-import { linkInForce } from '../certificate/history.ts';
+import { currentLink } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
 import type { Report } from '../changes/conflicts.ts';
 import type { ChangeSession } from '../changes/document.ts';
 import type { Validity } from '../keys/key-age.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
-import type { ShareStanding } from '../keys/share-book.ts';
+import type { ShareStatus } from '../keys/share-book.ts';
 import type { StopReason } from '../keys/stopped-keys.ts';
 import { ruleText } from '../policy/formats/rule-text.ts';
 import type { ProposalKind } from '../proposal.ts';
@@ -24,7 +24,7 @@ import { taprootScript } from '../suites/secp256k1-tr.ts';
 import type { Suites } from '../suites/types.ts';
 import type { KeyInfo } from '../types.ts';
 
-const statusOf = (standing: ShareStanding): KeyDocument['status'] =>
+const statusOf = (standing: ShareStatus): KeyDocument['status'] =>
   standing === 'none' ? 'public' : standing;
 
 const iso = (ms: number): string => new Date(ms).toISOString();
@@ -37,7 +37,7 @@ const iso = (ms: number): string => new Date(ms).toISOString();
  */
 export function keyDocument(
   { key, createdAtMs, retirement }: KeyEntry,
-  standing: ShareStanding,
+  standing: ShareStatus,
   stopped: StopReason | undefined,
   asked: readonly ChangeSession[],
   validity: Validity,
@@ -59,17 +59,17 @@ export function keyDocument(
 
 /** The fields of a key's document that concern its history and its agreement with other hosts. */
 export function historyParts(
-  { state, configHash, changes, creator, isRestored, isShadowed }: KeyEntry,
+  { state, configHash, changeCount: changes, creator, isRestored, isShadowed }: KeyEntry,
   reports: readonly Report[],
 ): Partial<KeyDocument> {
   const conflicts = reports.map(({ peer, configHash: hash, history }) => ({
     peerId: peer,
     configHash: hash,
-    localTerms: state.terms,
+    localTerms: state.config,
     ...(history && {
       configNumber: history.changes.length,
-      epoch: epochOf(linkInForce(history)),
-      terms: history.retired === undefined ? history.terms : null,
+      epoch: epochOf(currentLink(history)),
+      terms: history.retired === undefined ? history.config : null,
     }),
   }));
   return {

@@ -367,7 +367,7 @@ export class Party {
     const { stops, suites, roster } = this.#deps;
     const { changes, shares } = this.#services;
     const { keyId } = entry.key;
-    const standing = shares.standing(keyId);
+    const standing = shares.status(keyId);
     const asked = changes.of(keyId);
     const { clusterName } = roster();
     const ageMs = this.#deps.clock.wallMs() - entry.sinceMs;
@@ -425,7 +425,7 @@ export class Party {
 
   /**
    * Hands a delegate's share to its operator, once, as a key package; it is wiped here.
-   * @throws NOT_FOUND, CONFLICT for the key; what `ShareBook.lend` throws.
+   * @throws NOT_FOUND, CONFLICT for the key; what `ShareStore.lend` throws.
    */
   takeShare(name: string): string {
     const { text, receipt } = this.lendShare(name);

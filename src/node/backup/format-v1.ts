@@ -14,7 +14,7 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Random } from '../../base/ports.ts';
 import type { KdfParameters } from '../../mpc/keys/kdf.ts';
-import { open, seal, wipe } from '../../mpc/keys/sharefile.ts';
+import { decrypt, encrypt, wipe } from '../../mpc/keys/sharefile.ts';
 import {
   type BackupHead,
   type BackupItem,
@@ -93,7 +93,7 @@ export function encryptV1(
       v: VERSION,
       magic: MAGIC,
       kdf,
-      body: seal(key, plain, associatedData(kdf), random),
+      body: encrypt(key, plain, associatedData(kdf), random),
     });
   } finally {
     wipe(plain);
@@ -110,7 +110,7 @@ export async function decryptV1(
 ): Promise<DecryptedBackup> {
   const { kdf, body } = readFile(file);
   for (const passphrase of passphrases) {
-    const plain = open(await deriveBackupKey(passphrase, kdf), body, associatedData(kdf));
+    const plain = decrypt(await deriveBackupKey(passphrase, kdf), body, associatedData(kdf));
     if (plain === undefined) continue;
     try {
       return toDecryptedBackup(decodePart(contentsSchema, plain, LIMITS.backupBytes));

@@ -5,15 +5,15 @@ import { openEnvelope } from '../../../src/base/envelope.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
 import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
 import {
-  openChange,
+  createChange,
+  decodeChange,
   openConsent,
   openDenial,
-  planChangeOf,
-  sealConsent,
-  sealDenial,
+  signConsent,
+  signDenial,
 } from '../../../src/mpc/certificate/consents.ts';
 import { encodeCertificate, keyIdOf } from '../../../src/mpc/certificate/link.ts';
-import { openRetirement, sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
+import { openRetirement, signRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { keyStateWire } from '../../../src/mpc/changes/key-state-wire.ts';
 import { decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { openJoinToken, signJoinToken } from '../../../src/mpc/join-token.ts';
@@ -139,17 +139,17 @@ const rules = {
   allow: [{ form: 'ssh-cert', limits: [['principal', 'deploy']] }],
 } as const;
 const terms: KeyConfig = { ...holding, ...rules, policy: 'approve' };
-const change = planChangeOf(key, 0, terms);
+const change = createChange(key, 0, terms);
 const changeId = change.id;
 
 function amended(): Uint8Array {
   const consents = holders.map(
-    (holder) => sealConsent(changeId, timeMs, clusterId, holder).envelope,
+    (holder) => signConsent(changeId, timeMs, clusterId, holder).envelope,
   );
   return amendCertificate(refreshed(), { body: change.body, consents }, clusterId);
 }
 
-const retirable = { key, hash: previous, history: [], creator: self };
+const retirable = { key, linkHash: previous, earlierEpochs: [], creator: self };
 const refusal = { code: 'REFUSED_BY_POLICY', message: 'no', details: { rule: 'rate' } } as const;
 const proposeBody = {
   proposal: bytes(9),
@@ -298,7 +298,7 @@ export const topics: Record<string, Samples> = {
   'mpc/retire': {
     message: sample(
       { by: self, timeMs },
-      () => sealRetirement(retirable, timeMs, clusterId, ada),
+      () => signRetirement(retirable, timeMs, clusterId, ada),
       (sealed) => openRetirement(sealed, retirable, clusterId),
     ),
   },
@@ -501,20 +501,20 @@ export const payloads: Record<string, Samples> = {
     refusal: repairMessage('refusal', { ...head, reason: 'bad-part', evidence: bytes(9) }),
   },
   'key change': {
-    rules: sample({ keyId: createdId, number: 1, terms }, () => change.body, openChange),
+    rules: sample({ keyId: createdId, number: 1, terms }, () => change.body, decodeChange),
     retirement: sample(
       { number: 1, terms: null },
-      () => planChangeOf(key, 0, null).body,
-      openChange,
+      () => createChange(key, 0, null).body,
+      decodeChange,
     ),
     consent: sample(
       { by: self, change: changeId, timeMs },
-      () => sealConsent(changeId, timeMs, clusterId, ada).envelope,
+      () => signConsent(changeId, timeMs, clusterId, ada).envelope,
       (sealed) => openConsent(sealed, clusterId),
     ),
     denial: sample(
       { change: changeId, timeMs, reason: 'not now' },
-      (denial) => sealDenial(denial, clusterId, ada).envelope,
+      (denial) => signDenial(denial, clusterId, ada).envelope,
       (sealed) => openDenial(sealed, clusterId),
     ),
   },

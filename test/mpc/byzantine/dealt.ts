@@ -252,7 +252,7 @@ attack('partOfRoster', DEALT, (protocol, size) => {
   const proposal = sealed.proposal as ReshareProposal;
   const members = new Map(seats.map((peerId) => [peerId, { peerId, role: 'persistent' }]));
   const quiet = { ...proposal, witnesses: [] };
-  expect(() => checkReshare(quiet, { key, hash }, { members } as never, true)).toThrow();
+  expect(() => checkReshare(quiet, { key, linkHash: hash }, { members } as never, true)).toThrow();
 });
 
 attack('changedKey', HANDED_ON, (protocol, size) => {

@@ -3,14 +3,14 @@ import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { encode } from '../../../src/base/codec.ts';
 import {
-  type Certified,
-  orderOf,
+  certificateRank,
+  type VerifiedCertificate,
   verifyCertificate,
 } from '../../../src/mpc/certificate/certificate.ts';
 import {
   type AgreedChange,
-  planChangeOf,
-  sealConsent,
+  createChange,
+  signConsent,
 } from '../../../src/mpc/certificate/consents.ts';
 import { encodeParts, needsVersion3 } from '../../../src/mpc/certificate/encoding.ts';
 import { keyOfLink, openLink } from '../../../src/mpc/certificate/link.ts';
@@ -34,23 +34,24 @@ function agreed(
   terms: KeyConfig | null,
   by: readonly PeerId[] = holders.slice(0, 2),
 ): AgreedChange {
-  const { id, body } = planChangeOf(key, number, terms);
-  const consents = by.map((peer) => sealConsent(id, 1_000, CLUSTER, signerOf(peer)).envelope);
+  const { id, body } = createChange(key, number, terms);
+  const consents = by.map((peer) => signConsent(id, 1_000, CLUSTER, signerOf(peer)).envelope);
   return { body, consents };
 }
-const amend = (before: Uint8Array, change: AgreedChange): Certified =>
+const amend = (before: Uint8Array, change: AgreedChange): VerifiedCertificate =>
   verify(amendCertificate(before, change, CLUSTER, certificateDeps));
-const verify = (bytes: Uint8Array): Certified => verifyCertificate(bytes, CLUSTER, certificateDeps);
+const verify = (bytes: Uint8Array): VerifiedCertificate =>
+  verifyCertificate(bytes, CLUSTER, certificateDeps);
 const linkOf = (net: Network): Uint8Array =>
   net.nodes.find(({ disk }) => disk.certificate !== undefined)!.disk.certificate!;
 const approve: KeyConfig = { ...keyConfigOf(made), policy: 'approve' };
 
 it('a certificate has the permitted forms of messages from the key generation proposal', () => {
   const link = openLink(held.certificate, CLUSTER, certificateDeps);
-  const { proposal } = link.sealed;
+  const { proposal } = link.signed;
   const allow = [{ form: 'release', limits: [['max', '1']] }] as const;
-  const sealed = { ...link.sealed, proposal: { ...proposal, v: 2, allow } as KeygenProposal };
-  const key = keyOfLink({ ...link, sealed });
+  const sealed = { ...link.signed, proposal: { ...proposal, v: 2, allow } as KeygenProposal };
+  const key = keyOfLink({ ...link, signed: sealed });
   expect(key.allow).toEqual(allow);
   expect(withKeyConfig(key, keyConfigOf(made))).toEqual(made);
 });
@@ -62,7 +63,7 @@ describe('new rules in a certificate', () => {
     expect([needsVersion3(first.chain), first.chain.changes.length]).toEqual([true, 1]);
     const back = amend(encodeParts(first.chain), agreed(first.keyInfo, 1, keyConfigOf(made)));
     expect(back.keyInfo.policy).toBe('auto');
-    expect(orderOf(back.chain)[1]).toBeGreaterThan(orderOf(first.chain)[1]);
+    expect(certificateRank(back.chain)[1]).toBeGreaterThan(certificateRank(first.chain)[1]);
     // Consents count once, also when the same terms come back.
     expect(() => amend(encodeParts(back.chain), agreed(made, 0, approve))).toThrow(
       /follows other terms/,
@@ -109,9 +110,9 @@ describe('new rules in a certificate', () => {
       agreed(made, 0, { ...keyConfigOf(made), limits: { perMinute: 1 } }, holders.slice(1)),
     );
     const end = amend(held.certificate, agreed(made, 0, null));
-    expect(orderOf(rules.chain)[1]).not.toBe(orderOf(other.chain)[1]);
-    expect(orderOf(end.chain)[1]).toBeGreaterThan(
-      Math.max(orderOf(rules.chain)[1], orderOf(other.chain)[1]),
+    expect(certificateRank(rules.chain)[1]).not.toBe(certificateRank(other.chain)[1]);
+    expect(certificateRank(end.chain)[1]).toBeGreaterThan(
+      Math.max(certificateRank(rules.chain)[1], certificateRank(other.chain)[1]),
     );
   });
 });
@@ -119,7 +120,7 @@ describe('new rules in a certificate', () => {
 describe('new holders in a certificate', () => {
   const net = handOn(held, { threshold: 2, parties: [1, 2, 3] });
   const link = linkOf(net.start().run());
-  const extend = (change?: AgreedChange): Certified =>
+  const extend = (change?: AgreedChange): VerifiedCertificate =>
     verify(extendCertificate(held.certificate, link, CLUSTER, certificateDeps, change));
   const taken = extend();
   const { threshold, parties, requesters } = taken.keyInfo;
@@ -133,7 +134,7 @@ describe('new holders in a certificate', () => {
 
   it('are read without consents too, as the first release made them', () => {
     expect([taken.keyInfo.epoch, taken.chain.changes.length]).toEqual([1, 0]);
-    expect(taken.chain.terms.parties).not.toEqual(made.parties);
+    expect(taken.chain.config.parties).not.toEqual(made.parties);
   });
 
   it('are refused with consents to other terms', () => {

@@ -10,8 +10,8 @@ const { certificate, certified } = makeKey(2, 3);
 /** The epoch after a verified link, in which the holders signed this earlier epoch. */
 function epochAfter(keyEpoch: number): number {
   const [first] = openEvidence(certificate, deps).links;
-  const proposal = { ...first!.sealed.proposal, kind: 'reshare', keyEpoch, witnesses: [] };
-  const link = { ...first!, sealed: { ...first!.sealed, proposal } } as NonNullable<typeof first>;
+  const proposal = { ...first!.signed.proposal, kind: 'reshare', keyEpoch, witnesses: [] };
+  const link = { ...first!, signed: { ...first!.signed, proposal } } as NonNullable<typeof first>;
   return keyOf(advance(certified.chain, { links: [link], changes: [] }, deps)).epoch;
 }
 

@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { checkReshareFits } from '../../../src/mpc/certificate/certificate.ts';
-import { linkInForce } from '../../../src/mpc/certificate/history.ts';
-import { entryOf, type LocalFacts } from '../../../src/mpc/keys/key-entry.ts';
+import { currentLink } from '../../../src/mpc/certificate/history.ts';
+import { createEntry, type KeyMetadata } from '../../../src/mpc/keys/key-entry.ts';
 import type { SignedProposal } from '../../../src/mpc/types.ts';
 import type { Network } from '../protocols/dkg/network.ts';
 import { type Held, handOn, makeKey, next, type Wish } from '../protocols/dkg/reshare/support.ts';
@@ -11,10 +11,10 @@ import { type Held, handOn, makeKey, next, type Wish } from '../protocols/dkg/re
 const proposalOf = ({ sealed }: Network): SignedProposal<never> => sealed as SignedProposal<never>;
 
 const check = (held: Held, net: Network): void => {
-  checkReshareFits(entryOf(held.certified.chain, {} as LocalFacts), proposalOf(net));
+  checkReshareFits(createEntry(held.certified.chain, {} as KeyMetadata), proposalOf(net));
 };
 
-const newestOf = ({ certified }: Held): Uint8Array => linkInForce(certified.chain).bytes;
+const newestOf = ({ certified }: Held): Uint8Array => currentLink(certified.chain).bytes;
 
 /** Reshares until the certificate is full. @returns the last certificate, and how many fitted. */
 function fill(held: Held, wishes: readonly Wish[], most: number): { held: Held; count: number } {

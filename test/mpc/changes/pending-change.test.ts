@@ -2,10 +2,10 @@
 import { describe, expect, it } from 'vitest';
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
 import {
-  CONSENT_MS,
-  planChangeOf,
-  sealConsent,
-  sealDenial,
+  CONSENT_TTL_MS,
+  createChange,
+  signConsent,
+  signDenial,
 } from '../../../src/mpc/certificate/consents.ts';
 import {
   again,
@@ -26,7 +26,7 @@ const [a, b, c] = key.parties.map(({ peerId }) => peerId) as [PeerId, PeerId, Pe
 const cluster = 'c1'.repeat(32) as ClusterId;
 const signer = (peerId: PeerId) => toySigner({ peerId } as Parameters<typeof toySigner>[0]);
 const terms = { ...keyConfigOf(key), policy: 'approve' as const };
-const change = planChangeOf(key, 0, terms);
+const change = createChange(key, 0, terms);
 const fresh: PendingChange = {
   change,
   before: keyConfigOf(key),
@@ -36,17 +36,17 @@ const fresh: PendingChange = {
 };
 const yes = (pending: PendingChange, by: readonly PeerId[], timeMs = 0): PendingChange =>
   withStatements(pending, {
-    consents: by.map((peer) => sealConsent(change.id, timeMs, cluster, signer(peer))),
+    consents: by.map((peer) => signConsent(change.id, timeMs, cluster, signer(peer))),
   });
 const no = (pending: PendingChange, by: readonly PeerId[], timeMs = 0): PendingChange =>
   withStatements(pending, {
     denials: by.map((peer) =>
-      sealDenial({ change: change.id, timeMs, reason: 'no' }, cluster, signer(peer)),
+      signDenial({ change: change.id, timeMs, reason: 'no' }, cluster, signer(peer)),
     ),
   });
-const now = (more: { key?: KeyInfo; changes?: number; retirement?: never } = {}) => ({
+const now = (more: { key?: KeyInfo; changeCount?: number; retirement?: never } = {}) => ({
   key,
-  changes: 0,
+  changeCount: 0,
   retirement: undefined,
   ...more,
 });
@@ -69,11 +69,11 @@ describe('a change', () => {
   it('counts no expired consent, and none of a host that is not a member any more', () => {
     const pending = yes(fresh, [a, b]);
     expect(progressOf(pending, now(), world(0, [a, c])).state).toBe('open');
-    expect(progressOf(pending, now(), world(CONSENT_MS - 1)).state).toBe('agreed');
-    expect(progressOf(pending, now(), world(CONSENT_MS)).state).toBe('over');
+    expect(progressOf(pending, now(), world(CONSENT_TTL_MS - 1)).state).toBe('agreed');
+    expect(progressOf(pending, now(), world(CONSENT_TTL_MS)).state).toBe('over');
     // Another yes takes the place of one that has ended.
-    const again = yes(pending, [a, b], CONSENT_MS);
-    expect(progressOf(again, now(), world(CONSENT_MS)).state).toBe('agreed');
+    const again = yes(pending, [a, b], CONSENT_TTL_MS);
+    expect(progressOf(again, now(), world(CONSENT_TTL_MS)).state).toBe('agreed');
   });
 
   it('accepts shares that were dealt before a consent was withdrawn', () => {
@@ -101,10 +101,10 @@ describe('a change', () => {
       state: 'over',
       reason: expect.stringContaining(`${a}: no`),
     });
-    expect(progressOf(yes(fresh, [a]), now(), world(CONSENT_MS)).state).toBe('over');
+    expect(progressOf(yes(fresh, [a]), now(), world(CONSENT_TTL_MS)).state).toBe('over');
     const other = { ...key, policy: 'approve' as const, purpose: key.purpose };
     const moved = { ...other, requesters: [a] };
-    expect(progressOf(yes(fresh, [a, b]), now({ key: moved, changes: 1 }), world()).state).toBe(
+    expect(progressOf(yes(fresh, [a, b]), now({ key: moved, changeCount: 1 }), world()).state).toBe(
       'over',
     );
   });
@@ -134,6 +134,6 @@ describe('a change', () => {
 
   it('is done when its terms are in force', () => {
     const renewed = { ...key, policy: 'approve' as const };
-    expect(progressOf(fresh, now({ key: renewed, changes: 1 }), world()).state).toBe('done');
+    expect(progressOf(fresh, now({ key: renewed, changeCount: 1 }), world()).state).toBe('done');
   });
 });

@@ -1,6 +1,6 @@
 /** Destroyed shares are removed from the database files, even after a crash or a disk error. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { Erasure, SWEEP_DUE } from '../../../src/mpc/keys/erasure.ts';
+import { Erasure, SWEEP_MARKER_ROW } from '../../../src/mpc/keys/erasure.ts';
 import { memoryKeyValue } from '../../support/world.ts';
 
 let map: Map<string, Uint8Array>;
@@ -16,7 +16,7 @@ const sweep = (): Promise<void> => {
   return mine.promise;
 };
 const open = () => Erasure.open(memoryKeyValue(map), sweep);
-const isNoted = () => map.has(SWEEP_DUE);
+const isNoted = () => map.has(SWEEP_MARKER_ROW);
 const turn = () => new Promise((done) => setImmediate(done));
 const nothing = () => Promise.resolve();
 

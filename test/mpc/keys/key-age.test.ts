@@ -13,12 +13,12 @@ const key = (change: Partial<KeyAge> = {}): KeyAge => ({
   name: 'release',
   epoch: 0,
   ageMs: 1_000,
-  standing: 'active',
+  status: 'active',
   stored: true,
-  gone: [],
-  lacks: 0,
+  removedHolders: [],
+  missingHolders: 0,
   repairable: true,
-  durable: true,
+  isRefreshable: true,
   ...change,
 });
 const keyReminders = (keys: readonly KeyAge[], everyMs: number | undefined) =>
@@ -29,12 +29,12 @@ describe('the maintenance of keys', () => {
   it('refreshes old keys, unless a holder was removed', () => {
     expect(dueKeys([key({ ageMs: 999 })], 1_000)).toEqual([]);
     expect(dueKeys([key()], 1_000)).toHaveLength(1);
-    expect(dueKeys([key({ gone })], 1_000)).toEqual([]);
+    expect(dueKeys([key({ removedHolders: gone })], 1_000)).toEqual([]);
   });
 
   it('never refreshes a key with delegates, and does not ask for it', () => {
-    expect(dueKeys([key({ durable: false })], 1_000)).toEqual([]);
-    expect(keyReminders([key({ durable: false })], 1_000)).toEqual([]);
+    expect(dueKeys([key({ isRefreshable: false })], 1_000)).toEqual([]);
+    expect(keyReminders([key({ isRefreshable: false })], 1_000)).toEqual([]);
   });
 
   it('always reports removed holders and lost shares, but old keys only if refreshes are set', () => {
@@ -45,22 +45,27 @@ describe('the maintenance of keys', () => {
     ]);
     const old = key({ ageMs: 40 * 24 * 3_600_000 });
     expect(keyReminders([old], 1_000)[0]).toMatch(/40 days/);
-    expect(keyReminders([key({ gone })], undefined)).toEqual([
+    expect(keyReminders([key({ removedHolders: gone })], undefined)).toEqual([
       expect.stringMatching(/key reshare release/),
     ]);
-    const [stranded = ''] = keyReminders([key({ gone, lacks: 1 })], undefined);
+    const [stranded = ''] = keyReminders(
+      [key({ removedHolders: gone, missingHolders: 1 })],
+      undefined,
+    );
     expect(stranded).toMatch(/cannot sign.*1 of its removed holders/);
     expect(stranded).not.toContain('reshare');
-    expect(keyReminders([key({ standing: 'lost' })], undefined)[0]).toMatch(
+    expect(keyReminders([key({ status: 'lost' })], undefined)[0]).toMatch(
       /lost.*key repair release attic`/,
     );
-    expect(keyReminders([key({ standing: 'stale' })], undefined)[0]).toMatch(/older.*key repair/);
-    expect(keyReminders([key({ standing: 'none' })], undefined)).toEqual([]);
+    expect(keyReminders([key({ status: 'stale' })], undefined)[0]).toMatch(/older.*key repair/);
+    expect(keyReminders([key({ status: 'none' })], undefined)).toEqual([]);
   });
 
   it('names a few of many keys with the same problem', () => {
-    const many = Array.from({ length: 4_000 }, (_, i) => key({ name: `key-${i}`, gone }));
-    expect(keyReminders([...many, key({ standing: 'lost' })], undefined)).toEqual([
+    const many = Array.from({ length: 4_000 }, (_, i) =>
+      key({ name: `key-${i}`, removedHolders: gone }),
+    );
+    expect(keyReminders([...many, key({ status: 'lost' })], undefined)).toEqual([
       ...[0, 1, 2].map((i) => expect.stringContaining(`key-${i} has holders that were removed`)),
       '3997 more keys have holders that were removed: `bzzz key ls`',
       expect.stringContaining('the share of key release here is lost'),
@@ -76,7 +81,7 @@ describe('the maintenance of keys', () => {
     const entry = { key: { name: 'release', threshold, parties }, sinceMs: 0 };
     const age = keyAge(
       entry as unknown as Parameters<typeof keyAge>[0],
-      { self: 'a' as PeerId, standing: 'lost' },
+      { self: 'a' as PeerId, status: 'lost' },
       () => 0,
       (peer) => peer !== 'removed',
     );

@@ -1,7 +1,7 @@
 /** Simultaneous changes of one key in the key ring, while the disk is slow. */
 import { expect, it } from 'vitest';
 import type { KeyValue } from '../../../src/base/ports.ts';
-import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents.ts';
+import { createChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';
@@ -14,10 +14,10 @@ const refresh = handOn(held, { threshold: 2, parties: [0, 1, 2] })
   .start()
   .run();
 const link = refresh.nodes.find(({ disk }) => disk.certificate)?.disk.certificate as Uint8Array;
-const { id, body } = planChangeOf(key, 0, { ...keyConfigOf(key), policy: 'approve' });
+const { id, body } = createChange(key, 0, { ...keyConfigOf(key), policy: 'approve' });
 const consents = SIGNERS.filter(({ peerId }) => key.parties.some((one) => one.peerId === peerId))
   .slice(0, 2)
-  .map((signer) => sealConsent(id, 1_000, CLUSTER, toySigner(signer)).envelope);
+  .map((signer) => signConsent(id, 1_000, CLUSTER, toySigner(signer)).envelope);
 
 const open = (kv: KeyValue) =>
   Keyring.open({

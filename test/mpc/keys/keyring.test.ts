@@ -5,7 +5,7 @@ import { encode } from '../../../src/base/codec.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import type { KeyValue, Signer } from '../../../src/base/ports.ts';
-import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents.ts';
+import { createChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { KeyAdmission, type Membership } from '../../../src/mpc/keys/key-admission.ts';
 import { markKeysRestored } from '../../../src/mpc/keys/key-rows.ts';
@@ -49,9 +49,9 @@ const open = (kv: KeyValue, { self = c, wallMs = (): number => 1_000 } = {}) =>
   });
 
 /** The next change of a key, with the consents of a and b at time 1,000. */
-function agreed({ key, changes }: KeyEntry, rules: Partial<KeyConfig>) {
-  const { id, body } = planChangeOf(key, changes, { ...keyConfigOf(key), ...rules });
-  return { body, consents: [a, b].map((by) => sealConsent(id, 1_000, clusterId, by).envelope) };
+function agreed({ key, changeCount: changes }: KeyEntry, rules: Partial<KeyConfig>) {
+  const { id, body } = createChange(key, changes, { ...keyConfigOf(key), ...rules });
+  return { body, consents: [a, b].map((by) => signConsent(id, 1_000, clusterId, by).envelope) };
 }
 
 const rowOf = (bytes: Uint8Array) =>
@@ -191,7 +191,7 @@ describe('a change whose consents have expired', () => {
     const { ring, newer } = await changed();
     const { entry } = await (await open(memoryKeyValue())).add(newer);
     await ring.add(amendCertificate(newer, agreed(entry, {}), clusterId), { from: a.peerId });
-    expect(ring.get('release').changes).toBe(0);
+    expect(ring.get('release').changeCount).toBe(0);
   });
 
   it('counts at first sight, except on a holder', async () => {
@@ -259,7 +259,7 @@ describe('an unknown key', () => {
     const admission = new KeyAdmission(() => roster, new Set());
     const fill = ({ peerId }: Signer): number => {
       let count = 0;
-      for (; admission.hasRoom(peerId); count++) admission.charge(peerId, 1);
+      for (; admission.hasCapacity(peerId); count++) admission.charge(peerId, 1);
       return count;
     };
     expect([fill(a), fill(b)]).toEqual([LIMITS.keys, LIMITS.keys / 2]);

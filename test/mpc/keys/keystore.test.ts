@@ -9,7 +9,7 @@ import type { KeyValue } from '../../../src/base/ports.ts';
 import { deriveKek } from '../../../src/mpc/keys/kdf.ts';
 import { type KeySource, keyFile, passphraseFile } from '../../../src/mpc/keys/keyfile.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
-import { openShare, type ShareHeader, sealShare } from '../../../src/mpc/keys/sharefile.ts';
+import { encryptShare, openShare, type ShareHeader } from '../../../src/mpc/keys/sharefile.ts';
 import { memoryKeyValue, testRandom } from '../../support/world.ts';
 
 const clusterId = 'ab'.repeat(32) as ClusterId;
@@ -183,7 +183,7 @@ describe('the keystore', () => {
   it('authenticates every field of the header', () => {
     const kek = createSecretKey(new Uint8Array(32).fill(1));
     const header: ShareHeader = { clusterId, state: 'active', id: keyId, epoch: 1, party: self };
-    const record = sealShare(kek, header, secret, random);
+    const record = encryptShare(kek, header, secret, random);
     expect(openShare(kek, header, record)).toEqual(secret);
     const changes: Partial<ShareHeader>[] = [
       { clusterId: 'cd'.repeat(32) as ClusterId },

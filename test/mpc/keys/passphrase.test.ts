@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { passphraseForms } from '../../../src/mpc/keys/passphrase.ts';
+import { passphraseCandidates } from '../../../src/mpc/keys/passphrase.ts';
 
 const forms = (...bytes: Uint8Array[]) =>
-  passphraseForms(new Uint8Array(Buffer.concat(bytes))).map((form) => [...form]);
+  passphraseCandidates(new Uint8Array(Buffer.concat(bytes))).map((form) => [...form]);
 const words = [...utf8Bytes('word')];
 
 describe('the possible forms of a passphrase', () => {

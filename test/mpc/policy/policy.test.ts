@@ -75,7 +75,7 @@ beforeAll(async () => {
     ]),
     draining: false,
     running: [],
-    hasRoom: () => true,
+    hasKeyCapacity: () => true,
     wallMs: 0,
     suites: new Set(['ed25519']),
   };
@@ -184,7 +184,7 @@ describe('policy for a new key', () => {
       ],
       ['draining', {}, { draining: true }, 'DRAINING'],
       ['too many sessions', {}, { running: Array(256).fill({ proposer: 'x', bytes: 0 }) }, 'BUSY'],
-      ['too many keys', {}, { hasRoom: () => false }, 'TOO_LARGE'],
+      ['too many keys', {}, { hasKeyCapacity: () => false }, 'TOO_LARGE'],
       ['unknown suite', { suite: 'secp256k1-tr' }, {}, 'UNSUPPORTED_SUITE'],
       ['not a party', {}, { self: d }, 'REFUSED_BY_POLICY'],
       [

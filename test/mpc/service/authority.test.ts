@@ -4,8 +4,8 @@ import { afterEach, expect, it } from 'vitest';
 import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { encode } from '../../../src/base/codec.ts';
 import { encodeCertificate, verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
-import { planChangeOf, sealConsent, sealDenial } from '../../../src/mpc/certificate/consents.ts';
-import { sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
+import { createChange, signConsent, signDenial } from '../../../src/mpc/certificate/consents.ts';
+import { signRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { CHANGE_TOPIC, decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
@@ -108,7 +108,7 @@ function forgedLink(
 it('former holders cannot replace epochs that they do not know', async () => {
   const nodes = await world(5, 3, {});
   const [x, y, c] = nodes as [TestNode, TestNode, TestNode];
-  const { certificate, hash, key } = x.deps.keyring.get('release');
+  const { certificate, linkHash: hash, key } = x.deps.keyring.get('release');
   const now = nodes.slice(2);
   const wish = { key: 'release', threshold: 2, participants: idsOf(now), timeoutMs: 15_000 };
   await c.party.changeKey(wish, forever());
@@ -120,9 +120,9 @@ it('former holders cannot replace epochs that they do not know', async () => {
   const parties = partiesOf(evil);
   const link = (keyEpoch: number, previous: Uint8Array, removed: readonly TestNode[]) =>
     forgedLink(evil, key, { keyEpoch, previous, removed: idsOf(removed) }).link;
-  const change = planChangeOf(key, 0, { ...keyConfigOf(key), parties, requesters: idsOf(evil) });
+  const change = createChange(key, 0, { ...keyConfigOf(key), parties, requesters: idsOf(evil) });
   const consents = evil.map(
-    ({ signer }) => sealConsent(change.id, Date.now(), clusterId, signer).envelope,
+    ({ signer }) => signConsent(change.id, Date.now(), clusterId, signer).envelope,
   );
   const forged = encode({
     v: 3,
@@ -139,7 +139,7 @@ it('former holders cannot replace epochs that they do not know', async () => {
 
 it('a holder that was left out keeps its share even when it gets the new certificate', async () => {
   const [x, y, c] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
-  const { certificate, hash, key } = x.deps.keyring.get('release');
+  const { certificate, linkHash: hash, key } = x.deps.keyring.get('release');
   const left = { keyEpoch: 0, previous: hash, removed: [c.peerId] };
   const { sealed, link } = forgedLink(inOrder([x, y]), key, left);
   await adopt(x, encode({ v: 2, links: [certificate, link] }));
@@ -161,9 +161,9 @@ it('a consent that is older than a day retires no key', async () => {
     .flatMap(({ body }) => decodeChanges(body).flatMap(({ consents }) => consents));
   await a.party.startKey('release');
   later(300 * DAY_MS);
-  const { key, changes, certificate } = m.deps.keyring.get('release');
-  const { id, body } = planChangeOf(key, changes, null);
-  const own = sealConsent(id, Date.now() + 300 * DAY_MS, clusterId, m.signer).envelope;
+  const { key, changeCount: changes, certificate } = m.deps.keyring.get('release');
+  const { id, body } = createChange(key, changes, null);
+  const own = signConsent(id, Date.now() + 300 * DAY_MS, clusterId, m.signer).envelope;
   const agreed = { body, consents: [heard[0] as Uint8Array, own] };
   await adopt(m, amendCertificate(certificate, agreed, clusterId));
   for (const node of [a, b]) node.party.peerConnected(m.peerId);
@@ -174,15 +174,15 @@ it('a consent that is older than a day retires no key', async () => {
 
 it('an expired consent to other holders does not let them take the key', async () => {
   const [a, b, faulty, outsider] = (await world(4, 3)) as [TestNode, TestNode, TestNode, TestNode];
-  const { certificate, hash, key } = a.deps.keyring.get('release');
+  const { certificate, linkHash: hash, key } = a.deps.keyring.get('release');
   const evil = inOrder([faulty, outsider]);
-  const { id, body } = planChangeOf(key, 0, {
+  const { id, body } = createChange(key, 0, {
     ...keyConfigOf(key),
     parties: partiesOf(evil),
     requesters: idsOf(evil),
   });
   const consents = [a, faulty].map(
-    ({ signer }) => sealConsent(id, Date.now() - 300 * DAY_MS, clusterId, signer).envelope,
+    ({ signer }) => signConsent(id, Date.now() - 300 * DAY_MS, clusterId, signer).envelope,
   );
   const { link } = forgedLink(evil, key, { keyEpoch: 0, previous: hash, removed: idsOf([a, b]) });
   const forged = encode({ v: 3, links: [certificate, link], changes: [{ body, consents }] });
@@ -228,10 +228,10 @@ it('changes that are over on arrival are neither stored nor passed on', async ()
   const [a, b, m] = (await world(4, 3)) as [TestNode, TestNode, TestNode];
   const { key } = m.deps.keyring.get('release');
   const told = (perMinute: number, isOpen: boolean): Uint8Array => {
-    const { id, body } = planChangeOf(key, 0, { ...keyConfigOf(key), limits: { perMinute } });
+    const { id, body } = createChange(key, 0, { ...keyConfigOf(key), limits: { perMinute } });
     const no = { change: id, timeMs: Date.now(), reason: '' };
     const denials = (isOpen ? [] : [m, b]).map(
-      ({ signer }) => sealDenial(no, clusterId, signer).envelope,
+      ({ signer }) => signDenial(no, clusterId, signer).envelope,
     );
     return encodeChanges([{ body, consents: [], denials }]);
   };
@@ -246,8 +246,8 @@ it('changes that are over on arrival are neither stored nor passed on', async ()
   // Of those that stay open there are four, and one that is refused hides no other.
   for (let n = 30; n <= 40; n++) await m.deps.direct.request(a.peerId, CHANGE_TOPIC, told(n, true));
   expect(a.party.key('release').changes).toHaveLength(4);
-  const { body, id } = planChangeOf(key, 0, { ...keyConfigOf(key), policy: 'approve' });
-  const yes = sealConsent(id, Date.now(), clusterId, b.signer).envelope;
+  const { body, id } = createChange(key, 0, { ...keyConfigOf(key), policy: 'approve' });
+  const yes = signConsent(id, Date.now(), clusterId, b.signer).envelope;
   const junk = decodeChanges(told(50, true));
   const mixed = encodeChanges([...junk, { body, consents: [yes], denials: [] }]);
   await m.deps.direct.request(a.peerId, CHANGE_TOPIC, mixed);
@@ -309,7 +309,7 @@ it('a repeated command consents once', async () => {
 
 it('the statement of one host that a key is retired asks operators once', async () => {
   const [a, b, c] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
-  const word = sealRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
+  const word = signRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
   const asked = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
   for (const { peerId } of [b, c]) await a.deps.direct.send(peerId, TOPICS.retire, word);
   await until('asked', asked);
@@ -325,8 +325,8 @@ it('a change that is older than a day is not asked again, even when a host still
   const [a, , m] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
   const { key } = m.deps.keyring.get('release');
   const told = (perMinute: number, timeMs: number): Uint8Array => {
-    const { id, body } = planChangeOf(key, 0, { ...keyConfigOf(key), limits: { perMinute } });
-    const yes = sealConsent(id, timeMs, clusterId, m.signer).envelope;
+    const { id, body } = createChange(key, 0, { ...keyConfigOf(key), limits: { perMinute } });
+    const yes = signConsent(id, timeMs, clusterId, m.signer).envelope;
     return encodeChanges([{ body, consents: [yes], denials: [] }]);
   };
   await m.deps.direct.request(a.peerId, CHANGE_TOPIC, told(1, Date.now() - DAY_MS - 1_000));

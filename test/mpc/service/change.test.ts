@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
-import { sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
+import { signRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { pack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import {
@@ -114,7 +114,7 @@ describe('a refresh', () => {
     await all(nodes, 'active 0');
     await change(a);
     await all(nodes, 'active 1');
-    const { newest, key } = c.deps.keyring.get('release');
+    const { linkBytes: newest, key } = c.deps.keyring.get('release');
     await change(a);
     await all(nodes, 'active 2');
     await cluster.kill(c);
@@ -422,7 +422,7 @@ describe('a retired key', () => {
     await sign(a, 'still in use');
     // A forged statement is refused by every node that hears it.
     const entry = a.deps.keyring.get('release');
-    const forged = sealRetirement({ ...entry, creator: d.peerId }, 0, clusterId, d.signer);
+    const forged = signRetirement({ ...entry, creator: d.peerId }, 0, clusterId, d.signer);
     await expect(d.deps.direct.request(a.peerId, TOPICS.retire, forged)).rejects.toThrow();
     await sign(a, 'still in use');
   });

@@ -2,8 +2,8 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
-import { planChangeOf } from '../../../src/mpc/certificate/consents.ts';
-import { sealRetirement } from '../../../src/mpc/certificate/retirement.ts';
+import { createChange } from '../../../src/mpc/certificate/consents.ts';
+import { signRetirement } from '../../../src/mpc/certificate/retirement.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
@@ -137,7 +137,7 @@ describe('a change that its holders want', () => {
     expect(epoch).toBe(1);
     await all([a, b, d], 'active 1');
     const entry = d.deps.keyring.get('release');
-    expect([entry.changes, entry.isVersion3]).toEqual([1, true]);
+    expect([entry.changeCount, entry.isVersion3]).toEqual([1, true]);
     await sign(d, 'ours');
   });
 
@@ -188,7 +188,9 @@ describe('a change that its holders want', () => {
     expect((await asked).epoch).toBe(1);
     for (const node of nodes) node.party.peerConnected(a.peerId);
     await until('all know', () => nodes.every(({ party }) => party.key('release').epoch === 1));
-    expect(nodes.map(({ deps }) => deps.keyring.get('release').changes)).toEqual([1, 1, 1, 1, 1]);
+    expect(nodes.map(({ deps }) => deps.keyring.get('release').changeCount)).toEqual([
+      1, 1, 1, 1, 1,
+    ]);
   });
 
   it('does not take effect through a refresh while too few have consented', async () => {
@@ -268,9 +270,9 @@ describe('a change that its holders want', () => {
   it('counts against the host that asked, not against one that heard of it', async () => {
     const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
     const [a, b, faulty] = nodes as [TestNode, TestNode, TestNode];
-    const { key, changes } = a.deps.keyring.get('release');
+    const { key, changeCount: changes } = a.deps.keyring.get('release');
     const bare = [1, 2, 3, 4].map((perMinute) => {
-      const { body } = planChangeOf(key, changes, { ...keyConfigOf(key), limits: { perMinute } });
+      const { body } = createChange(key, changes, { ...keyConfigOf(key), limits: { perMinute } });
       return { body, consents: [], denials: [] };
     });
     await faulty.deps.direct.request(a.peerId, CHANGE_TOPIC, encodeChanges(bare));
@@ -301,7 +303,7 @@ describe('the end of a key', () => {
   it("gets no consent from a replay of the host's own statement", async () => {
     const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
     const [a, faulty] = nodes as [TestNode, TestNode];
-    const own = sealRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
+    const own = signRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
     await faulty.deps.direct.request(a.peerId, TOPICS.retire, own);
     expect(a.party.key('release').changes?.[0]?.waitingFor).toContain(a.peerId);
   });
@@ -310,7 +312,7 @@ describe('the end of a key', () => {
     const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     const entry = a.deps.keyring.get('release');
-    const word = sealRetirement(entry, Date.now(), clusterId, a.signer);
+    const word = signRetirement(entry, Date.now(), clusterId, a.signer);
     await a.deps.direct.send(b.peerId, TOPICS.retire, word);
     await sign(b, 'in use');
     // The question is put, as if a had asked.

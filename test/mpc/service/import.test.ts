@@ -6,7 +6,7 @@ import { fromHex, taggedHash, toHex, utf8Bytes } from '../../../src/base/bytes.t
 import { encode } from '../../../src/base/codec.ts';
 import type { ImportKeyRequest } from '../../../src/mpc/api/requests.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
-import { importTermsOf } from '../../../src/mpc/keys/import-terms.ts';
+import { importConfigOf } from '../../../src/mpc/keys/import-terms.ts';
 import {
   keyFromJson,
   keyToBytes,
@@ -336,7 +336,7 @@ describe('a key from elsewhere', () => {
       parties: participants.map((peerId) => ({ peerId })),
       imported: key,
     } as unknown as KeygenProposal;
-    const terms = importTermsOf(proposal)!;
+    const terms = importConfigOf(proposal)!;
     const [earlier, last] = ['01', '02'].map((byte) => byte.repeat(32) as SessionId) as [
       SessionId,
       SessionId,

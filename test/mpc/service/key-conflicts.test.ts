@@ -19,7 +19,7 @@ async function applyAt(node: TestNode, ...changes: readonly (Partial<KeyConfig> 
   for (const rules of changes) {
     const entry = entryAt(node);
     const terms = rules && { ...keyConfigOf(entry.key), ...rules };
-    const agreed = consented(entry.key, entry.changes, terms, scene.nodes.slice(0, 2));
+    const agreed = consented(entry.key, entry.changeCount, terms, scene.nodes.slice(0, 2));
     await node.deps.keyring.addChange(entry.key.keyId, agreed);
   }
 }
@@ -106,7 +106,7 @@ describe('two rival changes', () => {
     const [a, b, c] = await fork([50, 51, 52, 53, 54].map(rate), [rate(60)]);
     for (const node of [a, b, c])
       await expect(resolve(node, b)).rejects.toMatchObject({ code: 'CONFLICT' });
-    expect(entryAt(b).changes).toBe(1);
+    expect(entryAt(b).changeCount).toBe(1);
   });
 
   it('get no consent for a configuration that this host could still reach', async () => {
@@ -114,7 +114,7 @@ describe('two rival changes', () => {
     // Only b's padding is signed; with a's own consent that must not move a to the target.
     await resolve(b, b);
     await resolve(a, b);
-    expect(entryAt(b).changes).toBe(3);
+    expect(entryAt(b).changeCount).toBe(3);
     expect(entryAt(a).key).toMatchObject(rate(51));
     expect((await resolve(b, b)).state).toBe('done');
   });
@@ -138,7 +138,7 @@ it('a new member on a forged branch reports the conflict, and `key trust` rescue
   // Two of the first three holders tell the newcomer another history, with the same holders.
   const { limits: _limits, ...loose } = keyConfigOf(entryAt(c).key);
   const changes = [consented(first.key, 0, loose, [x, y])];
-  const forged = encode({ v: 3, links: [first.newest, entryAt(c).newest], changes });
+  const forged = encode({ v: 3, links: [first.linkBytes, entryAt(c).linkBytes], changes });
   scene.cluster.net.tamper = ({ from, to }) =>
     [from, to].includes(newcomer.peerId) ? 'drop' : 'pass';
   await scene.cluster.boot(newcomer);

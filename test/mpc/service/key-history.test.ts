@@ -31,7 +31,7 @@ describe('K6: agreed rules stay in force', () => {
   it('when a holder presents the link of a reshare without any change', async () => {
     scene = await Scene.start(5);
     const [a, b, faulty, d, messenger] = scene.nodes;
-    const first = entryAt(a).newest;
+    const first = entryAt(a).linkBytes;
     await tighten();
     const participants = idsOf([a, b, faulty, d]);
     const link = await scene.withheldLink(faulty, () =>
@@ -47,12 +47,12 @@ describe('K6: agreed rules stay in force', () => {
   it('and the certificate stays small, when a holder presents every refresh and no change', async () => {
     scene = await Scene.start(4);
     const [a, b, faulty, messenger] = scene.nodes;
-    const links = [entryAt(a).newest];
+    const links = [entryAt(a).linkBytes];
     await tighten();
     for (let epoch = 1; epoch <= 4; epoch++) {
       await refresh(faulty);
       await converged([a, b, faulty], epoch);
-      links.push(entryAt(a).newest);
+      links.push(entryAt(a).linkBytes);
     }
     links.push(await scene.withheldLink(faulty, () => refresh(faulty)));
     for (const node of [a, b]) await send(messenger, node, encode({ v: 2, links }));
@@ -75,7 +75,7 @@ describe('K6: agreed rules stay in force', () => {
       consented(first.key, 0, detour, [x, y]),
       consented(withKeyConfig(first.key, detour), 1, loose, [x, y]),
     ];
-    const forged = encode({ v: 3, links: [first.newest, entryAt(a).newest], changes });
+    const forged = encode({ v: 3, links: [first.linkBytes, entryAt(a).linkBytes], changes });
     for (const node of [a, d, e]) {
       await send(x, node, forged);
       expect(entryAt(node)).toMatchObject({ changes: 1, key: SHORT });
@@ -141,7 +141,7 @@ describe('a holder that withholds its statement', () => {
     await tighten();
     await expect(refresh(faulty)).rejects.toThrow(/unfinished reshare/);
 
-    const { threshold, parties, requesters } = openLink(link, clusterId).sealed.proposal;
+    const { threshold, parties, requesters } = openLink(link, clusterId).signed.proposal;
     const changes = [
       consented(entryAt(a).key, 1, { ...keyConfigOf(first.key), threshold, parties, requesters }, [
         a,
@@ -149,7 +149,7 @@ describe('a holder that withholds its statement', () => {
       ]),
     ];
     await scene.cluster.kill(faulty);
-    await send(messenger, a, encode({ v: 3, links: [first.newest, link], changes }));
+    await send(messenger, a, encode({ v: 3, links: [first.linkBytes, link], changes }));
     await converged([a, b], 1);
     expect(entryAt(b)).toMatchObject({ changes: 2, reshareEpoch: null });
     await sign(a, 'with the shares of the reshare');
@@ -204,7 +204,7 @@ describe('a holder that withholds its statement', () => {
     await a.party.changeKey({ key, participants: idsOf([a, b]), timeoutMs: 120_000 }, forever());
     await converged([a, b], 1);
     // The same proposer, although it may not start other key sessions.
-    expect(openLink(entryAt(a).newest, clusterId).sealed.proposal.proposer).toBe(a.peerId);
+    expect(openLink(entryAt(a).linkBytes, clusterId).signed.proposal.proposer).toBe(a.peerId);
   });
 
   it('cannot make a host run a session again that it attested and forgot', async () => {
@@ -230,7 +230,10 @@ describe('a holder that withholds its statement', () => {
   it('cannot have an attested share erased by making its host refuse afterwards', async () => {
     scene = await Scene.start(3);
     const [a, , faulty] = scene.nodes;
-    const { sealed } = openLink(await scene.withheldLink(faulty, () => refresh(faulty)), clusterId);
+    const { signed: sealed } = openLink(
+      await scene.withheldLink(faulty, () => refresh(faulty)),
+      clusterId,
+    );
     const payload = { v: 1, sid: sealed.sid, reason: 'cancelled', complaint: null } as const;
     await a.deps.sessions.refusals.put(
       sealed,
@@ -247,7 +250,7 @@ describe('a holder that withholds its statement', () => {
     const [a, , faulty] = scene.nodes;
     const other = { name: 'other', suite: 'secp256k1', threshold: 2, parties: 3 };
     await faulty.party.createKey(other, forever());
-    const packet = pack('certificate', faulty.deps.keyring.get('other').newest);
+    const packet = pack('certificate', faulty.deps.keyring.get('other').linkBytes);
     const { keystore } = faulty.deps;
     const putPending = keystore.putPending.bind(keystore);
     keystore.putPending = async (sid, ...rest) => {

@@ -1,7 +1,7 @@
 /** A cluster with one key named `release`, and the moves of a faulty holder. */
 import type { SessionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents.ts';
+import { createChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
 import { pack, unpack } from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
@@ -94,8 +94,8 @@ export function consented(
   terms: KeyConfig | null,
   by: readonly TestNode[],
 ) {
-  const { id, body } = planChangeOf(before, number, terms);
-  const consents = by.map(({ signer }) => sealConsent(id, Date.now(), clusterId, signer).envelope);
+  const { id, body } = createChange(before, number, terms);
+  const consents = by.map(({ signer }) => signConsent(id, Date.now(), clusterId, signer).envelope);
   return { body, consents };
 }
 

@@ -63,7 +63,7 @@ const signed = (ends: readonly string[]): number => ends.filter((end) => end ===
 function collect(what: string): Collected {
   const collector = new ShareCollector(clusterId);
   for (const frame of cluster.net.frames) collector.see(frame);
-  const { key, history } = cluster.node(0).deps.keyring.get('main');
+  const { key, earlierEpochs: history } = cluster.node(0).deps.keyring.get('main');
   const found = collector.check([...history, key]);
   console.log(`${what}: ${found.shares} shares under ${found.commitments / 2} commitments`);
   return found;

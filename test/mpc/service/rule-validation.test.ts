@@ -1,6 +1,6 @@
 /** Holders validate the rules in a key change, whatever the requester has checked. */
 import { expect, it, onTestFinished } from 'vitest';
-import { planChangeOf, sealConsent } from '../../../src/mpc/certificate/consents.ts';
+import { createChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { clusterId, forever, keyEverywhere, TestCluster } from './cluster.ts';
@@ -15,11 +15,11 @@ it('a holder does not ask its operator about a change with malformed rules', asy
     forever(),
   );
   await keyEverywhere(cluster);
-  const { key, changes } = requester.deps.keyring.get('ca');
+  const { key, changeCount: changes } = requester.deps.keyring.get('ca');
   const propose = (principal: string) => {
     const rules = [{ form: 'ssh-cert', limits: [['principal', principal] as const] }];
-    const { id, body } = planChangeOf(key, changes, { ...keyConfigOf(key), allow: rules });
-    const consent = sealConsent(id, Date.now(), clusterId, requester.signer).envelope;
+    const { id, body } = createChange(key, changes, { ...keyConfigOf(key), allow: rules });
+    const consent = signConsent(id, Date.now(), clusterId, requester.signer).envelope;
     return { id, message: { body, consents: [consent], denials: [] } };
   };
   const [malformed, valid] = [propose('ops,max=1h'), propose('ops')];

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
-import { ShareBook, type SharesDeps } from '../../../src/mpc/keys/share-book.ts';
+import { ShareStore, type ShareStoreDeps } from '../../../src/mpc/keys/share-book.ts';
 
 const self = 'self' as PeerId;
 const entryOf = (epoch: number) =>
@@ -17,7 +17,7 @@ const entryOf = (epoch: number) =>
 it('a share is checked against the newest epoch, even where the key was known before', async () => {
   const before: KeyEntry = entryOf(0);
   const now: KeyEntry = entryOf(1);
-  const shares = new ShareBook({
+  const shares = new ShareStore({
     self,
     keyring: { byId: () => now },
     stops: { isStopped: () => false },
@@ -30,6 +30,6 @@ it('a share is checked against the newest epoch, even where the key was known be
     },
     logger: { error: () => undefined },
     emit: () => undefined,
-  } as unknown as SharesDeps);
+  } as unknown as ShareStoreDeps);
   expect(await shares.update(before)).toBe('active');
 });

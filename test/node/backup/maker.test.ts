@@ -130,12 +130,12 @@ const key = (change: Partial<KeyAge> = {}): KeyAge => ({
   name: 'release',
   epoch: 3,
   ageMs: 2 * HOUR,
-  standing: 'active',
+  status: 'active',
   stored: true,
-  gone: [],
-  lacks: 0,
+  removedHolders: [],
+  missingHolders: 0,
   repairable: true,
-  durable: true,
+  isRefreshable: true,
   ...change,
 });
 

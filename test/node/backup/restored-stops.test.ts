@@ -8,7 +8,7 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { type KeySource, keyFile, passphraseFile } from '../../../src/mpc/keys/keyfile.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
-import { relock } from '../../../src/mpc/keys/relock.ts';
+import { rotateKek } from '../../../src/mpc/keys/relock.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
 import { decryptBackup, encryptBackup } from '../../../src/node/backup/file.ts';
@@ -99,6 +99,6 @@ it('under another lock', async () => {
   await writeFile(join(home, 'pass'), passphrase, { mode: 0o600 });
   const to = passphraseFile(join(home, 'pass'));
   const deps = { kv: store.sub('shares'), clusterId, self, random, sweep: async () => {} };
-  expect(await relock(deps, { from: () => source, to })).toEqual({ shares: 1, damaged: 0 });
+  expect(await rotateKek(deps, { from: () => source, to })).toEqual({ shares: 1, damaged: 0 });
   await expectStopped(await openKeys(store, to));
 });

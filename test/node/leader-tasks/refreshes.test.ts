@@ -34,15 +34,15 @@ function world(failing = false) {
     keys: (): readonly KeyAge[] => [
       {
         repairable: true,
-        durable: true,
+        isRefreshable: true,
         keyId: 'ab'.repeat(32),
         name: 'k',
         epoch: 3,
         ageMs: now,
-        standing: 'none',
+        status: 'none',
         stored: false,
-        gone: [],
-        lacks: 0,
+        removedHolders: [],
+        missingHolders: 0,
       },
     ],
     submit: async (subject: string, id: string) => {

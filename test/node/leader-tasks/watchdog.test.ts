@@ -51,12 +51,12 @@ describe('the duty that refreshes keys', () => {
     keyId: name.repeat(64),
     epoch: 0,
     ageMs: 1_000 * MINUTE,
-    standing: 'active',
+    status: 'active',
     stored: true,
-    gone: [],
-    lacks: 0,
+    removedHolders: [],
+    missingHolders: 0,
     repairable: true,
-    durable: true,
+    isRefreshable: true,
   });
   const keys = () => ['a', 'b', 'c'].map(due);
   const duty = (everyMs: number | undefined, submit: (clock: Clock) => Promise<unknown>) => {

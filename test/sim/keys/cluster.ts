@@ -95,7 +95,7 @@ class Campaign {
     try {
       const [first] = this.#scene.nodes;
       this.#agreed.push(keyConfigOf(entryAt(first).key));
-      this.#links.push(entryAt(first).newest);
+      this.#links.push(entryAt(first).linkBytes);
       const participants = idsOf(this.#scene.nodes);
       await first.party.changeKey({ key, threshold: 3, participants }, forever());
       this.#agreed.push(keyConfigOf(entryAt(first).key));
@@ -150,7 +150,7 @@ class Campaign {
 
   async #settle(epoch: number): Promise<void> {
     await converged(this.#honest, epoch);
-    const { newest } = entryAt(this.#scene.nodes[0]);
+    const { linkBytes: newest } = entryAt(this.#scene.nodes[0]);
     if (!this.#links.some((link) => equalBytes(link, newest))) this.#links.push(newest);
     const hasShare = ({ party }: TestNode): boolean =>
       party.key(key).epoch === epoch && party.key(key).status === 'active';
@@ -314,7 +314,7 @@ class Campaign {
   #checkTerms(): void {
     for (const node of this.#honest) {
       const entry = entryAt(node);
-      if (entry.changes === this.#agreed.length - 1 && sameKeyConfig(entry.key, this.#terms))
+      if (entry.changeCount === this.#agreed.length - 1 && sameKeyConfig(entry.key, this.#terms))
         continue;
       throw new Violation('ROLLBACK', `${node.name} has terms that the operators did not agree to`);
     }
@@ -335,7 +335,8 @@ class Campaign {
     const error = await failureOf(
       sign(this.#rng.pick(this.#faulty), 'longer than the rules allow'),
     );
-    for (const { key: info, state } of entries) Object.assign(info, { limits: state.terms.limits });
+    for (const { key: info, state } of entries)
+      Object.assign(info, { limits: state.config.limits });
     if (error === undefined) throw new Violation('ROLLBACK', 'holders signed against the rules');
     this.lines.push(`a request against the rules ends with ${error}`);
     this.stats.refusals++;

@@ -2,7 +2,7 @@
 import type { Epoch } from '../../../src/base/brands.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
-import { ShareBook } from '../../../src/mpc/keys/share-book.ts';
+import { ShareStore } from '../../../src/mpc/keys/share-book.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import type { Member } from '../../../src/roster/types.ts';
 import { quietLogger } from '../../support/world.ts';
@@ -30,12 +30,14 @@ async function start(machine: Machine): Promise<Program> {
     logger: quietLogger,
     certificates: { ...TOYS, maxBytes: MAX_BYTES },
   });
-  const modules = { Keystore, StoppedKeys, ShareBook };
+  const modules = { Keystore, StoppedKeys, ShareStore };
   const { keystore, shares } = await openShares(modules, machine, keyring);
   return {
     keystore,
     shares,
     entry: () => keyring.byId(keyId),
+    changeCount: () => keyring.byId(keyId)?.changeCount ?? 0,
+    shareStatus: () => shares.status(keyId),
     configHash: () => keyring.byId(keyId)?.configHash,
     add: (certificate, from) => keyring.add(certificate, { from }),
     addEpoch: (link, agreed) => keyring.addEpoch(keyId, link, agreed),

@@ -39,7 +39,7 @@ const byBytes = memoizer(text, (result: object) => ({ ...result }));
 /** The wrappers, by module and function name. */
 export const WRAPPERS = {
   'certificate/link.ts': { openLink: byBytes },
-  'certificate/consents.ts': { openChange: byBytes, openConsent: byBytes },
+  'certificate/consents.ts': { decodeChange: byBytes, openConsent: byBytes },
   'keys/sharefile.ts': {
     decodeRecord: byBytes,
     // The header names the host, and so its encryption key.
@@ -57,6 +57,9 @@ export const WRAPPERS = {
   },
 };
 
+/** The names that release 7c34aee0 has for some of these functions. */
+const RELEASE_NAMES: Readonly<Record<string, string>> = { decodeChange: 'openChange' };
+
 registerHooks({
   load(url, context, next) {
     const loaded = next(url, context);
@@ -67,8 +70,9 @@ registerHooks({
     let source = typeof bytes === 'string' ? bytes : new TextDecoder().decode(bytes);
     source += `\nimport { WRAPPERS } from '${import.meta.url}';`;
     for (const name of Object.keys(wrappers)) {
-      source = source.replace(`export const ${name} =`, `export let ${name} =`);
-      source += `\n${name} = WRAPPERS['${path}'].${name}(${name});`;
+      const local = source.includes(name) ? name : (RELEASE_NAMES[name] ?? name);
+      source = source.replace(`export const ${local} =`, `export let ${local} =`);
+      source += `\n${local} = WRAPPERS['${path}'].${name}(${local});`;
     }
     return { ...loaded, source };
   },

@@ -118,7 +118,12 @@ export class Host {
     const link = this.#ledger.linkOf(entry.key.sid);
     if (link === undefined) throw new Violation('FORGED', `${this.name} has another key's link`);
     const terms = entry.retirement === undefined ? shortTerms(entry.key) : null;
-    return { entry, config: configOf(entry.changes, terms), link, ...partsOf(entry.certificate) };
+    return {
+      entry,
+      config: configOf(this.program.changeCount(), terms),
+      link,
+      ...partsOf(entry.certificate),
+    };
   }
 
   /** Stores this host's share of a link as pending, as a session does before it attests. */

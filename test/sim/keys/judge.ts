@@ -92,7 +92,7 @@ export class Judge {
       if (!isKept) host.owed.delete(link);
     }
     if (!isUpdated || view.config.terms === null) return;
-    const signs = host.program.shares.standing(view.entry.key.keyId) === 'active';
+    const signs = host.program.shareStatus() === 'active';
     if (signs && (await host.activeShare()) !== view.link) {
       fail('SPLIT', `${name} would sign with a share that is not of ${describeLink(view.link)}`);
     }

@@ -13,9 +13,9 @@ import type { Signer } from '../../../src/base/ports.ts';
 import {
   type AgreedChange,
   type Consent,
-  type OpenChange,
-  planChangeOf,
-  sealConsent,
+  createChange,
+  type DecodedChange,
+  signConsent,
 } from '../../../src/mpc/certificate/consents.ts';
 import { encodeCertificate, keyIdOf } from '../../../src/mpc/certificate/link.ts';
 import { keygenDomain, type Statement } from '../../../src/mpc/certificate/statement.ts';
@@ -57,7 +57,7 @@ export interface Config {
 export interface Change {
   readonly from: Config & { readonly terms: ShortTerms };
   readonly to: Config;
-  readonly open: OpenChange;
+  readonly open: DecodedChange;
   /** The consent with the latest date of each host that consented while it was honest. */
   readonly consents: Map<string, Consent>;
 }
@@ -179,7 +179,7 @@ export class Ledger {
     const known = rivals.find((change) => change.to.id === to.id);
     if (known !== undefined) return known;
     const key = { keyId: this.keyId, ...fullTerms(from.terms) } as KeyInfo;
-    const open = planChangeOf(key, from.number, terms && fullTerms(terms));
+    const open = createChange(key, from.number, terms && fullTerms(terms));
     const change = { from: { ...from, terms: from.terms }, to, open, consents: new Map() };
     this.#changesFrom.set(from.id, [...rivals, change]);
     this.#changesByBody.set(textOfBytes(open.body), change);
@@ -197,7 +197,7 @@ export class Ledger {
   /** The operator of an honest host consents. */
   consent(change: Change, name: string, timeMs: number): void {
     if (timeMs <= (change.consents.get(name)?.timeMs ?? 0)) return;
-    change.consents.set(name, sealConsent(change.open.id, timeMs, clusterId, signerOf(name)));
+    change.consents.set(name, signConsent(change.open.id, timeMs, clusterId, signerOf(name)));
   }
 
   /** A consent that the adversary signs, with any date. */
@@ -206,7 +206,7 @@ export class Ledger {
     const id = `${open.id} ${name} ${timeMs}`;
     const envelope =
       this.#forgedConsents.get(id) ??
-      sealConsent(open.id, timeMs, clusterId, signerOf(name)).envelope;
+      signConsent(open.id, timeMs, clusterId, signerOf(name)).envelope;
     this.#forgedConsents.set(id, envelope);
     return envelope;
   }

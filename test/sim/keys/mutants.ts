@@ -17,12 +17,12 @@ export const KEY_MUTANTS: readonly KeyMutant[] = [
   {
     name: 'consents are judged by the terms that the offered history names',
     file: HISTORY,
-    snippet: 'const steps = walk(known, evidence, deps);',
-    replacement: `const first = { ...known, terms: initialHistory(known).terms, changes: [] };
-      const rewritten = walk(first, evidence, deps);
+    snippet: 'const steps = followChanges(known, evidence, deps);',
+    replacement: `const first = { ...known, config: initialHistory(known).config, changes: [] };
+      const rewritten = followChanges(first, evidence, deps);
       const isLonger = rewritten.length > known.changes.length;
-      if (isLonger && sameHolders(termsAfter(rewritten.at(-1)), known.terms)) known = first;
-      const steps = walk(known, evidence, deps);`,
+      if (isLonger && sameHolders(configAfter(rewritten.at(-1)), known.config)) known = first;
+      const steps = followChanges(known, evidence, deps);`,
     expects: 'ROLLBACK',
     seed: 52,
   },
@@ -37,7 +37,7 @@ export const KEY_MUTANTS: readonly KeyMutant[] = [
   {
     name: 'rival links of one epoch have no order',
     file: HISTORY,
-    snippet: ' || compareText(a.sealed.sid, b.sealed.sid)',
+    snippet: ' || compareText(a.signed.sid, b.signed.sid)',
     replacement: '',
     expects: 'LIVENESS',
     seed: 6,
@@ -70,8 +70,8 @@ export const KEY_MUTANTS: readonly KeyMutant[] = [
   {
     name: 'the configuration hash ignores the number of changes and the rules',
     file: HISTORY,
-    snippet: 'keyConfigHash(changes.length + 1, terms)',
-    replacement: 'keyConfigHash(1, { ...terms, limits: {} })',
+    snippet: 'keyConfigHash(changes.length + 1, config)',
+    replacement: 'keyConfigHash(1, { ...config, limits: {} })',
     expects: 'DEALING',
     seed: 6,
   },
@@ -94,7 +94,7 @@ export const KEY_MUTANTS: readonly KeyMutant[] = [
   {
     name: 'the authors of statements are not checked',
     file: 'src/mpc/certificate/link.ts',
-    snippet: 'author !== seats[i]',
+    snippet: 'author !== participants[i]',
     replacement: 'false',
     expects: 'FORGED',
     seed: 3,

@@ -4,7 +4,7 @@ import type { Clock, KeyValue, Random } from '../../../src/base/ports.ts';
 import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
 import type { CertificateDeps } from '../../../src/mpc/certificate/link.ts';
 import type { Keystore } from '../../../src/mpc/keys/keystore.ts';
-import type { ShareBook } from '../../../src/mpc/keys/share-book.ts';
+import type { ShareStatus, ShareStore } from '../../../src/mpc/keys/share-book.ts';
 import type { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { toyDkg } from '../../support/toy-dkg.ts';
@@ -22,7 +22,6 @@ export const TOYS = {
 export interface Entry {
   readonly key: KeyInfo;
   readonly certificate: Uint8Array;
-  readonly changes: number;
   readonly retirement: object | undefined;
 }
 
@@ -38,8 +37,10 @@ export interface Machine {
 /** One process, from its start to its end. */
 export interface Program {
   readonly keystore: Keystore;
-  readonly shares: ShareBook;
+  readonly shares: ShareStore;
   entry(): Entry | undefined;
+  changeCount(): number;
+  shareStatus(): ShareStatus;
   /** What the participants of a session compare before they attest. */
   configHash(): string | undefined;
   add(certificate: Uint8Array, from: PeerId): Promise<unknown>;
@@ -63,14 +64,14 @@ export interface Version {
 export interface ShareModules {
   readonly Keystore: typeof Keystore;
   readonly StoppedKeys: typeof StoppedKeys;
-  readonly ShareBook: typeof ShareBook;
+  readonly ShareStore: typeof ShareStore;
 }
 
 /** Opens the share store with the classes of one version. */
 export async function openShares(
   modules: ShareModules,
   { self, kv, clock, random }: Machine,
-  keyring: ConstructorParameters<typeof ShareBook>[0]['keyring'],
+  keyring: ConstructorParameters<typeof ShareStore>[0]['keyring'],
 ): Promise<Pick<Program, 'keystore' | 'shares'>> {
   const keystore = await modules.Keystore.open({
     kv: kv.sub('shares'),
@@ -90,5 +91,5 @@ export async function openShares(
     logger: quietLogger,
     emit: () => {},
   };
-  return { keystore, shares: new modules.ShareBook(deps) };
+  return { keystore, shares: new modules.ShareStore(deps) };
 }

@@ -50,11 +50,17 @@ async function start(machine: Machine): Promise<Program> {
     wallMs: clock.wallMs,
     logger: quietLogger,
   });
-  const { keystore, shares } = await openShares(modules, machine, keyring);
+  const { keystore, shares } = await openShares(
+    { ...modules, ShareStore: modules.ShareBook },
+    machine,
+    keyring,
+  );
   return {
     keystore,
     shares,
     entry: () => keyring.byId(keyId),
+    changeCount: () => keyring.byId(keyId)?.changes ?? 0,
+    shareStatus: () => modules.ShareBook.prototype.standing.call(shares, keyId),
     configHash: () => undefined,
     add: (certificate) => keyring.add(certificate),
     addEpoch: (link, agreed) => keyring.addEpoch(keyId, link, agreed),

@@ -48,7 +48,7 @@ async function keysOf(node: TestNode, clusterId: ClusterId) {
       roster: unused,
       logger: quietLogger,
     });
-    return keyring.list().flatMap(({ key, history }) => [...history, key]);
+    return keyring.list().flatMap(({ key, earlierEpochs: history }) => [...history, key]);
   } finally {
     await store.close();
   }

@@ -40,7 +40,7 @@ export class Agreement {
     const entry = deps.keyring.get(proposal.keyId);
     checkInUse(entry, { isStopped: () => false });
     if (isRefresh(proposal, entry.key)) return checkNotOvertaking(entry);
-    if (changes.agreed(entry, proposal, true)) return deps.keyring.noteReshare(entry);
+    if (changes.agreed(entry, proposal, true)) return deps.keyring.recordReshare(entry);
     throw changedDuringReshare(entry.key);
   }
 

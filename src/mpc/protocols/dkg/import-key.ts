@@ -5,7 +5,7 @@
 import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { ImportKeyRequest } from '../../api/requests.ts';
-import { type ImportTerms, readPackages } from '../../keys/import-terms.ts';
+import { type ImportConfig, parsePackages } from '../../keys/import-terms.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import type { DkgContext } from './context.ts';
 import { runKeygen } from './create-key.ts';
@@ -24,8 +24,8 @@ export async function importKey(
   context: DkgContext,
 ): Promise<{ readonly keyId?: KeyId; readonly waitingFor: readonly PeerId[] }> {
   const { deps, options, self, imports, shares, registry } = context;
-  const read = readPackages(request.keyPackage, request.publicKeyPackage, deps.suites);
-  let terms: ImportTerms;
+  const read = parsePackages(request.keyPackage, request.publicKeyPackage, deps.suites);
+  let terms: ImportConfig;
   try {
     const { groupKey } = read.public;
     const nameTaken = (name: string): boolean => isNameTaken(name, context, groupKey);

@@ -24,8 +24,8 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { Cancel, KeyValue } from '../../../base/ports.ts';
 import type { ImportedShare } from '../../keys/import-terms.ts';
-import { type ImportTerms, importTermsOf, termsDigest } from '../../keys/import-terms.ts';
-import type { ShareBook } from '../../keys/share-book.ts';
+import { type ImportConfig, importConfigOf, importDigest } from '../../keys/import-terms.ts';
+import type { ShareStore } from '../../keys/share-book.ts';
 import { copyShare, wipe } from '../../keys/sharefile.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import { TOPICS, wire } from '../../runtime/wire.ts';
@@ -73,21 +73,21 @@ export class ImportDesk {
   }
 
   /** Keeps a share, which belongs to the desk from now on. @throws BUSY when too many wait. */
-  add(terms: ImportTerms, { share, public: outcome }: ImportedShare): void {
+  add(terms: ImportConfig, { share, public: outcome }: ImportedShare): void {
     const { groupKey } = terms.imported;
     this.drop(groupKey);
     if (this.#imported.size >= IMPORTS) {
       throw new BzzzError('BUSY', `${IMPORTS} keys wait to be imported already`);
     }
-    const digest = termsDigest(terms);
+    const digest = importDigest(terms);
     const stop = this.#deps.clock.after(LIFE_MS, () => this.drop(groupKey));
     this.#imported.set(toHex(groupKey), { share, public: outcome, digest, stop });
   }
 
   /** The other parties that have not imported theirs, or that cannot be asked. */
-  async missing(terms: ImportTerms): Promise<readonly PeerId[]> {
+  async missing(terms: ImportConfig): Promise<readonly PeerId[]> {
     const { direct, signer, logger } = this.#deps;
-    const ask = wire.importAsk(fromHex(termsDigest(terms)) ?? new Uint8Array());
+    const ask = wire.importAsk(fromHex(importDigest(terms)) ?? new Uint8Array());
     const others = terms.parties.filter((peer) => peer !== signer.peerId);
     const answers = await Promise.all(
       others.map(async (peer) => {
@@ -144,7 +144,7 @@ export class ImportDesk {
    * Erases the shares of all attempts but the last. Others can be on the disk only after an upgrade
    * from version 0.2 or a restore, neither of which has a record of the last attempt.
    */
-  async eraseUnrecorded(shares: Pick<ShareBook, 'pending' | 'dropPending'>): Promise<void> {
+  async eraseUnrecorded(shares: Pick<ShareStore, 'pending' | 'dropPending'>): Promise<void> {
     for (const { id, imported } of await shares.pending.list()) {
       if (imported === undefined || (await this.#lastAttempt(imported))?.sid === id) continue;
       await shares.dropPending(id);
@@ -161,7 +161,7 @@ export class ImportDesk {
    * A holder of a failed attempt keeps its share until its operator imports the key again.
    * @throws CONFLICT if these terms leave out such a holder that is still a member.
    */
-  async checkRetry({ imported, parties }: ImportTerms): Promise<void> {
+  async checkRetry({ imported, parties }: ImportConfig): Promise<void> {
     const holders = (await this.#lastAttempt(imported.groupKey))?.holders ?? [];
     const { members } = this.#deps.roster();
     const omitted = holders.filter((peer) => members.has(peer) && !parties.includes(peer));
@@ -190,10 +190,10 @@ export class ImportDesk {
   }
 
   #find(proposal: KeygenProposal): Imported | undefined {
-    const terms = importTermsOf(proposal);
+    const terms = importConfigOf(proposal);
     // The digest omits `ephemeral` and the fields of version 2, which no operator can give.
     if (terms === undefined || proposal.v !== 1 || proposal.ephemeral) return undefined;
     const found = this.#imported.get(toHex(terms.imported.groupKey));
-    return found?.digest === termsDigest(terms) ? found : undefined;
+    return found?.digest === importDigest(terms) ? found : undefined;
   }
 }

@@ -49,7 +49,7 @@ async function onInquiry(
   if (!isReshare(inquiry)) return;
   const entry = deps.keyring.byId(inquiry.proposal.keyId);
   if (entry?.key.sid !== inquiry.sid) return;
-  registry.send(inquiry.sid, [from], pack('certificate', entry.newest));
+  registry.send(inquiry.sid, [from], pack('certificate', entry.linkBytes));
 }
 
 /** Adds the certificate of a new key, or of a key's next epoch, to the keyring. */

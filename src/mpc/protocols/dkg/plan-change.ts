@@ -31,7 +31,7 @@ import { planReshare } from './machine/reshare-plan.ts';
  */
 export function planChange(
   request: ChangeKeyRequest,
-  { key, hash }: KeyEntry,
+  { key, linkHash: hash }: KeyEntry,
   without: { readonly unfit: ReadonlySet<PeerId>; readonly away: ReadonlySet<PeerId> },
   options: PartyOptions,
   deps: PartyDeps,

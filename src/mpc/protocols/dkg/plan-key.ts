@@ -22,7 +22,7 @@ import {
   requestersOf,
 } from '../../changes/rule-checks.ts';
 import { checkComposition } from '../../composition.ts';
-import type { ImportTerms, ReadPackages } from '../../keys/import-terms.ts';
+import type { ImportConfig, ParsedPackages } from '../../keys/import-terms.ts';
 import { KEY_NAME } from '../../proposal.ts';
 import { NAME_TAKEN_HINT } from '../../request-errors.ts';
 import { badRequest, membership, type Plan, proposalHead, sealPlan } from '../../runtime/plan.ts';
@@ -96,11 +96,11 @@ export function planKey(
  */
 export function planTerms(
   request: ImportKeyRequest,
-  read: Pick<ReadPackages, 'suite' | 'threshold' | 'public'>,
+  read: Pick<ParsedPackages, 'suite' | 'threshold' | 'public'>,
   nameTaken: (name: string) => boolean,
   options: PartyOptions,
   deps: PartyDeps,
-): ImportTerms {
+): ImportConfig {
   const roster = deps.roster();
   const parties = request.participants as readonly PeerId[];
   checkName(request.name, nameTaken);
@@ -130,7 +130,7 @@ export function planTerms(
 
 /** The proposal for a key that every party's operator has imported. */
 export function planImport(
-  { parties, ...terms }: ImportTerms,
+  { parties, ...terms }: ImportConfig,
   timeoutMs: number | undefined,
   options: PartyOptions,
   deps: PartyDeps,

@@ -118,7 +118,7 @@ function dealtSession(
   if (!isReshare(sealed) || entry === undefined) {
     throw new BzzzError('INTERNAL', `session ${sealed.sid} without its key`);
   }
-  return new ReshareSession(host, sealed, undefined, { key: entry.key, hash: entry.hash });
+  return new ReshareSession(host, sealed, undefined, { key: entry.key, hash: entry.linkHash });
 }
 
 /** The next epoch is certified, by this session or another: settles what the session left. */

@@ -108,7 +108,7 @@ async function deal(
   context: DkgContext,
 ): Promise<KeyEntry> {
   const { self, deps, shares } = context;
-  const hasShare = shares.standing(deps.keyring.get(request.key).key.keyId) === 'active';
+  const hasShare = shares.status(deps.keyring.get(request.key).key.keyId) === 'active';
   const unfit = new Set<PeerId>(hasShare ? [] : [self]);
   const away = new Set<PeerId>();
   for (let attempt = 1; ; attempt++) {
@@ -168,7 +168,7 @@ async function attemptChange(
     if (share !== undefined) wipe(share.signingShare);
     throw error;
   }
-  const { key, hash } = entry;
+  const { key, linkHash: hash } = entry;
   const old = { key, hash, ...(share === undefined ? {} : { share }) };
   const session = await openDealt(
     new ReshareSession(context, planned.sealed, planned.body, old),

@@ -53,7 +53,7 @@ export class ReshareSession extends DealtSession<ReshareProposal> {
     const { keyId, keyEpoch } = this.sealed.proposal;
     if (key.keyId !== keyId || key.epoch <= keyEpoch || key.sid === this.sid) return;
     // Peers may have only a later certificate by now, which contains this session's link.
-    const own = state.links.find(({ sealed }) => sealed.sid === this.sid);
+    const own = state.links.find(({ signed: sealed }) => sealed.sid === this.sid);
     if (own === undefined) {
       this.abandon({ code: 'STALE_EPOCH', message: 'another change of the key was certified' });
     } else if (!this.ended || this.pending) {

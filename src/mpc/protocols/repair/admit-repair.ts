@@ -7,7 +7,7 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
 import { checkEpoch } from '../../keys/epoch.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
-import type { ShareBook } from '../../keys/share-book.ts';
+import type { ShareStore } from '../../keys/share-book.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
 import { checkSender, learnedKey, ownShare, redeem, seatOf } from '../../runtime/admit.ts';
@@ -64,7 +64,7 @@ export async function checkRepair(
   });
 }
 
-async function intact(entry: KeyEntry, shares: ShareBook): ReturnType<ShareBook['open']> {
+async function intact(entry: KeyEntry, shares: ShareStore): ReturnType<ShareStore['open']> {
   try {
     // The share in memory does not prove that the one on the disk is intact.
     await shares.update(entry);

@@ -5,7 +5,7 @@
  * @module
  */
 import { assert, BzzzError } from '../../../../base/errors.ts';
-import { isImport } from '../../../certificate/link.ts';
+import { matchesImport } from '../../../certificate/link.ts';
 import type { ImportedShare } from '../../../keys/import-terms.ts';
 import type { KeygenProposal, SignedProposal } from '../../../types.ts';
 import { type Dealing, type DealingDeps, keygenDealing } from './dealing.ts';
@@ -34,7 +34,7 @@ export function importDealing(
     subshares: () => new Map(),
     finish(participant) {
       const taken = take();
-      const matches = taken?.share.index === participant && isImport(imported, taken.public);
+      const matches = taken?.share.index === participant && matchesImport(imported, taken.public);
       if (taken !== undefined && matches) return taken.share;
       taken?.share.signingShare.fill(0);
       throw new BzzzError('NOT_FOUND', 'the share to import is not here any more', {
@@ -44,7 +44,7 @@ export function importDealing(
     },
     outcome() {
       const found = suite.publicOfShares(threshold, imported.verifyingShares);
-      if (isImport(imported, found)) return found;
+      if (matchesImport(imported, found)) return found;
       throw new BzzzError('BAD_MESSAGE', 'the shares to import are not those of the public key', {
         why: 'the files are of different keys',
         hint: 'give `bzzz key import` the files of one key on each holder',

@@ -16,8 +16,8 @@ import type { Signer } from '../../../../base/ports.ts';
 import {
   element,
   elements,
-  head,
   keygenDomain,
+  messageHeader,
   openSigned,
   type Signed,
   type Statement,
@@ -121,22 +121,22 @@ const envelope = field.bytesUpTo(LIMITS.sessionMessageBytes);
 const index = z.int().min(1).max(LIMITS.parties);
 
 const schemas: { readonly [K in SignedKind]: z.ZodType<Payloads[K]> } = {
-  round1: wireObject({ ...head, commitments: elements, proof: element }),
-  echo: wireObject({ ...head, hashes: z.array(field.bytes(32)).max(LIMITS.parties) }),
-  round2: wireObject({ ...head, receiver: index, subshare: element }),
+  round1: wireObject({ ...messageHeader, commitments: elements, proof: element }),
+  echo: wireObject({ ...messageHeader, hashes: z.array(field.bytes(32)).max(LIMITS.parties) }),
+  round2: wireObject({ ...messageHeader, receiver: index, subshare: element }),
   statement: statementSchema,
   complaint: wireObject({
-    ...head,
+    ...messageHeader,
     accused: z.int().min(1).max(MAX_PARTICIPANTS),
     kind: z.enum(COMPLAINTS),
     evidence: z.array(envelope).min(1).max(2),
   }),
   refusal: wireObject({
-    ...head,
+    ...messageHeader,
     reason: z.enum(REFUSALS),
     complaint: envelope.nullable(),
   }),
-  inquiry: wireObject({ ...head, proposal: envelope }),
+  inquiry: wireObject({ ...messageHeader, proposal: envelope }),
 };
 
 const packetSchema = wireObject({ kind: z.enum(KINDS), body: envelope });

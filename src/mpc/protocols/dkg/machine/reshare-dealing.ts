@@ -108,7 +108,7 @@ export function reshareDealing(
     keyId: () => key.keyId,
     verify(certificate) {
       const link = openLink(certificate, clusterId, { open, suites });
-      return { sid: link.sealed.sid, keyInfo: keyOfLink(link, old) };
+      return { sid: link.signed.sid, keyInfo: keyOfLink(link, old) };
     },
   };
 }

@@ -58,7 +58,7 @@ export const nextRequesters = (key: KeyInfo, parties: readonly Party[]): readonl
  */
 export function checkReshare(
   proposal: ReshareProposal,
-  { key, hash }: { readonly key: KeyInfo; readonly hash: Uint8Array },
+  { key, linkHash }: { readonly key: KeyInfo; readonly linkHash: Uint8Array },
   roster: Pick<RosterView, 'members'>,
   isAgreed: boolean,
 ): void {
@@ -68,7 +68,7 @@ export function checkReshare(
     throw new BzzzError('BAD_MESSAGE', `the change of key ${key.name} is not valid: ${problem}`);
   };
   if (proposal.keyId !== key.keyId || proposal.suite !== key.suite) reject('it is for another key');
-  if (!equalBytes(proposal.previous, hash)) throw rivalLink(key);
+  if (!equalBytes(proposal.previous, linkHash)) throw rivalLink(key);
   const { dealers, witnesses, removed, parties } = proposal;
   if (dealers.length !== key.threshold || dealers.some((peer) => !holders.includes(peer))) {
     reject('not as many holders deal as the threshold');

@@ -51,7 +51,7 @@ function verdict(
   isAgreed = true,
 ) {
   try {
-    checkReshare(wanted, { key, hash }, roster(ids), isAgreed);
+    checkReshare(wanted, { key, linkHash: hash }, roster(ids), isAgreed);
     return 'allowed';
   } catch (error) {
     if (!(error instanceof BzzzError)) throw error;

@@ -2,7 +2,7 @@
 import type { Epoch } from '../../../../../src/base/brands.ts';
 import type { Signer } from '../../../../../src/base/ports.ts';
 import {
-  type Certified,
+  type VerifiedCertificate,
   verifyCertificate,
 } from '../../../../../src/mpc/certificate/certificate.ts';
 import { signProposal } from '../../../../../src/mpc/proposal.ts';
@@ -19,7 +19,7 @@ export const certificateDeps = { open: toyOpen, suites: new Map([[suite.name, su
 /** The certificate and all shares of a key. */
 export interface Held {
   readonly certificate: Uint8Array;
-  readonly certified: Certified;
+  readonly certified: VerifiedCertificate;
   /** By position in SIGNERS. */
   readonly shares: ReadonlyMap<number, KeyShare>;
 }
