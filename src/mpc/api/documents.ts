@@ -1,6 +1,6 @@
 /**
- * Keys, signatures and sessions as the control socket shows them: the schema of each JSON document
- * and its type.
+ * Response schemas of the control API for keys, signatures and sessions, with their TypeScript
+ * types. The field names are public JSON names and must not change.
  * @module
  */
 import { z } from 'zod';
@@ -13,16 +13,19 @@ import { POLICIES, SUITES } from '../types.ts';
 
 const party = z.strictObject({ peerId, index: z.int().min(1), role: z.enum(ROLES) });
 
-/** The answer of this host's operator to a change of a key; `none`: this host has no vote. */
+/** How this host's operator voted on a key change. `none` means that this host has no vote. */
 const answer = z.enum(['waiting', 'approved', 'denied', 'none']);
 
-/** What holders let each requester ask for; empty when nothing is limited. */
+/** Limits that holders enforce on each requester. Empty if there are none. */
 export const limits = z.strictObject({
   messageBytes: z.number().exactOptional(),
   perMinute: z.number().exactOptional(),
 });
 
-/** A change of a key that operators were asked about; `bzzz session show` has the terms. */
+/**
+ * Summary of a key change that operators were asked to approve. `bzzz session show` has the
+ * details.
+ */
 const openChange = z.strictObject({
   sessionId: hex,
   state: z.enum(['open', 'agreed']),
@@ -31,9 +34,9 @@ const openChange = z.strictObject({
   initiator: peerId,
   answer,
   waitingFor: z.array(peerId),
-  /** The number of consents that are missing. */
+  /** Number of consents still needed. */
   needs: count,
-  /** Why the change is not in force though it was agreed. */
+  /** Why an agreed change has not taken effect yet. */
   reason: z.string().optional(),
 });
 export type OpenChangeDocument = ViewOf<typeof openChange>;
@@ -53,12 +56,12 @@ const terms = z.strictObject({
 const conflict = z.strictObject({
   peerId,
   configHash: hex,
-  /** This and the following fields are absent if the holder's certificate does not prove them. */
+  /** This field, `epoch` and `terms` are absent if the holder's certificate does not prove them. */
   configNumber: count.optional(),
   epoch: count.optional(),
-  /** null if the key is retired there. */
+  /** The key's configuration on that holder, or null if it is retired there. */
   terms: terms.nullable().optional(),
-  /** The terms on this host, for comparison. */
+  /** The configuration on this host, for comparison. */
   localTerms: terms,
 });
 
@@ -72,49 +75,57 @@ export const key = z.strictObject({
   epoch: count,
   address: z.string(),
   sessionId: hex,
-  /** null on a node that took no part in making it. */
+  /** Null if this host did not take part in creating the key. */
   createdAt: time.nullable(),
   /**
-   * `active`: a share is here; `pending`: it waits for the certificate; `public`: no share, and
-   * none is due; `stale`: it is of an older epoch and never signs; `lost`: it is gone;
-   * `stopped`: its operator stopped it on this host; `retired`: nobody signs with the key any more,
-   * or this host does not and waits for the operators of others, see `waitingFor`.
+   * The status on this host:
+   *
+   * - `active`: it has a usable share.
+   * - `pending`: it has a share and is waiting for the certificate.
+   * - `public`: it is not a holder.
+   * - `stale`: its share is from an older epoch and cannot sign.
+   * - `lost`: its share is missing.
+   * - `stopped`: its operator disabled the key.
+   * - `retired`: the key is retired, or this host is waiting for other operators to agree to that
+   *   (see `waitingFor`).
    */
   status: z.enum(['active', 'pending', 'public', 'stale', 'lost', 'stopped', 'retired']),
-  /** By the age of its shares; absent for a key that is retired or waits for its certificate. */
+  /** Based on the age of the shares. Absent for a retired or pending key. */
   validity: z.enum(VALIDITIES).optional(),
-  /** Holders whose operators have not answered to its retirement. */
+  /** Holders whose operators have not yet voted on the key's retirement. */
   waitingFor: z.array(peerId).optional(),
-  /** Absent when there is none. */
+  /** Pending changes. Absent if there are none. */
   changes: z.array(openChange).optional(),
-  /** Identifies the holders, the rules and the number of changes; absent for a pending key. */
+  /** Hash of the holders, the rules and the number of changes. Absent for a pending key. */
   configHash: hex.optional(),
-  /** The number of changes of holders or rules so far. */
+  /** Number of changes to the holders or rules so far. */
   configNumber: count.optional(),
   /** The member that proposed the key. */
   creator: peerId.optional(),
-  /** Absent when no holder has reported another configuration. */
+  /** Absent if no holder has reported a different configuration. */
   conflicts: z.array(conflict).optional(),
-  /** It comes from a backup, and waits for other holders to confirm it or for `key start`. */
+  /** Restored from a backup. Unusable until other holders confirm it or `key start` is run. */
   restored: z.literal(true).optional(),
-  /** Another key had the name first; this one is reachable only by its id. */
+  /** Another key had this name first, so this key can be addressed only by id. */
   shadowed: z.literal(true).optional(),
   purpose: z.string(),
   requesters: z.array(peerId),
   policy: z.enum(POLICIES),
   limits,
-  /** What it may sign, as `bzzz key create --allow` takes it; absent for any message. */
+  /**
+   * Allowed message formats, in the syntax of `bzzz key create --allow`. Absent if unrestricted.
+   */
   allow: z.array(z.string()).optional(),
-  /** Made elsewhere: somebody may have had it in whole. */
+  /** The key was generated elsewhere, so someone may have had the full private key. */
   imported: z.boolean(),
-  /** Of a secp256k1-tr key that was made here: BIP 341, with no script path. */
+  /** BIP 341 output with no script path. Only for secp256k1-tr keys that were not imported. */
   taproot: z.strictObject({ outputKey: hex, scriptPubKey: hex }).optional(),
 });
 export type KeyDocument = ViewOf<typeof key>;
 
 /** The result of `key resolve` on this host. */
 export const resolution = z.strictObject({
-  /** `waiting`: more of the holders in `waitingFor` must run the same command. */
+  /** `waiting` means that more of the holders in `waitingFor` must run the same command. */
   state: z.enum(['done', 'waiting']),
   waitingFor: z.array(peerId),
   key,
@@ -124,17 +135,17 @@ export type ResolutionDocument = ViewOf<typeof resolution>;
 /** The result of `key forget`, as key ids. */
 export const forgotten = z.strictObject({
   forgotten: z.array(hex),
-  /** Keys of the creator that stay, because this host holds a share of them. */
+  /** The creator's keys that were not deleted, because this host holds a share of them. */
   kept: z.array(hex),
 });
 export type ForgetDocument = ViewOf<typeof forgotten>;
 
 /** The result of an import on this host. */
 export const imported = z.strictObject({
-  /** `waiting`: the hosts in `waitingFor` have not imported their shares under the same terms. */
+  /** `waiting`: the hosts in `waitingFor` have not yet imported with the same configuration. */
   state: z.enum(['done', 'waiting']),
   waitingFor: z.array(peerId),
-  /** The key, when it is done. */
+  /** Null until the import is done. */
   key: key.nullable(),
 });
 export type ImportDocument = ViewOf<typeof imported>;
@@ -148,7 +159,7 @@ export const exported = z.strictObject({
 export type ExportDocument = ViewOf<typeof exported>;
 export const exportedShare = z.strictObject({ format: z.literal('zf-json'), text: z.string() });
 export type ShareDocument = ViewOf<typeof exportedShare>;
-/** A share that was lent to a delegate; the client settles the loan with the receipt. */
+/** A delegate's share, lent to its operator. The client confirms the export with the receipt. */
 export const lentShare = exportedShare.extend({ receipt: z.string() });
 export type LentShareDocument = ViewOf<typeof lentShare>;
 
@@ -159,7 +170,10 @@ export const signature = z.strictObject({
   messageHash: hex,
   signers: z.array(peerId),
   sessionId: hex,
-  /** null for a login or a token of a key with `allow`, which are not published. */
+  /**
+   * The result's record address. Null for logins and tokens signed by a key with `allow` rules,
+   * because those are not published.
+   */
   address: z.string().nullable(),
   requestId: hex,
   attempts: count,
@@ -171,27 +185,27 @@ export type SignDocument = ViewOf<typeof signature>;
 export const verified = z.strictObject({ valid: z.boolean() });
 export type VerifyDocument = ViewOf<typeof verified>;
 
-/** New terms of a key: the question to operators, and their answers. */
+/** A proposed change to a key's configuration, and the state of the operators' vote on it. */
 const keyChange = z.strictObject({
   state: z.enum(['open', 'agreed', 'done', 'over']),
   /** Name of the key. */
   key: z.string(),
   answer,
   waitingFor: z.array(peerId),
-  /** The number of consents that are missing. */
+  /** Number of consents still needed. */
   needs: count,
   before: terms,
-  /** null: the key is retired. */
+  /** Null if the change retires the key. */
   after: terms.nullable(),
-  /** Why the change is over, or not in force yet. */
+  /** Why the change was abandoned, or has not taken effect yet. */
   reason: z.string().optional(),
 });
 export type ChangeDocument = ViewOf<typeof keyChange>;
 
-/** What a message is, as this host reads it. Texts from outside are cut. */
+/** The message as this host parsed it. `form` is its format. Untrusted text is truncated. */
 const what = z.strictObject({
   form: z.enum(FORMS),
-  /** One line. */
+  /** A one-line summary. */
   text: z.string(),
   fields: z.record(
     z.string(),
@@ -204,7 +218,7 @@ const meta = z
   .optional()
   .meta({ description: "the requester's note; nothing verifies what it says" });
 
-/** The question to this node's operator, for a key with policy `approve`, and the answer. */
+/** An approval request to this host's operator, for a key with the policy `approve`. */
 const approval = z.strictObject({
   state: z.enum(['waiting', 'approved', 'denied', 'over']),
   /** Name of the key. */
@@ -213,24 +227,26 @@ const approval = z.strictObject({
   requester: peerId,
   /** SHA-256. */
   messageHash: hex,
-  /** Bytes. */
+  /** In bytes. */
   messageSize: count,
-  /** Absent from a daemon that runs on after an upgrade. */
+  /** The parsed message. Absent if the daemon is an older version that has not been restarted. */
   what: what.optional(),
   meta,
-  /** The operator's reason, with `denied`. */
+  /** The operator's reason, if `state` is `denied`. */
   reason: z.string().optional(),
 });
 export type ApprovalDocument = ViewOf<typeof approval>;
 
-/** The bytes of a request for a signature, for the operator who is asked. */
+/** The raw bytes of a signing request, for the approving operator. `shown` is the preimage. */
 export const content = z.strictObject({
   message: hex,
   shown: hex.nullable().meta({ description: 'what the message has the hash of' }),
 });
 export type ContentDocument = ViewOf<typeof content>;
 
-/** Rows for an operator to read. Values are complete, and invisible characters are escaped. */
+/**
+ * Labelled rows for an operator to review. Values are complete, with invisible characters escaped.
+ */
 export const details = z.array(z.strictObject({ name: z.string(), values: z.array(z.string()) }));
 
 /** The decoded message of a signing request. */
@@ -244,29 +260,31 @@ export const session = z.strictObject({
   sessionId: hex,
   kind: z.enum(PROPOSAL_KINDS),
   state: z.string(),
-  /** A `reshare` that gives the same holders new shares. */
+  /** Set for a `reshare` that keeps the same holders. */
   refresh: z.literal(true).optional(),
-  /** Others reported it `completed`: this node takes no part in it and saw no result. */
+  /** Set if this host did not take part, and knows only from other hosts that it completed. */
   reported: z.literal(true).optional(),
   keyId: hex.optional(),
-  /** Name of the key; absent for one that this node does not know. */
+  /** Name of the key. Absent if this host does not know the key. */
   key: z.string().optional(),
   purpose: z.string().optional(),
   meta,
   initiator: peerId,
-  /** Of a signature: who asked for it. */
+  /** Signing only: the host that requested the signature. */
   requester: peerId.optional(),
-  /** Of a signature: SHA-256 of the message. */
+  /** Signing only: SHA-256 of the message. */
   messageHash: hex.optional(),
-  /** Of a signature: the same for equal requests, in all of their sessions. */
+  /** Signing only: identical for all requests with the same key and message. */
   requestId: hex.optional(),
-  /** Of a signature: the same in all sessions that one request took. */
+  /** Signing only: identical for all sessions that one client call started. */
   askId: hex.optional(),
-  /** Hosts whose operators have been asked and have not answered. Absent when there are none. */
+  /**
+   * Hosts whose operators have not yet responded to an approval request. Absent if there are none.
+   */
   waitingFor: z.array(peerId).optional(),
-  /** Of a signature, with `waitingFor`: how many of them must still say yes. */
+  /** Signing only: how many of the hosts in `waitingFor` must still approve. */
   needs: count.optional(),
-  /** Of a signature: holders that refused it, as far as this node heard. */
+  /** Signing only: the holders that are known to have refused. */
   refusals: z
     .array(
       z.strictObject({
@@ -294,19 +312,22 @@ export const session = z.strictObject({
       silent: z.array(peerId).optional().meta({ description: 'whom its author did not hear' }),
     }),
   ),
-  /** Of one session of a key: where its proposal stands, and what each host saw. */
+  /** Record addresses of the session's proposal and of each host's event log. */
   addresses: z.strictObject({ proposal: z.string(), events: z.array(z.string()) }).optional(),
 });
 export type SessionDocument = ViewOf<typeof session>;
 
-/** A key that waits here for its parties, because discovery fails. */
+/**
+ * An enrollment: a key whose creation waits for members to join with a token, because discovery
+ * could not find enough participants.
+ */
 export const gathering = z.strictObject({
   name: z.string(),
   suite: z.enum(SUITES),
   threshold: count,
   reason: z.string(),
   need: count,
-  /** Members that could be parties now, at most as many as are needed. */
+  /** Number of members currently available as participants, capped at `need`. */
   have: count,
   /** Members that joined with the token. */
   joined: z.array(peerId),
@@ -315,7 +336,7 @@ export const gathering = z.strictObject({
 });
 export type GatheringDocument = ViewOf<typeof gathering>;
 
-/** The answer to a host that joined such a key. */
+/** The response to a host that joined an enrollment. */
 export const joined = z.strictObject({
   name: z.string(),
   suite: z.enum(SUITES),

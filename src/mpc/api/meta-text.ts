@@ -1,14 +1,14 @@
 /**
- * Checks the `meta` of a request: a note from the requester, such as a ticket or a device name,
- * which bzzz stores and shows but does not interpret.
+ * Validates the `meta` field of a request: a free-form note from the requester, such as a ticket
+ * number or device name. bzzz stores and displays it, but does not interpret it.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 
 /**
- * @returns undefined for an empty text, which scripts pass for an unset variable.
- * @throws BAD_REQUEST if it is too long, or not one line of visible text.
+ * @returns undefined for an empty string, which scripts pass when a variable is unset.
+ * @throws BAD_REQUEST if the note is too long or is not a single line of printable text.
  */
 export function checkMeta(meta: string | undefined): string | undefined {
   if (meta === undefined || meta === '') return undefined;

@@ -1,6 +1,7 @@
 /**
- * Requests of the control API about keys and signatures: the schema of each JSON request, and the
- * type that the party service takes, in which peer ids stand for the names of members.
+ * Request schemas of the control API for keys and signatures, with the types that the signing
+ * service accepts. In those types, member names have already been resolved to peer ids. The field
+ * names are public JSON names and must not change.
  * @module
  */
 import { z } from 'zod';
@@ -10,26 +11,26 @@ import type { Content } from '../policy/request.ts';
 import { POLICIES } from '../types.ts';
 import { limits } from './documents.ts';
 
-/** A request whose path names the key: by its name or its id. */
+/** A request plus the name or id of the key, which comes from the URL path. */
 type OfKey<R> = R & { readonly key: string };
 type Optional<R> = { readonly [K in keyof R]?: R[K] | undefined };
 
-/** What a key may sign, as `bzzz key create --allow` takes it. */
+/** Allowed message formats, in the syntax of `bzzz key create --allow`. */
 const rules = z
   .array(text(1_024))
   .min(1)
   .max(16)
   .meta({ description: 'each FORM[:LIMIT=VALUE,...]; one of them has to allow a message' });
 
-/** The party service checks it, for an error that gives the size in bytes. */
+/** The length is checked later by `checkMeta`, whose error gives the size in bytes. */
 export const meta = z
   .string()
   .optional()
   .meta({ description: `a note for operators: one line of at most ${LIMITS.metaBytes} bytes` });
 
 /**
- * Numbers and names are checked by the party service, which reports bad combinations with the error
- * codes of the catalogue.
+ * The service validates the numbers and names, so that it can report a bad combination with a
+ * specific error code.
  */
 export const createKeyRequest = z.strictObject({
   name: text(LIMITS.nameBytes),
@@ -55,10 +56,10 @@ export const reshareRequest = z.strictObject({
   participants: z.array(reference).max(LIMITS.rosterMembers),
   timeoutMs: timeoutMs.optional(),
 });
-/** Without new holders or a new threshold this is a refresh. */
+/** Without `participants` and `threshold`, this requests a refresh. */
 export type ChangeKeyRequest = OfKey<Optional<ViewOf<typeof reshareRequest>>>;
 
-/** Absent fields stay as they are. */
+/** Absent fields are left unchanged. */
 export const rulesRequest = z.strictObject({
   requesters: z
     .array(reference)
@@ -80,16 +81,18 @@ export const rulesRequest = z.strictObject({
 });
 export type KeyRulesRequest = OfKey<ViewOf<typeof rulesRequest>>;
 
-/** A key package is a few hundred bytes, a public one of 16 parties a few thousand. */
+/**
+ * A key package takes a few hundred bytes, and a public key package for 16 parties a few thousand.
+ */
 const keyPackage = text(16_384).meta({ description: 'JSON, or hex of the binary form' });
 
-/** Imports this node's share of a key that was made elsewhere. */
+/** Imports this host's share of a key that was generated elsewhere. */
 export const importKeyRequest = z.strictObject({
   name: text(LIMITS.nameBytes),
-  /** Of this node. */
+  /** This host's key package. */
   keyPackage,
   publicKeyPackage: keyPackage,
-  /** In the order of the identifiers. */
+  /** In the order of their FROST identifiers. */
   participants: z.array(reference).max(LIMITS.parties),
   purpose: z.string().max(LIMITS.purposeBytes).optional(),
   requesters: z.array(reference).max(LIMITS.requesters).optional(),
@@ -126,7 +129,7 @@ export type ResolveKeyRequest = OfKey<ViewOf<typeof resolveRequest>>;
 export const trustRequest = z.strictObject({ configHash });
 export type TrustKeyRequest = OfKey<ViewOf<typeof trustRequest>>;
 
-/** Names either `key` or `creator`. */
+/** Exactly one of `key` and `creator` must be given. */
 export const forgetRequest = z.strictObject({
   key: reference.optional(),
   creator: reference.optional().meta({ description: 'all keys that this member proposed' }),
@@ -142,14 +145,14 @@ export const signRequest = z.strictObject({
     description: 'what the message has the hash of, in `encoding`: holders and operators read it',
   }),
   meta,
-  /** Signs again although a result exists. */
+  /** Sign again even if a cached result exists. */
   fresh: z.boolean().default(false),
-  /** A delegate's share, as `key share` gave it out. */
+  /** A delegate's share, as exported by `key share`. */
   share: keyPackage.optional(),
-  /** Operators may take a day to answer. */
+  /** Can be long, because operators may take a day to approve. */
   timeoutMs: z.int().min(1).max(LIMITS.signRequestMs).optional(),
 });
-/** A request for a signature, with its bytes decoded. */
+/** A signing request whose message and preimage (`shown`) have been decoded to bytes. */
 export type SignRequest = Omit<ViewOf<typeof signRequest>, 'message' | 'encoding' | 'shown'> &
   Content;
 
@@ -164,7 +167,7 @@ export const settleShareRequest = z.strictObject({
   written: z.boolean(),
 });
 
-/** `reason` is the operator's text for the requester. */
+/** `reason` is passed on to the requester. */
 export const denyRequest = z.strictObject({
   reason: z
     .string()

@@ -1,7 +1,7 @@
 /**
- * DER, the encoding of certificates (ITU-T X.690 §10): each value is a tag, a length and its
- * content. The reader takes the one valid encoding of a value and no other, so that encoding what
- * was read gives the same bytes.
+ * A minimal ASN.1 DER reader and writer (ITU-T X.690 §10) for X.509. Each value consists of a tag,
+ * a length and content. The reader accepts only the canonical encoding, so re-encoding a parsed
+ * value yields the same bytes.
  * @module
  */
 import { toHex } from '../../base/bytes.ts';
@@ -22,17 +22,18 @@ export const TAG = {
   set: 0x31,
 } as const;
 
-/** Tags of fields that are told apart by number, such as `[0]`. */
+/** Context-specific tags, such as `[0]`. */
 export const context = (number: number): number => 0x80 | number;
 export const contextConstructed = (number: number): number => 0xa0 | number;
 
 const NOTHING = new Uint8Array(0);
-/** Longest length field that is read: values of up to 4 GiB. */
+/** Longest supported length field, which allows values of up to 4 GiB. */
 const MAX_LENGTH_BYTES = 4;
 
 /**
- * Reads one value after the other. It never throws: once a value does not fit, it and all later
- * ones are empty, nothing is left, and `complete` stays false. Contents are views into the input.
+ * Reads consecutive DER values. It never throws: after the first malformed or unexpected value, all
+ * reads return empty values, `remaining` is 0 and `complete` is false. Results are views into the
+ * input.
  */
 export class DerReader {
   readonly #bytes: Uint8Array;
@@ -43,37 +44,36 @@ export class DerReader {
     this.#bytes = bytes;
   }
 
-  /** Bytes that were not read yet. */
   get left(): number {
     return this.#misfit ? 0 : this.#bytes.length - this.#at;
   }
 
-  /** Everything was read, and all of it fitted. */
+  /** Whether the whole input was read without an error. */
   get complete(): boolean {
     return !this.#misfit && this.#at === this.#bytes.length;
   }
 
-  /** The tag of the next value; undefined at the end. */
+  /** The tag of the next value, or undefined at the end. */
   get next(): number | undefined {
     return this.left === 0 ? undefined : this.#bytes[this.#at];
   }
 
-  /** The content of the next value, which has to have this tag. */
+  /** Reads the content of the next value, which must have this tag. */
   content(tag: number): Uint8Array {
     return this.next === tag ? this.any().content : this.#fail();
   }
 
-  /** The next value as it stands, with tag and length. */
+  /** Like {@link content}, but includes the tag and length. */
   whole(tag: number): Uint8Array {
     return this.next === tag ? this.any().whole : this.#fail();
   }
 
-  /** The next value, whatever its tag. */
+  /** Reads the next value, whatever its tag. */
   any(): { readonly tag: number; readonly content: Uint8Array; readonly whole: Uint8Array } {
     const start = this.#at;
     const tag = this.#byte();
     const length = this.#length();
-    // Tags above 30 take several bytes. None of the forms that are read here has one.
+    // Tag numbers above 30 take several bytes. None of the supported formats uses them.
     if (this.#misfit || (tag & 0x1f) === 0x1f || length > this.#bytes.length - this.#at) {
       return { tag: 0, content: this.#fail(), whole: NOTHING };
     }
@@ -90,7 +90,7 @@ export class DerReader {
     return byte ?? 0;
   }
 
-  /** The shortest form only, and no indefinite lengths. */
+  /** Accepts only the shortest encoding of a definite length. */
   #length(): number {
     const first = this.#byte();
     if (first < 0x80) return first;
@@ -108,7 +108,7 @@ export class DerReader {
   }
 }
 
-/** One value with the given parts as its content. */
+/** Encodes one value whose content is the concatenation of `parts`. */
 export function der(tag: number, ...parts: readonly Uint8Array[]): Uint8Array {
   const size = parts.reduce((sum, part) => sum + part.length, 0);
   return new Uint8Array(Buffer.concat([Uint8Array.of(tag, ...lengthBytes(size)), ...parts]));
@@ -121,15 +121,18 @@ function lengthBytes(size: number): readonly number[] {
   return [0x80 | bytes.length, ...bytes];
 }
 
-/** A whole number from 0, given as big-endian bytes. */
+/** Encodes a non-negative INTEGER from big-endian bytes. */
 export function derInteger(value: Uint8Array): Uint8Array {
   const first = value.findIndex((byte) => byte !== 0);
   const short = first < 0 ? Uint8Array.of(0) : value.subarray(first);
-  // A first bit of 1 would make the number negative.
+  // Prepend a zero if the top bit is set, or the number would be negative.
   return der(TAG.integer, ...((short[0] ?? 0) >= 0x80 ? [Uint8Array.of(0)] : []), short);
 }
 
-/** @param id numbers with dots, such as `1.3.101.112`. */
+/**
+ * Encodes an object identifier (OID).
+ * @param id dotted notation, such as `1.3.101.112`.
+ */
 export function derOid(id: string): Uint8Array {
   const [first = 0, second = 0, ...others] = id.split('.').map(Number);
   return der(TAG.oid, Uint8Array.from([first * 40 + second, ...others].flatMap(base128)));
@@ -143,12 +146,12 @@ function base128(value: number): number[] {
   return bytes;
 }
 
-/** Longer object identifiers name nothing. */
+/** No real OID is longer than this. */
 const MAX_OID_BYTES = 64;
 
 /**
- * The opposite of {@link derOid}, from the content of the value. One that is too long, or has
- * numbers of more than 53 bits, becomes hex, of which `derOid` makes other bytes.
+ * Converts the content of an OID to dotted notation. An OID that is too long, or has an arc above
+ * 53 bits, is returned in hex and so does not round-trip through {@link derOid}.
  */
 export function oidText(content: Uint8Array): string {
   const numbers: number[] = [];

@@ -1,21 +1,23 @@
 /**
- * Shows what bytes begin with.
+ * Extracts the first line of a message or file as a preview for operators.
  * @module
  */
 import { isUtf8 } from 'node:buffer';
 import { prose } from './words.ts';
 
-/** A line is looked for in so many bytes. */
+/** Only this many bytes are searched for the end of the line. */
 const LOOK_AT = 1_024;
 const NEWLINE = 0x0a;
 
-/** A character of UTF-8 may be cut in two at the end, where up to three bytes of it can stand. */
+/** Drops a UTF-8 character that was split at the end, which leaves up to three stray bytes. */
 function wholeCharacters(bytes: Uint8Array): Uint8Array | undefined {
   const ends = [0, 1, 2, 3].map((less) => bytes.subarray(0, bytes.length - less));
   return ends.find((part) => isUtf8(part));
 }
 
-/** The first line that is not empty, for people; undefined if it is no plain text. */
+/**
+ * Returns the first non-empty line, sanitized for display, or undefined if it is not plain text.
+ */
 export function firstLine(bytes: Uint8Array, most?: number): string | undefined {
   const start = bytes.findIndex((byte) => byte !== NEWLINE && byte !== 0x0d);
   if (start < 0) return undefined;

@@ -1,14 +1,15 @@
 /**
- * Git's commits and tags, as git has them signed: headers, an empty line, the message.
+ * Parses the git commit and tag objects that git asks to have signed: headers, a blank line, and
+ * the message.
  * @module
  */
 import { firstLine } from './first-line.ts';
 import { prose } from './words.ts';
 
-/** What operators want to know of a commit or tag. */
+/** The fields of a commit or tag that are shown to operators. */
 export interface GitObject {
   readonly kind: 'commit' | 'tag';
-  /** Author of a commit, tagger of a tag. */
+  /** The commit's author or the tag's tagger. */
   readonly author: string;
   readonly subject: string;
   /** Name of the tag. */
@@ -16,17 +17,17 @@ export interface GitObject {
 }
 
 /**
- * Git takes angle brackets out of names and addresses. Looking for them there too would take
- * seconds for a line that is full of them.
+ * Git strips angle brackets from names and addresses, so the pattern can exclude them. Otherwise a
+ * line full of them would cause seconds of backtracking.
  */
 const WHO = String.raw`([^<>\n]*) <[^<>\n]*> \d+ [+-]\d{4}\n`;
 const HASH = '[0-9a-f]{40,64}';
 const COMMIT = new RegExp(`^tree ${HASH}\n(?:parent ${HASH}\n)*author ${WHO}`);
 const TAG = new RegExp(`^object ${HASH}\ntype \\w+\ntag (.+)\n(?:tagger ${WHO})?`);
-/** Headers are looked for in so many bytes: a merge has one line for each parent. */
+/** Only this many bytes are searched for the headers. A merge has one line per parent. */
 const LOOK_AT = 16_384;
 
-/** Undefined for anything else. */
+/** Returns undefined if the bytes are not a commit or tag. */
 export function readGitObject(bytes: Uint8Array): GitObject | undefined {
   const head = Buffer.from(bytes.subarray(0, LOOK_AT)).toString();
   const [commit, author = ''] = COMMIT.exec(head) ?? [];

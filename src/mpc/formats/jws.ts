@@ -1,6 +1,7 @@
 /**
- * JSON Web Signatures (RFC 7515) with EdDSA (RFC 8037, RFC 9864): tokens, mostly. What is signed is
- * the header, a dot, and the payload, both in base64url.
+ * Strict parser for the signing input of a JSON Web Signature (JWS, RFC 7515) with EdDSA (RFC 8037,
+ * RFC 9864), usually a JWT. The signing input is the base64url header, a dot and the base64url
+ * payload.
  * @module
  */
 import { isUtf8 } from 'node:buffer';
@@ -9,18 +10,18 @@ import { couldHoldClaims } from './lenient-jws.ts';
 import type { Question, Reading } from './types.ts';
 import { listOrCount, name, timeField, validity, word } from './words.ts';
 
-/** A longer text is no token that a web server would take. */
+/** Web servers do not accept longer tokens. */
 const MAX_BYTES = 65_536;
 const ALGORITHMS: ReadonlySet<unknown> = new Set(['Ed25519', 'EdDSA']);
 const DOT = 0x2e;
 
 type Members = Readonly<Record<string, unknown>>;
 
-/** The bytes to sign for a token. Both parts are texts in JSON. */
+/** Builds the signing input from the JSON text of the header and payload. */
 export const encodeJws = (header: string, payload: string): Uint8Array =>
   Buffer.from([header, payload].map((part) => Buffer.from(part).toString('base64url')).join('.'));
 
-/** How many members the outermost object has as it is written, equal names included. */
+/** Counts the members of the top-level object in JSON text, including duplicates. */
 function countMembers(json: string): number {
   let [depth, count, inText] = [0, 0, false];
   for (let i = 0; i < json.length; i++) {
@@ -39,7 +40,7 @@ function countMembers(json: string): number {
 /** Header members that change how a verifier decodes the payload (RFC 7797, RFC 7516 §4.1.3). */
 const CHANGES_PAYLOAD = ['crit', 'b64', 'zip'];
 
-/** Members that are read here, or change how others read the rest. */
+/** Members that this parser reads, or that change how verifiers read the token. */
 const KNOWN: ReadonlySet<string> = new Set([
   'iss',
   'sub',
@@ -51,20 +52,23 @@ const KNOWN: ReadonlySet<string> = new Set([
   ...CHANGES_PAYLOAD,
 ]);
 
-/** Go takes `Exp` for `exp` and a long s for an s; C parsers can end a name at a NUL. */
+/**
+ * Whether another parser could mistake a name for a known one. Go matches `Exp` to `exp` and a long
+ * s to s, and C parsers may truncate a name at a NUL.
+ */
 const isVariant = (name: string): boolean =>
   !KNOWN.has(name) && KNOWN.has(name.replace(/\0.*/s, '').toUpperCase().toLowerCase());
 
 /**
- * An object in JSON; undefined for anything else. Of two members with one name some programs take
- * the first and others the last, so such a text has no meaning.
+ * Parses a JSON object, or returns undefined. Rejects duplicate names as ambiguous, because some
+ * parsers take the first and others the last.
  */
 function parseObject(json: string): Members | undefined {
   let value: unknown;
   try {
     value = JSON.parse(json);
   } catch {
-    return undefined; // no JSON: other readers have their turn
+    return undefined; // not JSON; another format may still match
   }
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined;
   const names = Object.keys(value);
@@ -73,7 +77,7 @@ function parseObject(json: string): Members | undefined {
 }
 
 interface Jws {
-  /** Undefined for a payload that is no object in JSON. */
+  /** Undefined if the payload is not a JSON object. */
   readonly claims: Members | undefined;
 }
 
@@ -89,26 +93,26 @@ function decode(message: Uint8Array): Jws | undefined {
   if (members === undefined || !ALGORITHMS.has(members.alg)) return undefined;
   if (CHANGES_PAYLOAD.some((member) => member in members)) return undefined;
   const claims = parseObject(payload);
-  // Another program may read claims where this one finds none.
+  // Reject a payload in which a more lenient parser could find claims that we did not check.
   if (claims === undefined && couldHoldClaims(payload)) return undefined;
   return equalBytes(encodeJws(header, payload), message) ? { claims } : undefined;
 }
 
-/** A claim that is text; null if there is none. */
+/** Returns a string claim, sanitized, or null for any other value. */
 const textOf = (value: unknown): string | null => (typeof value === 'string' ? name(value) : null);
 
-/** One receiver stands alone, several in a list. Undefined for anything else. */
+/** Parses `aud`, which is a string or an array of strings. Returns undefined for anything else. */
 function audience(value: unknown): readonly string[] | undefined {
   const all = value === undefined ? [] : Array.isArray(value) ? value : [value];
   const texts = all.filter((one) => typeof one === 'string');
   return texts.length === all.length ? texts.map(name) : undefined;
 }
 
-/** Seconds since 1970 as ms. */
+/** Converts a NumericDate (Unix seconds) to ms. */
 const timeOf = (value: unknown): number | undefined =>
   typeof value === 'number' ? value * 1_000 : undefined;
 
-/** Reads a token, or another text in the form of JWS. */
+/** Parses a JWT, or a JWS with any other payload. */
 export function readJws({ message }: Question): Reading | undefined {
   const jws = decode(message);
   if (jws === undefined) return undefined;

@@ -1,26 +1,27 @@
 /**
- * A necessary condition for a verifier to take claims from a JWS.
+ * Format sniffing for JSON Web Signatures (JWS). Tests a necessary condition for any verifier,
+ * however lenient, to extract claims from a signed message. A key with rules refuses to sign such a
+ * message as `raw`.
  *
- * The signed bytes are the header, a dot and the payload (RFC 7515 §5.2), so they contain a dot.
- * Beyond that, there are two kinds of verifier.
+ * The signed bytes are the header, a dot and the payload (RFC 7515 §5.2), so they must contain a
+ * dot. Beyond that, there are two kinds of verifier:
  *
- * 1. The verifier takes the algorithm from the signed header, as the RFC requires. Then the decoded
- *    header opens an object and names `EdDSA` or `Ed25519`. This holds for any JSON dialect and any
- *    Unicode encoding: only printable ASCII is considered, escapes are resolved, and the object may
- *    follow a comment. The payload does not matter, so it may be compressed or unencoded.
- * 2. The verifier knows the algorithm already, or takes it from the unsigned header of the JSON
- *    serialization, in which case the signed header may be empty. It still parses the claims, so
- *    the text after the first dot decodes to an object; or it parses the header, which then decodes
- *    to an object. Here the condition assumes that only whitespace and a byte order mark precede
- *    the brace, and that a member name and its colon follow it.
+ * 1. It takes the algorithm from the signed header, as the RFC requires. The decoded header must
+ *    then open an object and contain `EdDSA` or `Ed25519`. To cover every JSON dialect and Unicode
+ *    encoding, the test considers only printable ASCII, resolves escapes and allows a comment
+ *    before the object. It ignores the payload, which may be compressed or unencoded.
+ * 2. It already knows the algorithm, or takes it from the unsigned header of the JSON
+ *    serialization, in which case the signed header may be empty. It still parses the claims or
+ *    the header, so either the text after the first dot or the header decodes to an object. The
+ *    test assumes that only whitespace and a byte order mark precede the opening brace, and that
+ *    a member name and colon follow it.
  *
- * A signature with neither a header nor claims is a signature over plain data, which is what `raw`
- * allows.
+ * A message with neither a header nor claims is plain data, which `raw` allows.
  *
- * Assumption about base64: a decoder works from left to right and gives ASCII letters and digits
- * their standard values. It is free in how it treats each class of other characters, and every
- * combination of these choices is tried; see {@link DECODERS} and {@link VIEWS}. A decoder that
- * stops early needs no entry, because appending bytes never turns a match into a mismatch.
+ * We assume that a base64 decoder works from left to right and gives ASCII letters and digits their
+ * standard values. Decoders differ in how they treat other characters, so every combination is
+ * tried: see {@link DECODERS} and {@link VIEWS}. A decoder that stops early needs no entry, because
+ * appending bytes never turns a match into a mismatch.
  * @module
  */
 import { isAscii } from 'node:buffer';
@@ -36,9 +37,9 @@ const SKIP = -1;
 const END_GROUP = -2;
 
 /**
- * Lookup tables from a character to its value. A decoder takes the URL alphabet, the standard one
- * or both; skips other characters or reads them as zero; and treats `=` like those, or ends the
- * current group at it and continues.
+ * One lookup table per decoder variant, from character to 6-bit value. A variant accepts the URL
+ * alphabet, the standard one or both. It skips other characters or reads them as zero. It treats
+ * `=` like those characters, or ends the current group there and continues.
  */
 const DECODERS: readonly Int8Array[] = [['-_'], ['+/'], ['-_', '+/']].flatMap((alphabets) =>
   [SKIP, 0].flatMap((other) =>
@@ -56,20 +57,20 @@ const DECODERS: readonly Int8Array[] = [['-_'], ['+/'], ['-_', '+/']].flatMap((a
 );
 
 /**
- * What a decoder sees of non-ASCII text: its bytes, or the low byte of each UTF-16 code unit. With
- * the second, which is what Node.js does, `ť` (U+0165) is read as `e`.
+ * How a decoder may see non-ASCII text: as bytes, or as the low byte of each UTF-16 code unit.
+ * Node.js does the latter, and so reads `ť` (U+0165) as `e`.
  */
 const VIEWS: readonly ((bytes: Buffer) => Uint8Array)[] = [
   (bytes) => bytes,
-  // StringDecoder holds back a character that the end of the bytes cuts in two.
+  // StringDecoder holds back a character that is split at the end of the input.
   (bytes) => Buffer.from(new StringDecoder().write(bytes), 'latin1'),
 ];
 
-/** One way in which a decoded part can matter to a verifier. */
+/** A test for one way in which a verifier could use a decoded header or payload. */
 interface Test {
-  /** 1 for each decoded byte that `check` gets to see, 0 for the others. */
+  /** Indexed by decoded byte: 1 if `check` sees the byte, 0 if it is dropped. */
   readonly keep: Uint8Array;
-  /** Tests the beginning of a part. 'undecided' means that more text could make it match. */
+  /** Tests a prefix of the part. 'undecided' means that more text could make it match. */
   readonly check: (decoded: string) => Result;
 }
 
@@ -99,7 +100,9 @@ function decode(text: Uint8Array, table: Int8Array, keep: Uint8Array): string {
 /** The start of an object, of a comment, or of the XSSI prefix `)]}'`. */
 const OPENING = /^(?:[{#]|\/[*/]|\)\])/;
 
-/** A pattern for a word in any case, with each character literal or as `u00XX` or `xXX`. */
+/**
+ * Builds a pattern for a word in any case, with each character literal or escaped (`u00XX`, `xXX`).
+ */
 const spellings = (word: string): string =>
   word.replaceAll(/./g, (letter) => {
     const codes = [letter, letter.toUpperCase()].map((one) => one.charCodeAt(0).toString(16));
@@ -107,7 +110,7 @@ const spellings = (word: string): string =>
   });
 const ALGORITHM = new RegExp(['eddsa', 'ed25519'].map(spellings).join('|'), 'i');
 
-/** Case 1 of the module comment. It sees printable ASCII without backslashes. */
+/** Case 1 in the file header. It sees only printable ASCII, without backslashes. */
 const NAMES_ALGORITHM: Test = {
   keep: bytesMatching(/[!-[\]-~]/),
   check(decoded) {
@@ -117,9 +120,9 @@ const NAMES_ALGORITHM: Test = {
 };
 
 /**
- * Case 2 of the module comment. It does not see whitespace, control characters or the bytes of byte
- * order marks, so UTF-16 and UTF-32 read like ASCII.
- * @param opening matches the brace and what has to follow it.
+ * Case 2 in the file header. It drops whitespace, control characters and the bytes of byte order
+ * marks, so that UTF-16 and UTF-32 read like ASCII.
+ * @param opening matches the opening brace and what must follow it.
  */
 const opensObject = (opening: RegExp): Test => ({
   keep: bytesMatching(/[^\0- \xef\xbb\xbf\xfe\xff]/),
@@ -130,13 +133,13 @@ const opensObject = (opening: RegExp): Test => ({
 });
 
 const HEADER_TESTS = [NAMES_ALGORITHM, opensObject(/^\{"/)];
-/** Claims may also be empty, or have names in single quotes or none. */
+/** Claims may also be empty, or have single-quoted or unquoted names. */
 const PAYLOAD_TESTS = [opensObject(/^\{(?:["'}]|[\w$]+[:=])/)];
 
-/** Almost every message is excluded by this many bytes. */
+/** Decoding this many bytes is enough to rule out almost every message. */
 const PREVIEW_BYTES = 96;
 
-/** Whether any decoder makes the part pass any of the tests. */
+/** Whether the part passes any test under any decoder. */
 function search(part: Buffer, tests: readonly Test[]): Result {
   let result: Result = false;
   for (const view of isAscii(part) ? VIEWS.slice(0, 1) : VIEWS) {
@@ -155,7 +158,7 @@ function search(part: Buffer, tests: readonly Test[]): Result {
   return result;
 }
 
-/** See the module comment. */
+/** Tests the condition described in the file header. */
 export const couldBeJws: Condition = (head, size) => {
   const isPartial = head.length < size;
   const bytes = Buffer.from(head.buffer, head.byteOffset, head.length);
@@ -170,8 +173,8 @@ export const couldBeJws: Condition = (head, size) => {
 };
 
 /**
- * Whether a lenient parser could find claims in a decoded payload. Some libraries parse a payload
- * that is a JSON string a second time.
+ * Whether a lenient parser could find claims in a decoded payload. If the payload is a JSON string,
+ * some libraries parse its content again.
  */
 export function couldHoldClaims(payload: string): boolean {
   const text = payload.replaceAll(/[^!-~]+/g, '');

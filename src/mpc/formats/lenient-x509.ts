@@ -1,23 +1,26 @@
 /**
- * A necessary condition for everything that an X.509 authority signs: certificates, revocation
- * lists and OCSP responses.
+ * Format sniffing for everything that an X.509 certificate authority signs: certificates,
+ * revocation lists and OCSP responses. Tests a necessary condition for any verifier, however
+ * lenient, to accept a message as one of them. A key with rules refuses to sign such a message as
+ * `raw`.
  *
- * A verifier cuts the signed bytes out of the enclosing structure as one ASN.1 value, and finds its
- * fields by following their lengths. It may ignore tags, algorithm identifiers and every rule of
- * DER, but it cannot ignore lengths. Therefore:
+ * A verifier extracts the signed bytes from the enclosing structure as one ASN.1 value, and finds
+ * the fields by following their lengths. It may ignore tags, algorithm identifiers and every rule
+ * of DER, but it cannot ignore lengths. Therefore:
  *
- * 1. The message is a single value: its length field covers exactly the rest of the message, or is
- *    indefinite and the message ends with the zero byte of an end-of-contents marker.
- * 2. The value begins with four fields that fit into it, or with three of which one is a time.
- *    Certificates have at least six fields. The smallest revocation list and the smallest OCSP
- *    response have three, including a time (RFC 5280 §5.1, RFC 6960 §4.2.1). A parser must read
- *    the tag of a time, because the tag says how many digits the year has.
+ * 1. The message is a single value. Its length field covers exactly the rest of the message, or it
+ *    is indefinite and the message ends with the zero byte of an end-of-contents marker.
+ * 2. The value starts with four fields that fit inside it, or with three of which one is a time.
+ *    Certificates have at least six fields. The smallest revocation list and OCSP response have
+ *    three, including a time (RFC 5280 §5.1, RFC 6960 §4.2.1). A parser must read the tag of a
+ *    time, because the tag says how many digits the year has.
  *
- * Assumptions: a verifier reads lengths as BER defines them (X.690 §8.1.3), possibly truncated to
- * 32 bits, and it either understands multi-byte tags everywhere or nowhere. A verifier that checks
- * the signature over its own re-encoding is covered, because that encoding is DER.
+ * We assume that a verifier reads lengths as BER defines them (X.690 §8.1.3), possibly truncated to
+ * 32 bits, and that it supports multi-byte tags either everywhere or nowhere. A verifier that
+ * checks the signature over its own re-encoding is covered, because that encoding is DER.
  *
- * Complete certificates and PKCS #12 files have three fields and no time, so they stay signable.
+ * Signed certificates and PKCS #12 files have three fields and no time, so they can still be signed
+ * as `raw`.
  * @module
  */
 import type { Condition } from './types.ts';
@@ -55,13 +58,16 @@ function readHeader(bytes: Uint8Array, start: number, longTags: boolean): Header
   return { isTime, from, length };
 }
 
-/** Part 2 of the condition. @param from offset of the first field. */
+/**
+ * Tests part 2 of the condition.
+ * @param from the offset of the first field.
+ */
 function hasFields(head: Uint8Array, size: number, from: number, longTags: boolean) {
   let [at, hasTime] = [from, false];
   for (let count = 1; at < size; count++) {
     const field = readHeader(head, at, longTags);
     if (field === undefined) return head.length < size && 'undecided';
-    // Where an indefinite field ends depends on the parser, but it needs an end-of-contents marker.
+    // Parsers differ on where an indefinite field ends, but all need an end-of-contents marker.
     if (field.length === undefined) return head.length < size || head.includes(0, field.from);
     at = field.from + field.length;
     hasTime ||= field.isTime;
@@ -79,7 +85,7 @@ function meetsCondition(head: Uint8Array, size: number, longTags: boolean) {
   return fields !== false && (isPartial ? 'undecided' : head.at(-1) === 0);
 }
 
-/** See the module comment. */
+/** Tests the condition described in the file header. */
 export const couldBeX509: Condition = (head, size) => {
   const results = [false, true].map((longTags) => meetsCondition(head, size, longTags));
   return results.includes(true) || (results.includes('undecided') && 'undecided');

@@ -1,6 +1,7 @@
 /**
- * The signatures of minisign (https://jedisct1.github.io/minisign/#signature-format). There are two
- * in a file: one of the file's BLAKE2b hash, and a global one of that signature and a comment.
+ * Parses the two messages that are signed for a minisign file
+ * (https://jedisct1.github.io/minisign/#signature-format). The first is the file's BLAKE2b hash.
+ * The second, for the "global signature", is the first signature followed by a trusted comment.
  * @module
  */
 
@@ -13,9 +14,9 @@ import type { Question, Reading } from './types.ts';
 import { prose, quote } from './words.ts';
 
 const HASH_BYTES = 64;
-/** The signature of the file, which precedes the comment in the second message. */
+/** Size of the first signature, which precedes the comment in the second message. */
 export const SIGNATURE_BYTES = 64;
-/** minisign reads no longer comment. */
+/** minisign does not accept longer comments. */
 const MAX_COMMENT_BYTES = 8_192;
 
 /** The hash of a file that minisign signs. */
@@ -26,8 +27,8 @@ function readHash({ message, shown }: Question): Reading {
   const hash = toHex(message);
   const fields = { kind: 'file', hash };
   if (shown === undefined) {
-    // The SHA-512 hash of a large file, as OpenPGP signs it, has this length too. Nothing else says
-    // which file it is, so all of it is shown.
+    // An OpenPGP SHA-512 digest of a large file has the same length. Show the full hash, because
+    // nothing else identifies the file.
     const either = `minisign or OpenPGP, file with the hash ${hash}`;
     return { form: 'minisign', text: either, fields };
   }
@@ -41,7 +42,7 @@ function readHash({ message, shown }: Question): Reading {
   return { form: 'minisign', text, fields: { ...fields, shown: true } };
 }
 
-/** A signature by this key of what was shown: the file's hash, or the file itself. */
+/** Whether this key signed the file. `preimage` may be the file or its hash. */
 function isSigned(signature: Uint8Array, shown: Uint8Array, groupKey: Uint8Array): boolean {
   const files = shown.length === HASH_BYTES ? [shown, minisignHash(shown)] : [minisignHash(shown)];
   return files.some((file) => ed25519Suite.verify(groupKey, file, signature));
@@ -61,8 +62,8 @@ function readComment({ message, shown, groupKey }: Question): Reading | undefine
 }
 
 /**
- * Reads what minisign signs. Any 64 bytes can be a hash, so no stricter reader may know them.
- * `shown` is the file; for its comment, the hash of the file is enough.
+ * Parses either minisign message. Any 64 bytes could be a hash, so call this only if no strict
+ * parser matched. The preimage is the file. For the second message, the file's hash is enough.
  */
 export const readMinisign = (question: Question): Reading | undefined =>
   question.message.length === HASH_BYTES ? readHash(question) : readComment(question);

@@ -1,5 +1,6 @@
 /**
- * Numbers of OpenPGP (RFC 9580 §5, §5.2.3.7, §9.1, §9.5) that writers and readers share.
+ * OpenPGP constants (RFC 9580 §5, §5.2.3.7, §9.1, §9.5): packet types, subpacket types and
+ * algorithm ids.
  * @module
  */
 
@@ -30,7 +31,7 @@ export const SUBPACKET = {
 /** Subpackets that state preferred ciphers, hashes, compression, key servers and features. */
 export const PREFERENCES: readonly number[] = [11, 21, 22, 23, 30, 34, 39];
 
-/** Those that still stand for what they hash. */
+/** The hash algorithms that are still considered secure. */
 export const HASHES: ReadonlyMap<number, string> = new Map([
   [8, 'sha256'],
   [9, 'sha384'],
@@ -38,5 +39,5 @@ export const HASHES: ReadonlyMap<number, string> = new Map([
   [11, 'sha224'],
 ]);
 
-/** EdDSA with Ed25519: of version 4 keys, and as RFC 9580 has it. */
+/** Algorithm id of Ed25519 in version 4 keys. RFC 9580 calls it EdDSALegacy. */
 export const ED25519_LEGACY = 22;

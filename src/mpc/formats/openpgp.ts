@@ -1,7 +1,7 @@
 /**
- * OpenPGP signatures of version 4 (RFC 9580 §5.2.4) with Ed25519 and SHA-512. Only a hash is
- * signed. What it is a hash of has to be shown: the content, a part that says what kind of
- * signature this is, and a trailer.
+ * Encodes and parses the input of version 4 OpenPGP signatures (RFC 9580 §5.2.4) with Ed25519 and
+ * SHA-512. The signed message is only a digest, so the requester must also send its preimage: the
+ * content, the hashed fields of the signature packet, and a trailer.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -14,22 +14,22 @@ import { name, quote, timeField } from './words.ts';
 
 const VERSION = 4;
 const SHA_512 = 10;
-/** The trailer: the version, this byte, and the length of the part in front of it. */
+/** The trailer consists of the version, this byte, and the 4-byte length of the hashed fields. */
 const TRAILER_MARK = 0xff;
 const TRAILER_BYTES = 6;
 
-/** Kinds of signatures (RFC 9580 §5.2.1). */
+/** Signature types (RFC 9580 §5.2.1). */
 export const OPENPGP_TYPE = { binary: 0x00, text: 0x01, userId: 0x13 } as const;
 const USER_ID_TYPES: ReadonlySet<number> = new Set([0x10, 0x11, 0x12, 0x13]);
 
-/** What an OpenPGP signature says about itself. */
+/** The variable hashed fields of a signature packet. */
 export interface OpenPgpSignature {
   readonly type: number;
   /** The hashed subpackets, each with its length and type. */
   readonly subpackets: Uint8Array;
 }
 
-/** The part of a signature packet that is hashed, from its version to its hashed subpackets. */
+/** Encodes the hashed part of a signature packet, from its version to its hashed subpackets. */
 export const encodeOpenPgpHashed = ({ type, subpackets }: OpenPgpSignature): Uint8Array =>
   new Uint8Array(
     Buffer.concat([
@@ -39,14 +39,17 @@ export const encodeOpenPgpHashed = ({ type, subpackets }: OpenPgpSignature): Uin
     ]),
   );
 
-/** What is hashed behind the content. @param hashed see {@link encodeOpenPgpHashed}. */
+/**
+ * Encodes the bytes that are hashed after the content.
+ * @param hashed the result of {@link encodeOpenPgpHashed}.
+ */
 export const encodeOpenPgpEnd = (hashed: Uint8Array): Uint8Array =>
   new SshWriter().raw(hashed).u8(VERSION).u8(TRAILER_MARK).u32(hashed.length).bytes();
 
 /**
- * What is hashed for a signature, to be given to holders as `shown`. The bytes to sign are its
- * SHA-512.
- * @param content a file, a text with lines that end in CR LF, or {@link encodeOpenPgpUserId}.
+ * Encodes the preimage that is sent to the holders. The message to sign is its SHA-512.
+ * @param content a file, a text with CR LF line endings, or the result of
+ * {@link encodeOpenPgpUserId}.
  */
 export const encodeOpenPgpShown = (content: Uint8Array, signature: OpenPgpSignature): Uint8Array =>
   new SshWriter()
@@ -54,10 +57,13 @@ export const encodeOpenPgpShown = (content: Uint8Array, signature: OpenPgpSignat
     .raw(encodeOpenPgpEnd(encodeOpenPgpHashed(signature)))
     .bytes();
 
-/** Ed25519 as OpenPGP names the curve, with its length in front (RFC 9580 §9.2). */
+/** The length-prefixed OID of Ed25519 (RFC 9580 §9.2). */
 const CURVE = Buffer.from('092b06010401da470f01', 'hex');
 
-/** The body of the public key packet of an Ed25519 key. @param created in seconds since 1970. */
+/**
+ * Encodes the body of an Ed25519 public key packet.
+ * @param created Unix time in seconds.
+ */
 export const encodeOpenPgpKey = (publicKey: Uint8Array, created: number): Uint8Array =>
   new SshWriter()
     .u8(VERSION)
@@ -68,18 +74,21 @@ export const encodeOpenPgpKey = (publicKey: Uint8Array, created: number): Uint8A
     .raw(publicKey)
     .bytes();
 
-/** A key as it is hashed (RFC 9580 §5.2.4). @param key body of its packet. */
+/**
+ * Encodes a key for hashing (RFC 9580 §5.2.4).
+ * @param key the body of the key packet.
+ */
 export const hashedKey = (key: Uint8Array): Uint8Array =>
   new SshWriter()
     .raw(Uint8Array.of(0x99, key.length >> 8, key.length & 0xff))
     .raw(key)
     .bytes();
 
-/** A user id as it is hashed behind its key. */
+/** Encodes a user id for hashing. */
 export const hashedUserId = (userId: Uint8Array | string): Uint8Array =>
   new SshWriter().u8(0xb4).string(userId).bytes();
 
-/** What is hashed for a user id: the key, then the id. */
+/** Encodes the content of a user id certification: the key, then the user id. */
 export const encodeOpenPgpUserId = (key: Uint8Array, userId: string): Uint8Array =>
   new SshWriter().raw(hashedKey(key)).raw(hashedUserId(userId)).bytes();
 
@@ -87,7 +96,7 @@ interface Decoded extends OpenPgpSignature {
   readonly content: Uint8Array;
 }
 
-/** Returns undefined unless encoding the result gives the same bytes. */
+/** Parses a preimage. Returns undefined unless re-encoding the result yields the same bytes. */
 export function decode(shown: Uint8Array): Decoded | undefined {
   const end = shown.length - TRAILER_BYTES;
   if (end < 0) return undefined;
@@ -103,10 +112,13 @@ export function decode(shown: Uint8Array): Decoded | undefined {
 /** The type of a subpacket without its critical bit, and its body. */
 type Subpacket = readonly [type: number, body: Uint8Array];
 
-/** More than any tool writes. */
+/** More than any known tool writes. */
 const MAX_SUBPACKETS = 64;
 
-/** Splits a subpacket area (RFC 9580 §5.2.3.7). @returns none if it is malformed. */
+/**
+ * Splits a subpacket area (RFC 9580 §5.2.3.7).
+ * @returns an empty list if it is malformed.
+ */
 function readSubpackets(area: Uint8Array): readonly Subpacket[] {
   const reader = new SshReader(area);
   const found: Subpacket[] = [];
@@ -125,10 +137,12 @@ function readSubpackets(area: Uint8Array): readonly Subpacket[] {
 const bodiesOf = (subpackets: readonly Subpacket[], wanted: number): readonly Uint8Array[] =>
   subpackets.flatMap(([type, body]) => (type === wanted ? [body] : []));
 
-/** The key certifies, which its own user id needs, and signs (RFC 9580 §5.2.3.29). */
+/** Key flags for certifying, which the self-signature needs, and signing (RFC 9580 §5.2.3.29). */
 export const KEY_FLAGS = 0x03;
 
-/** What `key export` writes into a self-signature, and preferences, which grant nothing. */
+/**
+ * The subpackets that `key export` puts in a self-signature, plus preferences, which are harmless.
+ */
 const PLAIN_SUBPACKETS: ReadonlySet<number> = new Set([
   SUBPACKET.created,
   SUBPACKET.issuer,
@@ -138,10 +152,10 @@ const PLAIN_SUBPACKETS: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * Whether a self-signature leaves the key as `key export` describes it. The newest self-signature
- * sets a key's terms, so another one could make it expire, stop it from signing, or appoint a key
- * that may revoke it.
- * @param key body of the key's packet.
+ * Whether a self-signature describes the key as `key export` does. The newest self-signature sets a
+ * key's properties, so a different one could make it expire, stop it from signing, or appoint
+ * another key as a revoker.
+ * @param key the body of the key packet.
  */
 function isPlain(subpackets: readonly Subpacket[], key: Uint8Array): boolean {
   const isOnly = (type: number, value: Uint8Array): boolean => {
@@ -158,11 +172,11 @@ function isPlain(subpackets: readonly Subpacket[], key: Uint8Array): boolean {
 interface UserId {
   readonly userId: string;
   readonly own: boolean;
-  /** Body of the packet of the key that gets the user id. */
+  /** Body of the packet of the key that is being certified. */
   readonly key: Uint8Array;
 }
 
-/** The user id that is signed, and whether it is put on the key that signs. */
+/** Parses a user id certification. `own` is true if the certified key is the signing key. */
 function readUserId(content: Uint8Array, groupKey: Uint8Array): UserId | undefined {
   const reader = new SshReader(content);
   reader.u8();
@@ -174,7 +188,7 @@ function readUserId(content: Uint8Array, groupKey: Uint8Array): UserId | undefin
   return { userId: name(userId), key, own: equalBytes(key, encodeOpenPgpKey(groupKey, created)) };
 }
 
-/** What the signature is about: text for people, and fields. */
+/** Summarizes what the signature covers. */
 function describe(
   { type, content }: Decoded,
   subpackets: readonly Subpacket[],
@@ -199,7 +213,9 @@ function describe(
   };
 }
 
-/** Reads the hash of an OpenPGP signature, if what it is a hash of was shown. */
+/**
+ * Parses an OpenPGP signing request. Returns undefined without a preimage that matches the digest.
+ */
 export function readOpenPgp({ message, shown, groupKey }: Question): Reading | undefined {
   const signature = shown === undefined ? undefined : decode(shown);
   if (shown === undefined || signature === undefined) return undefined;

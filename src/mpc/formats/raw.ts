@@ -1,5 +1,5 @@
 /**
- * Bytes that no reader knows: what they begin with, size, and hash.
+ * Describes a message of no known format (`raw`) by its first bytes, size and hash.
  * @module
  */
 import { sha256, toHex } from '../../base/bytes.ts';
@@ -8,18 +8,21 @@ import { type Resemblance, resemblance } from './resemblance.ts';
 import type { Reading } from './types.ts';
 import { quote } from './words.ts';
 
-/** Enough to describe a message of any length. */
+/** The data needed to describe a message of any size. */
 export interface RawMessage {
   /** The whole message, or its first 4096 bytes. */
   readonly head: Uint8Array;
   readonly size: number;
-  /** Of the whole message. */
+  /** Hash of the whole message. */
   readonly sha256: Uint8Array;
 }
 
 const HEX_BYTES = 32;
 
-/** The same for a message that is there as a whole. @param hash its SHA-256. */
+/**
+ * Wraps a message that is entirely in memory.
+ * @param hash its SHA-256, if already known.
+ */
 export const rawMessage = (message: Uint8Array, hash = sha256(message)): RawMessage => ({
   head: message,
   size: message.length,
@@ -27,8 +30,8 @@ export const rawMessage = (message: Uint8Array, hash = sha256(message)): RawMess
 });
 
 /**
- * Describes a message that no reader knows, or that is too large to be read at once.
- * The fields `resembles` and `undecided` tell the rules which formats it could pass for.
+ * Describes a message that no parser accepts, or that is too large to parse. The fields `resembles`
+ * and `undecided` tell the key's rules which formats it could be mistaken for.
  */
 export function describeRaw(
   { head, size, sha256: hash }: RawMessage,

@@ -1,6 +1,6 @@
 /**
- * Reads the message of a signing request, so that an operator sees what it is and a key's rules can
- * be applied.
+ * Detects the format of a message to be signed, and parses it. The result is shown to operators and
+ * checked against the key's rules.
  * @module
  */
 import { readJws } from './jws.ts';
@@ -18,8 +18,9 @@ import { readRevocationList } from './x509-crl.ts';
 type Reader = (question: Question) => Reading | undefined;
 
 /**
- * Each accepts a message only if encoding what it read gives the same bytes. All are always asked,
- * whatever the key allows, because bytes that have two meanings must not pass as one of them.
+ * A strict parser accepts a message only if re-encoding the result yields the same bytes. All of
+ * them always run, whichever formats the key allows, so that a message that is valid in two formats
+ * is not signed as one of them.
  */
 export const STRICT_READERS: readonly Reader[] = [
   readSshLogin,
@@ -31,23 +32,23 @@ export const STRICT_READERS: readonly Reader[] = [
   readOpenPgp,
 ];
 
-/** For events and logs, which keep thousands: the fields can have lists of thousands of names. */
+/** Drops the fields, which can list thousands of names. Used for events and logs. */
 export const inShort = ({ form, text }: Reading): Pick<Reading, 'form' | 'text'> => ({
   form,
   text,
 });
 
 /**
- * The formats that a message of a given format could also pass for. The SSH formats exclude each
- * other by their fixed framing: SSHSIG is no length, and the byte after the first string is 50 in a
- * login but begins the length of the nonce in a certificate.
+ * Returns the formats that a message of this format could also be mistaken for. The SSH formats
+ * exclude each other by their fixed framing: `SSHSIG` is not a plausible length, and the byte after
+ * the first string is 50 in a login but starts the nonce's length in a certificate.
  */
 const otherForms = (form: Form): readonly Form[] =>
   FORMS.filter((other) => other !== form && !(form.startsWith('ssh-') && other.startsWith('ssh-')));
 
 /**
- * Never throws. A message is `raw` if no reader accepts it, and also if it is ambiguous: a valid
- * SSH login, for example, can carry a token in its session id.
+ * Parses a message. Never throws. The format is `raw` if no parser accepts the message or if it is
+ * ambiguous. For example, a valid SSH login can carry a token in its session id.
  */
 export function readMessage(
   question: Question,

@@ -1,18 +1,19 @@
 /**
- * Decides whether some verifier could accept a message as one of the structured formats.
+ * Format sniffing: decides whether any verifier could accept a message as one of the structured
+ * formats.
  *
- * The readers in this folder are strict and real verifiers are not. If everything that a reader
- * rejects counted as `raw`, a requester could bypass a key's rules with any encoding that a
- * verifier tolerates. Such encodings cannot be listed. Instead, each format has a *necessary
- * condition*: a property of the signed bytes that a verifier depends on, however lenient it is.
- * A message that meets the condition is signed as that format or not at all.
+ * Our parsers are strict, and real verifiers are not. If everything that our parsers reject counted
+ * as `raw`, a requester could bypass a key's rules with any malformed encoding that a verifier
+ * tolerates. Such encodings cannot be enumerated. Instead, each format has a *necessary condition*:
+ * a property of the signed bytes that even the most lenient verifier depends on. A key with rules
+ * signs a message that meets the condition as that format or not at all.
  *
- * Each condition is documented with its argument and the assumptions that it makes about
- * verifiers. docs/policy.md repeats them for operators; change both together. All of them assume
- * that a verifier trusts only data that the signature covers.
+ * Each condition is documented with its reasoning and its assumptions about verifiers.
+ * docs/policy.md repeats them for operators, so change both together. All conditions assume that a
+ * verifier trusts only data that the signature covers.
  *
- * OpenPGP and minisign sign hashes, which any bytes of the right length can be. No usable
- * condition exists for them, so `vagueForms` keeps them off keys that allow `raw`.
+ * OpenPGP and minisign sign hashes, and any bytes of the right length could be a hash. They have no
+ * usable condition, so a key's rules may not combine them with `raw` (see `opaqueFormats`).
  * @module
  */
 import { couldBeJws } from './lenient-jws.ts';
@@ -20,7 +21,7 @@ import { couldBeX509 } from './lenient-x509.ts';
 import { SshReader } from './ssh-wire.ts';
 import { type Condition, FORMS, type Form } from './types.ts';
 
-/** How much of a message above 1 MiB is kept for the conditions. */
+/** For a message above 1 MiB, only this many leading bytes are kept for sniffing. */
 export const HEAD_BYTES = 4_096;
 
 /** Algorithm names have at most 64 characters (RFC 4251 §6). */
@@ -33,9 +34,9 @@ const USERAUTH_REQUEST = 50;
 const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
 
 /**
- * The signed bytes of a certificate begin with its type, as a length-prefixed string. A verifier
- * needs the type to find the other fields, and every certificate type has `-cert` in its name.
- * Case is ignored, and so is whatever follows the name, such as padding after a NUL.
+ * The signed bytes of a certificate start with its type, as a length-prefixed string. A verifier
+ * needs the type to find the other fields, and every certificate type contains `-cert`. The test
+ * ignores case and anything after the name, such as padding after a NUL.
  */
 const couldBeSshCertificate: Condition = (head, size) => {
   const length = new SshReader(head).u32();
@@ -55,7 +56,7 @@ const couldBeSshLogin: Condition = (head, size) => {
   return reader.u8() === USERAUTH_REQUEST && 4 + length + 1 + 4 + reader.u32() <= size;
 };
 
-/** The verifier builds the signed bytes itself, and begins them with this constant. */
+/** The verifier builds the signed bytes itself, and starts them with this constant. */
 const couldBeSshSig: Condition = (head) => latin1(head.subarray(0, 6)) === 'SSHSIG';
 
 const CONDITIONS: Readonly<Record<Form, Condition | undefined>> = {
@@ -69,18 +70,21 @@ const CONDITIONS: Readonly<Record<Form, Condition | undefined>> = {
   raw: undefined,
 };
 
-/** The formats that a message cannot be excluded from. Both lists are empty for most messages. */
+/** The formats that cannot be ruled out for a message. Both lists are empty for most messages. */
 export interface Resemblance {
   /** Formats whose condition the message meets. */
   readonly resembles: readonly Form[];
-  /** Formats whose condition depends on bytes after the head. Empty for a whole message. */
+  /**
+   * Formats whose condition depends on bytes after the head. Empty if the head is the whole
+   * message.
+   */
   readonly undecided: readonly Form[];
 }
 
 /**
  * @param head the whole message, or at least its first {@link HEAD_BYTES}.
- * @param size of the whole message.
- * @param forms the formats to test.
+ * @param size the size of the whole message.
+ * @param formats the formats to test.
  */
 export function resemblance(
   head: Uint8Array,

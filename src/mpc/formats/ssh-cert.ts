@@ -1,6 +1,6 @@
 /**
- * SSH certificates (OpenSSH, PROTOCOL.certkeys): what an authority signs so that a user may log in,
- * or so that clients believe a host.
+ * Strict parser for the signed part of an SSH user or host certificate (OpenSSH,
+ * PROTOCOL.certkeys).
  * @module
  */
 import { equalBytes, toHex } from '../../base/bytes.ts';
@@ -10,29 +10,29 @@ import type { Question, Reading } from './types.ts';
 import { listOrCount, name, prose, quote, timeField, validity } from './words.ts';
 
 const KINDS = ['user', 'host'] as const;
-/** OpenSSH reads no certificate with more. */
+/** OpenSSH rejects certificates with more. */
 const MAX_PRINCIPALS = 256;
 const MAX_OPTIONS = 64;
 
-/** A critical option or an extension. Its data is empty, or one string. */
+/** A critical option or an extension. Its data is empty or a single string. */
 type Option = readonly [name: string, data: Uint8Array];
 
 interface SshCertificate {
   readonly type: string;
   readonly nonce: Uint8Array;
-  /** The strings of the certified key behind its type. */
+  /** The fields of the certified key, without its type name. */
   readonly key: readonly Uint8Array[];
   readonly serial: bigint;
   readonly kind: number;
   readonly id: string;
   readonly principals: readonly string[];
-  /** Both in seconds since 1970. */
+  /** Unix time in seconds, like `validBefore`. */
   readonly validAfter: bigint;
   readonly validBefore: bigint;
   readonly critical: readonly Option[];
   readonly extensions: readonly Option[];
   readonly reserved: Uint8Array;
-  /** The key that signs. */
+  /** The public key of the certificate authority. */
   readonly authority: Uint8Array;
 }
 
@@ -53,7 +53,7 @@ function encodeSshCertificate(certificate: SshCertificate): Uint8Array {
     .bytes();
 }
 
-/** @returns undefined unless the whole text is pairs of a name and its data. */
+/** @returns undefined unless the bytes consist entirely of name and data pairs. */
 function readOptions(bytes: Uint8Array): readonly Option[] | undefined {
   const reader = new SshReader(bytes);
   const options: Option[] = [];
@@ -63,7 +63,7 @@ function readOptions(bytes: Uint8Array): readonly Option[] | undefined {
   return reader.complete ? options : undefined;
 }
 
-/** Returns undefined unless encoding the result gives the same bytes. */
+/** Returns undefined unless re-encoding the result yields the same bytes. */
 export function decode(message: Uint8Array): SshCertificate | undefined {
   const reader = new SshReader(message);
   const type = reader.text();
@@ -90,9 +90,9 @@ export function decode(message: Uint8Array): SshCertificate | undefined {
   return equalBytes(encodeSshCertificate(whole), message) ? whole : undefined;
 }
 
-/** `force-command=ls`, or the name alone of an option without data. */
+/** Formats an option as `force-command=ls`, or as its name if it has no data. */
 function optionText([option, data]: Option): string {
-  // An option that is called `force-command=ls` must not read as force-command.
+  // An option whose name is `force-command=ls` must not be mistaken for force-command.
   const label = option.replaceAll('=', '\ufffd');
   if (data.length === 0) return name(label);
   const reader = new SshReader(data);
@@ -100,10 +100,9 @@ function optionText([option, data]: Option): string {
   return name(`${label}=${reader.complete ? value : toHex(data.subarray(0, 100))}`);
 }
 
-/** Seconds of 64 bits as ms; times that no calendar has become the end of time. */
+/** Converts 64-bit seconds to ms. `timeField` treats out-of-range results as "no expiry". */
 const toMs = (seconds: bigint): number => Number(seconds) * 1_000;
 
-/** Reads an SSH certificate to be signed. */
 export function readSshCertificate({ message, groupKey }: Question): Reading | undefined {
   const certificate = decode(message);
   const kind = KINDS[(certificate?.kind ?? 0) - 1];

@@ -1,5 +1,5 @@
 /**
- * Public keys in the form of SSH (RFC 4253 §6.6, RFC 8709 §4), and their fingerprints.
+ * SSH public key encoding (RFC 4253 §6.6, RFC 8709 §4), certificate types and fingerprints.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -7,8 +7,8 @@ import { equalBytes } from '../../base/bytes.ts';
 import { SshReader, SshWriter } from './ssh-wire.ts';
 
 /**
- * Key types, the number of strings that follow the name in a public key, and the name of the
- * certificate type where it does not end in `-cert-v01@openssh.com`.
+ * Each key type, with the number of strings that follow its name in a public key. The third element
+ * is the certificate type's name, if that does not end in `-cert-v01@openssh.com`.
  */
 const KEY_TYPES: readonly (readonly [type: string, parts: number, certificate?: string])[] = [
   ['ssh-ed25519', 1],
@@ -25,12 +25,12 @@ const KEY_TYPES: readonly (readonly [type: string, parts: number, certificate?: 
 ];
 
 interface CertifiedType {
-  /** Type of the key that the certificate is about. */
+  /** Type of the certified key. */
   readonly type: string;
   readonly parts: number;
 }
 
-/** The types of certificates, by name, such as `ssh-ed25519-cert-v01@openssh.com`. */
+/** The known certificate types, keyed by name, such as `ssh-ed25519-cert-v01@openssh.com`. */
 export const CERTIFICATE_TYPES: ReadonlyMap<string, CertifiedType> = new Map(
   KEY_TYPES.map(([type, parts, certificate]) => [
     certificate ?? `${type.replace('@openssh.com', '')}-cert-v01@openssh.com`,
@@ -39,11 +39,11 @@ export const CERTIFICATE_TYPES: ReadonlyMap<string, CertifiedType> = new Map(
 );
 
 /**
- * The type of a certificate that this version cannot read; undefined for any other message.
+ * If the message is a certificate of a type that this version cannot parse, returns that type.
  *
- * Such a certificate is never signed as `ssh-cert`. Its principals and validity follow the certified
- * key, whose layout depends on the type. With a guessed layout, holders could check their rules
- * against other bytes than those that a server reads.
+ * Such a certificate is never signed as `ssh-cert`. Its principals and validity follow the
+ * certified key, whose layout depends on the type. If holders guessed the layout, they could check
+ * their rules against different bytes than a server reads.
  */
 export function unknownCertificateType(message: Uint8Array): string | undefined {
   const type = new SshReader(message).text();
@@ -52,22 +52,22 @@ export function unknownCertificateType(message: Uint8Array): string | undefined 
   return isCertificate && !CERTIFICATE_TYPES.has(type) ? type : undefined;
 }
 
-/** What SSH sends for an Ed25519 key: its type and its 32 bytes. */
+/** Encodes an Ed25519 public key in the SSH wire format. */
 export const sshKeyBlob = (publicKey: Uint8Array): Uint8Array =>
   new SshWriter().string('ssh-ed25519').string(publicKey).bytes();
 
-/** The key inside a certificate; any other key as it is. */
+/** Extracts the certified key from a certificate. Returns a plain key unchanged. */
 function plainKey(blob: Uint8Array): Uint8Array {
   const reader = new SshReader(blob);
   const certified = CERTIFICATE_TYPES.get(reader.text());
   if (certified === undefined) return blob;
-  reader.string(); // the certificate's random number
+  reader.string(); // the certificate's nonce
   const writer = new SshWriter().string(certified.type);
   for (let i = 0; i < certified.parts; i++) writer.string(reader.string());
   return writer.bytes();
 }
 
-/** As `ssh-keygen -l` prints it: `SHA256:` and 43 characters of base64. */
+/** Formats a fingerprint as `ssh-keygen -l` does: `SHA256:` and 43 base64 characters. */
 export function sshFingerprint(blob: Uint8Array): string {
   const hash = createHash('sha256').update(plainKey(blob)).digest('base64');
   return `SHA256:${hash.replace(/=+$/, '')}`;

@@ -1,6 +1,7 @@
 /**
- * What a client signs to log in by SSH (RFC 4252 §7). With OpenSSH's host-bound method the host's
- * key stands in it too, so that a server cannot use the signature at another one.
+ * Strict parser for the message that an SSH client signs for public key authentication (RFC 4252
+ * §7). With OpenSSH's host-bound method, the message also contains the server's host key, so that a
+ * server cannot relay the signature to another server.
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
@@ -12,16 +13,16 @@ import { name, word } from './words.ts';
 /** SSH_MSG_USERAUTH_REQUEST (RFC 4252 §6). */
 const USERAUTH_REQUEST = 50;
 const HOST_BOUND = 'publickey-hostbound-v00@openssh.com';
-/** Sizes of the hashes that key exchanges use: SHA-1, SHA-256, SHA-384 and SHA-512. */
+/** Possible session id sizes: those of SHA-1, SHA-256, SHA-384 and SHA-512. */
 const SESSION_SIZES: ReadonlySet<number> = new Set([20, 32, 48, 64]);
 
 interface SshLogin {
-  /** Hash of the connection's first key exchange. */
+  /** The session id, which is the hash of the connection's first key exchange. */
   readonly session: Uint8Array;
   readonly user: string;
   readonly algorithm: string;
   readonly key: Uint8Array;
-  /** The host's public key, if the client named it. */
+  /** The server's host key, if the client used the host-bound method. */
   readonly host: Uint8Array | undefined;
 }
 
@@ -38,7 +39,7 @@ function encodeSshLogin({ session, user, algorithm, key, host }: SshLogin): Uint
   return (host === undefined ? writer : writer.string(host)).bytes();
 }
 
-/** Returns undefined unless encoding the result gives the same bytes. */
+/** Returns undefined unless re-encoding the result yields the same bytes. */
 export function decode(message: Uint8Array): SshLogin | undefined {
   const reader = new SshReader(message);
   const session = reader.string();
@@ -52,7 +53,6 @@ export function decode(message: Uint8Array): SshLogin | undefined {
   return reader.complete && equalBytes(encodeSshLogin(login), message) ? login : undefined;
 }
 
-/** Reads a login by SSH. */
 export function readSshLogin({ message, groupKey }: Question): Reading | undefined {
   const login = decode(message);
   if (login === undefined) return undefined;

@@ -1,6 +1,7 @@
 /**
- * SSH signatures of files, commits and tags (OpenSSH, PROTOCOL.sshsig). The signed bytes have the
- * hash of what they are about, and a namespace that says what the signature is for.
+ * Encodes and strictly parses the message behind an SSH signature of a file, commit or tag
+ * (OpenSSH, PROTOCOL.sshsig). The message contains the hash of the content, and a namespace that
+ * states the signature's purpose.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -17,9 +18,9 @@ const HASHES = [
   { hash: 'sha512', size: 64 },
 ] as const;
 
-/** What an SSH signature covers. */
+/** The fields that an SSH signature covers. */
 export interface SshSignature {
-  /** What the signature is for: `git`, `file`, or a name with an `@` in it. */
+  /** The signature's purpose: `git`, `file`, or a custom name that contains `@`. */
   readonly namespace: string;
   readonly hash: (typeof HASHES)[number]['hash'];
   readonly digest: Uint8Array;
@@ -35,7 +36,7 @@ export const encodeSshSig = ({ namespace, hash, digest }: SshSignature): Uint8Ar
     .string(digest)
     .bytes();
 
-/** Returns undefined unless encoding the result gives the same bytes. */
+/** Returns undefined unless re-encoding the result yields the same bytes. */
 export function decode(message: Uint8Array): SshSignature | undefined {
   const reader = new SshReader(message);
   reader.raw(MAGIC.length);
@@ -49,7 +50,7 @@ export function decode(message: Uint8Array): SshSignature | undefined {
   return equalBytes(encodeSshSig(signature), message) ? signature : undefined;
 }
 
-/** What the signature is about, from the text that was shown. */
+/** Summarizes the signed content, given a preimage that matches the digest. */
 function subjectOf(namespace: string, shown: Uint8Array): Pick<Reading, 'text' | 'fields'> {
   const object = namespace === 'git' ? readGitObject(shown) : undefined;
   if (object === undefined) {
@@ -65,7 +66,6 @@ function subjectOf(namespace: string, shown: Uint8Array): Pick<Reading, 'text' |
   };
 }
 
-/** Reads an SSH signature of a file, a commit or a tag. */
 export function readSshSig({ message, shown }: Question): Reading | undefined {
   const signature = decode(message);
   if (signature === undefined) return undefined;

@@ -1,6 +1,6 @@
 /**
- * The data types of the SSH protocols (RFC 4251 §5): strings with a 32-bit length in front, and
- * big-endian numbers.
+ * Reader and writer for the SSH wire format (RFC 4251 §5): big-endian integers, and strings with a
+ * 32-bit length prefix.
  * @module
  */
 import { isUtf8 } from 'node:buffer';
@@ -8,9 +8,9 @@ import { isUtf8 } from 'node:buffer';
 const NOTHING = new Uint8Array(0);
 
 /**
- * Reads one value after the other. It never throws: once a value does not fit, it and all later
- * ones are empty or 0, nothing is left, and `complete` stays false. Callers look at `complete`
- * once, at the end. Strings are views into the input, so a false length costs no memory.
+ * Reads consecutive values. It never throws: after the first malformed value, all reads return
+ * empty values or 0, `remaining` is 0 and `complete` is false. Callers check `complete` once, at
+ * the end. Strings are views into the input, so a bogus length allocates no memory.
  */
 export class SshReader {
   readonly #bytes: Buffer;
@@ -21,17 +21,16 @@ export class SshReader {
     this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
-  /** Bytes that were not read yet. */
   get left(): number {
     return this.#misfit ? 0 : this.#bytes.length - this.#at;
   }
 
-  /** Everything was read, and all of it fitted. */
+  /** Whether the whole input was read without an error. */
   get complete(): boolean {
     return !this.#misfit && this.#at === this.#bytes.length;
   }
 
-  /** The next bytes, without a length in front. */
+  /** Reads bytes that have no length prefix. */
   raw(length: number): Uint8Array {
     const from = this.#take(length);
     return from === undefined ? NOTHING : this.#bytes.subarray(from, from + length);
@@ -56,14 +55,14 @@ export class SshReader {
     return this.raw(this.u32());
   }
 
-  /** A string that has to be UTF-8. */
+  /** Reads a string that must be valid UTF-8. */
   text(): string {
     const bytes = this.string();
     if (!isUtf8(bytes)) this.#misfit = true;
     return this.#misfit ? '' : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
   }
 
-  /** A string that consists of other ones, such as the principals of a certificate. */
+  /** Reads a string that contains a list of UTF-8 strings, such as a certificate's principals. */
   texts(most = 1_024): string[] {
     const inner = new SshReader(this.string());
     const found: string[] = [];
@@ -82,11 +81,11 @@ export class SshReader {
   }
 }
 
-/** Collects values in the form that {@link SshReader} reads. */
+/** Writes values in the encoding that {@link SshReader} reads. */
 export class SshWriter {
   readonly #parts: Uint8Array[] = [];
 
-  /** Bytes as they are, without a length in front. */
+  /** Appends bytes without a length prefix. */
   raw(value: Uint8Array | string): this {
     this.#parts.push(typeof value === 'string' ? Buffer.from(value) : value);
     return this;
@@ -113,7 +112,7 @@ export class SshWriter {
     return this.u32(bytes.length).raw(bytes);
   }
 
-  /** Strings in one string. */
+  /** Appends a string that contains a list of strings. */
   strings(values: readonly (Uint8Array | string)[]): this {
     const inner = new SshWriter();
     for (const value of values) inner.string(value);

@@ -1,9 +1,10 @@
 /**
- * What the message of a signing request is, in words for an operator and in fields for rules.
+ * Types for parsing the message in a signing request. A parser detects the message's format and
+ * returns a summary for operators, and fields that a key's rules are checked against.
  * @module
  */
 
-/** The forms of messages that have a reader, from the strictest to the one that takes anything. */
+/** The supported message formats, from the strictest to `raw`, which matches anything. */
 export const FORMS = [
   'ssh-login',
   'ssh-cert',
@@ -16,29 +17,35 @@ export const FORMS = [
 ] as const;
 export type Form = (typeof FORMS)[number];
 
-/** What is to be signed, and what else is known of it. */
+/** The input of a message parser. */
 export interface Question {
   readonly message: Uint8Array;
-  /** What the message is a hash of, if the requester showed it. */
+  /** The content whose hash is in the message, if the requester sent it. Parsers must verify it. */
   readonly shown?: Uint8Array | undefined;
-  /** The public key that would sign, in the form of its suite. */
+  /** The public key that would sign, in its suite's encoding. */
   readonly groupKey: Uint8Array;
-  /** SHA-256 of the message, if it is known. */
+  /** SHA-256 of the message, if already known. */
   readonly messageHash?: Uint8Array;
 }
 
-/** What a reader found in a message. Text from outside is cut and has no control characters. */
+/**
+ * The result of parsing a message. Untrusted text is truncated and has no control characters. The
+ * API returns this object as is, so its field names are public: `form` is the message's format, and
+ * `fields.shown` says whether the preimage matched.
+ */
 export interface Reading {
   readonly form: Form;
-  /** One line of 200 characters at most, such as `SSH user certificate "alice" for root, 8 h`. */
+  /**
+   * A one-line summary of at most 200 characters, such as `SSH user certificate "alice" for root`.
+   */
   readonly text: string;
   readonly fields: Readonly<Record<string, string | number | boolean | null | readonly string[]>>;
 }
 
 /**
- * A necessary condition for a verifier to accept a message as some format; see resemblance.ts.
- * @param head the whole message, or its beginning.
- * @param size of the whole message.
- * @returns 'undecided' if the answer depends on bytes after the head.
+ * A necessary condition for a verifier to accept a message as some format. See sniffing.ts.
+ * @param head the whole message, or a prefix of it.
+ * @param size the size of the whole message.
+ * @returns 'undecided' if the result depends on bytes after the head.
  */
 export type Condition = (head: Uint8Array, size: number) => boolean | 'undecided';

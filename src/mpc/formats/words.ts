@@ -1,20 +1,23 @@
 /**
- * The words in which readers describe what they found. Text from outside gets no chance to change
- * how a line looks: no control characters, nothing that turns the direction of text, no long texts.
+ * Text helpers for the one-line summaries of parsed messages. They sanitize untrusted text so that
+ * it cannot change how a line looks: they remove control characters and bidirectional overrides,
+ * and limit the length.
  * @module
  */
 
-/** Longest text from outside, and longest description, in characters. */
+/** Maximum length of an untrusted string and of a summary, in characters. */
 const MAX_TEXT = 200;
 
-/** At most so many characters. A text of a megabyte costs as much as a short one. */
+/**
+ * Truncates to `max` code points, with an ellipsis. The cost does not depend on the input's length.
+ */
 export function cut(text: string, most: number): string {
   if (text.length <= most) return text;
   const characters = [...text.slice(0, 2 * most + 2)];
   return characters.length > most ? `${characters.slice(0, most - 1).join('')}…` : text;
 }
 
-/** Text for people, such as the subject of a commit. Characters that have no look are left out. */
+/** Sanitizes free text, such as a commit subject. Removes invisible characters. */
 export const prose = (text: string, most: number = MAX_TEXT): string =>
   cut(
     text
@@ -26,23 +29,26 @@ export const prose = (text: string, most: number = MAX_TEXT): string =>
   );
 
 /**
- * A name that rules compare, such as that of a user. Characters that have no look become `�`,
- * which no rule contains: `ro\u200bot` must not read as `root`.
+ * Sanitizes a name that rules compare, such as a user name. Invisible characters become `�`, which
+ * no rule can contain, so that `ro\u200bot` does not match `root`.
  */
 export const name = (text: string): string =>
   cut(text.slice(0, 4 * MAX_TEXT).replaceAll(/[\p{C}\p{Zl}\p{Zp}]/gu, '\ufffd'), MAX_TEXT);
 
-/** Text in quotation marks, which it cannot end itself. */
+/** Puts text in double quotes, replacing any inside it so that it cannot close them. */
 export const quote = (text: string, most: number): string =>
   `"${cut(text, most).replaceAll('"', "'")}"`;
 
 const PLAIN_WORD = /^[\p{L}\p{N}_.@:*/+=%~?&#-]+$/u;
 
-/** A name inside a line. One that has spaces or commas could pass for other words of the line. */
+/**
+ * Formats a name for use in a sentence. Quotes it if spaces or commas could make it look like
+ * several words.
+ */
 export const word = (text: string, most: number): string =>
   PLAIN_WORD.test(text) ? cut(text, most) : quote(text, most);
 
-/** `root, deploy and 3 more`. */
+/** Formats a list, shortening it if needed: `root, deploy and 3 more`. */
 export function list(names: readonly string[], most = 80): string {
   const shown: string[] = [];
   let length = 0;
@@ -56,7 +62,9 @@ export function list(names: readonly string[], most = 80): string {
   return more === 0 ? shown.join(', ') : `${shown.join(', ')} and ${more} more`;
 }
 
-/** All names if they fit, otherwise their number. A partial list could hide `root`. */
+/**
+ * Lists all names if they fit, and otherwise only their number. A partial list could hide `root`.
+ */
 export function listOrCount(names: readonly string[], plural: string, most = 80): string {
   const text = names
     .slice(0, most)
@@ -73,27 +81,29 @@ const UNITS: readonly (readonly [unit: string, ms: number, upTo: number])[] = [
   ['years', 365.25 * 86_400_000, Number.POSITIVE_INFINITY],
 ];
 
-/** A duration in one unit, such as `8 h` or `30 days`. */
+/** Formats a duration in one unit, such as `8 h` or `30 days`. */
 function span(ms: number): string {
   for (const [unit, size, upTo] of UNITS) {
     const count = ms / size;
-    // Tools begin a few minutes early: 8 h 2 min are the 8 h that somebody typed.
+    // Round, because tools backdate by a few minutes: a requested 8 h arrives as 8 h 2 min.
     const rounded = count < 10 ? Math.round(count * 10) / 10 : Math.round(count);
     if (rounded < upTo) return `${rounded} ${unit}`;
   }
   return 'for ever';
 }
 
-/** The last moment of four-digit years. X.509 has it for certificates without an end. */
+/** The end of the year 9999, which X.509 uses for certificates that never expire. */
 const LAST = Date.UTC(9999, 11, 31, 23, 59, 59);
 
-/** A time as fields have it: ISO 8601, or null for none and from the end of the year 9999 on. */
+/**
+ * Formats a time for a parsed message's fields: ISO 8601, or null if it is absent or out of range.
+ */
 export const timeField = (ms: number | undefined): string | null =>
   ms === undefined || !(ms < LAST) || ms < -LAST ? null : new Date(ms).toISOString();
 
 /**
- * How long something is valid, such as `8 h, until 2026-12-24 22:10 UTC`. The end stands there too,
- * because something valid for 8 h may begin next year.
+ * Formats a validity period, such as `8 h, until 2026-12-24 22:10 UTC`. The end is included because
+ * a period of 8 h could start next year.
  */
 export function validity(from: number | undefined, until: number | undefined): string {
   const end = timeField(until);

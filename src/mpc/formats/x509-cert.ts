@@ -1,5 +1,6 @@
 /**
- * X.509 certificates (RFC 5280 §4) before they are signed.
+ * Encodes and strictly parses the signed part of an X.509 certificate (TBSCertificate, RFC 5280
+ * §4).
  * @module
  */
 import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
@@ -23,17 +24,16 @@ import { isAuthority, readPurposes, readUsages } from './x509-rights.ts';
 
 export { EXTENSION };
 
-/** What a certificate says. */
 export interface Certificate {
-  /** Big-endian; at most 20 bytes, of which one is not 0. */
+  /** Big-endian, non-zero and at most 20 bytes. */
   readonly serial: Uint8Array;
-  /** Both with their tags. */
+  /** A DER-encoded name, including its tag, like `subject`. */
   readonly issuer: Uint8Array;
   readonly subject: Uint8Array;
-  /** Both in ms since 1970, whole seconds. */
+  /** Unix time in ms, in whole seconds, like `until`. */
   readonly from: number;
   readonly until: number;
-  /** The subject's key, as `openssl pkey -pubout -outform DER` writes it. */
+  /** The subject's SubjectPublicKeyInfo, as `openssl pkey -pubout -outform DER` writes it. */
   readonly publicKey: Uint8Array;
   readonly extensions: readonly Extension[];
 }
@@ -41,7 +41,7 @@ export interface Certificate {
 /** Version 3, the only one with extensions. */
 const VERSION = der(contextConstructed(0), derInteger(Uint8Array.of(2)));
 
-/** The bytes to sign for a certificate: its TBSCertificate, with Ed25519 as the algorithm. */
+/** Encodes the TBSCertificate, with Ed25519 as the signature algorithm. */
 export const encodeCertificate = (certificate: Certificate): Uint8Array =>
   der(
     TAG.sequence,
@@ -55,11 +55,11 @@ export const encodeCertificate = (certificate: Certificate): Uint8Array =>
     der(contextConstructed(3), encodeExtensions(certificate.extensions)),
   );
 
-/** An Ed25519 key as certificates have it. */
+/** Encodes an Ed25519 key as a SubjectPublicKeyInfo. */
 export const ed25519PublicKey = (groupKey: Uint8Array): Uint8Array =>
   der(TAG.sequence, ED25519, der(TAG.bitString, Uint8Array.of(0), groupKey));
 
-/** Returns undefined unless encoding the result gives the same bytes. */
+/** Returns undefined unless re-encoding the result yields the same bytes. */
 export function decode(message: Uint8Array): Certificate | undefined {
   const outer = new DerReader(message);
   const fields = new DerReader(outer.content(TAG.sequence));
@@ -78,10 +78,10 @@ export function decode(message: Uint8Array): Certificate | undefined {
   return equalBytes(encodeCertificate(certificate), message) ? certificate : undefined;
 }
 
-/** More names than a certificate has in practice. */
+/** More alternative names than a certificate has in practice. */
 const MAX_NAMES = 256;
 
-/** One of the other names of a subject (RFC 5280 §4.2.1.6). */
+/** Formats one subject alternative name (RFC 5280 §4.2.1.6). */
 function altNameText(tag: number, content: Uint8Array): string {
   const bytes = Buffer.from(content);
   const text = name(bytes.toString('latin1'));
@@ -93,7 +93,7 @@ function altNameText(tag: number, content: Uint8Array): string {
   return `other:${toHex(bytes.subarray(0, 90))}`;
 }
 
-/** As browsers and `new URL` write it (RFC 5952). */
+/** Formats an IPv6 address in canonical form (RFC 5952). */
 function ip6Text(bytes: Buffer): string {
   const groups = Array.from({ length: 8 }, (_, i) => bytes.readUInt16BE(2 * i).toString(16));
   return new URL(`http://[${groups.join(':')}]`).hostname.slice(1, -1);
@@ -113,7 +113,10 @@ function altNames(value: Uint8Array | undefined): readonly string[] | undefined 
 
 const NO_GROUPS: ReadonlySet<string> = new Set(['CN', 'C', 'L', 'ST']);
 
-/** Servers take `O` for a group of users, as Kubernetes does, and other parts for a user. */
+/**
+ * Returns the subject attributes that can grant access. Servers may treat `O` as a user group, as
+ * Kubernetes does, and other attributes as a user name.
+ */
 const groupsOf = (subject: readonly Attribute[]): readonly string[] =>
   subject.flatMap(([type, value]) => (NO_GROUPS.has(type) ? [] : name(`${type}=${value}`)));
 
@@ -123,7 +126,6 @@ const KINDS = {
   other: 'CA certificate',
 } as const;
 
-/** Reads a certificate to be signed. */
 export function readCertificate({ message, groupKey }: Question): Reading | undefined {
   const certificate = decode(message);
   if (certificate === undefined) return undefined;

@@ -1,5 +1,6 @@
 /**
- * Lists of revoked X.509 certificates (RFC 5280 §5) before they are signed.
+ * Strict parser for the signed part of an X.509 certificate revocation list (TBSCertList, RFC 5280
+ * §5).
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
@@ -19,15 +20,14 @@ import {
   readTime,
 } from './x509-parts.ts';
 
-/** What a list of revoked certificates says. */
 interface RevocationList {
-  /** With its tag. */
+  /** A DER-encoded name, including its tag. */
   readonly issuer: Uint8Array;
-  /** Both in ms since 1970, whole seconds. */
+  /** `thisUpdate`, as Unix time in ms, in whole seconds. */
   readonly from: number;
-  /** When the next list comes at the latest. */
+  /** `nextUpdate`, in the same unit. */
   readonly until: number | undefined;
-  /** The list of them with its tag; undefined if there are none. */
+  /** The DER-encoded list of revoked certificates, or undefined if there are none. */
   readonly revoked: Uint8Array | undefined;
   readonly extensions: readonly Extension[];
 }
@@ -35,7 +35,7 @@ interface RevocationList {
 /** Version 2, the only one with extensions. */
 const VERSION = derInteger(Uint8Array.of(1));
 
-/** The bytes to sign: a TBSCertList, with Ed25519 as the algorithm. */
+/** Encodes the TBSCertList, with Ed25519 as the signature algorithm. */
 const encode = ({ issuer, from, until, revoked, extensions }: RevocationList): Uint8Array =>
   der(
     TAG.sequence,
@@ -45,7 +45,7 @@ const encode = ({ issuer, from, until, revoked, extensions }: RevocationList): U
     encodeTime(from),
     ...(until === undefined ? [] : [encodeTime(until)]),
     ...(revoked === undefined ? [] : [revoked]),
-    // There is no empty list of them (RFC 5280 §4.1).
+    // The list of extensions must be omitted if it is empty (RFC 5280 §4.1).
     ...(extensions.length === 0 ? [] : [der(contextConstructed(0), encodeExtensions(extensions))]),
   );
 
@@ -53,8 +53,9 @@ const isTimeTag = (tag: number | undefined): boolean =>
   tag === TAG.utcTime || tag === TAG.generalizedTime;
 
 /**
- * How many certificates are revoked. A list can have tens of thousands, so they are not taken apart
- * any further. @returns undefined if one is no number with a time.
+ * Counts the revoked certificates. There can be tens of thousands, so the entries are not fully
+ * parsed.
+ * @returns undefined if an entry is not a serial number followed by a time.
  */
 function countRevoked(encoded: Uint8Array | undefined): number | undefined {
   if (encoded === undefined) return 0;
@@ -70,7 +71,7 @@ function countRevoked(encoded: Uint8Array | undefined): number | undefined {
   return all.complete && count > 0 ? count : undefined;
 }
 
-/** Returns undefined unless encoding the result gives the same bytes. */
+/** Returns undefined unless re-encoding the result yields the same bytes. */
 export function decode(message: Uint8Array): RevocationList | undefined {
   const outer = new DerReader(message);
   const fields = new DerReader(outer.content(TAG.sequence));
@@ -87,7 +88,6 @@ export function decode(message: Uint8Array): RevocationList | undefined {
   return equalBytes(encode(list), message) ? list : undefined;
 }
 
-/** Reads a revocation list to be signed. */
 export function readRevocationList({ message }: Question): Reading | undefined {
   const list = decode(message);
   const issuer = list === undefined ? undefined : readName(list.issuer);

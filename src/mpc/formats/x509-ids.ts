@@ -1,10 +1,10 @@
 /**
- * Object identifiers of X.509 extensions and purposes. This file imports nothing, because every
- * command loads it for the syntax of rules.
+ * Object identifiers (OIDs) of X.509 extensions and extended key usages. This file has no imports,
+ * because every CLI command loads it to parse key rules.
  * @module
  */
 
-/** Object identifiers of extensions (RFC 5280 §4.2.1). */
+/** OIDs of extensions (RFC 5280 §4.2.1). */
 export const EXTENSION = {
   subjectKeyId: '2.5.29.14',
   keyUsage: '2.5.29.15',
@@ -22,8 +22,8 @@ export const EXTENSION = {
 } as const;
 
 /**
- * Extensions that every rule allows. Rules check the content of the first four; the rest grant
- * nothing.
+ * Extensions that every rule allows. Rules check the content of the first four, and the others
+ * grant no rights.
  */
 export const DEFAULT_EXTENSIONS: readonly string[] = [
   EXTENSION.keyUsage,
@@ -38,7 +38,7 @@ export const DEFAULT_EXTENSIONS: readonly string[] = [
   EXTENSION.netscapeComment,
 ];
 
-/** Names of the purposes in an extended key usage (RFC 5280 §4.2.1.12), by identifier. */
+/** Short names of the extended key usages (RFC 5280 §4.2.1.12), keyed by OID. */
 export const PURPOSES: ReadonlyMap<string, string> = new Map([
   ['1.3.6.1.5.5.7.3.1', 'server'],
   ['1.3.6.1.5.5.7.3.2', 'client'],
@@ -49,5 +49,5 @@ export const PURPOSES: ReadonlyMap<string, string> = new Map([
   ['2.5.29.37.0', 'any'],
 ]);
 
-/** Purposes that a rule allows unless it names its own. */
+/** The extended key usages that a rule allows unless it lists its own. */
 export const DEFAULT_PURPOSES: readonly string[] = ['server', 'client'];

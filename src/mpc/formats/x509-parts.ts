@@ -1,6 +1,6 @@
 /**
- * The parts that certificates and revocation lists have in common (RFC 5280 §4.1, §5.1): names,
- * times, extensions and the algorithm.
+ * Encodes and parses the structures that X.509 certificates and revocation lists share (RFC 5280
+ * §4.1, §5.1): distinguished names, times, extensions and the algorithm identifier.
  * @module
  */
 import { isUtf8 } from 'node:buffer';
@@ -8,10 +8,10 @@ import { toHex } from '../../base/bytes.ts';
 import { DerReader, der, derOid, oidText, TAG } from './der.ts';
 import { name } from './words.ts';
 
-/** Ed25519 as an algorithm (RFC 8410 §3). */
+/** The AlgorithmIdentifier of Ed25519 (RFC 8410 §3). */
 export const ED25519 = der(TAG.sequence, derOid('1.3.101.112'));
 
-/** Names of the parts of a subject, with their object identifiers (RFC 4514 §3). */
+/** Short names of distinguished name attributes, keyed by OID (RFC 4514 §3). */
 const ATTRIBUTES: ReadonlyMap<string, string> = new Map([
   ['2.5.4.3', 'CN'],
   ['2.5.4.6', 'C'],
@@ -24,13 +24,13 @@ const ATTRIBUTES: ReadonlyMap<string, string> = new Map([
   ['1.2.840.113549.1.9.1', 'emailAddress'],
 ]);
 
-/** One part of a subject, such as `['CN', 'Lab CA']`. */
+/** One attribute of a distinguished name, such as `['CN', 'Lab CA']`. */
 export type Attribute = readonly [type: string, value: string];
 
 const BMP_STRING = 0x1e;
 const LATIN_TAGS: ReadonlySet<number> = new Set([0x14, TAG.printableString, TAG.ia5String]);
 
-/** The kinds of text that certificates may have; anything else as `#` and hex. */
+/** Decodes the ASN.1 string types that certificates use. Any other value becomes `#` and hex. */
 function stringText(tag: number, content: Uint8Array): string {
   const bytes = Buffer.from(content);
   if (tag === TAG.utf8String && isUtf8(bytes)) return bytes.toString();
@@ -39,13 +39,14 @@ function stringText(tag: number, content: Uint8Array): string {
   return `#${toHex(bytes)}`;
 }
 
-/** More parts than a name has in practice. */
+/** More attributes than a name has in practice. */
 const MAX_ATTRIBUTES = 64;
 
 /**
- * @param encoded a name with its tag.
+ * Parses a distinguished name.
+ * @param encoded the name, including its tag.
  * @param sanitize applied to each value.
- * @returns undefined if it is no name, or has too many parts.
+ * @returns undefined if the name is malformed or has too many attributes.
  */
 export function readName(encoded: Uint8Array, sanitize = name): readonly Attribute[] | undefined {
   const outer = new DerReader(encoded);
@@ -65,22 +66,22 @@ export function readName(encoded: Uint8Array, sanitize = name): readonly Attribu
   return sets.complete && outer.complete ? found : undefined;
 }
 
-/** As RFC 4514 writes it, in the order in which it stands: `O=Lab, CN=Lab CA`. */
+/** Formats a name in the style of RFC 4514, but in encoded order: `O=Lab, CN=Lab CA`. */
 export const nameText = (attributes: readonly Attribute[]): string =>
   name(attributes.map(([type, value]) => `${type}=${value}`).join(', '));
 
-/** What people call it: its common name, else all of it. */
+/** Returns the common name, or the whole distinguished name if it has none. */
 export const callName = (attributes: readonly Attribute[]): string =>
   attributes.findLast(([type]) => type === 'CN')?.[1] ?? nameText(attributes);
 
-/** The number of a certificate as openssl prints it, without the zero in front. */
+/** Formats a serial number as openssl does, without the leading zero byte. */
 export const serialText = (serial: Uint8Array): string =>
   toHex(serial.subarray(0, 32)).replace(/^00(?=.)/, '');
 
-/** Two digits of a year stand for 1950 to 2049 (RFC 5280 §4.1.2.5). */
+/** UTCTime's two-digit years cover 1950 to 2049 (RFC 5280 §4.1.2.5). */
 const hasShortYear = (year: number): boolean => year >= 1950 && year < 2050;
 
-/** @param ms since 1970; fractions of a second are left out. */
+/** @param ms Unix time in ms. Fractions of a second are dropped. */
 export function encodeTime(ms: number): Uint8Array {
   const date = new Date(ms);
   const digits = date.toISOString().replaceAll(/\.\d+|[-:T]/g, '');
@@ -91,7 +92,7 @@ export function encodeTime(ms: number): Uint8Array {
 
 const DIGITS = /^(\d{2}|\d{4})(\d{2})(\d{2})(\d{2})(\d{2})(\d{2})Z$/;
 
-/** The next value as ms since 1970; NaN if it is no time. */
+/** Reads the next value as Unix time in ms. Returns NaN if it is not a time. */
 export function readTime(reader: DerReader): number {
   const { tag, content } = reader.any();
   const [, year = '', ...others] = DIGITS.exec(Buffer.from(content).toString('latin1')) ?? [];
@@ -99,19 +100,18 @@ export function readTime(reader: DerReader): number {
   const isShort = tag === TAG.utcTime && year.length === 2;
   if (!isShort && !(tag === TAG.generalizedTime && year.length === 4)) return Number.NaN;
   const century = isShort ? (Number(year) < 50 ? 2000 : 1900) : 0;
-  // Date.UTC takes years below 100 for those of the last century.
+  // Date.UTC would read a year below 100 as 19xx.
   if (Number(year) + century < 100) return Number.NaN;
   return Date.UTC(Number(year) + century, month - 1, day, hour, minute, second);
 }
 
-/** What a certificate or a revocation list says besides its fixed fields. */
 export interface Extension {
   readonly id: string;
   readonly critical: boolean;
   readonly value: Uint8Array;
 }
 
-/** A list of extensions with its tag. */
+/** Encodes a SEQUENCE of extensions. */
 export const encodeExtensions = (extensions: readonly Extension[]): Uint8Array =>
   der(
     TAG.sequence,
@@ -127,7 +127,7 @@ export const encodeExtensions = (extensions: readonly Extension[]): Uint8Array =
 
 const MAX_EXTENSIONS = 64;
 
-/** @returns undefined for a malformed list, or one that has an extension twice. */
+/** @returns undefined if the list is malformed or has a duplicate extension. */
 export function readExtensions(encoded: Uint8Array): readonly Extension[] | undefined {
   const outer = new DerReader(encoded);
   const all = new DerReader(outer.content(TAG.sequence));

@@ -1,7 +1,7 @@
 /**
- * The parts of a certificate that grant its subject rights: authority, key usages, purposes and
- * extensions. Rules treat them as allow-lists, because the set of identifiers that some verifier
- * honours is open.
+ * Parses the parts of an X.509 certificate that grant rights to its subject: CA status, key usages
+ * and extended key usages ("purposes"). Key rules check them against allow-lists, because no
+ * deny-list could cover every identifier that some verifier honours.
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
@@ -10,7 +10,10 @@ import { EXTENSION, PURPOSES } from './x509-ids.ts';
 
 const MAX_PURPOSES = 256;
 
-/** @param value of the extended key usage. @returns undefined for a malformed list. */
+/**
+ * @param value the value of the extended key usage extension.
+ * @returns undefined if it is malformed.
+ */
 export function readPurposes(value: Uint8Array | undefined): readonly string[] | undefined {
   if (value === undefined) return [];
   const outer = new DerReader(value);
@@ -38,32 +41,32 @@ export const KEY_USAGES = [
   'decipherOnly',
 ];
 
-/** The bytes of a bit string. One that is empty or not DER counts as having every bit set. */
+/** Returns the bytes of a BIT STRING. An empty or malformed one counts as having every bit set. */
 function bitsOf(value: Uint8Array): Uint8Array {
   const reader = new DerReader(value);
   const bits = reader.content(TAG.bitString).subarray(1);
   return reader.complete && bits.length > 0 ? bits : Uint8Array.of(0xff, 0xff);
 }
 
-/** @param value of the key usage extension. */
+/** @param value the value of the key usage extension. */
 export function readUsages(value: Uint8Array | undefined): readonly string[] {
   if (value === undefined) return [];
   const bits = bitsOf(value);
   return KEY_USAGES.filter((_, i) => ((bits[i >> 3] ?? 0) & (0x80 >> (i & 7))) !== 0);
 }
 
-/** Key usages with which the subject speaks for the issuer about other certificates. */
+/** Key usages that let the subject sign certificates or revocation lists. */
 const AUTHORITY_USAGES: ReadonlySet<string> = new Set(['keyCertSign', 'cRLSign']);
-/** The three kinds of authority in Netscape's certificate type. */
+/** The three CA bits of the Netscape certificate type. */
 const NETSCAPE_AUTHORITY_BITS = 0x07;
 /** Basic constraints with `cA` at its default, false. */
 const NO_AUTHORITY = der(TAG.sequence);
 
 /**
  * Whether any verifier could let the subject sign certificates or revocation lists. Without basic
- * constraints, OpenSSL falls back to the key usage and to Netscape's certificate type. Verifiers
- * accept sloppy encodings, so anything but a "no" in DER counts as a yes.
- * @param find returns the value of an extension.
+ * constraints, OpenSSL falls back to the key usage and the Netscape certificate type. Verifiers
+ * accept malformed encodings, so anything except a canonical "not a CA" counts as a CA.
+ * @param find returns the value of an extension, given its OID.
  */
 export function isAuthority(find: (id: string) => Uint8Array | undefined): boolean {
   const netscape = find(EXTENSION.netscapeCertType);

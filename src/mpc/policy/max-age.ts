@@ -1,8 +1,8 @@
 /**
- * Enforces `sessions.key_max_age`: a host takes no part in signatures of a key whose shares are
- * older than its limit. Only signing is blocked, so a refresh or reshare can end the block.
+ * Enforces `sessions.key_max_age`: a host refuses to sign with a key whose shares are older than
+ * this limit. Only signing is blocked, so a refresh or reshare can make the key usable again.
  *
- * Each host measures the age on its own clock, from the moment it stored the current epoch. Pure.
+ * Each host measures the age on its own clock, from when it stored the current epoch.
  * @module
  */
 import { counted } from '../../base/counted.ts';
@@ -12,7 +12,7 @@ import { type KeyAge, reshareCommand, validityOf } from '../keys/key-age.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import { refusalHint } from '../request-errors.ts';
 
-/** Keys that get a warning of their own. The others are counted. */
+/** This many keys get their own warning. The rest are summarized by a count. */
 const NAMED = 3;
 
 /** @param maxAgeMs undefined if the setting is off. */
@@ -27,7 +27,7 @@ export function checkAge(
 ): void {
   const ageMs = wallMs - sinceMs;
   if (!isOverdue(ageMs, maxAgeMs)) return;
-  // Other hosts receive the message without the hint, so it has to name the cause.
+  // Other hosts receive the message without the hint, so the message itself names the setting.
   throw new BzzzError(
     'REFUSED_BY_POLICY',
     `key ${name} is overdue for a refresh: its shares are ${durationText(ageMs)} old, beyond sessions.key_max_age`,
@@ -36,8 +36,9 @@ export function checkAge(
 }
 
 /**
- * Warns of keys that are overdue or soon will be, oldest first.
- * @param refreshMs the interval of automatic refreshes. There is no warning before it has passed.
+ * Returns warnings for keys that are overdue or soon will be, oldest first.
+ * @param refreshMs the automatic refresh interval. A refreshable key gets no warning before that
+ * age.
  */
 export function maxAgeWarnings(
   keys: readonly KeyAge[],

@@ -1,16 +1,12 @@
 /**
- * The external policy program: a node's operator may have a program of their own decide on every
- * signing request before this node takes part. This file has the question that the program gets,
- * and the queue in front of it. src/system/policy-program.ts runs it.
+ * The hook for an external policy program. An operator can configure a program that must approve
+ * every signing request before this host takes part. This file defines the program's input and
+ * limits its concurrency. src/system/policy-program.ts runs it.
  *
- * | gate                        | a question arrives            | a run ends                  |
- * | --------------------------- | ----------------------------- | --------------------------- |
- * | fewer than 4 runs           | run it                        |                             |
- * | 4 runs, fewer than 64 wait  | it waits                      | the oldest that waits runs  |
- * | 4 runs, 64 wait             | no: too many requests wait    |                             |
- * | one waited 2 s              | no: too many requests wait    |                             |
+ * At most 4 instances run at once, and up to 64 further requests wait in FIFO order. A request is
+ * denied if the queue is full or if it has waited 2 s.
  *
- * Anything but a clear yes is a no: a program that hangs, is missing or crashes refuses.
+ * The hook fails closed: a program that hangs, crashes or is missing denies the request.
  * @module
  */
 import type { SessionId } from '../../base/brands.ts';
@@ -23,7 +19,7 @@ import type { Reading } from '../formats/types.ts';
 import type { PolicyMode, SignedProposal, SignProposal } from '../types.ts';
 import type { SigningRequest } from './request.ts';
 
-/** What the program reads on its standard input, as one line of JSON. */
+/** The JSON line that the program reads from stdin. The field names are a public interface. */
 export interface PolicyQuestion {
   readonly v: 1;
   readonly sessionId: SessionId;
@@ -31,25 +27,24 @@ export interface PolicyQuestion {
   readonly purpose: string;
   readonly requester: string;
   readonly policy: PolicyMode;
-  /** Hex SHA-256. */
+  /** SHA-256 in hex. */
   readonly messageHash: string;
-  /** Bytes. */
+  /** In bytes. */
   readonly messageSize: number;
-  /** Hex; null when it has more than 64 KiB. */
+  /** In hex, or null if the message is larger than 64 KiB. */
   readonly message: string | null;
-  /** How this host reads the message. */
+  /** The message as this host parsed it. */
   readonly what: Reading;
-  /** The requester's note, if there is one. Nothing verifies what it says. */
+  /** The requester's note, if any. It is not verified. */
   readonly meta?: string;
 }
 
-/** Yes, or no with a reason of one line. */
+/** The program's decision. A denial has a one-line reason. */
 export type PolicyVerdict = { readonly ok: true } | { readonly ok: false; readonly reason: string };
 
-/** Asks for a verdict. A rejection counts as no. */
+/** Decides on one signing request. A rejected promise counts as a denial. */
 export type PolicyJudge = (question: PolicyQuestion) => Promise<PolicyVerdict>;
 
-/** The question about one signing request. */
 function policyQuestion(
   { sid, proposal }: SignedProposal<SignProposal>,
   { key, message, what, meta }: SigningRequest,
@@ -72,8 +67,8 @@ function policyQuestion(
 }
 
 /**
- * Asks this node's policy program, if there is one.
- * @throws REFUSED_BY_POLICY with its reason.
+ * Runs this host's policy program, if one is configured.
+ * @throws REFUSED_BY_POLICY with the program's reason.
  */
 export async function checkProgram(
   judge: PolicyJudge | undefined,
@@ -93,7 +88,7 @@ const WAITING = 64;
 const WAIT_MS = 2_000;
 const BUSY = { ok: false, reason: 'too many requests wait for the policy program' } as const;
 
-/** Puts a bounded queue in front of a judge, logs its verdicts, and turns failures into a no. */
+/** Wraps a program with a bounded queue, logs its decisions, and turns failures into denials. */
 export function policyGate(
   judge: PolicyJudge,
   deps: { readonly clock: Clock; readonly logger: Logger },

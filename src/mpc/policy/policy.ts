@@ -1,8 +1,7 @@
 /**
- * Checks whether a proposal may run on this node. Every party checks for itself, whatever the
- * proposer's own node allowed, and refuses with the reason.
- *
- * Pure: the state of the node comes as plain values.
+ * Admission checks for session proposals: membership, capacity, and the key's requesters and rules.
+ * Every participant runs them itself and does not trust the proposer's checks. The functions are
+ * pure, and get the host's state as a {@link PolicyContext}.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -23,26 +22,29 @@ import {
   type SigningRequest,
 } from './request.ts';
 
-/** A session that runs on this node. */
+/** A session that is running on this host. */
 interface Running {
   readonly proposer: PeerId;
-  /** Length of the message that it keeps. */
+  /** Size of the message that the session holds in memory. */
   readonly bytes: number;
 }
 
-/** Messages of all sessions that run here, which wait for operators for up to ten minutes. */
+/**
+ * Memory budget for the messages of all running sessions. A session may wait up to ten minutes for
+ * an operator.
+ */
 const MESSAGES_BYTES = 64 * LIMITS.signMessageBytes;
 
-/** The node as it is when a proposal arrives. */
+/** A snapshot of this host's state when a proposal arrives. */
 export interface PolicyContext {
   readonly self: PeerId;
   readonly roster: RosterView;
   readonly draining: boolean;
   readonly running: readonly Running[];
   readonly suites: { has(suite: Proposal['suite']): boolean };
-  /** Whether the key ring has room for another key. */
+  /** Whether this creator's quota allows another key. */
   readonly hasKeyCapacity: (creator: PeerId) => boolean;
-  /** Its clock, in ms since 1970. */
+  /** Unix time in ms. */
   readonly wallMs: number;
 }
 
@@ -59,8 +61,9 @@ const refuse = (
 };
 
 /**
- * Another member may run as many sessions as there are free places, with as many bytes as are free.
- * So a member that floods this node gets half, and the next one still finds room.
+ * Fair-share admission. A peer may not have more sessions than there are free slots, nor more
+ * message bytes than are free. A peer that floods this host therefore gets half of the capacity,
+ * and the next peer still finds some.
  */
 function checkPlace(proposer: PeerId, { self, running }: PolicyContext, bytes: number): void {
   const own = running.filter((one) => proposer !== self && one.proposer === proposer);
@@ -80,8 +83,8 @@ export function checkMember(proposer: PeerId, roster: RosterView): void {
 }
 
 /**
- * The checks for every kind of proposal.
- * @param bytes length of the message that its session keeps.
+ * The checks that apply to every kind of proposal.
+ * @param bytes the size of the message that the session will hold in memory.
  * @throws NOT_A_MEMBER, DRAINING, BUSY, UNSUPPORTED_SUITE.
  */
 export function checkCommon(proposal: Proposal, context: PolicyContext, bytes = 0): void {
@@ -94,10 +97,11 @@ export function checkCommon(proposal: Proposal, context: PolicyContext, bytes = 
 }
 
 /**
- * @param nameTaken whether a key or a live session of this node has the name.
- * @throws what {@link PolicyContext} forbids; NOT_A_MEMBER for a party the roster does not have;
- * REFUSED_BY_POLICY for a role that is not the roster's; CONFLICT for a name in use; TOO_LARGE
- * when the key ring is full; BAD_REQUEST for invalid rules.
+ * Checks a key generation proposal.
+ * @param nameTaken whether a key or an active session on this host has the name.
+ * @throws the errors of {@link checkCommon}; NOT_A_MEMBER if a party is not in the roster;
+ * REFUSED_BY_POLICY if a role differs from the roster's; CONFLICT if the name is in use; TOO_LARGE
+ * if the creator's key quota is exhausted; BAD_REQUEST for invalid rules.
  */
 export function checkKeygen(
   proposal: KeygenProposal,
@@ -131,17 +135,18 @@ export function checkKeygen(
       hint: NAME_TAKEN_HINT,
     });
   }
-  // Checked now: after the session, all parties would have attested and wait for a certificate.
+  // Check the quota up front. After the session, all parties would have attested and would be
+  // waiting for a certificate that cannot be stored.
   if (!context.hasKeyCapacity(proposal.proposer)) throw keyQuotaExceeded(proposal.proposer);
 }
 
 /**
- * The full check of a holder, whatever the requesting host has checked already.
- * @param content what came with the proposal.
- * @returns the request, for everything else that this host does with it.
- * @throws what {@link PolicyContext} forbids; REFUSED_BY_POLICY for a requester or purpose the key
- * does not have; BAD_MESSAGE when the proposal contradicts the key's certificate or the message;
- * TOO_LARGE.
+ * A holder's full check of a signing proposal.
+ * @param content the message and preimage that came with the proposal.
+ * @returns the hashed request, for all further processing on this host.
+ * @throws the errors of {@link checkCommon}; REFUSED_BY_POLICY if the key does not allow the
+ * requester, purpose or message; BAD_MESSAGE if the proposal contradicts the key's certificate or
+ * the message; TOO_LARGE.
  */
 export function checkSigning(
   proposal: SignProposal,
@@ -161,20 +166,20 @@ export function checkSigning(
   return request;
 }
 
-/** What came with a request; null for a message that is not in memory, or none. */
+/** The content of a request. `message` is null if there is none, or if it is not in memory. */
 interface Sized {
   readonly message: Content['message'] | null;
   readonly shown?: Uint8Array | undefined;
 }
 
-/** Bytes that a session of a request keeps in memory. */
+/** Returns the number of bytes that a signing session holds in memory. */
 export const sizeOf = ({ message, shown }: Sized = { message: null }): number =>
   (message instanceof Uint8Array ? message.length : 0) + (shown?.length ?? 0);
 
 /**
- * @param wallMs this host's clock, in ms since 1970.
- * @throws REFUSED_BY_POLICY for a message that is longer than the key takes, or of a form that it
- * does not sign.
+ * Checks a message against the key's rules and size limit.
+ * @param wallMs Unix time in ms, by this host's clock.
+ * @throws REFUSED_BY_POLICY.
  */
 export function checkMessage(
   key: KeyInfo,
@@ -184,19 +189,19 @@ export function checkMessage(
 ): void {
   const { name, allow } = key;
   const why = allow && whyNotAllowed(allow, what(), wallMs, userIdOf(name, clusterName));
-  // The reason is part of the message, because requesters elsewhere get nothing else.
+  // Put the reason in the error message, which is the only part that remote requesters receive.
   if (why !== undefined) refuse(`key ${name} does not sign "${what().text}": ${why}`, 'form');
   checkSize(key, message.length);
 }
 
-/** @throws REFUSED_BY_POLICY for a message that is longer than the key takes. */
+/** @throws REFUSED_BY_POLICY if the message exceeds the key's size limit. */
 export function checkSize({ name, limits }: KeyInfo, bytes: number): void {
   const longest = limits?.messageBytes;
   if (longest === undefined || bytes <= longest) return;
   refuse(`message of ${bytes} bytes, key ${name} takes ${longest}`, 'size', { key: name });
 }
 
-/** @throws REFUSED_BY_POLICY if the key takes no message that is too large to be read at once. */
+/** @throws REFUSED_BY_POLICY unless the key may sign messages that are too large to parse. */
 export function checkLarge(key: KeyInfo): void {
   checkSize(key, LIMITS.signMessageBytes + 1);
   const { name, allow } = key;
@@ -204,7 +209,7 @@ export function checkLarge(key: KeyInfo): void {
   refuse(`key ${name} signs no messages that are too large to be read`, 'form');
 }
 
-/** @throws REFUSED_BY_POLICY unless the key allows `peer` to ask. */
+/** @throws REFUSED_BY_POLICY unless `peer` is one of the key's requesters. */
 export function checkRequester(
   key: { readonly name: string; readonly keyId: KeyId; readonly requesters: readonly PeerId[] },
   peer: PeerId,

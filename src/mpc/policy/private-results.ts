@@ -1,19 +1,21 @@
 /**
- * Signatures that prove who somebody is. Results are records that every member can read, so whoever
- * guesses what a token says finds its signature. With a key that has form rules, these signatures
- * are therefore not published: they stay in the memory of the hosts that took part in making them.
- * A request for one counts as `fresh`: nobody answers it with an earlier signature.
+ * Decides which signatures must not be published because they are bearer credentials.
  *
- * Keys without form rules publish everything, because programs read results at their addresses.
+ * Signatures are normally stored as records that every member can read, so anyone who guessed a
+ * token's claims could look up its signature. For a key with message format rules, the signatures
+ * of SSH logins and tokens therefore stay in the memory of the hosts that produced them. Such a
+ * request always counts as `fresh`, and is never served from a cached result.
+ *
+ * Keys without format rules publish every signature, because programs read results by address.
  * @module
  */
 import type { Form } from '../formats/types.ts';
 import type { SigningRequest } from './request.ts';
 
-/** Whether whoever has the signature can pass for somebody. */
+/** Whether the signature alone lets someone impersonate a user. */
 const IS_CREDENTIAL: Readonly<Record<Form, boolean>> = {
   'ssh-login': true,
-  // Without the private key of its subject, a certificate lets nobody in.
+  // A certificate grants no access without its subject's private key.
   'ssh-cert': false,
   'ssh-sig': false,
   x509: false,
@@ -23,6 +25,6 @@ const IS_CREDENTIAL: Readonly<Record<Form, boolean>> = {
   raw: false,
 };
 
-/** Whether only the hosts that take part may get the signature. */
+/** Whether only the participating hosts may see the signature. */
 export const isPrivate = ({ key, what }: Pick<SigningRequest, 'key' | 'what'>): boolean =>
   key.allow !== undefined && IS_CREDENTIAL[what().form];

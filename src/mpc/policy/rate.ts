@@ -1,9 +1,10 @@
 /**
- * Rate limits for requests. Signatures have a token bucket for each (key, requester) that holds a
- * minute's worth. Refreshes, which any member may ask for, have one bucket for each key. Every
- * holder counts the requests that it admits, so asking several holders gains nothing.
+ * Token bucket rate limits for signing requests, refreshes and reshares. Signing has one bucket per
+ * key and requester, with a burst of one minute's allowance. Refreshes, which any member may
+ * request, have one bucket per key. Every holder counts the requests that it admits, so spreading
+ * requests over holders does not raise the limit.
  *
- * Time is the holder's own monotonic clock. A restart fills the buckets.
+ * Buckets use the holder's monotonic clock, and are full after a restart.
  * @module
  */
 
@@ -14,36 +15,37 @@ import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
 import type { KeyInfo } from '../types.ts';
 
 const MINUTE_MS = 60_000;
-/** Each refresh takes time on all holders, and the nonces that they made ahead. */
+/**
+ * Refreshes are limited because each one occupies all holders and discards their precomputed
+ * nonces.
+ */
 const REFRESHES: Rate = { burst: 24, everyMs: 10 * MINUTE_MS };
 
-/** The buckets of one node. */
 export class RateBook {
   readonly #buckets = new TokenBuckets(LIMITS.ratedRequesters);
 
   /**
-   * Takes one request out of the bucket.
-   * @returns 0 when it may pass, else the ms until the next one may.
+   * Takes a token for one signing request.
+   * @returns 0 if the request is allowed, otherwise the ms until the next one will be.
    */
   take(keyId: KeyId, requester: PeerId, perMinute: number, now: Millis): number {
     const rate = { burst: perMinute, everyMs: MINUTE_MS / perMinute };
     return this.#buckets.take(`${keyId}/${requester}`, rate, now);
   }
 
-  /** Takes one refresh of a key, for any requester. @returns as {@link take}. */
+  /** Like {@link take}, for a refresh by any requester. */
   takeRefresh(keyId: KeyId, now: Millis): number {
     return this.#buckets.take(keyId, REFRESHES, now);
   }
 
-  /** Takes one attempt of a proposer at a reshare in one epoch. @returns as {@link take}. */
+  /** Like {@link take}, for one proposer's reshare attempts within one epoch. */
   takeReshare({ keyId, epoch }: KeyInfo, proposer: PeerId, now: Millis): number {
     return this.#buckets.take(`${keyId}@${epoch}/${proposer}`, REFRESHES, now);
   }
 }
 
 /**
- * Counts a request against the rate of its requester. Call it once for each session, after every
- * other check.
+ * Charges a signing request to its requester. Call it once per session, after all other checks.
  * @throws REFUSED_BY_POLICY.
  */
 export function checkRate(key: KeyInfo, requester: PeerId, rates: RateBook, now: Millis): void {
@@ -58,7 +60,10 @@ export function checkRate(key: KeyInfo, requester: PeerId, rates: RateBook, now:
   });
 }
 
-/** Counts a refresh. Call it once for each session, after every other check. @throws BUSY. */
+/**
+ * Charges a refresh to its key. Call it once per session, after all other checks.
+ * @throws BUSY.
+ */
 export function checkRefreshes({ keyId, name }: KeyInfo, rates: RateBook, now: Millis): void {
   const waitMs = rates.takeRefresh(keyId, now);
   if (waitMs === 0) return;
@@ -69,7 +74,11 @@ export function checkRefreshes({ keyId, name }: KeyInfo, rates: RateBook, now: M
   });
 }
 
-/** Counts an attempt at an agreed reshare; each can leave a pending share on disk. @throws BUSY. */
+/**
+ * Charges an attempt at an agreed reshare. Attempts are limited because each can leave a pending
+ * share on disk.
+ * @throws BUSY.
+ */
 export function checkReshares(key: KeyInfo, proposer: PeerId, rates: RateBook, now: Millis): void {
   const waitMs = rates.takeReshare(key, proposer, now);
   if (waitMs === 0) return;

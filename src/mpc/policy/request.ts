@@ -1,6 +1,6 @@
 /**
- * A request for a signature as one host works on it. The message may be long, so each host hashes
- * and reads it once, here or while it arrives; everything behind it takes both from the request.
+ * A host's internal representation of a signing request. The message may be large, so each host
+ * hashes and parses it only once, and all later steps take the results from the request.
  * @module
  */
 import type { ClusterId, RequestId } from '../../base/brands.ts';
@@ -14,33 +14,36 @@ import { requestIdOf } from '../request-id.ts';
 import type { Message } from '../suites/types.ts';
 import type { KeyInfo, SignProposal } from '../types.ts';
 
-/** The bytes that a host gets with a request for a signature. */
+/** The bytes that accompany a signing request. */
 export interface Content {
   readonly message: Message;
-  /** What the message has the hash of, for hosts and operators to read. It is not signed itself. */
+  /**
+   * The preimage: the content whose hash is in the message, for hosts and operators to review. It
+   * is not signed itself. `shown` is its name on the wire and in the API.
+   */
   readonly shown?: Uint8Array | undefined;
 }
 
 /**
- * Length of a message that has room beside the longest `shown` in one frame. Those that contain a
- * hash have some hundred bytes.
+ * Space for the message in a frame that also carries the largest preimage. A message that contains
+ * a hash takes a few hundred bytes.
  */
 const BESIDE_SHOWN_BYTES = 4_096;
 
-/** What is to be signed, and with which key. Made by {@link hashRequest} only. */
+/** A message with the key that is to sign it. Create it only with {@link hashRequest}. */
 export interface SigningRequest extends Content {
   readonly key: KeyInfo;
-  /** What the message is, as this host reads it. */
+  /** Returns the parsed message. It parses on the first call and caches the result. */
   readonly what: () => Reading;
   /** SHA-256 of the message. */
   readonly messageHash: Uint8Array;
-  /** The same on every host for the same key, purpose and message. */
+  /** Equal on all hosts for the same key, purpose and message. */
   readonly requestId: RequestId;
-  /** The requester's note. It is not signed with the key, and no part of the request id. */
+  /** The requester's note. It is neither signed with the key nor part of the request id. */
   readonly meta?: string | undefined;
 }
 
-/** @throws TOO_LARGE for a message in memory, or what is shown for it, over 1 MiB. */
+/** @throws TOO_LARGE if an in-memory message or its preimage is larger than 1 MiB. */
 export function hashRequest(
   key: KeyInfo,
   { message, shown }: Content,
@@ -61,7 +64,7 @@ export function hashRequest(
   let reading: Reading | undefined;
   const read = (): Reading => {
     const raw = inMemory ? rawMessage(message, messageHash) : { ...message, size: message.length };
-    // Verifiers of the structured formats take no signature of another suite.
+    // Only Ed25519 keys can produce signatures that verifiers of the structured formats accept.
     if (key.suite !== 'ed25519') return describeRaw(raw, { resembles: [], undecided: [] });
     return inMemory ? readMessage({ message, messageHash, shown, groupKey }) : describeRaw(raw);
   };
@@ -90,7 +93,7 @@ function checkShown(message: Message, shown: Uint8Array | undefined): void {
   );
 }
 
-/** @throws BAD_MESSAGE when a proposal contradicts the certificate of its key, or itself (S2). */
+/** @throws BAD_MESSAGE if a proposal contradicts its key's certificate or itself (S2). */
 export function checkTerms(proposal: SignProposal, key: KeyInfo): void {
   const same: readonly (readonly [string, unknown, unknown])[] = [
     ['purpose', proposal.purpose, key.purpose],
@@ -110,7 +113,7 @@ export function checkTerms(proposal: SignProposal, key: KeyInfo): void {
   }
 }
 
-/** @throws BAD_MESSAGE when a proposal is for another message than the request (S2). */
+/** @throws BAD_MESSAGE if the proposal's hash does not match the request's message (S2). */
 export function checkMessageHash(
   { messageHash }: SignProposal,
   request: Pick<SigningRequest, 'messageHash'>,

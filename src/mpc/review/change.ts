@@ -1,6 +1,6 @@
 /**
- * Details of a key change: the differences between two configurations. It compares structures and
- * formats them afterwards, so no choice of values can make a change look like none.
+ * Builds the diff that an operator reviews before approving a change to a key's configuration. It
+ * compares the structures and only then formats them, so crafted values cannot hide a change.
  * @module
  */
 import { counted } from '../../base/counted.ts';
@@ -15,7 +15,7 @@ type Terms = ChangeDocument['before'];
 type Naming = (peerId: string) => string;
 type Comparison = (before: Terms, after: Terms, called: Naming) => readonly Detail[];
 
-/** The elements of `all` that `others` lacks. */
+/** Returns the elements of `all` that are not in `others`. */
 function without<T>(
   all: readonly T[],
   others: readonly T[],
@@ -32,7 +32,7 @@ const isSameSet = <T>(a: readonly T[], b: readonly T[], id: (one: T) => unknown)
 
 const holdersOf = ({ parties }: Terms): readonly string[] => parties.map(({ peerId }) => peerId);
 
-/** Hosts that join and leave, with full peer IDs: hosts choose their own names. */
+/** Lists added and removed hosts with their full peer ids, because hosts choose their own names. */
 function hostRows(
   [joins, leaves]: readonly [string, string],
   before: readonly string[],
@@ -88,7 +88,7 @@ const amount =
 
 type LimitName = keyof NonNullable<Terms['limits']> | keyof NonNullable<KeyTerms['limits']>;
 
-/** The type requires a row for each limit, so a new one cannot be approved unseen. */
+/** The type requires a row for every limit, so that a new limit cannot be approved unseen. */
 const LIMIT_ROWS: Readonly<Record<LimitName, readonly [string, ReturnType<typeof amount>]>> = {
   messageBytes: ['longest message', amount('byte')],
   perMinute: ['rate', amount('request', ' a minute, each requester')],
@@ -100,13 +100,13 @@ const limits: Comparison = (before, after) =>
     return changed(name, before.limits?.[limit], after.limits?.[limit], text);
   });
 
-/** The order of a rule's limits has no meaning. */
+/** Identifies a rule, ignoring the order of its limits. */
 const ruleId = ({ form, limits }: FormatRule): unknown => [
   form,
   limits.map((limit) => JSON.stringify(limit)).sort(),
 ];
 
-/** How the limits of an edited rule differ. */
+/** Lists the limits that were removed from or added to an edited rule. */
 function limitLines(old: FormatRule, next: FormatRule): readonly string[] {
   const text = ([name, value]: readonly [string, string]): string =>
     `${quoteIfOdd(name)}=${quoteIfOdd(value)}`;
@@ -139,7 +139,7 @@ const rules: Comparison = ({ allow: before = [] }, { allow: after = [] }) => {
   return edits.length === 0 ? [summary] : [summary, listRow('rule limits', edits)];
 };
 
-/** The type requires each part of a configuration, so a new one cannot be approved unseen. */
+/** The type requires every configuration field, so that a new field cannot be approved unseen. */
 const COMPARISONS: Readonly<Record<keyof Terms | keyof KeyTerms, Comparison>> = {
   threshold: holders,
   parties: holders,
@@ -149,7 +149,7 @@ const COMPARISONS: Readonly<Record<keyof Terms | keyof KeyTerms, Comparison>> = 
   allow: rules,
 };
 
-/** One row for each difference. */
+/** Returns one row per difference. */
 export function changeDetails(
   { before, after }: Pick<ChangeDocument, 'before' | 'after'>,
   called: Naming,

@@ -1,10 +1,11 @@
 /**
- * The rows that an operator reads before approving a request, and helpers to build them.
+ * The labelled rows ("details") that an operator reviews before approving a request, and helpers to
+ * build them.
  *
- * The summary and fields of a `Reading` are shortened for logs and rules. Details are not: values
- * are complete and escaped without loss. Only long content is cut, and its row says so.
+ * Unlike the summary and fields of a `ParsedMessage`, which are shortened for logs and rules,
+ * details are complete and losslessly escaped. Only long content is truncated, with a warning.
  *
- * The command line loads this module at startup, so it must not import a library.
+ * The CLI loads this module at startup, so it must not import a library.
  * @module
  */
 import { isUtf8 } from 'node:buffer';
@@ -12,27 +13,26 @@ import { counted } from '../../base/counted.ts';
 import { escapeText } from '../../base/escape.ts';
 import { timeField } from '../formats/words.ts';
 
-/** One row. The name never comes from the request; each value is one escaped line. */
+/** One row. The name never comes from the request, and each value is a single escaped line. */
 export interface Detail {
   readonly name: string;
   readonly values: readonly string[];
 }
 
-/** A row with one value. */
 export const row = (name: string, value: string): Detail => ({ name, values: [value] });
 
-/** A row with a list. An empty list is spelled out, because an absent limit grants rights too. */
+/** A row with a list. An empty list is stated explicitly, because a missing limit grants rights. */
 export const listRow = (name: string, values: readonly string[], none = '(none)'): Detail => ({
   name,
   values: values.length === 0 ? [none] : values,
 });
 
-/** @param ms since 1970. */
+/** @param ms Unix time in ms. */
 export const timeText = (ms: number): string =>
   timeField(ms)?.replace('T', ' ').replace('.000', '').replace('Z', ' UTC') ??
   (ms < 0 ? '(the distant past)' : '(forever)');
 
-/** Bytes without a known meaning. The parentheses keep them apart from any identifier. */
+/** Formats opaque bytes. The parentheses prevent confusion with an identifier. */
 export const hexText = (bytes: Uint8Array): string => `(hex ${Buffer.from(bytes).toString('hex')})`;
 
 /** Texts up to this size are shown in full. */
@@ -41,14 +41,14 @@ const TEXT_PREVIEW_BYTES = 1_024;
 const BINARY_PREVIEW_BYTES = 256;
 const HEX_LINE = /.{1,64}/g;
 
-/** The gutter marks each line as content, so that it cannot pass for a row. */
+/** Prefixes each line with `|`, so that content cannot imitate a row. */
 const textLines = (text: string): readonly string[] =>
   text
     .replace(/\n$/, '')
     .split('\n')
     .map((line) => `| ${escapeText(line)}`);
 
-/** A message or file: all of a short text, otherwise its start and a warning. */
+/** Shows a message or file: all of a short text, and otherwise its start with a warning. */
 export function contentRows(content: Uint8Array): readonly Detail[] {
   const size = row('size', counted(content.length, 'byte'));
   if (content.length === 0) return [size];
@@ -64,10 +64,10 @@ export function contentRows(content: Uint8Array): readonly Detail[] {
 }
 
 /**
- * The content behind a signed hash.
- * @param content what the requester sent with the hash, if anything.
- * @param matches whether this host found that it has the hash.
- * @param tool the command that computes the hash.
+ * Shows the content behind a signed hash, or a warning if it is missing or does not match.
+ * @param content the preimage that the requester sent, if any.
+ * @param matches whether this host verified it against the hash.
+ * @param tool the command with which the operator can compute the hash.
  */
 export function preimageRows(
   content: Uint8Array | undefined,

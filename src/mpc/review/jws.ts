@@ -1,5 +1,5 @@
 /**
- * Details of a JSON Web Signature: every header parameter and every claim.
+ * Shows a JSON Web Signature to the approving operator, with every header parameter and claim.
  * @module
  */
 import { quoted, quoteIfOdd } from '../../base/escape.ts';
@@ -12,8 +12,8 @@ const TIME_CLAIMS: ReadonlySet<string> = new Set(['exp', 'nbf', 'iat']);
 const stringOf = (token: string): string => String(JSON.parse(token));
 
 /**
- * The members of a valid JSON object, one line each. This works on tokens, because `JSON.parse`
- * rounds large numbers and drops duplicate names in nested objects.
+ * Formats the members of a valid JSON object, one per line. It works on tokens, because
+ * `JSON.parse` rounds large numbers and drops duplicate names in nested objects.
  */
 function memberLines(json: string): readonly string[] {
   const members: string[][] = [[]];
@@ -34,7 +34,10 @@ function memberLines(json: string): readonly string[] {
   });
 }
 
-/** The reader has accepted the message, so a part that starts with `{` is a valid JSON object. */
+/**
+ * The strict parser has accepted the message, so a part that starts with `{` is a valid JSON
+ * object.
+ */
 export function jwsDetails({ message }: Question): readonly Detail[] {
   const [header = '', payload = ''] = Buffer.from(message)
     .toString()

@@ -1,5 +1,6 @@
 /**
- * Decodes a signing request into the details that an operator approves.
+ * Decodes a signing request into the rows that an operator reviews before approving it. Each
+ * message format has its own decoder.
  * @module
  */
 import { counted } from '../../base/counted.ts';
@@ -32,11 +33,11 @@ function resemblanceRows({ fields: { resembles } }: Reading): readonly Detail[] 
   return [row('warning', `not decoded, but other software may accept it as ${formats}`)];
 }
 
-/** @param reading the result of `readMessage` for the same question. */
+/** @param parsed the result of `parseMessage` for the same input. */
 export const messageDetails = (question: Question, reading: Reading): readonly Detail[] =>
   DECODERS[reading.form](question, reading) ?? contentRows(question.message);
 
-/** The same for a request, whose message may be too large to be in memory. */
+/** Like {@link messageDetails}, for a request whose message may be too large to hold in memory. */
 export function requestDetails({ key, message, shown, what }: SigningRequest): readonly Detail[] {
   if (message instanceof Uint8Array) {
     return messageDetails({ message, shown, groupKey: key.groupKey }, what());

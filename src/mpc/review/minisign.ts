@@ -1,6 +1,6 @@
 /**
- * Details of the two signatures in a minisign file: that of the file's hash, and that of the
- * trusted comment.
+ * Shows a minisign request to the approving operator. A minisign file needs two signatures: one
+ * over the file's hash, and one over that signature and a trusted comment.
  * @module
  */
 import { toHex } from '../../base/bytes.ts';
@@ -10,7 +10,6 @@ import type { Question, Reading } from '../formats/types.ts';
 import { ed25519Suite } from '../suites/ed25519.ts';
 import { type Detail, preimageRows, row } from './detail.ts';
 
-/** Either of the two signatures. */
 export function minisignDetails(
   { message, shown, groupKey }: Question,
   { fields }: Reading,
@@ -27,7 +26,7 @@ export function minisignDetails(
     ];
   }
   if (shown === undefined) return undefined;
-  // The reader has verified the first signature. The requester sent either the file or its hash.
+  // The parser has verified the first signature. The preimage is either the file or its hash.
   const hash = minisignHash(shown);
   const isFile = ed25519Suite.verify(groupKey, hash, message.subarray(0, SIGNATURE_BYTES));
   const comment = Buffer.from(message.subarray(SIGNATURE_BYTES)).toString();

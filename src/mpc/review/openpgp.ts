@@ -1,5 +1,6 @@
 /**
- * Details of an OpenPGP signature: what it covers, and every hashed subpacket (RFC 9580 §5.2.3.7).
+ * Shows an OpenPGP signing request to the approving operator: the signed content and every hashed
+ * subpacket (RFC 9580 §5.2.3.7).
  * @module
  */
 import { toHex } from '../../base/bytes.ts';
@@ -50,7 +51,7 @@ function subpacketLines(area: Uint8Array): readonly string[] {
   return lines;
 }
 
-/** The hashed content of a certification: a public key packet, then the user ID. */
+/** Shows the content of a certification, which is a public key packet followed by a user ID. */
 function userIdRows(content: Uint8Array, isOwn: boolean): readonly Detail[] {
   const reader = new SshReader(content);
   reader.u8();
@@ -63,7 +64,7 @@ function userIdRows(content: Uint8Array, isOwn: boolean): readonly Detail[] {
   ];
 }
 
-/** The reader has checked that `shown` has the signed hash. */
+/** The parser has already checked the preimage against the signed digest. */
 export function openPgpDetails(
   { shown }: Question,
   { fields: { kind, userId } }: Reading,
@@ -71,7 +72,7 @@ export function openPgpDetails(
   const signature = shown && decode(shown);
   if (signature === undefined) return undefined;
   const { type, subpackets, content } = signature;
-  // Text signatures cover CR LF line endings, whichever the file has.
+  // Text signatures always cover CR LF line endings, so convert them back for display.
   const text = Buffer.from(content).toString('latin1');
   const file =
     type === OPENPGP_TYPE.text ? Buffer.from(text.replaceAll('\r\n', '\n'), 'latin1') : content;

@@ -1,5 +1,5 @@
 /**
- * Details of SSH logins, certificates and file signatures.
+ * Shows SSH logins, certificates and file signatures to the approving operator, field by field.
  * @module
  */
 import { equalBytes, toHex } from '../../base/bytes.ts';
@@ -29,7 +29,7 @@ export function sshLoginDetails({ message, groupKey }: Question): readonly Detai
   ];
 }
 
-/** The data of an option or extension is empty or, normally, one string. */
+/** Formats an option or extension. Its data is normally empty or a single string. */
 function optionText([name, data]: readonly [string, Uint8Array]): string {
   if (data.length === 0) return quoteIfOdd(name);
   const value = new SshReader(data).text();
@@ -37,7 +37,7 @@ function optionText([name, data]: readonly [string, Uint8Array]): string {
   return `${quoteIfOdd(name)} ${isString ? quoted(value) : hexText(data)}`;
 }
 
-/** A certificate (OpenSSH, PROTOCOL.certkeys). The random nonce is the only field left out. */
+/** A certificate (OpenSSH, PROTOCOL.certkeys). Only the random nonce is omitted. */
 export function sshCertificateDetails(
   { message, groupKey }: Question,
   { fields }: Reading,

@@ -1,5 +1,6 @@
 /**
- * Details of X.509 certificates and revocation lists (RFC 5280), with every extension.
+ * Shows X.509 certificates and revocation lists (RFC 5280) to the approving operator, including
+ * every extension.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -20,7 +21,7 @@ const MAX_DEPTH = 8;
 
 const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
 
-/** Consecutive DER values; undefined if the bytes are anything else. */
+/** Parses consecutive DER values. Returns undefined if the bytes are malformed. */
 function valuesOf(bytes: Uint8Array): readonly Value[] | undefined {
   const reader = new DerReader(bytes);
   const values: Value[] = [];
@@ -28,11 +29,11 @@ function valuesOf(bytes: Uint8Array): readonly Value[] | undefined {
   return reader.complete ? values : undefined;
 }
 
-/** The elements of a sequence; none if the bytes are anything else. */
+/** Returns the elements of a SEQUENCE, or none if the bytes are not one. */
 const elementsOf = (sequence: Uint8Array | undefined): readonly Value[] =>
   (sequence && valuesOf(new DerReader(sequence).content(TAG.sequence))) ?? [];
 
-/** Any DER, such as `{1.3.6.1.5.5.7.48.1, [6] "http://ocsp.lab"}`. */
+/** Formats arbitrary DER, such as `{1.3.6.1.5.5.7.48.1, [6] "http://ocsp.lab"}`. */
 function derText(bytes: Uint8Array, depth = 0): string {
   const values = depth < MAX_DEPTH ? valuesOf(bytes) : undefined;
   if (values === undefined) return hexText(bytes);
@@ -131,6 +132,5 @@ function revocationListRows({ message }: Question): readonly Detail[] | undefine
   ];
 }
 
-/** A certificate or a revocation list. */
 export const x509Details = (question: Question, reading: Reading): readonly Detail[] | undefined =>
   certificateRows(question, reading) ?? revocationListRows(question);

@@ -1,6 +1,6 @@
 /**
- * Reads lists of SSH public keys: `.pub` files, one after the other, and the `allowed_signers`
- * format with its options (ssh-keygen(1), ALLOWED SIGNERS).
+ * Parses lists of SSH public keys: concatenated `.pub` files, and the `allowed_signers` format with
+ * its options (ssh-keygen(1), ALLOWED SIGNERS).
  * @module
  */
 import { unquoted } from './pasted-text.ts';
@@ -9,16 +9,19 @@ import type { Outcome, PlainKey } from './types.ts';
 
 const KEY = /(?:^|[ \t])((?:ssh|ecdsa|sk)-\S+[ \t]+AAAA\S*)/;
 const FIELDS = /^("[^"]*"|\S+)\s*(.*)$/s;
-/** Longer than a line with an RSA certificate. Bounds the time for matching. */
+/** Bounds the time spent on regex matching. Long enough for a line with an RSA certificate. */
 const MAX_LINE = 8_192;
 
-/** Cuts a line off after its SSH key. Returns any other line unchanged. */
+/** Removes the comment after an SSH key. Returns a line without a key unchanged. */
 export function withoutSshComment(line: string): string {
   const found = KEY.exec(line.slice(0, MAX_LINE));
   return found === null ? line : line.slice(0, found.index + found[0].length);
 }
 
-/** @param text without comments. @returns the Ed25519 keys, and the type of each other key. */
+/**
+ * @param text with comments already removed.
+ * @returns each Ed25519 key, and the type name of each other key.
+ */
 export function readSshKeys(text: string): readonly (PlainKey | string)[] {
   return text.split('\n').flatMap((raw) => {
     const line = unquoted(raw);
@@ -35,8 +38,9 @@ const OPTION =
   /(?:(cert-authority)|(namespaces|valid-after|valid-before)="([^"\\]*)")(?:,(?!$)|$)/giy;
 
 /**
- * Whether a key's line allows a signature. Any principal is accepted.
- * @param now in seconds since 1970.
+ * Checks a signature's namespace and time against the options on a key's line. Accepts any
+ * principal.
+ * @param now Unix time in seconds.
  */
 export function signerStatus({ signer }: PlainKey, namespace: string, now: number): Outcome {
   if (signer === undefined) return { valid: true };
@@ -50,7 +54,7 @@ export function signerStatus({ signer }: PlainKey, namespace: string, now: numbe
     .map((value) => (value === undefined ? undefined : parseTime(value)));
   const isRead =
     parsed.map(([whole]) => whole).join('') === options && values.size === parsed.length;
-  // In authorized_keys and known_hosts, these markers take the place of the principals.
+  // authorized_keys and known_hosts have these markers where allowed_signers has the principals.
   const isMarker = /^@revoked$|(?:^|[@,])cert-authority(?:,|$)/.test(principals);
   if (!isRead || isMarker || Number.isNaN(after) || Number.isNaN(before)) {
     const start = JSON.stringify(`${principals} ${options}`.trim());
@@ -72,7 +76,10 @@ export function signerStatus({ signer }: PlainKey, namespace: string, now: numbe
   return { valid: true };
 }
 
-/** Reads `YYYYMMDD[HHMM[SS]][Z]`, in local time without the Z. @returns seconds, or NaN. */
+/**
+ * Parses `YYYYMMDD[HHMM[SS]][Z]`, which is local time without the Z.
+ * @returns Unix time in seconds, or NaN.
+ */
 function parseTime(text: string): number {
   const parts = /^(\d{4})(\d\d)(\d\d)(?:(\d\d)(\d\d)(\d\d)?)?(Z?)$/i.exec(text);
   if (parts === null) return Number.NaN;
@@ -82,7 +89,9 @@ function parseTime(text: string): number {
   return seconds > 0 ? seconds : Number.NaN;
 }
 
-/** A pattern list of ssh_config(5): one pattern must match, and no negated one. */
+/**
+ * Matches an ssh_config(5) pattern list: at least one pattern matches, and no negated pattern does.
+ */
 function matchesList(text: string, list: string): boolean {
   const matching = list.split(',').filter((pattern) => matches(text, pattern.replace(/^!/, '')));
   return matching.length > 0 && !matching.some((pattern) => pattern.startsWith('!'));
@@ -91,7 +100,7 @@ function matchesList(text: string, list: string): boolean {
 /** Wildcard matching with `*` and `?`, without backtracking. */
 function matches(text: string, pattern: string): boolean {
   const bytes = Buffer.from(text).toString('latin1');
-  // `ends[i]`: the pattern so far matches the first i bytes.
+  // `ends[i]` is true if the pattern so far matches the first i bytes.
   let ends = Array.from({ length: bytes.length + 1 }, (_, i) => i === 0);
   for (const symbol of pattern) {
     const first = ends.indexOf(true);

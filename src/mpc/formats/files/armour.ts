@@ -1,20 +1,20 @@
 /**
- * ASCII armour: base64 between a BEGIN and an END line, as PEM, OpenSSH and OpenPGP write it.
+ * ASCII armour: base64 between BEGIN and END lines, as used by PEM, OpenSSH and OpenPGP.
  * @module
  */
 import { unquoted } from './pasted-text.ts';
 
-/** @returns undefined unless `text` is base64 of whole bytes; blanks do not count. */
+/** Decodes canonical base64, ignoring whitespace. Returns undefined for anything else. */
 export function fromBase64(text: string): Uint8Array | undefined {
   const packed = text.replace(/[ \t\r\n]/g, '');
   const bytes = Buffer.from(packed, 'base64');
-  // The decoder skips what it does not know.
+  // Node's decoder silently skips invalid characters, so check by re-encoding.
   return bytes.toString('base64') === packed ? new Uint8Array(bytes) : undefined;
 }
 
 export const toBase64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
 
-/** Base64 in lines of `width` characters, each with its end. */
+/** Encodes as base64 in lines of `width` characters, each ending in a newline. */
 export const base64Lines = (bytes: Uint8Array, width: number): string =>
   toBase64(bytes).replace(new RegExp(`.{1,${width}}`, 'g'), '$&\n');
 
@@ -30,7 +30,7 @@ export function armourChecksum(bytes: Uint8Array): string {
 
 export interface Block {
   readonly label: string;
-  /** undefined if the BEGIN line, END line or data is missing, or the base64 or checksum is bad. */
+  /** Undefined if the BEGIN line, END line or data is missing, or the base64 or checksum is bad. */
   readonly bytes: Uint8Array | undefined;
 }
 
@@ -40,7 +40,7 @@ export interface Armoured {
   readonly outside: string;
 }
 
-/** Finds all blocks in a text, also indented and quoted ones. */
+/** Finds all armoured blocks in a text, including indented and email-quoted ones. */
 export function readArmour(text: string): Armoured {
   const blocks: Block[] = [];
   const outside: string[] = [];
@@ -64,9 +64,10 @@ export function readArmour(text: string): Armoured {
 
 function decode(body: string): Uint8Array | undefined {
   const lines = body.split('\n').map((line) => unquoted(line).replace(/\s/g, ''));
-  // Only header lines have a colon.
+  // Skip the headers. Only header lines contain a colon.
   const start = lines.findIndex((line) => line !== '' && !line.includes(':'));
-  // A block that lost its line breaks looks like one long header. It may be a revocation.
+  // A block that lost its line breaks looks like one long header. Treat it as damaged rather than
+  // empty, because it could be a revocation.
   if (start < 0) return undefined;
   const packed = lines.slice(start).join('');
   if (packed.at(-5) !== '=') return fromBase64(packed);

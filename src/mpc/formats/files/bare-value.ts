@@ -1,6 +1,6 @@
 /**
- * Reads a key or signature that has no container format: hex, base64, or a field in the output of
- * `bzzz sign` or `bzzz key show`, with or without `--json`.
+ * Parses a key or signature that has no container format: hex, base64, or a field in the text or
+ * JSON output of `bzzz sign` or `bzzz key show`.
  * @module
  */
 import { fromHex } from '../../../base/bytes.ts';
@@ -9,13 +9,13 @@ import { unquoted } from './pasted-text.ts';
 
 export interface BareValue {
   readonly bytes: Uint8Array;
-  /** Only the output of a command names the suite. */
+  /** Known only if the input was the output of a command. */
   readonly suite: string | undefined;
 }
 
 const LABELS = { signature: 'signature', publicKey: 'public key', suite: 'suite' } as const;
 
-/** @returns undefined for any other text. The caller checks the length. */
+/** @returns undefined if the text has no such value. The caller checks the length. */
 export function readBareValue(
   text: string,
   name: 'signature' | 'publicKey',
@@ -36,7 +36,7 @@ function parseObject(text: string): Readonly<Record<string, unknown>> | undefine
   try {
     return text.startsWith('{') ? JSON.parse(text) : undefined;
   } catch {
-    // The caller reports a file that has no value.
+    // Not JSON. The caller reports the error if it finds no value.
     return undefined;
   }
 }

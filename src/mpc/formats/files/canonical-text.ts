@@ -1,28 +1,28 @@
 /**
- * Texts as OpenPGP signs them: every line ends in CR LF (RFC 9580 §5.2.4). In texts that stand in
- * one file with their signature, blanks at the end of lines and the last line end do not count
- * (§7.2).
+ * OpenPGP text signatures: canonicalization and the cleartext signature framework. Before hashing,
+ * line endings are converted to CR LF (RFC 9580 §5.2.4). In a cleartext-signed ("inline") file,
+ * trailing whitespace and the final line ending are dropped as well (§7.2).
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
 import { readArmour } from './armour.ts';
 
-/** A run of blanks that is longer counts as content, so that memory stays small. */
+/** Bounds memory use: a longer run of trailing whitespace is treated as content. */
 const MOST_BLANKS = 65_536;
 
-/** Bytes are read as Latin-1, which gives every byte one character. */
+/** Streaming canonicalizer. It reads bytes as Latin-1, so that every byte is one character. */
 export class CanonicalText {
   readonly #isInline: boolean;
-  /** Blanks that count only if something follows them on their line. */
+  /** Whitespace that is emitted only if more text follows on the same line. */
   #held = '';
-  /** A line has ended, and nothing of the next one was given out. */
+  /** A line has ended, but its CR LF has not been emitted yet. */
   #isEnded = false;
 
   constructor(isInline: boolean) {
     this.#isInline = isInline;
   }
 
-  /** The next part of the text, without what may not count. */
+  /** Canonicalizes the next chunk, holding back any bytes that may turn out to be trailing. */
   push(piece: Uint8Array): Uint8Array {
     const lines = (this.#held + Buffer.from(piece).toString('latin1')).split('\n');
     const last = lines.pop() ?? '';
@@ -40,13 +40,13 @@ export class CanonicalText {
     return Buffer.from(text, 'latin1');
   }
 
-  /** What remains at the end. */
+  /** Returns the final bytes, after the last chunk. */
   end(): Uint8Array {
     const counts = this.#isInline ? this.#held !== '' : true;
     return Buffer.from(this.#isEnded && counts ? '\r\n' : '');
   }
 
-  /** Without blanks at the end. */
+  /** Returns the length of a line without its trailing whitespace. */
   #lengthOf(line: string): number {
     const blanks = this.#isInline ? ' \t\r' : '\r';
     let length = line.length;
@@ -57,16 +57,16 @@ export class CanonicalText {
 
 const BEGIN = '-----BEGIN PGP SIGNED MESSAGE-----';
 const SIGNATURE = '-----BEGIN PGP SIGNATURE-----';
-/** At the begin of a line, which only a line feed ends. */
+/** Matches at the start of a line. Not the `m` flag, because only LF ends a line here. */
 const DASH = /(^|\n)-/g;
 const ESCAPED_DASH = /(^|\n)- /g;
 
-/** GnuPG takes no longer lines. */
+/** The longest line that GnuPG accepts. */
 const LINE_BYTES = 19_990;
 
 /**
- * Detects texts on which verifiers disagree. sqv takes a lone CR for a line ending, and GnuPG does
- * not. GnuPG drops NULs at the end of a line, and refuses long lines.
+ * Detects texts that verifiers canonicalize differently. Sequoia's sqv treats a lone CR as a line
+ * ending, and GnuPG does not. GnuPG drops NULs at the end of a line, and rejects long lines.
  */
 export class AmbiguousText {
   readonly #pattern: RegExp;
@@ -74,7 +74,7 @@ export class AmbiguousText {
   #line = '';
   #isFound = false;
 
-  /** @param isInline sqv has no say in a cleartext signature, so a lone CR is no problem there. */
+  /** @param isInline allows a lone CR, because cleartext signatures are not compared with sqv. */
   constructor(isInline: boolean) {
     this.#pattern = isInline ? /\0\r?$/ : /\r[\s\S]|\0\r?$/;
   }
@@ -86,7 +86,7 @@ export class AmbiguousText {
     this.#isFound = this.#line.length > LINE_BYTES || lines.some((line) => this.#isOdd(line));
   }
 
-  /** Call after the last piece. */
+  /** Read this only after the last chunk. */
   get isFound(): boolean {
     return this.#isFound || this.#isOdd(`${this.#line}\r`);
   }
@@ -97,8 +97,8 @@ export class AmbiguousText {
 }
 
 /**
- * One file with a text and its signature. Lines that begin with a dash get another one.
- * @throws TOO_LARGE for a line that other programs do not take.
+ * Builds a cleartext-signed file, with dash-escaping of lines that start with `-`.
+ * @throws TOO_LARGE if a line is too long for other tools.
  */
 export function inlineSigned(text: Uint8Array, signature: string): Uint8Array {
   const lines = Buffer.from(text).toString('latin1').replace(DASH, '$1- -');
@@ -113,21 +113,24 @@ export function inlineSigned(text: Uint8Array, signature: string): Uint8Array {
   return Buffer.concat([Buffer.from(`${BEGIN}\nHash: SHA512\n\n`), body, Buffer.from(signature)]);
 }
 
-/** Nothing else may stand between the first line and the text: it is not signed, and looks so. */
+/** Allows only `Hash` headers. Any other text there would look signed without being so. */
 const HEADERS = /^[ \t]*(?:\r?\nHash: ?[A-Z\d]+(?:, ?[A-Z\d]+)*[ \t]*)*$/;
 
 /** The parts of a cleartext-signed file (RFC 9580 §7). */
 interface Inline {
   readonly text: string;
   readonly signature: string;
-  /** The names in the `Hash` headers, in lower case. */
+  /** The names in the `Hash` headers, in lowercase. */
   readonly hashes: readonly string[];
 }
 
-/** Whether a file has a cleartext-signed message anywhere. */
+/** Whether a file contains a cleartext-signed message. */
 export const hasInline = (file: string): boolean => file.includes(BEGIN);
 
-/** @returns undefined for other files, and for files with unsigned text around the message. */
+/**
+ * Splits a cleartext-signed file. Returns undefined for any other file, or if there is unsigned
+ * text around the message.
+ */
 export function splitInline(file: string): Inline | undefined {
   const start = file.indexOf(BEGIN);
   const end = file.indexOf(`\n${SIGNATURE}`, start);

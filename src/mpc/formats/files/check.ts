@@ -1,5 +1,6 @@
 /**
- * Checks a file against a signature and the keys of a key file.
+ * Streaming verification of a file against a signature file and a set of public keys. Supports raw
+ * Ed25519, SSH, minisign, signify and OpenPGP signatures.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -26,19 +27,20 @@ import { cannotJudge, OTHER_KEY, settled } from './verdicts.ts';
 
 const CHANGED = 'the file or the signature was changed, or they do not belong together';
 
-/** The file is hashed once for each key that the signature could belong to. */
+/** Bounds the work: the file is hashed once for each key that could have made the signature. */
 const MAX_CANDIDATES = 64;
 
 export interface Expected {
   /** The namespace that an SSH signature must have. */
   readonly namespace: string;
-  /** In ms since 1970. */
+  /** Unix time in ms. */
   readonly now: number;
 }
 
 /**
- * `finish` throws NOT_SUPPORTED if bzzz cannot judge the signature.
- * @throws BAD_USAGE if no key is of the signature's format.
+ * Starts a verification. Its `finish` throws NOT_SUPPORTED if bzzz cannot decide whether the
+ * signature is valid.
+ * @throws BAD_USAGE if no key matches the signature's format.
  */
 export function checkFile(
   keys: KeyFile,
@@ -67,7 +69,7 @@ function checkOf(
   now: number,
 ): FileCheck {
   const isOpenPgp = signature.form === 'openpgp';
-  // The limits on a line of allowed_signers can be applied only to SSH signatures.
+  // Keys from allowed_signers have restrictions that can be enforced only for SSH signatures.
   const plain = keys.plain.filter(({ signer }) => signature.form === 'ssh' || !signer);
   if ((isOpenPgp ? keys.openPgp : plain).length === 0) {
     const keyFormat = keys.openPgp.length > 0 ? 'an OpenPGP key' : 'a list of SSH signers';
@@ -93,7 +95,7 @@ function checkOf(
   };
 }
 
-/** One key that accepts the signature is enough. */
+/** The signature is valid if any one key accepts it. */
 const best = (outcomes: readonly Outcome[]): Outcome =>
   outcomes.find(({ valid }) => valid) ?? outcomes[0] ?? OTHER_KEY;
 

@@ -1,9 +1,10 @@
 /**
- * Names what a file is, for the error where it is not what a command needs.
+ * Guesses the type of a file from its first bytes, so that an error can say what the user passed by
+ * mistake.
  * @module
  */
 
-/** The first that matches counts. */
+/** The first match wins. */
 const KINDS: readonly (readonly [RegExp, string])[] = [
   [/^-----BEGIN [A-Z ]*PRIVATE KEY/, 'a secret key'],
   [/^-----BEGIN PUBLIC KEY/, 'a public key in PEM'],
@@ -14,7 +15,8 @@ const KINDS: readonly (readonly [RegExp, string])[] = [
   [/^-----BEGIN PGP SIGNED MESSAGE/, 'a text with its OpenPGP signature'],
   [/^(ssh-|ecdsa-|sk-)\S+ AAAA/, 'a public key of SSH'],
   [/^\S+ .*(ssh-|ecdsa-|sk-)\S+ AAAA/, 'a list of signers or authorized keys'],
-  // Both tools begin all files alike. Lengths tell what follows, and the comment if it was cut.
+  // minisign and signify start all files the same way. The line lengths identify the type, and the
+  // comment is the fallback for a truncated file.
   [/^untrusted comment: .*\r?\n\S{120}/, 'a secret key of minisign or signify'],
   [/^untrusted comment: .*\r?\n.*\r?\ntrusted comment: /, 'a signature of minisign'],
   [/^untrusted comment: .*\r?\n\S{100}\s*$/, 'a signature of signify'],
@@ -24,10 +26,13 @@ const KINDS: readonly (readonly [RegExp, string])[] = [
   [/^\{/, 'a JSON document'],
 ];
 
-/** Such as `a signature of minisign`. @param text of the file. @param size in bytes. */
+/**
+ * Returns a description such as `a signature of minisign`.
+ * @param size the file's size in bytes.
+ */
 export function fileKind(text: string, size: number): string {
   if (size === 0) return 'an empty file';
-  // Some patterns take quadratic time.
+  // Limit the input, because some patterns take quadratic time.
   const head = text.trimStart().slice(0, 4_096);
   const known = KINDS.find(([pattern]) => pattern.test(head))?.[1];
   return known ?? (size === 64 ? 'a signature of 64 bytes' : 'of no form that bzzz knows');

@@ -1,7 +1,8 @@
 /**
- * Signatures and public keys of minisign (https://jedisct1.github.io/minisign) and of OpenBSD's
- * signify. Both have the same public keys. minisign signs the hash of a file, and then the
- * signature with a comment; signify signs the file itself.
+ * Reads and writes the signature and public key files of minisign
+ * (https://jedisct1.github.io/minisign) and OpenBSD's signify. The two tools share a public key
+ * format. signify signs the file itself. minisign signs the file's hash, and adds a "global
+ * signature" over that signature and a trusted comment.
  * @module
  */
 import { sha256, toHex } from '../../../base/bytes.ts';
@@ -11,20 +12,20 @@ import type { MinisignSignature, PlainKey, SignifySignature } from './types.ts';
 
 export const UNTRUSTED = 'untrusted comment: ';
 const TRUSTED = 'trusted comment: ';
-/** In keys, and in signatures of whole files. */
+/** Algorithm id of keys, and of signatures over the file itself. */
 const PLAIN = Buffer.from('Ed');
-/** In signatures of BLAKE2b hashes. */
+/** Algorithm id of signatures over the file's BLAKE2b hash. */
 const HASHED = Buffer.from('ED');
 const ID_BYTES = 8;
 
-/** The tools draw this number at random. Here every host has to find the same one. */
+/** Both tools choose a random key id. We derive it from the key, so that all hosts agree on it. */
 const keyIdOf = (publicKey: Uint8Array): Uint8Array => sha256(publicKey).subarray(0, ID_BYTES);
 
-/** As minisign prints the id of a key: a number of 64 bits, least significant byte first. */
+/** Formats a key id as minisign does: a little-endian 64-bit number in hex. */
 const keyIdText = (keyId: Uint8Array): string =>
   toHex(Uint8Array.from(keyId).reverse()).toUpperCase().replace(/^0+/, '');
 
-/** A key as its public key file says it. */
+/** Returns the key that parsing {@link minisignKeyText} would yield. */
 export const minisignKey = (publicKey: Uint8Array): PlainKey => ({
   publicKey,
   keyId: keyIdOf(publicKey),
@@ -44,9 +45,9 @@ export const encodeMinisignComment = (
 ): Uint8Array => new Uint8Array(Buffer.concat([signature, Buffer.from(comment)]));
 
 /**
- * The file that `minisign -V` reads.
- * @param signature of the BLAKE2b-512 hash of the file.
- * @param commentSignature of what `encodeMinisignComment` gives.
+ * Builds the file that `minisign -V` reads.
+ * @param signature the signature over the file's BLAKE2b-512 hash.
+ * @param commentSignature the signature over the result of {@link encodeMinisignComment}.
  */
 export function minisignText(
   keyName: string,
@@ -62,7 +63,10 @@ export function minisignText(
   );
 }
 
-/** The file that `signify -V` reads. @param signature of the whole file. */
+/**
+ * Builds the file that `signify -V` reads.
+ * @param signature the signature over the whole file.
+ */
 export function signifyText(publicKey: Uint8Array, signature: Uint8Array, comment: string): string {
   const line = toBase64(Buffer.concat([PLAIN, keyIdOf(publicKey), signature]));
   return `${UNTRUSTED}${comment}\n${line}\n`;
@@ -78,7 +82,10 @@ function body(line: string, length: number) {
 
 const KEY_IN_TEXT = /(?<![A-Za-z\d+/])RW[A-Za-z\d+/]{54}(?![A-Za-z\d+/=])/g;
 
-/** Reads the keys that are on lines of their own. @param text without comments. */
+/**
+ * Parses the keys that are on lines of their own.
+ * @param text with comments already removed.
+ */
 export function readMinisignKeys(text: string): readonly PlainKey[] {
   return text.split('\n').flatMap((line) => {
     const key = line.includes('RW') ? body(unquoted(line), 32) : undefined;
@@ -86,13 +93,16 @@ export function readMinisignKeys(text: string): readonly PlainKey[] {
   });
 }
 
-/** Reads a key inside a sentence or a `minisign -P` command, unless there are several. */
+/** Finds a key inside a sentence or a `minisign -P` command. Returns none if there are several. */
 export function readMentionedMinisignKey(text: string): readonly PlainKey[] {
   const [key = '', other] = new Set(text.match(KEY_IN_TEXT));
   return other === undefined ? readMinisignKeys(key) : [];
 }
 
-/** Reads the first signature, as both tools do. @returns undefined if it is missing or damaged. */
+/**
+ * Parses the first signature, as both tools do.
+ * @returns undefined if it is missing or damaged.
+ */
 export function readMinisignSignature(
   text: string,
 ): MinisignSignature | SignifySignature | undefined {
@@ -118,7 +128,8 @@ export function readMinisignSignature(
     return { form: 'minisign', ...common, isHashed, comment, commentSignature };
   }
   if (isHashed || hasComment || hasGlobalSignature) return undefined;
-  // `signify -e` appends the message. With unsigned text in front, the file is not one of these.
+  // `signify -e` appends the message to the signature. If unsigned text precedes the signature, the
+  // file was not made that way.
   if (third === '' || at > 1) return { form: 'signify', ...common };
   const message = Buffer.from(raw.slice(first.number + 1).join('\n'), 'latin1');
   return { form: 'signify', ...common, text: message };

@@ -1,5 +1,5 @@
 /**
- * Checks a file against OpenPGP signatures and keys.
+ * Streaming verification of a file against OpenPGP signatures and keys.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -20,20 +20,20 @@ import { OTHER_KEY, settled } from './verdicts.ts';
 
 interface Finding {
   readonly outcome: Outcome;
-  /** The file is refused even if another of its signatures is valid, as gpgv does. */
+  /** Reject the file even if another of its signatures is valid, as gpgv does. */
   readonly isFatal: boolean;
 }
 
 const fatal = (outcome: Outcome): Finding => ({ outcome, isFatal: true });
 const nonFatal = (outcome: Outcome): Finding => ({ outcome, isFatal: false });
 
-/** Bounds the work for a ring in which many certificates claim the same subkey. */
+/** Bounds the work for a keyring in which many certificates claim the same subkey. */
 const MAX_ISSUERS = 4;
 
 /**
- * A file is valid if one signature is valid and none is bad. Signatures by unknown, unsupported,
- * expired and revoked keys are skipped.
- * @param now in seconds since 1970.
+ * A file is valid if at least one signature is valid and none is bad. Signatures by unknown,
+ * unsupported, expired or revoked keys are skipped.
+ * @param now Unix time in seconds.
  */
 export function checkOpenPgp(
   keys: readonly OpenPgpKey[],
@@ -115,7 +115,7 @@ function checkOne(
   };
 }
 
-/** Checks the times and the key of a signature that is cryptographically correct. */
+/** Checks the timestamps and key status of a signature that has verified cryptographically. */
 function judge(signature: ParsedSignature, key: OpenPgpKey, now: number): Finding {
   const invalid = (why: string): Finding => fatal({ valid: false, why });
   if (!signature.signed.has(SUBPACKET.created)) return invalid('it does not say when it was made');

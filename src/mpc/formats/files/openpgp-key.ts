@@ -1,7 +1,8 @@
 /**
- * Decides whether an OpenPGP key could sign at a given time, from its self-signatures and
- * revocations. Sequoia (sqv) looks at the key as it was when the signature was made, and GnuPG
- * (gpgv) at the key as it is now. A key must pass both.
+ * Decides whether an OpenPGP key was valid for signing at a given time, based on its
+ * self-signatures ("bindings") and revocations. Section numbers refer to RFC 9580. Sequoia (sqv)
+ * evaluates the key as of the signature's creation time, and GnuPG (gpgv) as of now. We accept a
+ * key only if both would.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -26,11 +27,11 @@ import { type Certificate, type Component, KEY_SIGNATURE, type Ring } from './op
 import { fingerprintOf, KEY_CREATED } from './openpgp-write.ts';
 import type { KeyStatus, OpenPgpKey, Outcome } from './types.ts';
 
-/** The key that `key export` writes for a key of the cluster. */
+/** Returns the OpenPGP key that `key export` writes for one of the cluster's keys. */
 export const exportedKey = (publicKey: Uint8Array): OpenPgpKey =>
   keyOf(Buffer.from(encodeOpenPgpKey(publicKey, KEY_CREATED)), () => ({ valid: true }));
 
-/** Lists the keys of a ring. Self-signatures are verified only when `status` is called. */
+/** Lists the keys in a keyring. Self-signatures are verified lazily, when `status` is called. */
 export const keysIn = ({ certificates, revocations }: Ring): readonly OpenPgpKey[] =>
   certificates.flatMap((certificate) =>
     [certificate.primary, ...certificate.subkeys.values()]
@@ -48,7 +49,9 @@ const keyOf = (body: Buffer, status: OpenPgpKey['status']): OpenPgpKey => ({
   status,
 });
 
-/** Returns the Ed25519 key in the body of a key packet; undefined for any other key. */
+/**
+ * Extracts the Ed25519 key from the body of a key packet. Returns undefined for other key types.
+ */
 function pointOf(body: Buffer): Uint8Array | undefined {
   const point = body.subarray(-32);
   const isIt = body.length > 32 && equalBytes(encodeOpenPgpKey(point, body.readUInt32BE(1)), body);
@@ -65,10 +68,10 @@ function verifies(signer: Packet, signature: ParsedSignature, over: readonly Pac
   return isSignedBy(publicKey, signature, hash.update(encodeOpenPgpEnd(signature.hashed)).digest());
 }
 
-/** Results by component and signature, because each signature in a file asks for them again. */
+/** Cache of verification results, because every signature in a file needs the same ones. */
 const selfSigned = new WeakMap<Packet, Map<ParsedSignature, boolean>>();
 
-/** Whether the primary key made a signature over one component of its certificate. */
+/** Whether a signature over a component of the certificate was made by its primary key. */
 function isSelfSigned(primary: Packet, component: Packet, signature: ParsedSignature): boolean {
   const known = selfSigned.get(component) ?? new Map<ParsedSignature, boolean>();
   const over = component === primary ? [primary] : [primary, component];
@@ -77,7 +80,7 @@ function isSelfSigned(primary: Packet, component: Packet, signature: ParsedSigna
   return result;
 }
 
-/** A component with the signatures that the primary key really made over it, newest first. */
+/** A component with its verified self-signatures and revocations, newest first. */
 interface Verified {
   readonly packet: Packet;
   readonly bindings: readonly ParsedSignature[];
@@ -87,7 +90,7 @@ interface Verified {
 interface VerifiedKey {
   readonly primary: Verified;
   readonly userIds: readonly Verified[];
-  /** undefined if the primary key is the signer. */
+  /** Undefined if the primary key is the signer. */
   readonly subkey: Verified | undefined;
 }
 
@@ -126,7 +129,7 @@ function statusOf(
     const keys = [primary.packet, packet].filter(({ tag }) => tag !== PACKET.userId);
     const bindings = ofType(binding)
       .filter((one) => keys.every((key) => createdAt(one) >= key.body.readUInt32BE(1)))
-      // GnuPG recognises a self-signature only by its key id.
+      // GnuPG recognizes a self-signature only by its issuer key id.
       .map((one) =>
         subpacketOf(one, SUBPACKET.keyId) ? one : { ...one, flaw: 'has no issuer key id' },
       );
@@ -150,14 +153,17 @@ function statusOf(
 /** The last 8 bytes of a version 4 fingerprint, in hex. */
 const keyIdOf = (fingerprint: Buffer): string => fingerprint.subarray(-8).toString('hex');
 
-/** The key ids of the designated revokers (§5.2.3.23). */
+/** Returns the key ids of the designated revokers (§5.2.3.23). */
 function revokersOf({ primary, userIds }: VerifiedKey): ReadonlySet<string> {
   const bindings = [primary, ...userIds].flatMap((component) => component.bindings);
   const revokers = bindings.flatMap(({ signed }) => signed.get(SUBPACKET.revoker) ?? []);
   return new Set(revokers.map(keyIdOf));
 }
 
-/** Whether a revocation has an unknown hash or issuer, or is by a designated revoker. */
+/**
+ * Whether a revocation that we cannot verify might be valid: its hash or issuer is unknown, or it
+ * comes from a designated revoker.
+ */
 function mayRevoke(
   revocation: ParsedSignature,
   fingerprint: Uint8Array,
@@ -202,7 +208,7 @@ function judge(key: VerifiedKey, made: number, now: number): KeyStatus {
     : { valid: true, warning: `${since}; the signature is dated earlier` };
 }
 
-/** The self-signature that is in force at `time`. */
+/** Returns the self-signature that is in effect at `time`. */
 const bindingAt = ({ bindings }: Verified, time: number): ParsedSignature | undefined =>
   bindings.find((one) => one.flaw === undefined && isInForce(one, time));
 
@@ -212,8 +218,8 @@ const isInForce = (signature: ParsedSignature, time: number): boolean =>
   time < expiresAt(signature);
 
 /**
- * The self-signatures that describe the primary key, by precedence: that of the primary user id,
- * then the direct-key signature. Ranks user ids as Sequoia does.
+ * Returns the self-signatures that describe the primary key, in order of precedence: that of the
+ * primary user id, then the direct-key signature. User ids are ranked as in Sequoia.
  */
 function primaryBindingsAt({ primary, userIds }: VerifiedKey, time: number) {
   const [best] = userIds
@@ -231,7 +237,10 @@ function primaryBindingsAt({ primary, userIds }: VerifiedKey, time: number) {
   return [best?.binding, bindingAt(primary, time)].filter((one) => one !== undefined);
 }
 
-/** The key as Sequoia sees it at `time`; undefined if it or its primary key is not self-signed. */
+/**
+ * Evaluates the key at `time` as Sequoia does. Returns undefined if the key or its primary key has
+ * no self-signature in effect.
+ */
 function stateAt(key: VerifiedKey, time: number) {
   const { primary, subkey } = key;
   const ofPrimary = primaryBindingsAt(key, time);
@@ -251,8 +260,9 @@ function stateAt(key: VerifiedKey, time: number) {
 }
 
 /**
- * The self-signature from which GnuPG takes the usage of the key. Unlike Sequoia, it accepts SHA-1,
- * prefers the direct-key signature, and otherwise takes the most recently signed user id.
+ * Returns the self-signature from which GnuPG takes the key's usage flags. Unlike Sequoia, GnuPG
+ * accepts SHA-1, prefers the direct-key signature, and otherwise uses the most recently signed user
+ * id.
  */
 function currentBinding({ primary, userIds, subkey }: VerifiedKey, now: number) {
   const accepted = ({ bindings }: Verified): readonly ParsedSignature[] =>
@@ -285,7 +295,10 @@ function maySign(binding: ParsedSignature | undefined): boolean | undefined {
   return flags && ((flags[0] ?? 0) & SIGN_FLAG) !== 0;
 }
 
-/** A signing subkey must sign its primary key, or anybody could claim it (§5.2.1.9). */
+/**
+ * A signing subkey must cross-certify its primary key. Otherwise anyone could claim the subkey as
+ * their own (§5.2.1.9).
+ */
 function backSignatureProblem(
   { primary, subkey }: VerifiedKey,
   binding: ParsedSignature,
@@ -304,7 +317,7 @@ function backSignatureProblem(
 
 const EXPIRED_BINDING: Outcome = { valid: false, why: 'a self-signature of the key has expired' };
 
-/** Explains why no self-signature is in force. */
+/** Explains why no self-signature was in effect when the signature was made. */
 function whyUnbound(key: VerifiedKey, made: number): Outcome {
   const isSubkey = key.subkey !== undefined && primaryBindingsAt(key, made).length > 0;
   const components = isSubkey ? [key.subkey] : [key.primary, ...key.userIds];
@@ -313,21 +326,24 @@ function whyUnbound(key: VerifiedKey, made: number): Outcome {
   if (bindings.length === 0) return { valid: false, why: `there is no valid ${name}` };
   const flaw = bindings.find((one) => one.flaw !== undefined)?.flaw;
   if (flaw !== undefined) return { unsupported: `the ${name} ${flaw}` };
-  // GnuPG drops the old self-signature when it extends a key.
+  // GnuPG drops the old self-signature when it extends a key's expiry.
   if (bindings.every((one) => createdAt(one) > made)) {
     return { unsupported: `it is older than the ${name}; append an earlier export of the key` };
   }
   return EXPIRED_BINDING;
 }
 
-/** Reasons that leave earlier signatures valid (§5.2.3.31). All others, and none, void them. */
+/**
+ * Soft revocation reasons, which leave earlier signatures valid (§5.2.3.31). Any other reason, or
+ * none, invalidates all signatures.
+ */
 const SOFT_REASONS: ReadonlyMap<number | undefined, string> = new Map([
   [1, 'superseded'],
   [3, 'retired'],
   [32, 'no longer valid'],
 ]);
 
-/** Whether a soft revocation is in force: a newer self-signature undoes it. */
+/** Whether a soft revocation is in effect. A newer self-signature cancels it. */
 const overrides = (
   revocation: ParsedSignature,
   binding: ParsedSignature | undefined,
@@ -335,7 +351,7 @@ const overrides = (
 ): boolean =>
   isInForce(revocation, time) && (!binding || createdAt(revocation) >= createdAt(binding));
 
-/** Describes the revocation that voids a signature made at `time`. */
+/** Describes the revocation, if any, that invalidates a signature made at `time`. */
 function revocationAt(key: VerifiedKey, time: number): string | undefined {
   const describe = (name: string, { revocations }: Verified, binding?: ParsedSignature) => {
     for (const revocation of revocations) {

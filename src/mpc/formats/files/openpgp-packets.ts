@@ -11,7 +11,10 @@ export interface Packet {
   readonly body: Buffer;
 }
 
-/** @returns undefined unless `bytes` are whole packets, one after the other. */
+/**
+ * Splits bytes into packets.
+ * @returns undefined if any packet is malformed or truncated.
+ */
 export function packetsIn(bytes: Uint8Array): readonly Packet[] | undefined {
   const all = Buffer.from(bytes);
   const found: Packet[] = [];
@@ -28,7 +31,8 @@ function headerAt(all: Buffer, at: number) {
   const first = all[at] ?? 0;
   if ((first & 0x80) === 0) return undefined;
   if ((first & 0x40) !== 0) {
-    // From 224 to 254 a packet has a partial length, which keys and signatures never use.
+    // A first length byte of 224 to 254 marks a partial length, which keys and signatures never
+    // use.
     const size = sizeAt(all, at + 1, 224);
     return size && { tag: first & 0x3f, ...size };
   }
@@ -51,7 +55,7 @@ function sizeAt(
   return { length: all.readUInt32BE(at + 1), from: at + 5 };
 }
 
-/** Numbers with their length in bits in front. */
+/** Parses exactly `count` multiprecision integers (MPIs, §3.2). */
 function numbersIn(bytes: Buffer, count: number): readonly Buffer[] | undefined {
   const found: Buffer[] = [];
   let at = 0;
@@ -67,21 +71,21 @@ function numbersIn(bytes: Buffer, count: number): readonly Buffer[] | undefined 
 export interface ParsedSignature {
   readonly type: number;
   readonly algorithm: number;
-  /** The name of the hash in node:crypto; undefined for an unknown one. */
+  /** The hash's name in node:crypto, or undefined if it is unknown. */
   readonly hash: string | undefined;
   /** The start of the packet, which is hashed after the signed data. */
   readonly hashed: Buffer;
   /** The hashed subpackets, by type. */
   readonly signed: ReadonlyMap<number, Buffer>;
   readonly unsigned: ReadonlyMap<number, Buffer>;
-  /** Why the signature must not be relied on even if it verifies, such as `uses the hash sha1`. */
+  /** Why the signature must not be trusted even if it verifies, such as `uses the hash sha1`. */
   readonly flaw: string | undefined;
   /** The first two bytes of the digest. */
   readonly start: Buffer;
   readonly numbers: Buffer;
 }
 
-/** Hashes that are good enough for a revocation, but for no other signature. */
+/** Hashes that we accept for revocations only. */
 const OTHER_HASHES: ReadonlyMap<number, string> = new Map([
   [1, 'md5'],
   [2, 'sha1'],
@@ -95,7 +99,10 @@ const MAY_BE_CRITICAL: ReadonlySet<number> = new Set([
   2, 3, 4, 5, 6, 7, 9, 11, 12, 16, 21, 22, 24, 25, 26, 27, 29, 30, 32, 33,
 ]);
 
-/** Subpackets that decide validity. Of two, GnuPG reads the first and Sequoia the last. */
+/**
+ * Subpackets that affect validity and must not have conflicting duplicates: GnuPG would read the
+ * first and Sequoia the last.
+ */
 const SINGLE: ReadonlySet<number> = new Set([
   SUBPACKET.created,
   SUBPACKET.expires,
@@ -109,7 +116,7 @@ const TIMES: ReadonlySet<number> = new Set([
   SUBPACKET.keyExpires,
 ]);
 
-/** GnuPG refuses a larger subpacket area. */
+/** GnuPG rejects a larger subpacket area. */
 const MAX_AREA_BYTES = 10_000;
 
 /** @returns undefined if the area is malformed. */
@@ -137,7 +144,7 @@ function subpacketsIn(area: Buffer) {
   return { found, flaw };
 }
 
-/** @returns undefined for another version or a malformed signature. */
+/** @returns undefined if the signature is malformed or not version 4. */
 export function parseSignature(body: Buffer): ParsedSignature | undefined {
   const [version, type = 0, algorithm = 0, hashId = 0] = body;
   if (version !== 4 || body.length < 12) return undefined;
@@ -176,11 +183,11 @@ export function isSignedBy(
   return signs(publicKey, digest, Buffer.concat(padded));
 }
 
-/** Returns a subpacket that need not be signed, because it is only a hint or verifies by itself. */
+/** Looks in both subpacket areas. Use it only for hints and self-authenticating subpackets. */
 export const subpacketOf = ({ signed, unsigned }: ParsedSignature, type: number) =>
   signed.get(type) ?? unsigned.get(type);
 
-/** Whether the signature names this key as its issuer; undefined if it names none. */
+/** Whether the signature names this key as its issuer. Undefined if it names no issuer. */
 export function namesIssuer(signature: ParsedSignature, fingerprint: Uint8Array) {
   const issuer = subpacketOf(signature, SUBPACKET.issuer);
   if (issuer !== undefined) return equalBytes(issuer.subarray(1), fingerprint);
@@ -188,14 +195,14 @@ export function namesIssuer(signature: ParsedSignature, fingerprint: Uint8Array)
   return keyId && equalBytes(keyId, fingerprint.subarray(-8));
 }
 
-/** A signed time or duration, in seconds. */
+/** Returns a time or duration from the hashed subpackets, in seconds. */
 export const secondsOf = ({ signed }: ParsedSignature, type: number): number | undefined =>
   signed.get(type)?.readUInt32BE();
 
 export const createdAt = (signature: ParsedSignature): number =>
   secondsOf(signature, SUBPACKET.created) ?? 0;
 
-/** The end of a period that starts at `from`. A missing period, or one of 0, never ends. */
+/** Returns the end of a validity period. A missing or zero period never ends. */
 export const endOf = (from: number, period: number | undefined): number =>
   period ? from + period : Number.POSITIVE_INFINITY;
 
@@ -214,6 +221,6 @@ const ALGORITHMS: ReadonlyMap<number, string> = new Map([
   [28, 'Ed448'],
 ]);
 
-/** Names a public-key algorithm that bzzz does not verify. */
+/** Returns a display name for a public-key algorithm that bzzz does not support. */
 export const algorithmName = (id: number): string =>
   ALGORITHMS.get(id) ?? `OpenPGP algorithm ${id}`;

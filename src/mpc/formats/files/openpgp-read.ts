@@ -1,5 +1,5 @@
 /**
- * Reads OpenPGP key rings and signature files, armoured or binary.
+ * Parses OpenPGP keyrings and signature files, armoured or binary.
  * @module
  */
 import { OPENPGP_TYPE } from '../openpgp.ts';
@@ -18,13 +18,13 @@ import { readRing } from './openpgp-ring.ts';
 import { dedented } from './pasted-text.ts';
 import type { OpenPgpKey, OpenPgpSignatureFile, Unsupported } from './types.ts';
 
-/** The file is hashed once for each signature. */
+/** Bounds the work: the file is hashed once per signature. */
 const MAX_SIGNATURES = 16;
 
-/** Packets without meaning, which may appear anywhere. */
+/** Packets that carry no meaning and may appear anywhere. */
 const IGNORED: readonly number[] = [PACKET.marker, PACKET.trust, PACKET.padding];
 
-/** @returns undefined if any part is damaged, because that part could be a revocation. */
+/** @returns undefined if any part is damaged. Skipping it could hide a revocation. */
 function packetsOf(parts: readonly (Uint8Array | undefined)[]): readonly Packet[] | undefined {
   const lists = parts.map((bytes) => bytes && packetsIn(bytes));
   if (lists.includes(undefined)) return undefined;
@@ -36,12 +36,15 @@ const labelled = (blocks: readonly Block[], ...labels: readonly string[]) =>
 
 export interface OpenPgpKeys {
   readonly keys: readonly OpenPgpKey[];
-  /** The type of the first key, if the file has no Ed25519 key. */
+  /** The algorithm of the first key, if the file has no Ed25519 key. */
   readonly otherType: string | undefined;
   readonly hasRevocation: boolean;
 }
 
-/** @param source a binary file, or the blocks of a text. @returns undefined if it is damaged. */
+/**
+ * @param source a binary file, or the armoured blocks of a text file.
+ * @returns undefined if the file is damaged.
+ */
 export function readOpenPgpKeys(source: Uint8Array | readonly Block[]): OpenPgpKeys | undefined {
   // Some tools label a revocation certificate as a signature.
   const packets = packetsOf(
@@ -70,19 +73,19 @@ const EMBEDDED: Unsupported = {
 const MESSAGE_STARTS: readonly (number | undefined)[] = [0x90, 0xc4, 0xa0, 0xa1, 0xa3, 0xc8];
 
 /**
- * A text can start with one of those bytes too. In a packet, at most five length bytes follow, and
- * then a version (3 or 6) or a compression algorithm (0 to 3), which no text contains.
+ * Text can start with one of those bytes too. In a real packet, at most five length bytes are
+ * followed by a version (3 or 6) or a compression algorithm (0 to 3). Text contains no such bytes.
  */
 const isBinaryMessage = (bytes: Uint8Array): boolean =>
   MESSAGE_STARTS.includes(bytes[0]) && bytes.subarray(1, 7).some((byte) => byte <= 6);
 
-/** @returns undefined for any other file, and for a damaged one. */
+/** @returns undefined if the file is damaged or is not a binary OpenPGP signature. */
 export const readBinaryOpenPgpSignature = (
   bytes: Uint8Array,
 ): OpenPgpSignatureFile | Unsupported | undefined =>
   isBinaryMessage(bytes) ? EMBEDDED : signaturesIn([bytes]);
 
-/** @returns undefined for any other file, and for a damaged one. */
+/** @returns undefined if the file is damaged or is not an armoured OpenPGP signature. */
 export function readArmouredOpenPgpSignature(
   text: string,
 ): OpenPgpSignatureFile | Unsupported | undefined {

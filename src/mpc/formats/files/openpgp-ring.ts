@@ -1,6 +1,6 @@
 /**
- * Groups the packets of an OpenPGP key ring into certificates (RFC 9580 §10.1) and merges the
- * copies of each. Nothing is verified here.
+ * Groups the packets of an OpenPGP keyring into certificates (RFC 9580 §10.1), and merges
+ * duplicates. Does not verify any signature.
  * @module
  */
 import { PACKET } from '../openpgp-numbers.ts';
@@ -17,7 +17,9 @@ export const KEY_SIGNATURE = {
   userIdRevocation: [0x30],
 } as const;
 
-/** A primary key, user id or subkey, with the signatures that follow any copy of it. */
+/**
+ * A primary key, user id or subkey, with the signatures from all its occurrences in the keyring.
+ */
 export interface Component {
   readonly packet: Packet;
   readonly signatures: ParsedSignature[];
@@ -32,8 +34,8 @@ export interface Certificate {
 export interface Ring {
   readonly certificates: readonly Certificate[];
   /**
-   * All key and subkey revocations. Their position does not count, because a revocation
-   * certificate is a lone signature that people add anywhere in a file.
+   * All key and subkey revocations, regardless of position. A revocation certificate is a lone
+   * signature that people paste anywhere in a file.
    */
   readonly revocations: readonly ParsedSignature[];
 }
@@ -43,7 +45,7 @@ const REVOCATIONS: readonly number[] = [
   ...KEY_SIGNATURE.subkeyRevocation,
 ];
 
-/** GnuPG refuses longer user ids. */
+/** GnuPG rejects longer user ids. */
 const MAX_USER_ID_BYTES = 2_048;
 
 export function readRing(packets: readonly Packet[]): Ring {
@@ -76,7 +78,7 @@ export function readRing(packets: readonly Packet[]): Ring {
   return { certificates: [...certificates.values()], revocations };
 }
 
-/** Returns the entry for a packet body, after adding `fresh` if the body is new. */
+/** Returns the entry for a packet body, inserting `fresh` if there is none yet. */
 function merged<T>(entries: Map<string, T>, body: Buffer, fresh: T): T {
   const id = body.toString('latin1');
   const entry = entries.get(id) ?? fresh;

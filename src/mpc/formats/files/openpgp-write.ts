@@ -1,9 +1,9 @@
 /**
- * Writes signatures and public keys of OpenPGP, version 4 (RFC 9580, and RFC 4880 for older tools),
- * with Ed25519 and SHA-512.
+ * Writes version 4 OpenPGP signatures and public keys (RFC 9580, compatible with RFC 4880), using
+ * Ed25519 and SHA-512.
  *
- * A version 4 key has a date, and its fingerprint depends on it. Here all keys have the same date,
- * so that every host finds the same fingerprint without having to store anything.
+ * The fingerprint of a version 4 key depends on its creation date. All our keys use one fixed date,
+ * so that every host computes the same fingerprint without storing anything.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -21,7 +21,7 @@ import {
 import { PACKET, SUBPACKET } from '../openpgp-numbers.ts';
 import { armourChecksum, base64Lines } from './armour.ts';
 
-/** In seconds since 1970. */
+/** Unix time in seconds. */
 export const KEY_CREATED = Date.UTC(2025, 0, 1) / 1_000;
 const LINE = 64;
 
@@ -31,14 +31,20 @@ const uint = (value: number, bytes: 2 | 4): Buffer => {
   return buffer;
 };
 
-/** RFC 9580 §5.5.4.2. @param key body of its packet. */
+/**
+ * Computes a key's fingerprint (RFC 9580 §5.5.4.2).
+ * @param key the body of the key packet.
+ */
 export const fingerprintOf = (key: Uint8Array): Uint8Array =>
   createHash('sha1').update(hashedKey(key)).digest();
 
 const subpacket = (type: number, body: Uint8Array): Uint8Array =>
   Buffer.concat([Uint8Array.of(body.length + 1, type), body]);
 
-/** Says which key made a signature, and when. @param key body of its packet. */
+/**
+ * Builds the issuer and creation time subpackets.
+ * @param key the body of the key packet.
+ */
 const madeBy = (key: Uint8Array, created: number): readonly Uint8Array[] => [
   subpacket(SUBPACKET.issuer, Buffer.concat([Uint8Array.of(4), fingerprintOf(key)])),
   subpacket(SUBPACKET.created, uint(created, 4)),
@@ -53,7 +59,7 @@ function packet(tag: number, body: Uint8Array): Uint8Array {
   return Buffer.concat([Uint8Array.of(0xc0 | tag), size, body]);
 }
 
-/** A number without leading zeros, with its length in bits in front (RFC 9580 §3.2). */
+/** Encodes a multiprecision integer: its bit length, then its bytes (RFC 9580 §3.2). */
 function number(bytes: Uint8Array): Uint8Array {
   const from = bytes.findIndex((byte) => byte !== 0);
   const rest = from < 0 ? new Uint8Array() : bytes.subarray(from);
@@ -61,26 +67,26 @@ function number(bytes: Uint8Array): Uint8Array {
   return Buffer.concat([uint(rest.length === 0 ? 0 : bits, 2), rest]);
 }
 
-/** What is to be signed for a document. */
+/** Parameters of a signature over a document. */
 export interface Document {
-  /** Whether it is a text, whose line ends do not count. */
+  /** Whether to make a text signature, which ignores the style of line endings. */
   readonly isText: boolean;
-  /** In seconds since 1970. */
+  /** Unix time in seconds. */
   readonly created: number;
 }
 
-/** The part of a signature that is known before it is made. */
+/** Returns the hashed fields of a document signature. */
 export function documentSignature(publicKey: Uint8Array, document: Document): OpenPgpSignature {
   const subpackets = madeBy(encodeOpenPgpKey(publicKey, KEY_CREATED), document.created);
   const type = document.isText ? OPENPGP_TYPE.text : OPENPGP_TYPE.binary;
   return { type, subpackets: Buffer.concat(subpackets) };
 }
 
-/** What is hashed behind the document; with it, the hash is what has to be signed. */
+/** Returns the bytes to hash after the document. The resulting digest is the message to sign. */
 export const trailerOf = (signature: OpenPgpSignature): Uint8Array =>
   encodeOpenPgpShown(new Uint8Array(), signature);
 
-/** @param digest that was signed. */
+/** @param digest the digest that was signed. */
 function signaturePacket(
   publicKey: Uint8Array,
   parts: OpenPgpSignature,
@@ -88,7 +94,7 @@ function signaturePacket(
   signature: Uint8Array,
 ): Uint8Array {
   const keyId = fingerprintOf(encodeOpenPgpKey(publicKey, KEY_CREATED)).subarray(-8);
-  // Tools of before 2017 look for the key by this.
+  // Tools from before 2017 find the key by this subpacket.
   const unhashed = subpacket(SUBPACKET.keyId, keyId);
   return packet(
     PACKET.signature,
@@ -103,14 +109,14 @@ function signaturePacket(
   );
 }
 
-/** The checksum is optional, but some tools from before 2024 refuse files without it. */
+/** The checksum is optional, but some tools from before 2024 reject files without it. */
 const armoured = (label: string, bytes: Uint8Array, comment?: string): string =>
   `-----BEGIN PGP ${label}-----\n${comment === undefined ? '' : `Comment: ${comment}\n`}\n` +
   `${base64Lines(bytes, LINE)}=${armourChecksum(bytes)}\n-----END PGP ${label}-----\n`;
 
 /**
- * The file that `gpg --verify` reads.
- * @param digest that was signed, of the document and {@link trailerOf}.
+ * Builds the file that `gpg --verify` reads.
+ * @param digest the signed digest of the document followed by {@link trailerOf}.
  */
 export const openPgpText = (
   publicKey: Uint8Array,
@@ -121,8 +127,8 @@ export const openPgpText = (
 ): string => armoured('SIGNATURE', signaturePacket(publicKey, parts, digest, signature), comment);
 
 /**
- * The name on a key. Names of keys and clusters may have characters that addresses must not have;
- * the whole name stands in front.
+ * Builds a key's user id, `name <name@cluster>`. Key and cluster names may contain characters that
+ * are invalid in an email address, so only the display name is kept verbatim.
  */
 export function userIdOf(name: string, cluster: string): string {
   const local = name.replace(/\.(?=\.|$)/g, '-');
@@ -130,15 +136,15 @@ export function userIdOf(name: string, cluster: string): string {
   return `${name} <${local}@${domain}>`;
 }
 
-/** A public key that lacks the signature under its user id. */
+/** An OpenPGP public key that still needs the self-signature on its user id. */
 export interface UnsignedKey {
-  /** What holders are shown. The SHA-512 of it has to be signed. */
+  /** The bytes whose SHA-512 must be signed. They are sent to the holders for review. */
   readonly shown: Uint8Array;
-  /** The file that `gpg --import` reads. */
+  /** Builds the file that `gpg --import` reads. */
   readonly text: (signature: Uint8Array) => string;
 }
 
-/** Begins the public key of an Ed25519 key; the key itself has to sign the rest. */
+/** Prepares the OpenPGP public key of an Ed25519 key, for the key to self-sign. */
 export function openPgpKey(publicKey: Uint8Array, userId: string): UnsignedKey {
   const key = encodeOpenPgpKey(publicKey, KEY_CREATED);
   const subpackets = [

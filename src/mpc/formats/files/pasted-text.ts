@@ -1,6 +1,6 @@
 /**
- * Undoes what editors, mail programs and web pages do to keys and signatures: UTF-16, byte order
- * marks, line endings, indentation and quoting.
+ * Normalizes keys and signatures that went through an editor, email or web page. Handles UTF-16,
+ * byte order marks, line endings, indentation and quoting.
  * @module
  */
 import { fileText } from '../../../base/file-text.ts';
@@ -18,10 +18,10 @@ export function pastedText(bytes: Uint8Array): string {
   return text.includes('\n') ? text : text.replaceAll('\r', '\n');
 }
 
-/** Blanks, `>`, and the UTF-8 bytes of a no-break space and of a byte order mark. */
+/** Whitespace, `>`, and the UTF-8 bytes of a no-break space and a byte order mark. */
 const QUOTING = /^[ \t>\xc2\xa0\xef\xbb\xbf]+/;
 
-/** Removes indentation, mail quoting and the carriage return. Trailing blanks stay. */
+/** Removes indentation, email quoting and a trailing CR. Keeps other trailing whitespace. */
 export const unquoted = (line: string): string => line.replace(QUOTING, '').replace(/\r$/, '');
 
 /** Removes the indentation or quoting of the first non-blank line from every line. */
@@ -29,7 +29,7 @@ export function dedented(text: string): string {
   const lines = text.split('\n');
   const first = lines.findIndex((line) => unquoted(line) !== '');
   const prefix = QUOTING.exec(lines[first] ?? '')?.[0] ?? '';
-  // Mail programs drop the trailing blank of a quoted empty line.
+  // Email clients drop the trailing space of a quoted empty line.
   const dedent = (line: string): string =>
     line.startsWith(prefix) ? line.slice(prefix.length) : unquoted(line) && line;
   return lines.slice(first).map(dedent).join('\n');

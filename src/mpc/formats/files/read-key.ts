@@ -1,5 +1,6 @@
 /**
- * Reads all public keys in a file, whichever tool wrote them.
+ * Parses all public keys in a file, detecting the format: OpenPGP, PEM, minisign, signify, SSH, or
+ * a bare key in hex or base64.
  * @module
  */
 import { createPublicKey } from 'node:crypto';
@@ -16,8 +17,8 @@ import type { KeyFile, PlainKey } from './types.ts';
 const DAMAGED = 'it is damaged or incomplete';
 
 /**
- * @param path names the file in errors.
- * @throws NOT_SUPPORTED if the file has only keys of other types; BAD_USAGE if it has none.
+ * @param path used only in error messages.
+ * @throws NOT_SUPPORTED if no key is Ed25519; BAD_USAGE if the file has no key.
  */
 export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
   const noKey = (why: string): BzzzError =>
@@ -31,7 +32,7 @@ export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
       hint: 'write its keys to a file with `gpg --export`',
     });
   }
-  // Every OpenPGP signature has a NUL, so a binary revocation is never mistaken for loose text.
+  // Every OpenPGP signature contains a NUL, so a binary revocation is never skipped as stray text.
   const isBinary = text.includes('\0');
   const { blocks, outside } = readArmour(isBinary ? '' : withoutComments(text));
   const openPgp = readOpenPgpKeys(isBinary ? bytes : blocks);
@@ -62,8 +63,8 @@ export function readKeyFile(bytes: Uint8Array, path: string): KeyFile {
 }
 
 /**
- * Removes comments before any format is read. People check the key in a file but not its comment,
- * so a key or an armour line in a comment must have no effect.
+ * Removes comments before any format is parsed. People verify the key in a file but not its
+ * comment, so a key or armour line hidden in a comment must have no effect.
  */
 function withoutComments(text: string): string {
   const isComment = (line: string): boolean => line.startsWith('#') || line.startsWith(UNTRUSTED);
@@ -71,7 +72,7 @@ function withoutComments(text: string): string {
   return lines.map((line) => (isComment(line) ? '' : withoutSshComment(line))).join('\n');
 }
 
-/** @returns a key, the type of another key, or nothing. */
+/** @returns an Ed25519 key, the type name of another key, or an empty list. */
 function readBare(text: string): readonly (PlainKey | string)[] {
   const { bytes, suite } = readBareValue(text, 'publicKey') ?? {};
   if (suite !== undefined && suite !== 'ed25519') return [suite];
@@ -79,18 +80,18 @@ function readBare(text: string): readonly (PlainKey | string)[] {
   return bytes?.length === 32 ? [{ publicKey: bytes, isBare: suite === undefined }] : [];
 }
 
-/** @returns a key, the type of another key, or undefined if it is damaged. */
+/** @returns an Ed25519 key, the type name of another key, or undefined if the key is damaged. */
 function readPem(bytes: Uint8Array = new Uint8Array()): PlainKey | string | undefined {
   try {
     const der = Buffer.from(bytes);
     const key = createPublicKey({ key: der, format: 'der', type: 'spki' });
     if (key.asymmetricKeyType !== 'ed25519') return key.asymmetricKeyType;
-    // OpenSSL ignores bytes after the key.
+    // OpenSSL ignores trailing bytes, so check by re-encoding.
     if (!key.export({ format: 'der', type: 'spki' }).equals(der)) return undefined;
     const { x = '' } = key.export({ format: 'jwk' });
     return { publicKey: new Uint8Array(Buffer.from(x, 'base64url')) };
   } catch {
-    // The caller reports the damage.
+    // The caller reports the damaged file.
     return undefined;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Reads a signature file, whichever tool wrote it.
+ * Parses a signature file, detecting the format: OpenPGP, minisign, signify, SSH or raw Ed25519.
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
@@ -23,8 +23,8 @@ const READERS: readonly (readonly [marker: string, read: (text: string) => Found
 ];
 
 /**
- * @param path names the file in errors.
- * @throws NOT_SUPPORTED for a signature that bzzz cannot check; BAD_USAGE for any other file.
+ * @param path used only in error messages.
+ * @throws NOT_SUPPORTED for a signature that bzzz cannot verify; BAD_USAGE for any other file.
  */
 export function readSignatureFile(bytes: Uint8Array, path: string): SignatureFile {
   if (bytes.length === SIGNATURE_BYTES) return { form: 'raw', signature: bytes };

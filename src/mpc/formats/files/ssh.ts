@@ -1,6 +1,6 @@
 /**
- * Signatures and public keys of OpenSSH: `ssh-keygen -Y` (PROTOCOL.sshsig of its sources) and lines
- * of `authorized_keys` (RFC 4253 §6.6, RFC 8709 §4).
+ * Reads and writes OpenSSH signature files (`ssh-keygen -Y`, PROTOCOL.sshsig) and reads public key
+ * lines as in `authorized_keys` (RFC 4253 §6.6, RFC 8709 §4).
  * @module
  */
 import { sshKeyBlob } from '../ssh-key.ts';
@@ -12,14 +12,14 @@ const LABEL = 'SSH SIGNATURE';
 const MAGIC = 'SSHSIG';
 const VERSION = 1;
 const KEY_TYPE = 'ssh-ed25519';
-/** What signatures of files are for, as the manual page of ssh-keygen suggests. */
+/** The namespace that ssh-keygen(1) suggests for file signatures. */
 export const NAMESPACE = 'file';
-/** As `ssh-keygen` breaks lines. */
+/** The line width that `ssh-keygen` uses. */
 const LINE = 70;
 
 /**
- * The file that `ssh-keygen -Y verify` reads.
- * @param signature of what `encodeSshSig` gives for the namespace and the SHA-512 of the file.
+ * Builds the file that `ssh-keygen -Y verify` reads.
+ * @param signature the signature over `encodeSshSig` of the namespace and the file's SHA-512.
  */
 export function sshSignatureText(
   publicKey: Uint8Array,
@@ -38,14 +38,17 @@ export function sshSignatureText(
   return `-----BEGIN ${LABEL}-----\n${base64Lines(blob, LINE)}-----END ${LABEL}-----\n`;
 }
 
-/** A type and bytes, which keys and signatures of Ed25519 consist of. */
+/** Parses a type name followed by bytes, which is the layout of Ed25519 keys and signatures. */
 function typed(blob: Uint8Array): { type: string; bytes: Uint8Array | undefined } {
   const reader = new SshReader(blob);
   const [type, bytes] = [reader.text(), reader.string()];
   return { type, bytes: reader.complete ? bytes : undefined };
 }
 
-/** Reads the first signature, as ssh-keygen does. @returns undefined if it is missing or damaged. */
+/**
+ * Parses the first signature, as ssh-keygen does.
+ * @returns undefined if it is missing or damaged.
+ */
 export function readSshSignature(text: string): SshSignature | Unsupported | undefined {
   const [first, ...others] = readArmour(text).blocks.filter(({ label }) => label === LABEL);
   const reader = new SshReader(first?.bytes ?? new Uint8Array());
@@ -66,7 +69,10 @@ export function readSshSignature(text: string): SshSignature | Unsupported | und
   return { form: 'ssh', publicKey, namespace, hash, signature, hasMore: others.length > 0 };
 }
 
-/** A line such as `ssh-ed25519 AAAA… comment`; the type of another key; undefined if broken. */
+/**
+ * Parses a line such as `ssh-ed25519 AAAA… comment`.
+ * @returns the key, the type name if it is not Ed25519, or undefined if it is damaged.
+ */
 export function readSshKey(line: string): PlainKey | string | undefined {
   const [type = '', base64 = ''] = line.trim().split(/[ \t]+/);
   if (type !== KEY_TYPE) return type;

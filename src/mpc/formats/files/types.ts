@@ -1,38 +1,39 @@
 /**
- * Signature files and public key files that other tools read, and what the readers find in them.
+ * Types for the signature files and public key files of other tools: SSH, minisign, signify and
+ * OpenPGP.
  * @module
  */
 
 import type { ParsedSignature } from './openpgp-packets.ts';
 
-/** What `sign` can write. */
+/** The output formats of `bzzz sign`. */
 export const FILE_FORMATS = ['raw', 'ssh', 'minisign', 'signify', 'openpgp'] as const;
 export type FileFormat = (typeof FILE_FORMATS)[number];
 
-/** An Ed25519 public key in any format but OpenPGP. */
+/** An Ed25519 public key from any format except OpenPGP. */
 export interface PlainKey {
-  /** RFC 8032, 32 bytes. */
+  /** 32 bytes, as in RFC 8032. */
   readonly publicKey: Uint8Array;
-  /** The id by which minisign and signify tell keys apart. */
+  /** The key id used by minisign and signify. */
   readonly keyId?: Uint8Array;
-  /** The first fields of the key's line in an `allowed_signers` file. */
+  /** The principals and options from the key's line in an `allowed_signers` file. */
   readonly signer?: { readonly principals: string; readonly options: string };
-  /** The file has 32 bytes and no algorithm, so the key may belong to another suite. */
+  /** The file had 32 bytes and no algorithm name, so the key may belong to another suite. */
   readonly isBare?: boolean;
 }
 
-/** `isRetired`: the key was revoked or had expired, which says nothing about the signed file. */
+/** `isRetired` means that the key was revoked or expired, not that the signed file was modified. */
 export type KeyStatus = Outcome & { readonly isRetired?: boolean };
 
 /** A version 4 primary key or subkey. */
 export interface OpenPgpKey {
   readonly fingerprint: Uint8Array;
   readonly algorithm: number;
-  /** undefined unless it is an Ed25519 key. */
+  /** Undefined unless it is an Ed25519 key. */
   readonly publicKey: Uint8Array | undefined;
-  /** All times are in seconds since 1970. */
+  /** Unix time in seconds, like all times in this interface. */
   readonly created: number;
-  /** Whether the key could make a signature at the time `made`. */
+  /** Whether the key was valid for signing at `signedAt`. */
   status(made: number, now: number): KeyStatus;
 }
 
@@ -55,7 +56,7 @@ interface FirstSignature {
   readonly hasMore: boolean;
 }
 
-/** From `ssh-keygen -Y sign`. */
+/** A signature made by `ssh-keygen -Y sign`. */
 export interface SshSignature extends FirstSignature {
   readonly form: 'ssh';
   readonly publicKey: Uint8Array;
@@ -73,11 +74,11 @@ export interface SignifySignature extends FirstSignature {
 export interface MinisignSignature extends FirstSignature {
   readonly form: 'minisign';
   readonly keyId: Uint8Array;
-  /** Whether the BLAKE2b hash of the file is signed; if not, the file itself. */
+  /** Whether the signature covers the file's BLAKE2b hash rather than the file itself. */
   readonly isHashed: boolean;
   /** The trusted comment, which may be in any encoding. */
   readonly comment: Uint8Array;
-  /** Over the signature and the comment. */
+  /** minisign's global signature, which covers `signature` and `comment`. */
   readonly commentSignature: Uint8Array;
 }
 
@@ -88,7 +89,7 @@ export interface OpenPgpSignatureFile {
   readonly signatures: readonly (ParsedSignature | Unsupported)[];
   /** The signed text of a cleartext-signed file. */
   readonly text?: Uint8Array;
-  /** The hashes that its header announces. */
+  /** The hash algorithms that its `Hash` headers list. */
   readonly hashes?: readonly string[];
 }
 
@@ -97,14 +98,14 @@ export type SignatureFile = PlainSignature | OpenPgpSignatureFile;
 export type Verdict =
   | {
       readonly valid: true;
-      /** Signed with the file: a comment or a time. */
+      /** Metadata that the signature covers, for display: a comment or a timestamp. */
       readonly told?: string;
-      /** Something that happened to the key after it made the signature. */
+      /** Set if the key expired or was revoked after it made the signature. */
       readonly warning?: string;
     }
   | { readonly valid: false; readonly why: string };
 
-/** The reason why bzzz cannot judge a signature, which may well be valid. */
+/** bzzz cannot decide whether the signature is valid, for the given reason. */
 export interface Unsupported {
   readonly valid?: undefined;
   readonly unsupported: string;
@@ -112,7 +113,7 @@ export interface Unsupported {
 
 export type Outcome = Verdict | Unsupported;
 
-/** Takes a file piece by piece, in constant memory. */
+/** A streaming verifier. It consumes the file in chunks, using constant memory. */
 export interface FileCheck<Result = Outcome> {
   update(piece: Uint8Array): void;
   finish(): Result;

@@ -1,5 +1,5 @@
 /**
- * Results that the checks of all signature formats share.
+ * Verification results that all signature file formats share.
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
@@ -7,7 +7,7 @@ import type { FileCheck, Unsupported, Verdict } from './types.ts';
 
 export const OTHER_KEY: Verdict = { valid: false, why: 'another key made the signature' };
 
-/** A check whose result does not depend on the file. */
+/** Returns a verifier that ignores the file and yields a fixed result. */
 export const settled = <Result>(result: Result): FileCheck<Result> => ({
   update: () => {},
   finish: () => result,

@@ -1,5 +1,7 @@
 /**
- * The limits that rules can set for each form: which values they take, and how they are checked.
+ * The limits that a key's rules can put on each message format, such as `principal` and `max` in
+ * `ssh-cert:principal=deploy,max=8h`. Each limit defines its valid values and how to check a parsed
+ * message against them.
  * @module
  */
 import { TAGS, type Tag } from '../../../base/tags.ts';
@@ -8,27 +10,31 @@ import { list } from '../../formats/words.ts';
 import { DEFAULT_EXTENSIONS, DEFAULT_PURPOSES, PURPOSES } from '../../formats/x509-ids.ts';
 import type { FormatRule } from '../../types.ts';
 
-/** A message, the values of one limit, which are alternatives, and the holder's clock. */
+/**
+ * The input for checking one limit. `values` are the rule's values for it, any of which may match.
+ */
 interface Case {
   readonly fields: Reading['fields'];
   readonly values: readonly string[];
-  /** ms since 1970. */
+  /** Unix time in ms, by the holder's clock. */
   readonly now: number;
 }
 
 type FormsTag = Extract<Tag, `forms/${string}`>;
 
-/** One limit of a form. */
 export interface Limit {
-  /** Whether a value that somebody typed can be one. */
+  /** Validates a value that an operator entered. */
   readonly takes: (value: string) => boolean;
-  /** What it takes, in words. */
+  /** Describes the valid values, for error messages. */
   readonly expects: string;
-  /** Whether `why` is also called, without values, for rules that do not name the limit. */
+  /** If set, `violation` is also called, with no values, for rules that omit this limit. */
   readonly hasDefault?: true;
-  /** The tag of the hosts that know the limit, if `forms/1` is not enough. */
+  /** The feature tag that a host needs to enforce this limit, if `forms/1` is not enough. */
   readonly tag?: FormsTag;
-  /** Why the message is outside the limit, such as `for root; the key signs for deploy only`. */
+  /**
+   * Returns why the message violates the limit, such as `for root; the key signs for deploy only`,
+   * or undefined if it does not.
+   */
   readonly why: (one: Case) => string | undefined;
 }
 
@@ -36,7 +42,9 @@ const MAX_VALUE = 200;
 const isName = (value: string): boolean =>
   value !== '' && value.length <= MAX_VALUE && !/[\p{C}\p{Zl}\p{Zp}\ufffd,]/u.test(value);
 
-/** A field as a list of texts; empty if it is absent or no text. */
+/**
+ * Returns a field as a list of strings, which is empty if the field is absent or of another type.
+ */
 export const textsOf = (field: Reading['fields'][string] | undefined): readonly string[] =>
   Array.isArray(field) ? field : typeof field === 'string' ? [field] : [];
 
@@ -44,15 +52,17 @@ type Matches = (found: string, value: string) => boolean;
 const isEqual: Matches = (found, value) => found === value;
 
 interface Named {
-  /** The field that has the names, or a function that extracts them. */
+  /** The field that holds the names, or a function that extracts them. */
   readonly field: string | ((fields: Reading['fields']) => readonly string[]);
-  /** In front of a name, such as `for` in `for root`. */
+  /** The word that precedes a name in the refusal, such as `for` in `for root`. */
   readonly word: string;
   readonly none: string;
   readonly matches?: Matches;
 }
 
-/** Every name in the message has to be among the values, and there has to be one. */
+/**
+ * An allow-list limit. The message must have at least one name, and all its names must be listed.
+ */
 const named = ({ field, word, none, matches = isEqual }: Named): Limit => ({
   takes: isName,
   expects: 'a name without commas',
@@ -67,7 +77,7 @@ const named = ({ field, word, none, matches = isEqual }: Named): Limit => ({
 
 const DURATION = /^(?=\d)(?:(\d{1,5})d)?(?:(\d{1,5})h)?(?:(\d{1,5})m)?$/;
 
-/** A duration such as `30d`, `8h` or `1h30m` in ms; undefined for anything else, and for none. */
+/** Parses a duration such as `30d`, `8h` or `1h30m` to ms. Returns undefined if invalid or zero. */
 function durationOf(text: string): number | undefined {
   const [whole, ...parts] = DURATION.exec(text) ?? [];
   if (whole === undefined) return undefined;
@@ -75,15 +85,15 @@ function durationOf(text: string): number | undefined {
   return ((days * 24 + hours) * 60 + minutes) * 60_000 || undefined;
 }
 
-/** Hosts' clocks differ, and a request may wait for an operator. */
+/** Allows for clock skew, and for a request that waits for an operator. */
 const TOLERANCE_MS = 10 * 60_000;
 
-/** Revocation lists last that long, however short the certificates of a key are. */
+/** Revocation lists may be valid this long, even if the key's `max` is shorter. */
 const REVOCATION_LIST_MS = 7 * 86_400_000;
 
 /**
- * Counted from now and not from the beginning of the message's own time: a certificate for 8 h
- * that begins next year would otherwise be as good as one for a year.
+ * Maximum validity. It is measured from now, not from the message's own start time. Otherwise a
+ * requester could obtain 8-hour certificates that start at any time in the future.
  */
 const max: Limit = {
   takes: (value) => durationOf(value) !== undefined,
@@ -98,10 +108,10 @@ const max: Limit = {
   },
 };
 
-/** Not `email:root@shelf`, which is no host of `.lab` though `.lab` follows. */
+/** A DNS label. This keeps `*.lab` from matching `email:root@shelf.lab`. */
 const LABEL = /^[\w-]+$/;
 
-/** The name of a host. `*.lab` stands for one label in front of `.lab`, as in certificates. */
+/** Matches a host name. As in certificates, `*.lab` matches exactly one label before `.lab`. */
 const isHost: Matches = (found, value) => {
   const [host, pattern] = [found.toLowerCase(), value.toLowerCase()];
   const dot = host.indexOf('.');
@@ -114,14 +124,14 @@ const isHost: Matches = (found, value) => {
 };
 
 /**
- * The certificate that others install to trust this key. It gives nobody else any rights. One with
- * another subject than its issuer would let this key itself pass for that subject.
+ * Whether the message is this key's own root certificate, which grants nobody else any rights. It
+ * must be self-issued, or it would let this key impersonate the subject.
  */
 const isOwnAuthority = ({ fields }: Case): boolean =>
   fields.authority === 'own' && fields.selfIssued === true;
 const isRevocationList = ({ fields }: Case): boolean => fields.kind === 'revocation-list';
 
-/** A limit that does not hold for some messages. */
+/** Wraps a limit so that it does not apply to messages that match any of the exemptions. */
 const except = (limit: Limit, ...free: readonly ((one: Case) => boolean)[]): Limit => ({
   ...limit,
   why: (one) => (free.some((is) => is(one)) ? undefined : limit.why(one)),
@@ -143,7 +153,7 @@ const HOST_KEY: Limit = {
 const OID = /^[0-2](?:\.(?:0|[1-9]\d*))+$/;
 const isOid = (value: string): boolean => isName(value) && OID.test(value);
 
-/** The part before `=` of each `name=value` in a field. */
+/** Returns the name of each `name=value` in a field. */
 const namesIn = (field: Reading['fields'][string] | undefined): readonly string[] =>
   textsOf(field).map((text) => text.replace(/=.*/s, ''));
 
@@ -155,9 +165,9 @@ const NAMED_PURPOSE = named({
 });
 
 /**
- * A rule that names purposes requires an extended key usage. By default one without is allowed,
- * because common tools write none, and verifiers do not take that as a permission to sign OCSP
- * responses or time stamps.
+ * If a rule lists purposes, the certificate must have an extended key usage. By default a
+ * certificate without one is allowed, because common tools omit it, and verifiers do not treat its
+ * absence as permission to sign OCSP responses or timestamps.
  */
 const PURPOSE: Limit = {
   takes: (value) => isOid(value) || [...PURPOSES.values()].includes(value),
@@ -172,7 +182,7 @@ const PURPOSE: Limit = {
   },
 };
 
-/** Every extension has to be among the values or `always`. A message may have none. */
+/** Every extension must be listed in the rule or in `always`. A message may have no extensions. */
 const extensions = (always: readonly string[]): Limit => ({
   takes: isName,
   expects: 'the name of an extension, such as permit-pty',
@@ -192,7 +202,7 @@ const X509_EXTENSION: Limit = {
   hasDefault: true,
 };
 
-/** The values of a critical option of an SSH certificate; none if the option is absent. */
+/** Returns the values of a critical option in an SSH certificate, or none if it is absent. */
 const optionValues = (fields: Reading['fields'], option: string): readonly string[] =>
   textsOf(fields.critical)
     .filter((text) => text === option || text.startsWith(`${option}=`))
@@ -212,7 +222,7 @@ const SOURCE = named({
 const limits = (all: Readonly<Record<string, Limit>>): ReadonlyMap<string, Limit> =>
   new Map(Object.entries(all));
 
-/** The limits of each form, by name. */
+/** The limits of each message format, keyed by name. */
 export const LIMITS_OF: Readonly<Record<Form, ReadonlyMap<string, Limit>>> = {
   'ssh-login': limits({
     user: named({ field: 'user', word: 'as', none: 'as nobody' }),
@@ -246,7 +256,9 @@ export const LIMITS_OF: Readonly<Record<Form, ReadonlyMap<string, Limit>>> = {
   raw: limits({}),
 };
 
-/** The newest tag that a holder needs to apply these rules. It implies the earlier ones. */
+/**
+ * Returns the newest feature tag that a holder needs to enforce these rules. It implies older tags.
+ */
 export function tagForRules(rules: readonly FormatRule[]): FormsTag {
   const tags = FORMS.flatMap((form) =>
     rules
@@ -257,11 +269,11 @@ export function tagForRules(rules: readonly FormatRule[]): FormsTag {
 }
 
 /**
- * Forms that show no more than a hash, or anything at all. The same bytes can have two of them, so
- * a key with rules has one of them at most.
+ * Formats whose messages are bare hashes or arbitrary bytes. The same bytes can be valid in several
+ * of them, so a key's rules may allow at most one.
  */
 const VAGUE_FORMS: readonly string[] = ['openpgp', 'minisign', 'raw'] satisfies Form[];
 
-/** The vague forms in rules; see {@link VAGUE_FORMS}. */
+/** Returns the {@link OPAQUE_FORMATS} that these rules allow. */
 export const vagueForms = (rules: readonly FormatRule[]): readonly string[] =>
   VAGUE_FORMS.filter((form) => rules.some((rule) => rule.form === form));

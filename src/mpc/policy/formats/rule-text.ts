@@ -11,7 +11,7 @@ import { LIMITS_OF, vagueForms } from './limits.ts';
 
 const EXAMPLE = 'write for instance ssh-cert:principal=deploy,max=8h';
 
-/** What people call something else than the forms do. */
+/** Hints for names that users commonly try instead of the real format names. */
 const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
   ['git', 'for commits and tags write ssh-sig:namespace=git'],
   ['jwt', 'for tokens write jws'],
@@ -21,7 +21,7 @@ const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
 
 const isForm = (text: string): text is Form => FORMS.some((form) => form === text);
 
-/** The name of a format or a limit, including those that later versions may add. */
+/** The syntax of format and limit names, including any that later versions may add. */
 const NAME = /^[a-z][a-z0-9-]*$/;
 
 /** Whether {@link parseRule} would read the value back unchanged. */
@@ -33,9 +33,9 @@ const valueText = (value: string): string =>
   isValue(value) && !value.startsWith('"') ? value : quoted(value);
 
 /**
- * Formats a rule as {@link parseRule} reads it. Stored rules can be malformed, so any part that
- * could be misread is quoted: different rules never have the same text.
- * @param format formats the value of a limit, for callers that quote more strictly.
+ * Formats a rule in the syntax of {@link parseRule}. Stored rules can be malformed, so any part
+ * that could be misread is quoted. Two different rules therefore never have the same text.
+ * @param format formats a limit's value, for callers that need stricter quoting.
  */
 export function ruleText({ form, limits }: FormatRule, format = valueText): string {
   const texts = limits.map(([name, value]) => `${nameText(name)}=${format(value)}`);
@@ -76,10 +76,10 @@ function validateLimit(form: string, name: string, value: string): void {
 }
 
 /**
- * Validates the rules of a new key or of a key change. The requester calls it, and so does every
- * holder, because the requester may be compromised. Well-formed formats and limits that this
- * version does not know are valid; they allow nothing.
- * @param current the rules that the key has now. Keeping them is always valid, so that a key with
+ * Validates the rules of a new key or a key change. Every holder repeats the check, because the
+ * requester may be compromised. Well-formed formats and limits that this version does not know are
+ * valid, but allow nothing.
+ * @param current the key's existing rules. Keeping them is always valid, so that a key with
  * malformed stored rules can still be reshared.
  * @throws BAD_REQUEST
  */
@@ -109,7 +109,7 @@ const sameRules = (a: readonly FormatRule[], b: readonly FormatRule[]): boolean 
   structureOf(a) === structureOf(b);
 
 /**
- * Reads one rule.
+ * Parses one rule.
  * @param text `FORM[:LIMIT=VALUE,…]`
  * @throws BAD_REQUEST
  */
@@ -128,8 +128,8 @@ export function parseRule(text: string): FormatRule {
 }
 
 /**
- * Reads all rules of a key.
- * @throws BAD_REQUEST for a wrong rule, and for forms that cannot be told apart
+ * Parses all rules of a key.
+ * @throws BAD_REQUEST for an invalid rule, or for formats that cannot be told apart.
  */
 export function parseRules(texts: readonly string[]): readonly FormatRule[] {
   const rules = texts.map(parseRule);

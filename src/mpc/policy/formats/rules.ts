@@ -1,5 +1,7 @@
 /**
- * The rules of a key about the forms that it signs.
+ * Checks a parsed message against a key's rules. Each rule, such as `ssh-cert:principal=deploy`,
+ * allows one message format within optional limits. A message is allowed if any rule accepts it and
+ * it is not one of the dangerous cases that no rule can allow.
  * @module
  */
 
@@ -7,14 +9,16 @@ import type { Form, Reading } from '../../formats/types.ts';
 import type { FormatRule } from '../../types.ts';
 import { LIMITS_OF, textsOf, vagueForms } from './limits.ts';
 
-/** `ssh` in a rule stands for the three forms that begin so. */
+/** `ssh` in a rule is shorthand for all three `ssh-*` formats. */
 const covers = (rule: FormatRule, form: Form): boolean =>
   rule.form === form || (rule.form === 'ssh' && form.startsWith('ssh-'));
 
-/** This output meets none of the conditions in resemblance.ts. */
+/** Safe to suggest, because that output is never mistaken for a structured format. */
 const SIGN_CHECKSUM = 'sign the output of `sha256sum < FILE` instead';
 
-/** What no key with rules signs, whatever they are. */
+/**
+ * Returns why a message is forbidden regardless of the rules' limits, or undefined if it is not.
+ */
 function whyNever(
   { form, fields }: Reading,
   rules: readonly FormatRule[],
@@ -24,7 +28,8 @@ function whyNever(
   if (alike !== '') {
     return `it resembles ${alike}, and a lenient verifier could accept it as such; use the standard encoding, or ${SIGN_CHECKSUM}`;
   }
-  // Only for the key's own formats: many large files, such as disk images, begin inconclusively.
+  // Consider only formats that the rules name. Many large files, such as disk images, cannot be
+  // classified by their first bytes.
   const open = textsOf(fields.undecided).find((one) => rules.some((rule) => rule.form === one));
   if (open !== undefined) {
     return `it is too large to rule out that it passes for ${open}; ${SIGN_CHECKSUM}`;
@@ -52,7 +57,7 @@ function whyNever(
     : undefined;
 }
 
-/** Why one rule, which covers the form of the message, does not allow it. */
+/** Returns why a rule for the message's format rejects it, or undefined if the rule accepts it. */
 function whyNotBy(rule: FormatRule, { form, fields }: Reading, now: number): string | undefined {
   const known = rule.form === form ? LIMITS_OF[form] : new Map<string, never>();
   const defaults = [...known].flatMap(([name, { hasDefault }]) => (hasDefault ? [name] : []));
@@ -67,10 +72,10 @@ function whyNotBy(rule: FormatRule, { form, fields }: Reading, now: number): str
 }
 
 /**
- * Why none of the rules allows a message, such as `for root; the key signs for deploy only`;
- * undefined if one does. Forms and limits that this version does not know allow nothing.
- * @param now the holder's clock, ms since 1970.
- * @param userId the key's OpenPGP user id. If it is given, the key certifies no other.
+ * Returns why no rule allows a message, such as `for root; the key signs for deploy only`, or
+ * undefined if one does. Formats and limits that this version does not know allow nothing.
+ * @param now Unix time in ms, by the holder's clock.
+ * @param userId the key's OpenPGP user id. If given, the key may certify no other.
  */
 export function whyNotAllowed(
   rules: readonly FormatRule[],
@@ -93,8 +98,8 @@ export function whyNotAllowed(
 const STRUCTURED = ['ssh', 'ssh-login', 'ssh-cert', 'ssh-sig', 'x509', 'jws'];
 
 /**
- * A warning for rules that allow `raw` together with a structured format; otherwise undefined.
- * @param forms the formats that the rules name.
+ * Returns a warning if rules allow both `raw` and a structured format.
+ * @param formats the formats that the rules name.
  */
 export function mixedRawWarning(forms: readonly string[]): string | undefined {
   const others = STRUCTURED.filter((form) => forms.includes(form));
