@@ -6,7 +6,7 @@
  * @module
  */
 import { createCipheriv } from 'node:crypto';
-import { HEAD_BYTES, resemblance } from '../src/mpc/formats/resemblance.ts';
+import { HEAD_BYTES, sniffFormats } from '../src/mpc/formats/resemblance.ts';
 
 const keystream = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16));
 const random = (size: number): Buffer => keystream.update(Buffer.alloc(size));
@@ -31,7 +31,7 @@ function report(name: string, count: number, make: () => Buffer | string, size?:
   let [refused, undecided] = [0, 0];
   for (let i = 0; i < count; i++) {
     const head = Buffer.from(make());
-    const found = resemblance(head, size ?? head.length);
+    const found = sniffFormats(head, size ?? head.length);
     if (found.resembles.length > 0) refused++;
     else if (found.undecided.length > 0) undecided++;
   }

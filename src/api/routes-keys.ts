@@ -31,7 +31,7 @@ function keyOf(named: string | undefined): string {
 
 function sign(
   call: Call<z.output<typeof signQuery>, z.output<typeof r.signRequest> | undefined>,
-): Promise<s.SignDocument> {
+): Promise<s.SignResponse> {
   const { services, query, body, target, signal } = call;
   const request = {
     // A name may stand for another key by now.
@@ -49,7 +49,7 @@ function sign(
 /** The audit log names the message by its hash, also if nobody signed it. */
 function messageTold(
   call: Call<unknown, z.output<typeof r.signRequest> | undefined> | undefined,
-  result: s.SignDocument | undefined,
+  result: s.SignResponse | undefined,
 ): Told {
   if (call === undefined) return {};
   // A refused message above 1 MiB has perhaps not been read.

@@ -30,7 +30,7 @@ export const sessionRoutes: readonly Route[] = [
   route('GET /v1/sessions/gatherings', {
     scope: 'operate',
     doc: 'Keys that wait here for their parties, because discovery fails',
-    response: z.array(s.gathering),
+    response: z.array(s.enrollment),
     handle: ({ services }) => services.party.gatherings(),
   }),
   route('POST /v1/sessions/join', {

@@ -6,7 +6,7 @@
 import type { KeyId, PeerId, SessionId } from '../base/brands.ts';
 import { toHex } from '../base/bytes.ts';
 import { toBzzzError } from '../base/errors.ts';
-import type { SessionDocument } from '../mpc/api/documents.ts';
+import type { SessionResponse } from '../mpc/api/documents.ts';
 import type { Keyring } from '../mpc/keys/keyring.ts';
 import { keyNameOf, proposalType } from '../mpc/proposal.ts';
 import type { SessionStore } from '../mpc/sessions/store.ts';
@@ -46,7 +46,7 @@ export const sessionMetadata =
 /** @param session finds a session or a key change, or throws NOT_FOUND or CONFLICT. */
 export const keyDirectory = (
   keyring: Pick<Keyring, 'byId' | 'byName' | 'list'>,
-  session: (id: string) => Pick<SessionDocument, 'key' | 'keyId'>,
+  session: (id: string) => Pick<SessionResponse, 'key' | 'keyId'>,
 ): KeyDirectory => ({
   byNameOrId(reference) {
     const byId = keyring.byId(reference as KeyId);

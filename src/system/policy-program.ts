@@ -12,7 +12,7 @@
 import { toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Logger } from '../base/ports.ts';
-import type { PolicyJudge, PolicyVerdict } from '../mpc/policy/policy-program.ts';
+import type { PolicyDecision, PolicyHook } from '../mpc/policy/policy-program.ts';
 import { failureOf, Program } from './program.ts';
 
 const TIMEOUT_MS = 2_000;
@@ -25,7 +25,7 @@ interface ProgramDeps {
 }
 
 /** @returns a policy check that runs the program at `path`. Its promise never rejects. */
-export function policyProgram(path: string, { clock, log }: ProgramDeps): PolicyJudge {
+export function policyProgram(path: string, { clock, log }: ProgramDeps): PolicyHook {
   let isLogged = false;
   return async (request) => {
     let stderr = Buffer.alloc(0);
@@ -67,7 +67,7 @@ export function policyProgram(path: string, { clock, log }: ProgramDeps): Policy
   };
 }
 
-const refuse = (reason: string): PolicyVerdict => ({ ok: false, reason });
+const refuse = (reason: string): PolicyDecision => ({ ok: false, reason });
 
 /** @returns the printable part of the first line, up to 200 bytes, or undefined if it is empty. */
 function firstLine(bytes: Buffer): string | undefined {

@@ -9,11 +9,11 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { JobView } from '../../src/election/jobs/types.ts';
 import type {
-  GatheringDocument,
-  JoinedDocument,
-  KeyDocument,
-  SessionDocument,
-  SignDocument,
+  EnrollmentView,
+  JoinEnrollmentResponse,
+  KeyView,
+  SessionResponse,
+  SignResponse,
 } from '../../src/mpc/api/documents.ts';
 import type { LinkedDocument } from '../../src/node/schemas/operation-schemas.ts';
 import type { OverviewDocument } from '../../src/node/schemas/overview-schemas.ts';
@@ -35,7 +35,7 @@ export const PEER_B = '12D3KooWLr1gYejUTeriAsSu6roR2aQ423G3Q4fFTqzqSwTsMz9n';
 const HASH = 'ab'.repeat(32);
 const TIME = '2026-01-01T00:00:00.000Z';
 
-export const KEY: KeyDocument = {
+export const KEY: KeyView = {
   keyId: HASH,
   name: 'release',
   suite: 'ed25519',
@@ -57,7 +57,7 @@ export const KEY: KeyDocument = {
   imported: false,
 };
 
-export const SIGNED: SignDocument = {
+export const SIGNED: SignResponse = {
   signature: '11'.repeat(64),
   publicKey: KEY.publicKey,
   suite: 'ed25519',
@@ -71,7 +71,7 @@ export const SIGNED: SignDocument = {
   elapsedMs: 12,
 };
 
-export const SESSION: SessionDocument = {
+export const SESSION: SessionResponse = {
   sessionId: 'ef'.repeat(32),
   kind: 'sign',
   state: 'running',
@@ -83,7 +83,7 @@ export const SESSION: SessionDocument = {
   events: [{ author: PEER_A, kind: 'proposed', time: TIME }],
 };
 
-export const GATHERING: GatheringDocument = {
+export const GATHERING: EnrollmentView = {
   name: 'late',
   suite: 'ed25519',
   threshold: 2,
@@ -95,7 +95,7 @@ export const GATHERING: GatheringDocument = {
   expiresAt: TIME,
 };
 
-export const JOINED: JoinedDocument = {
+export const JOINED: JoinEnrollmentResponse = {
   name: 'late',
   suite: 'ed25519',
   threshold: 2,

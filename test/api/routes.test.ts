@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError, ERRORS, type ErrorCode } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { ROUTES } from '../../src/frontends/http/app.ts';
-import type { SessionDocument } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/documents.ts';
 import { failure } from '../../src/node/schemas/schemas.ts';
 import {
   GATHERING,
@@ -239,7 +239,7 @@ describe('members of the group', () => {
     expect((await ask('POST', path, body)).status).toBe(200);
     expect(h.node.calls).toHaveLength(1);
     const { sessions } = h.node;
-    const change = { state: 'open', key: 'release' } as unknown as SessionDocument['change'];
+    const change = { state: 'open', key: 'release' } as unknown as SessionResponse['change'];
     h.node.set('sessions', { ...sessions, get: () => ({ ...SESSION, change }) });
     const { status, json } = await ask('POST', path, body);
     expect([status, json.error.code]).toEqual([403, 'UNAUTHORISED']);

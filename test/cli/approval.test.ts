@@ -2,12 +2,12 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { detailsText } from '../../src/cli/commands/texts/details-text.ts';
-import type { SessionDocument } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/documents.ts';
 import { KEY, PEER_B, SESSION } from '../api/fake-services.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Options } from './harness.ts';
 
-const PENDING: SessionDocument = {
+const PENDING: SessionResponse = {
   ...SESSION,
   kind: 'sign',
   approval: {
@@ -30,7 +30,7 @@ beforeAll(async () => {
 afterAll(() => h.stop());
 
 /** The last session is the one that runs. */
-function serve(sessions: readonly SessionDocument[], values = ['deploy', 'root']): void {
+function serve(sessions: readonly SessionResponse[], values = ['deploy', 'root']): void {
   const get = (id: string) => sessions.find((one) => one.sessionId.startsWith(id)) ?? SESSION;
   const { sessionId } = sessions.at(-1) ?? SESSION;
   h.node.set('sessions', {
@@ -85,7 +85,7 @@ describe('session approve', () => {
 
   const { threshold, parties, requesters } = KEY;
   const before = { threshold, parties, requesters, policy: 'approve' } as const;
-  const changing = (after: NonNullable<SessionDocument['change']>['after']): SessionDocument => ({
+  const changing = (after: NonNullable<SessionResponse['change']>['after']): SessionResponse => ({
     ...SESSION,
     kind: 'reshare',
     key: 'release',

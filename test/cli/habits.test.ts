@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import type { SessionDocument } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/documents.ts';
 import { JOB, KEY, PEER_A, PEER_B, SESSION, SIGNED } from '../api/fake-services.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Options, type Ran } from './harness.ts';
@@ -63,7 +63,7 @@ describe('a command that cannot be undone', () => {
   describe('that others began', () => {
     const { threshold, parties, requesters, policy } = KEY;
     const before = { threshold, parties, requesters, policy };
-    const asked = (after: typeof before | null, needs = 1): SessionDocument => ({
+    const asked = (after: typeof before | null, needs = 1): SessionResponse => ({
       ...SESSION,
       kind: 'reshare',
       state: 'proposed',
@@ -80,15 +80,15 @@ describe('a command that cannot be undone', () => {
         after,
       },
     });
-    const serve = (session: SessionDocument): void => {
+    const serve = (session: SessionResponse): void => {
       const { sessions } = h.node;
-      const agreed: SessionDocument = {
+      const agreed: SessionResponse = {
         ...session,
         state: 'ready',
         waitingFor: [],
         ...(session.change && { change: { ...session.change, state: 'agreed', needs: 0 } }),
       };
-      const approve = async (): Promise<SessionDocument> => {
+      const approve = async (): Promise<SessionResponse> => {
         h.node.calls.push(['approve']);
         return agreed;
       };

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { keyText, statusText } from '../../src/cli/commands/texts/keys-text.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
-import type { KeyDocument } from '../../src/mpc/api/documents.ts';
+import type { KeyView } from '../../src/mpc/api/documents.ts';
 import { KEY, PEER_A, PEER_B } from '../api/fake-services.ts';
 
 const context = { id: (peer: string) => peer } as Context;
@@ -21,7 +21,7 @@ it('a key without enough holders in the cluster is not active, and says what hel
 });
 
 it('a key that only this host has retired is stopped, and can be started again', () => {
-  const ending: KeyDocument = { ...KEY, status: 'retired', waitingFor: [PEER_B] };
+  const ending: KeyView = { ...KEY, status: 'retired', waitingFor: [PEER_B] };
   expect(keyText(context, ending, ALL)).toMatch(/^status +stopped\n.*`bzzz key start release`/m);
   expect(keyText(context, { ...KEY, status: 'retired' }, ALL)).toMatch(/^status +retired$/m);
 });

@@ -6,7 +6,7 @@ import {
   sessionText,
 } from '../../src/cli/commands/texts/sessions-text.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
-import type { SessionDocument } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/documents.ts';
 import { PEER_A, PEER_B, SESSION } from '../api/fake-services.ts';
 
 const START = Date.UTC(2026, 0, 1);
@@ -16,7 +16,7 @@ const called = (peer: string): string => (peer === PEER_B ? 'shelf' : 'attic');
 const context = { full: false, tableWidth: 100 } as Context;
 
 /** Ten minutes of a request. */
-const signing = (id: string, minute: number, state: string): SessionDocument => ({
+const signing = (id: string, minute: number, state: string): SessionResponse => ({
   ...SESSION,
   sessionId: id.repeat(32),
   state,

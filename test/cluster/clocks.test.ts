@@ -1,7 +1,7 @@
 /** Hosts whose clocks are ten minutes apart, which is as far as they may be, and one far ahead. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { KeyDocument } from '../../src/mpc/api/documents.ts';
+import type { KeyView } from '../../src/mpc/api/documents.ts';
 import type { StatusDocument } from '../../src/node/schemas/schemas.ts';
 import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
 import { agreedLeader, haveVoters } from '../support/election.ts';
@@ -79,7 +79,7 @@ it('a host two days ahead is not ready, says why, and gets a share only when it 
   }
   const holders = async (name: string, parties: number): Promise<readonly string[]> => {
     const make = ['key', 'create', name, '--threshold', '2', '--parties', String(parties)];
-    const key = await cluster.founder.json<KeyDocument>(make);
+    const key = await cluster.founder.json<KeyView>(make);
     return key.parties.map((party) => party.peerId);
   };
   expect(await holders('three', 3)).not.toContain(peerId);

@@ -1,9 +1,9 @@
 /** Real daemons that all moved to other ports, with nothing left that tells where to. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type {
-  GatheringDocument,
-  JoinedDocument,
-  KeyDocument,
+  EnrollmentView,
+  JoinEnrollmentResponse,
+  KeyView,
 } from '../../src/mpc/api/documents.ts';
 import { healthOf, QUICK } from '../support/backends.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
@@ -40,12 +40,12 @@ describe('discovery down', () => {
       .split(' ');
     const created = founder.cli(create);
     const waiting = await until('the key waits', async () => {
-      const [first] = await founder.get<GatheringDocument[]>('/v1/sessions/gatherings');
+      const [first] = await founder.get<EnrollmentView[]>('/v1/sessions/gatherings');
       return first;
     });
     expect(waiting).toMatchObject({ name: 'late', need: 3, have: 1, joined: [] });
     for (const node of [second, third]) {
-      const joined = await node.json<JoinedDocument>(['session', 'join', waiting.token]);
+      const joined = await node.json<JoinEnrollmentResponse>(['session', 'join', waiting.token]);
       expect(joined).toMatchObject({ name: 'late', proposer: founder.peerId, need: 3 });
     }
 
@@ -55,7 +55,7 @@ describe('discovery down', () => {
     // Those who joined found each other by what the host in the middle knows of them.
     await cluster.meshed();
     await until('the key there', async () => {
-      const key = await third.get<KeyDocument>('/v1/keys/late');
+      const key = await third.get<KeyView>('/v1/keys/late');
       return key.status === 'active';
     });
     const signed = await third.json<{ signature: string }>(['sign', 'late', '--message', 'moved']);

@@ -1,6 +1,6 @@
 /** A real fork between daemons, and the commands of docs/key-history.md. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { KeyDocument } from '../../src/mpc/api/documents.ts';
+import type { KeyView } from '../../src/mpc/api/documents.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { consented } from '../support/consents.ts';
 import { steps } from '../support/pages.ts';
@@ -14,9 +14,9 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 const argumentsOf = (typed: string) => typed.trim().split(' ').slice(1);
-const show = (node: TestNode, name = 'release') => node.get<KeyDocument>(`/v1/keys/${name}`);
+const show = (node: TestNode, name = 'release') => node.get<KeyView>(`/v1/keys/${name}`);
 const knows = async (node: TestNode, name: string) =>
-  (await node.get<KeyDocument[]>('/v1/keys')).some(
+  (await node.get<KeyView[]>('/v1/keys')).some(
     (key) => key.name === name && key.status !== 'pending',
   );
 
@@ -76,7 +76,7 @@ it('`key resolve` gives both sides of a fork the rules of the chosen host', asyn
 
 it('`key forget` deletes a key of other hosts, and `--undo` brings it back', async () => {
   const holders = `${a.peerId},${b.peerId}`;
-  const made = await a.json<KeyDocument>([
+  const made = await a.json<KeyView>([
     'key',
     'create',
     'other',

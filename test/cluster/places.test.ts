@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
-import type { SessionDocument } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/documents.ts';
 import type { ResolveDocument } from '../../src/node/schemas/schemas.ts';
 import { series } from '../../src/ucxl/address.ts';
 import { registryAddress } from '../../src/ucxl/protocol-addresses.ts';
@@ -30,9 +30,9 @@ describe('most hosts are off', () => {
     const wish = ['key', 'create', 'lost', '--threshold', '2', '--participants', participants];
     const failed = await a.cli([...wish, '--timeout', '8s']);
     expect(failed.code).not.toBe(0);
-    const all = await a.get<SessionDocument[]>('/v1/sessions');
+    const all = await a.get<SessionResponse[]>('/v1/sessions');
     const sid = all.find(({ key }) => key === 'lost')?.sessionId ?? 'none';
-    const { addresses } = await a.json<SessionDocument>(['session', 'show', sid]);
+    const { addresses } = await a.json<SessionResponse>(['session', 'show', sid]);
     const report = addresses?.events.find((at) => at.endsWith(`/${b.peerId}`)) ?? 'none';
     for (const at of [addresses?.proposal ?? 'none', report, `${addresses?.events[0]}`]) {
       await until(`${at} is on another host`, async () => {
@@ -90,7 +90,7 @@ describe.skipIf(missing !== undefined)('beside hosts of the first release', () =
     if (!a || !b || !c || !d) throw new Error('four hosts');
     const wish = ['key', 'create', 'both', '--threshold', '2', '--parties', '4'];
     const { sessionId } = await a.json<{ sessionId: string }>(wish);
-    const { addresses } = await c.json<SessionDocument>(['session', 'show', sessionId]);
+    const { addresses } = await c.json<SessionResponse>(['session', 'show', sessionId]);
     const report = addresses?.events.find((at) => at.endsWith(`/${c.peerId}`)) ?? 'none';
     for (const at of [report, addresses?.proposal ?? 'none']) {
       const found = await until(`${at} is there`, () => d.json<ResolveDocument>(['resolve', at]));

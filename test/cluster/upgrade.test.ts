@@ -6,7 +6,7 @@
 import { createPublicKey, verify } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { AuditPage } from '../../src/audit/schemas.ts';
-import type { KeyDocument } from '../../src/mpc/api/documents.ts';
+import type { KeyView } from '../../src/mpc/api/documents.ts';
 import { bzzzPath, Cluster, type TestNode } from '../support/cluster.ts';
 import { consented } from '../support/consents.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
@@ -53,7 +53,7 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
     for (const node of running()) {
       for (const [name, { holders, messageBytes, ...state }] of keys) {
         await vi.waitFor(async () => {
-          const key = await node.get<KeyDocument>(`/v1/keys/${name}`);
+          const key = await node.get<KeyView>(`/v1/keys/${name}`);
           const reported = { ...key, holders: key.parties.map(({ peerId }) => peerId).sort() };
           expect(reported, `${name} on ${node.name}`).toMatchObject({
             ...state,
@@ -68,7 +68,7 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
 
   async function create(name: string, holders: readonly TestNode[]): Promise<void> {
     const [threshold, messageBytes] = [2, 1_000];
-    const { publicKey } = await post<KeyDocument>(a, '/v1/keys', {
+    const { publicKey } = await post<KeyView>(a, '/v1/keys', {
       name,
       suite: 'ed25519',
       threshold,
@@ -183,7 +183,7 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
   it('takes meta with the old host as a party, and shows it on the upgraded ones', async () => {
     const meta = 'ticket 7';
     const wish = { name: 'noted', suite: 'ed25519', threshold: 3, parties: 3, meta };
-    const key = await post<KeyDocument>(a, '/v1/keys', wish);
+    const key = await post<KeyView>(a, '/v1/keys', wish);
     await vi.waitFor(async () => {
       for (const node of [b, c]) {
         expect(await node.get('/v1/keys/noted')).toMatchObject({ status: 'active' });

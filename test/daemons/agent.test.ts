@@ -10,7 +10,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { SessionDocument } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/documents.ts';
 import { bzzzPath, type Cluster, type Ran, run, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
@@ -119,7 +119,7 @@ describe.skipIf(lacksSsh())('the agent, with the programs that people have', () 
     const typed = `git config --global user.signingKey ${file('hopper.pub')}; ${commit}`;
     const signed = done('script', '-qfec', typed, file('seen'));
     const asked = await until('an operator is asked', async () => {
-      const all = await cluster.node(1).get<SessionDocument[]>('/v1/sessions');
+      const all = await cluster.node(1).get<SessionResponse[]>('/v1/sessions');
       return all.find(({ approval }) => approval?.key === 'hopper');
     });
     expect(asked.approval?.what?.text).toBe('git commit by Ada: Open the gate');
@@ -184,13 +184,13 @@ describe.skipIf(lacksSsh())('the agent, with the programs that people have', () 
     const args = ['-Y', 'sign', '-n', 'file', '-f', file('grace.pub'), file('signers')];
     const child = spawn('ssh-keygen', args, { env: { ...process.env, ...env }, stdio: 'ignore' });
     const { sessionId } = await until('an operator is asked', async () => {
-      const all = await cluster.node(1).get<SessionDocument[]>('/v1/sessions');
+      const all = await cluster.node(1).get<SessionResponse[]>('/v1/sessions');
       return all.find(({ approval }) => approval?.key === 'grace');
     });
     child.kill('SIGINT');
     await until('the session is over', async () => {
       const path = `/v1/sessions/${sessionId}`;
-      return (await cluster.node(1).get<SessionDocument>(path)).state === 'cancelled';
+      return (await cluster.node(1).get<SessionResponse>(path)).state === 'cancelled';
     });
   });
 });

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { AuditPage } from '../../src/audit/schemas.ts';
-import type { KeyDocument, SessionDocument, SignDocument } from '../../src/mpc/api/documents.ts';
+import type { KeyView, SessionResponse, SignResponse } from '../../src/mpc/api/documents.ts';
 import { type Cluster, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
@@ -23,7 +23,7 @@ describe('a key for certificates of one user', () => {
   let ca: Uint8Array;
   beforeAll(async () => {
     await type(cluster.founder, steps('policy:allow', 'docs/policy.md', { ca: 'user-ca' }));
-    const key = await cluster.founder.json<KeyDocument>(['key', 'show', 'user-ca']);
+    const key = await cluster.founder.json<KeyView>(['key', 'show', 'user-ca']);
     expect(key.allow).toEqual(['ssh-cert:principal=deploy,max=8h']);
     ca = Buffer.from(key.publicKey, 'hex');
   });
@@ -36,7 +36,7 @@ describe('a key for certificates of one user', () => {
   };
 
   it('signs them, and nothing else; every log says what it was', async () => {
-    const signed = await cluster.founder.json<SignDocument>([
+    const signed = await cluster.founder.json<SignResponse>([
       ...['sign', 'user-ca', '--file', certificate('deploy')],
     ]);
     for (const peer of signed.signers) {
@@ -62,10 +62,10 @@ describe('an operator who is asked', () => {
     await founder.json(['key', 'create', 'looked-at', ...wish]);
     const file = join(folder, 'notes');
     writeFileSync(file, 'Release 7\nand more\n');
-    const signed = founder.json<SignDocument>(['sign', 'looked-at', '--file', file]);
+    const signed = founder.json<SignResponse>(['sign', 'looked-at', '--file', file]);
     const other = cluster.node(1);
     const { sessionId } = await until('it is asked', async () => {
-      const all = await other.get<SessionDocument[]>('/v1/sessions');
+      const all = await other.get<SessionResponse[]>('/v1/sessions');
       return all.find(({ approval }) => approval?.state === 'waiting');
     });
     const { stdout } = await other.cli(['session', 'ls']);

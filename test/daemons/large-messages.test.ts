@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { SignDocument } from '../../src/mpc/api/documents.ts';
+import type { SignResponse } from '../../src/mpc/api/documents.ts';
 import { type Cluster, until } from '../support/cluster.ts';
 import { MIB, watchMemory, writeNoise } from '../support/large-file.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
@@ -44,7 +44,7 @@ describe('a file of 100 MiB', () => {
     const watched = watchMemory(pids);
     const out = join(cluster.home, 'image.sig');
     const args = ['sign', 'images', '--file', file, '--out', out, '--timeout', '10m'];
-    const signed = await cluster.founder.json<SignDocument>(args);
+    const signed = await cluster.founder.json<SignResponse>(args);
     const most = watched();
     const hash = createHash('sha256').update(readFileSync(file)).digest('hex');
     expect(signed).toMatchObject({ messageHash: hash, cached: false });

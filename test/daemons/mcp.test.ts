@@ -7,7 +7,7 @@ import { DEFAULT_REQUEST_TIMEOUT_MSEC } from '@modelcontextprotocol/sdk/shared/p
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { SIGN_WAIT_MS } from '../../src/cli/mcp/sign-requests.ts';
-import type { SessionDocument } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/documents.ts';
 import { bzzzPath, type Cluster, until } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 
@@ -78,7 +78,7 @@ describe('bzzz mcp, with the official SDK', () => {
     );
     const check = ['verify', 'mcp-approve', '--signature', signature];
     await cluster.founder.json([...check, '--hex', Buffer.from(TEXT).toString('hex')]);
-    const sessions = await cluster.node(1).get<SessionDocument[]>('/v1/sessions');
+    const sessions = await cluster.node(1).get<SessionResponse[]>('/v1/sessions');
     expect(sessions.filter(({ approval }) => approval?.key === 'mcp-approve')).toHaveLength(1);
   });
 

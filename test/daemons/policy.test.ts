@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { SessionDocument } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/documents.ts';
 import { bzzzPath, type Cluster, until } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 import { shortSessions } from '../support/short-sessions.ts';
@@ -105,7 +105,7 @@ describe('policy on real daemons', () => {
     await cluster.founder.json(['session', 'approve', first.sessionId.slice(0, 16)]);
     const later = (count: number) =>
       until(`session ${count}`, async () => {
-        const all = await asker.get<SessionDocument[]>('/v1/sessions');
+        const all = await asker.get<SessionResponse[]>('/v1/sessions');
         const own = all.filter(({ key, kind }) => key === 'all-of-us' && kind === 'sign');
         return own.length >= count && own;
       });

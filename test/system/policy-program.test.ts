@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { SessionId } from '../../src/base/brands.ts';
-import type { PolicyQuestion } from '../../src/mpc/policy/policy-program.ts';
+import type { PolicyInput } from '../../src/mpc/policy/policy-program.ts';
 import { policyProgram } from '../../src/system/policy-program.ts';
 import { checkPolicyProgram } from '../../src/system/policy-program-check.ts';
 import { steadyClock } from '../support/steady-clock.ts';
@@ -19,7 +19,7 @@ beforeAll(async () => {
 });
 afterAll(() => rm(dir, { recursive: true }));
 
-const question: PolicyQuestion = {
+const question: PolicyInput = {
   v: 1,
   sessionId: 'ab'.repeat(32) as SessionId,
   key: { keyId: 'cd'.repeat(32), name: 'release', suite: 'ed25519' },

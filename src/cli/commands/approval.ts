@@ -4,7 +4,7 @@
  * @module
  */
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { SessionDocument } from '../../mpc/api/documents.ts';
+import type { SessionResponse } from '../../mpc/api/documents.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { confirm, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
@@ -16,14 +16,14 @@ import { detailsText, fetchDetails, fetchReview } from './texts/details-text.ts'
 import { changeText } from './texts/key-changes.ts';
 import { signingText } from './texts/sessions-text.ts';
 
-const getSession = (client: ControlClient, id: string): Promise<SessionDocument> =>
-  client.call<SessionDocument>('GET', `/v1/sessions/${encodeURIComponent(id)}`);
+const getSession = (client: ControlClient, id: string): Promise<SessionResponse> =>
+  client.call<SessionResponse>('GET', `/v1/sessions/${encodeURIComponent(id)}`);
 
 /**
  * A long-running request is retried in consecutive sessions. This resolves the ID of any of them to
  * the current one.
  */
-async function currentSession(client: ControlClient, id: string): Promise<SessionDocument> {
+async function currentSession(client: ControlClient, id: string): Promise<SessionResponse> {
   const session = await getSession(client, id);
   if (session.kind !== 'sign' || session.approval?.state === 'waiting') return session;
   try {
@@ -43,7 +43,7 @@ async function currentSession(client: ControlClient, id: string): Promise<Sessio
 async function requestText(
   context: Context,
   client: ControlClient,
-  session: SessionDocument,
+  session: SessionResponse,
 ): Promise<string> {
   const { sessionId, state, change, approval } = session;
   const nameOf = await fetchNames(context, client);

@@ -6,7 +6,7 @@
 import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { ForgetDocument, KeyDocument, ResolutionDocument } from '../../mpc/api/documents.ts';
+import type { ForgetResponse, KeyView, ResolveResponse } from '../../mpc/api/documents.ts';
 import { resolveMember } from '../../net/members/reference.ts';
 import type { RosterDocument } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
@@ -24,7 +24,7 @@ async function show<T>(
   context: Context,
   client: ControlClient,
   result: T,
-  key: KeyDocument,
+  key: KeyView,
 ): Promise<void> {
   const names = await memberNames(context, client);
   context.result(result, () => keyText(context, key, names));
@@ -41,7 +41,7 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
   const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
   const nameOf = nameLookup(members, context.full);
   const peerId = resolveMember(members, options.with);
-  const key = await client.call<KeyDocument>('GET', path(name));
+  const key = await client.call<KeyView>('GET', path(name));
   const conflict = key.conflicts?.find((one) => one.peerId === peerId);
   await confirm(context, options.yes, async () => {
     const difference =
@@ -57,7 +57,7 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
     from: options.from,
     configHash: conflict?.configHash ?? key.configHash,
   };
-  const result = await client.call<ResolutionDocument>('POST', path(name, '/resolve'), { json });
+  const result = await client.call<ResolveResponse>('POST', path(name, '/resolve'), { json });
   if (result.state === 'done') return show(context, client, result, result.key);
   const hosts = result.waitingFor.map(nameOf).sort().join(', ');
   throw new BzzzError('SESSION_EXPIRED', `the fork of key ${key.name} waits for more consents`, {
@@ -82,7 +82,7 @@ async function trust(
   }
   const client = await context.client({ waitForStart: true });
   await confirm(context, yes, async () => {
-    const key = await client.call<KeyDocument>('GET', path(name));
+    const key = await client.call<KeyView>('GET', path(name));
     const conflict = key.conflicts?.find((one) => one.configHash === configHash);
     const text =
       `This host adopts another configuration of key ${visible(key.name)} without checking consents.\n` +
@@ -92,7 +92,7 @@ async function trust(
       'Continue only if you copied the hash from `bzzz key show` on a holder that you trust.\n';
     return { text, subject: 'key', names: [key.name, key.keyId] };
   });
-  const key = await client.call<KeyDocument>('POST', path(name, '/trust'), {
+  const key = await client.call<KeyView>('POST', path(name, '/trust'), {
     json: { configHash },
   });
   await show(context, client, key, key);
@@ -115,7 +115,7 @@ async function forget(
   }
   const client = await context.client({ waitForStart: true });
   const json = { key, creator, undo };
-  const result = await client.call<ForgetDocument>('POST', '/v1/keys/forget', { json });
+  const result = await client.call<ForgetResponse>('POST', '/v1/keys/forget', { json });
   context.result(result, ({ forgotten, kept }) => {
     if (undo === true) return 'This host accepts these keys again.\n';
     const target = creator === undefined ? forgotten.join('') : `--creator ${visible(creator)}`;

@@ -7,10 +7,10 @@ import type { Command } from 'commander';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import type {
-  ExportDocument,
-  ImportDocument,
-  LentShareDocument,
-  ShareDocument,
+  ExportResponse,
+  ImportResponse,
+  LentShareResponse,
+  ShareResponse,
 } from '../../mpc/api/documents.ts';
 import {
   createPublicFile,
@@ -69,9 +69,9 @@ async function exported(
   client: ControlClient,
   name: string,
   format: string,
-): Promise<Pick<ExportDocument, 'text'> & { readonly format: string }> {
+): Promise<Pick<ExportResponse, 'text'> & { readonly format: string }> {
   if (format !== 'openpgp') {
-    return client.call<ExportDocument>('GET', pathOf(name, 'export'), { query: { format } });
+    return client.call<ExportResponse>('GET', pathOf(name, 'export'), { query: { format } });
   }
   const { openPgpExport } = await import('./signing/export-openpgp.ts');
   return { format, text: await openPgpExport(context, client, name) };
@@ -87,7 +87,7 @@ async function exportShare(context: Context, name: string, options: ExportOption
     });
   }
   const client = await context.client({ waitForStart: true });
-  const { text } = await client.call<ShareDocument>('POST', pathOf(name, 'share-export'));
+  const { text } = await client.call<ShareResponse>('POST', pathOf(name, 'share-export'));
   await writeShare(options.out, text, 'create');
   const document = { format: options.format, file: options.out, warning: WARNING };
   context.result(
@@ -104,7 +104,7 @@ async function exportShare(context: Context, name: string, options: ExportOption
 async function takeShare(context: Context, name: string, out: string): Promise<void> {
   const client = await context.client({ waitForStart: true, uninterruptible: true });
   const lent = await client
-    .call<LentShareDocument>('POST', pathOf(name, 'share/lend'))
+    .call<LentShareResponse>('POST', pathOf(name, 'share/lend'))
     .catch((thrown: unknown) => {
       if (thrown instanceof BzzzError && thrown.code === 'NOT_FOUND') return undefined;
       throw thrown;
@@ -123,7 +123,7 @@ async function takeShare(context: Context, name: string, out: string): Promise<v
 async function storeLentShare(
   context: Context,
   client: ControlClient,
-  { name, out, text, receipt }: LentShareDocument & { readonly name: string; readonly out: string },
+  { name, out, text, receipt }: LentShareResponse & { readonly name: string; readonly out: string },
 ): Promise<void> {
   const settle = (written: boolean): Promise<unknown> =>
     client.call('POST', pathOf(name, 'share/settle'), { json: { receipt, written } });
@@ -161,7 +161,7 @@ async function storeLentShare(
 async function takeShareInOneStep(client: ControlClient, name: string, out: string): Promise<void> {
   await writePrivateFile(out, new Uint8Array(0), 'create');
   try {
-    const { text } = await client.call<ShareDocument>('POST', pathOf(name, 'share'));
+    const { text } = await client.call<ShareResponse>('POST', pathOf(name, 'share'));
     await writeShare(out, text, 'replace');
   } catch (error) {
     await removePrivateFile(out);
@@ -208,7 +208,7 @@ async function importKey(context: Context, file: string, options: ImportOptions)
   secret.fill(0);
   const client = await context.client({ waitForStart: true });
   const call = { json, timeoutMs: times.client };
-  const done = await client.call<ImportDocument>('POST', '/v1/keys/import', call);
+  const done = await client.call<ImportResponse>('POST', '/v1/keys/import', call);
   context.result(
     done,
     ({ key, waitingFor }) =>

@@ -5,7 +5,7 @@
  */
 import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
-import type { KeyDocument } from '../../mpc/api/documents.ts';
+import type { KeyView } from '../../mpc/api/documents.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
@@ -20,7 +20,7 @@ import { keyText, memberNames } from './texts/keys-text.ts';
 
 const path = (name: string, what: string): string => `/v1/keys/${encodeURIComponent(name)}/${what}`;
 
-async function show(context: Context, client: ControlClient, key: KeyDocument): Promise<void> {
+async function show(context: Context, client: ControlClient, key: KeyView): Promise<void> {
   const names = await memberNames(context, client);
   context.result(key, (k) => keyText(context, k, names));
 }
@@ -34,7 +34,7 @@ async function change(
   const { client: timeoutMs, server } = context.sessionTimeouts();
   const json = { ...body, ...(server === undefined ? {} : { timeoutMs: server }) };
   const client = await context.client({ waitForStart: true });
-  const request = client.call<KeyDocument>('POST', path(name, verb), { json, timeoutMs });
+  const request = client.call<KeyView>('POST', path(name, verb), { json, timeoutMs });
   const waits = verb === 'reshare' || verb === 'rules';
   const changed = waits ? whileAwaitingConsent(context, client, name, request) : request;
   const key = await whileRunning(context, client, `key ${name}`, changed, (session) => {
@@ -46,7 +46,7 @@ async function change(
 
 async function stopOrStart(context: Context, name: string, verb: 'stop' | 'start'): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  await show(context, client, await client.call<KeyDocument>('POST', path(name, verb)));
+  await show(context, client, await client.call<KeyView>('POST', path(name, verb)));
 }
 
 interface RetireOptions {
@@ -62,7 +62,7 @@ async function retire(
   const client = await context.client({ waitForStart: true });
   await confirm(context, yes, () => retirePrompt(client, name, wipe));
   const json = { wipe };
-  const key = await client.call<KeyDocument>('POST', path(name, 'retire'), { json });
+  const key = await client.call<KeyView>('POST', path(name, 'retire'), { json });
   const open = key.changes?.filter(({ retires }) => retires) ?? [];
   if (!context.json && open.length > 0) {
     const nameOf = await fetchNames(context, client);

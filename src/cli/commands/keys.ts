@@ -4,7 +4,7 @@
  * @module
  */
 import type { Command } from 'commander';
-import type { KeyDocument } from '../../mpc/api/documents.ts';
+import type { KeyView } from '../../mpc/api/documents.ts';
 import { SUITES } from '../../mpc/types.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -60,7 +60,7 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   const client = await context.client({ waitForStart: true });
   const names = await memberNames(context, client);
   context.inform(`making key ${name} together with the other parties...`);
-  const request = client.call<KeyDocument>('POST', '/v1/keys', { json, timeoutMs: times.client });
+  const request = client.call<KeyView>('POST', '/v1/keys', { json, timeoutMs: times.client });
   const made = whileEnrolling(context, client, name, request);
   const key = await whileRunning(context, client, `key ${name}`, made, (session) => {
     return session.kind === 'keygen' && session.key === name;
@@ -91,7 +91,7 @@ const hasStandardVerifier = (suite: string): boolean =>
 
 async function listKeys(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const list = await client.call<KeyDocument[]>('GET', '/v1/keys');
+  const list = await client.call<KeyView[]>('GET', '/v1/keys');
   const members = await memberNames(context, client);
   context.result(
     list,
@@ -113,7 +113,7 @@ async function listKeys(context: Context): Promise<void> {
 
 async function showKey(context: Context, name: string): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const key = await client.call<KeyDocument>('GET', `/v1/keys/${segment(name)}`);
+  const key = await client.call<KeyView>('GET', `/v1/keys/${segment(name)}`);
   const names = await memberNames(context, client);
   context.result(
     key,

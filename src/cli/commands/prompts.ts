@@ -4,7 +4,7 @@
  * nothing to confirm.
  * @module
  */
-import type { KeyDocument, SessionDocument } from '../../mpc/api/documents.ts';
+import type { KeyView, SessionResponse } from '../../mpc/api/documents.ts';
 import { resolveMember } from '../../net/members/reference.ts';
 import { hasIdentity } from '../../node/control-socket/find-socket.ts';
 import type {
@@ -20,8 +20,8 @@ import { visible } from '../terminal/text.ts';
 const fetchRoster = (client: ControlClient): Promise<RosterDocument> =>
   client.call<RosterDocument>('GET', '/v1/roster');
 
-const fetchKey = (client: ControlClient, name: string): Promise<KeyDocument> =>
-  client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(name)}`);
+const fetchKey = (client: ControlClient, name: string): Promise<KeyView> =>
+  client.call<KeyView>('GET', `/v1/keys/${encodeURIComponent(name)}`);
 
 /**
  * Lists the keys of which a host holds a share, such as `release (2 of 3 sign)`, and those that
@@ -29,7 +29,7 @@ const fetchKey = (client: ControlClient, name: string): Promise<KeyDocument> =>
  * @param hostName how the prompt refers to the host.
  */
 async function sharesOf(client: ControlClient, peerId: string, hostName: string): Promise<string> {
-  const keys = await client.call<KeyDocument[]>('GET', '/v1/keys');
+  const keys = await client.call<KeyView[]>('GET', '/v1/keys');
   const { members } = await fetchRoster(client);
   const remaining = new Set(
     members.map((member) => member.peerId).filter((peer) => peer !== peerId),
@@ -99,7 +99,7 @@ export async function approvePrompt(
   id: string,
 ): Promise<Prompt | undefined> {
   const path = `/v1/sessions/${encodeURIComponent(id)}`;
-  const { change, keyId } = await client.call<SessionDocument>('GET', path);
+  const { change, keyId } = await client.call<SessionResponse>('GET', path);
   if (change?.state !== 'open') return undefined;
   const { key, before, after, needs } = change;
   const names: Prompt['names'] = keyId === undefined ? [key] : [key, keyId];

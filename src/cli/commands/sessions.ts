@@ -6,7 +6,7 @@
 import { writeFile } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import type { ContentDocument, SessionDocument } from '../../mpc/api/documents.ts';
+import type { ContentResponse, SessionResponse } from '../../mpc/api/documents.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -21,7 +21,7 @@ import { sessionsText, sessionText } from './texts/sessions-text.ts';
 
 async function list(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const all = await client.call<SessionDocument[]>('GET', '/v1/sessions');
+  const all = await client.call<SessionResponse[]>('GET', '/v1/sessions');
   const nameOf = await namesFor(context, client);
   const pending = all.filter(({ approval }) => approval?.state === 'waiting');
   const ids = context.json || context.quiet ? [] : pending.map(({ sessionId }) => sessionId);
@@ -40,7 +40,7 @@ const namesFor = async (context: Context, client: ControlClient): Promise<NameLo
 async function show(
   context: Context,
   client: ControlClient,
-  session: SessionDocument,
+  session: SessionResponse,
 ): Promise<void> {
   const nameOf = await namesFor(context, client);
   const isPending = session.approval?.state === 'waiting' && !context.json && !context.quiet;
@@ -55,11 +55,11 @@ async function show(
 async function writeMessage(
   context: Context,
   client: ControlClient,
-  { sessionId }: SessionDocument,
+  { sessionId }: SessionResponse,
   out: string,
 ): Promise<void> {
   const path = `/v1/sessions/${sessionId}/message`;
-  const { message, shown } = await client.call<ContentDocument>('GET', path);
+  const { message, shown } = await client.call<ContentResponse>('GET', path);
   await writeNew(out, Buffer.from(message, 'hex'));
   context.inform(`the message is in ${visible(out)}`);
   if (shown === null) return;
@@ -84,14 +84,14 @@ async function change(context: Context, id: string, verb: string, json?: object)
   const client = await context.client({ waitForStart: true });
   const path = `/v1/sessions/${encodeURIComponent(id)}/${verb}`;
   const options = json === undefined ? {} : { json };
-  await show(context, client, await client.call<SessionDocument>('POST', path, options));
+  await show(context, client, await client.call<SessionResponse>('POST', path, options));
 }
 
 async function approve(context: Context, id: string, yes?: string | true): Promise<void> {
   const client = await context.client({ waitForStart: true });
   const confirmed = await confirmApproval(context, client, id, yes);
   const path = `/v1/sessions/${encodeURIComponent(confirmed)}/approve`;
-  const session = await client.call<SessionDocument>('POST', path);
+  const session = await client.call<SessionResponse>('POST', path);
   const { change: asked } = session;
   const isAgreed = asked?.state === 'agreed' || asked?.state === 'done';
   if (isAgreed && asked.after === null) {
@@ -122,7 +122,7 @@ export function addSessions(program: Command, act: Act): void {
       act<{ out?: string }>(async (context, { out }, [id = '']) => {
         const client = await context.client({ waitForStart: true });
         const path = `/v1/sessions/${encodeURIComponent(id)}`;
-        const session = await client.call<SessionDocument>('GET', path);
+        const session = await client.call<SessionResponse>('GET', path);
         if (out !== undefined) await writeMessage(context, client, session, out);
         await show(context, client, session);
       }),

@@ -7,7 +7,7 @@ import { createPublicKey, verify } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { KeyDocument, SessionDocument, SignDocument } from '../../mpc/api/documents.ts';
+import type { KeyView, SessionResponse, SignResponse } from '../../mpc/api/documents.ts';
 import type { ResolveDocument, StatusDocument } from '../../node/schemas/schemas.ts';
 import { installationRoot } from '../../system/version.ts';
 import { DemoCluster, type DemoNode, eventually } from './cluster.ts';
@@ -185,27 +185,27 @@ class Demo {
     return this.#cluster.nodes.find((node) => node.peerId === peerId)?.name ?? peerId;
   }
 
-  async #createKey(): Promise<KeyDocument> {
+  async #createKey(): Promise<KeyView> {
     const { client } = this.#node(0);
     const config = { suite: 'ed25519', threshold: this.#threshold, parties: this.#options.nodes };
     let attempts = 0;
     const key = await this.#withRetries('making the key', async () => {
       // An attempt that seemed to fail may have created the key after all.
-      const [made] = await client.call<readonly KeyDocument[]>('GET', '/v1/keys');
+      const [made] = await client.call<readonly KeyView[]>('GET', '/v1/keys');
       if (made !== undefined) return made;
       const json = { ...config, name: attempts++ === 0 ? KEY : `${KEY}-${attempts}` };
-      return client.call<KeyDocument>('POST', '/v1/keys', { json });
+      return client.call<KeyView>('POST', '/v1/keys', { json });
     });
     this.#keyId = key.keyId;
     return key;
   }
 
-  #requestSignature(node: DemoNode, message: Uint8Array): Promise<SignDocument> {
+  #requestSignature(node: DemoNode, message: Uint8Array): Promise<SignResponse> {
     const json = { key: this.#keyId, message: Buffer.from(message).toString('hex') };
     return node.client.call('POST', '/v1/sign', { json });
   }
 
-  #sign(node: DemoNode, message: Uint8Array): Promise<SignDocument> {
+  #sign(node: DemoNode, message: Uint8Array): Promise<SignResponse> {
     // A repeated request returns the same signature.
     return this.#withRetries('signing', () => this.#requestSignature(node, message));
   }
@@ -226,7 +226,7 @@ class Demo {
    * complete, and then kills the requester and the leader. The other nodes are resumed, and must
    * elect a leader and complete the request.
    */
-  async #signThroughKills(message: Uint8Array): Promise<SignDocument> {
+  async #signThroughKills(message: Uint8Array): Promise<SignResponse> {
     const leader = await this.#leader();
     const signers = this.#cluster.nodes.slice(0, this.#options.nodes);
     const victim = signers.find(({ peerId }) => peerId === leader.peerId);
@@ -239,7 +239,7 @@ class Demo {
     this.#progress.setStep(`${proposer.name} asks for a signature that it will not live to see`);
     const request = this.#requestSignature(proposer, message).catch((cause: unknown) => cause);
     await eventually('the request runs at a second node', async () => {
-      const sessions = await witness.client.call<readonly SessionDocument[]>('GET', '/v1/sessions');
+      const sessions = await witness.client.call<readonly SessionResponse[]>('GET', '/v1/sessions');
       return sessions.find((s) => s.initiator === proposer.peerId && !ENDED.has(s.state));
     });
     await Promise.all([proposer.end('SIGKILL'), victim.end('SIGKILL')]);
@@ -249,7 +249,7 @@ class Demo {
     return this.#sign(witness, message);
   }
 
-  #verify(key: KeyDocument, message: Uint8Array, signed: SignDocument): void {
+  #verify(key: KeyView, message: Uint8Array, signed: SignResponse): void {
     const x = Buffer.from(key.publicKey, 'hex').toString('base64url');
     const publicKey = createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' });
     if (!verify(null, message, publicKey, Buffer.from(signed.signature, 'hex'))) {

@@ -7,7 +7,7 @@
 import { arch, cpus, freemem, loadavg, release, type as system, totalmem } from 'node:os';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { SessionDocument } from '../../mpc/api/documents.ts';
+import type { SessionResponse } from '../../mpc/api/documents.ts';
 import { hasService } from '../../node/control-socket/find-socket.ts';
 import { redactDocument, redactText } from '../../system/log/redact.ts';
 import { captureProgram, failureOf } from '../../system/program.ts';
@@ -60,7 +60,7 @@ function logLine(line: string): string {
   }
 }
 
-const sessionOf = (session: SessionDocument): object => {
+const sessionOf = (session: SessionResponse): object => {
   const { sessionId, kind, state, keyId, initiator, parties, attempt, events } = session;
   const { createdAt, expiresAt, endedAt, error, culprits } = session;
   const what = { sessionId, kind, state, keyId, initiator, parties, attempt, events };
@@ -126,7 +126,7 @@ export async function collect(context: Context): Promise<Collected> {
     'peers.json': async () => json(await get('/v1/peers')),
     'roster.json': async () => json(await get('/v1/roster')),
     'sessions.json': async () => {
-      const sessions = await client.call<SessionDocument[]>('GET', '/v1/sessions');
+      const sessions = await client.call<SessionResponse[]>('GET', '/v1/sessions');
       return json(sessions.map(sessionOf));
     },
     // The metrics include memory and CPU usage.

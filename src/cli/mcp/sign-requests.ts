@@ -10,7 +10,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
 import { Semaphore } from '../../base/semaphore.ts';
-import type { SessionDocument, SignDocument } from '../../mpc/api/documents.ts';
+import type { SessionResponse, SignResponse } from '../../mpc/api/documents.ts';
 import { isWaiting } from '../commands/texts/sessions-text.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
@@ -30,7 +30,7 @@ const CALL_AGAIN =
   'call sign again with the same key and message; the request stays open, and operators are not asked twice';
 
 interface Request {
-  readonly outcome: Promise<SignDocument>;
+  readonly outcome: Promise<SignResponse>;
   readonly withdraw: AbortController;
   /** Calls that are waiting for the outcome now. */
   callers: number;
@@ -81,7 +81,7 @@ export class SignRequests {
     key: string,
     message: string,
     cancelled: AbortSignal,
-  ): Promise<SignDocument | PendingSignature> {
+  ): Promise<SignResponse | PendingSignature> {
     const messageHash = sha256(message);
     const id = `${messageHash} ${key}`;
     const request = this.#requests.get(id) ?? this.#start(id, key, message);
@@ -124,7 +124,7 @@ export class SignRequests {
       if (entry !== 'acquired') throw tooMany();
       request.isSent = true;
       try {
-        return await this.#client.until(withdraw.signal).call<SignDocument>('POST', '/v1/sign', {
+        return await this.#client.until(withdraw.signal).call<SignResponse>('POST', '/v1/sign', {
           json: { key, message, encoding: 'utf8', timeoutMs: LIMITS.signRequestMs },
           timeoutMs: LIMITS.signRequestMs + SLACK_MS,
         });
@@ -152,7 +152,7 @@ export class SignRequests {
     key: string,
     messageHash: string,
   ): Promise<Omit<PendingSignature, 'status' | 'next'>> {
-    let sessions: readonly SessionDocument[];
+    let sessions: readonly SessionResponse[];
     try {
       sessions = await this.#client.call('GET', '/v1/sessions', { timeoutMs: LOOKUP_MS });
     } catch (thrown) {

@@ -3,7 +3,7 @@
  * at the prompt, so if the daemon does not respond at once, there are no completions.
  * @module
  */
-import type { KeyDocument, SessionDocument } from '../../mpc/api/documents.ts';
+import type { KeyView, SessionResponse } from '../../mpc/api/documents.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
 import type { BackendDocument, RosterDocument } from '../../node/schemas/schemas.ts';
 import type { SettingDocument } from '../../node/schemas/setting-schemas.ts';
@@ -17,7 +17,7 @@ const settingsOf = (client: ControlClient): Promise<readonly SettingDocument[]> 
 
 const SOURCES = {
   keys: async (client) => {
-    const keys = await client.call<KeyDocument[]>('GET', '/v1/keys');
+    const keys = await client.call<KeyView[]>('GET', '/v1/keys');
     return keys.map(({ name }) => name);
   },
   hosts: async (client) => {
@@ -25,7 +25,7 @@ const SOURCES = {
     return members.map(({ peerId }) => shortNameOf(members, peerId));
   },
   sessions: async (client) => {
-    const sessions = await client.call<SessionDocument[]>('GET', '/v1/sessions');
+    const sessions = await client.call<SessionResponse[]>('GET', '/v1/sessions');
     return sessions.filter(({ endedAt }) => endedAt === undefined).map((s) => s.sessionId);
   },
   components: async (client) => {

@@ -12,10 +12,10 @@
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
-import { readMessage } from '../../mpc/formats/reading.ts';
+import { parseMessage } from '../../mpc/formats/reading.ts';
 import { sshKeyBlob, unknownCertificateType } from '../../mpc/formats/ssh-key.ts';
 import { decode as decodeLogin } from '../../mpc/formats/ssh-login.ts';
-import type { Reading } from '../../mpc/formats/types.ts';
+import type { ParsedMessage } from '../../mpc/formats/types.ts';
 import { type OfferedKey, SSH_FORMS, type SshForm } from './offered.ts';
 import { type AgentRequest, FAILURE, signAnswer } from './protocol.ts';
 
@@ -28,7 +28,7 @@ const OTHER_MS = 600_000;
 export interface Asked {
   readonly message: Uint8Array;
   readonly key?: OfferedKey;
-  readonly reading?: Reading;
+  readonly reading?: ParsedMessage;
 }
 
 export type Decision =
@@ -72,7 +72,7 @@ function signing(
     const reason = 'this host offers no such key; `bzzz agent --json` lists those that it does';
     return { do: 'refuse', reason, asked: { message } };
   }
-  const reading = readMessage({ message, groupKey: key.publicKey });
+  const reading = parseMessage({ message, groupKey: key.publicKey });
   const asked = { message, key, reading };
   const form = SSH_FORMS.find((one) => one === reading.form);
   const reason = form === undefined ? whyUnreadable(message) : whyNot(form, isBound, key);

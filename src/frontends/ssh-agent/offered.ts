@@ -2,7 +2,7 @@
  * Which keys the agent offers, for what, and in which order. Pure. `bzzz agent` uses it too.
  * @module
  */
-import type { KeyDocument } from '../../mpc/api/documents.ts';
+import type { KeyView } from '../../mpc/api/documents.ts';
 import type { KeyInfo } from '../../mpc/types.ts';
 
 /** The forms of messages that SSH signs. */
@@ -23,10 +23,10 @@ export interface OfferedKey {
   readonly forms: readonly SshForm[];
 }
 
-const UNUSABLE: ReadonlySet<KeyDocument['status']> = new Set(['pending', 'stopped', 'retired']);
+const UNUSABLE: ReadonlySet<KeyView['status']> = new Set(['pending', 'stopped', 'retired']);
 
 /** What a key serves in SSH; nothing for most keys. */
-function formsOf({ allow, purpose }: KeyDocument): readonly SshForm[] {
+function formsOf({ allow, purpose }: KeyView): readonly SshForm[] {
   if (allow === undefined) return purpose === PURPOSE ? SSH_FORMS : [];
   // A rule is written as `ssh-cert:principal=deploy,max=8h`, and `ssh` stands for all three forms.
   const allowed = new Set(allow.map((rule) => rule.split(':', 1)[0]));
@@ -59,7 +59,7 @@ const ORDER = [
 ] as const;
 
 /** The values of one limit, for each rule that allows logins. */
-function loginLimits({ allow = ['ssh'] }: KeyDocument, limit: string): readonly string[][] {
+function loginLimits({ allow = ['ssh'] }: KeyView, limit: string): readonly string[][] {
   return allow
     .filter((rule) => /^ssh(?:-login)?(?::|$)/.test(rule))
     .map((rule) =>
@@ -71,7 +71,7 @@ function loginLimits({ allow = ['ssh'] }: KeyDocument, limit: string): readonly 
     );
 }
 
-function classOf(key: KeyDocument, server: string | undefined): (typeof ORDER)[number] {
+function classOf(key: KeyView, server: string | undefined): (typeof ORDER)[number] {
   const [hosts, users] = [loginLimits(key, 'host'), loginLimits(key, 'user')];
   if (hosts.length === 0) return 'no-login';
   if (server !== undefined && hosts.flat().includes(server)) return 'this-server';
@@ -83,7 +83,7 @@ function classOf(key: KeyDocument, server: string | undefined): (typeof ORDER)[n
 }
 
 /** Oldest first, so that a new key does not displace one that is in use. Unknown times come last. */
-const ageOrder = ({ createdAt, keyId }: KeyDocument): string => `${createdAt ?? '~'} ${keyId}`;
+const ageOrder = ({ createdAt, keyId }: KeyView): string => `${createdAt ?? '~'} ${keyId}`;
 
 /**
  * The keys to offer, in the order in which clients should try them. Names do not affect the order.
@@ -91,7 +91,7 @@ const ageOrder = ({ createdAt, keyId }: KeyDocument): string => `${createdAt ?? 
  * @param server the fingerprint of the server's host key, if the client has named it.
  */
 export function offeredKeys(
-  keys: readonly KeyDocument[],
+  keys: readonly KeyView[],
   self: string,
   server?: string,
 ): readonly OfferedKey[] {

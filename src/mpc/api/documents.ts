@@ -6,7 +6,7 @@
 import { z } from 'zod';
 import { count, hex, peerId, time, type ViewOf } from '../../base/api-schemas.ts';
 import { ROLES } from '../../roster/types.ts';
-import { FORMS } from '../formats/types.ts';
+import { MESSAGE_FORMATS } from '../formats/types.ts';
 import { VALIDITIES } from '../keys/key-age.ts';
 import { PROPOSAL_KINDS } from '../proposal.ts';
 import { POLICIES, SUITES } from '../types.ts';
@@ -14,7 +14,7 @@ import { POLICIES, SUITES } from '../types.ts';
 const party = z.strictObject({ peerId, index: z.int().min(1), role: z.enum(ROLES) });
 
 /** How this host's operator voted on a key change. `none` means that this host has no vote. */
-const answer = z.enum(['waiting', 'approved', 'denied', 'none']);
+const vote = z.enum(['waiting', 'approved', 'denied', 'none']);
 
 /** Limits that holders enforce on each requester. Empty if there are none. */
 export const limits = z.strictObject({
@@ -26,22 +26,22 @@ export const limits = z.strictObject({
  * Summary of a key change that operators were asked to approve. `bzzz session show` has the
  * details.
  */
-const openChange = z.strictObject({
+const pendingChange = z.strictObject({
   sessionId: hex,
   state: z.enum(['open', 'agreed']),
   /** Whether the change retires the key. */
   retires: z.boolean(),
   initiator: peerId,
-  answer,
+  answer: vote,
   waitingFor: z.array(peerId),
   /** Number of consents still needed. */
   needs: count,
   /** Why an agreed change has not taken effect yet. */
   reason: z.string().optional(),
 });
-export type OpenChangeDocument = ViewOf<typeof openChange>;
+export type PendingChangeView = ViewOf<typeof pendingChange>;
 
-const terms = z.strictObject({
+const keyConfig = z.strictObject({
   threshold: count,
   parties: z.array(party),
   requesters: z.array(peerId),
@@ -60,9 +60,9 @@ const conflict = z.strictObject({
   configNumber: count.optional(),
   epoch: count.optional(),
   /** The key's configuration on that holder, or null if it is retired there. */
-  terms: terms.nullable().optional(),
+  terms: keyConfig.nullable().optional(),
   /** The configuration on this host, for comparison. */
-  localTerms: terms,
+  localTerms: keyConfig,
 });
 
 export const key = z.strictObject({
@@ -95,7 +95,7 @@ export const key = z.strictObject({
   /** Holders whose operators have not yet voted on the key's retirement. */
   waitingFor: z.array(peerId).optional(),
   /** Pending changes. Absent if there are none. */
-  changes: z.array(openChange).optional(),
+  changes: z.array(pendingChange).optional(),
   /** Hash of the holders, the rules and the number of changes. Absent for a pending key. */
   configHash: hex.optional(),
   /** Number of changes to the holders or rules so far. */
@@ -121,7 +121,7 @@ export const key = z.strictObject({
   /** BIP 341 output with no script path. Only for secp256k1-tr keys that were not imported. */
   taproot: z.strictObject({ outputKey: hex, scriptPubKey: hex }).optional(),
 });
-export type KeyDocument = ViewOf<typeof key>;
+export type KeyView = ViewOf<typeof key>;
 
 /** The result of `key resolve` on this host. */
 export const resolution = z.strictObject({
@@ -130,7 +130,7 @@ export const resolution = z.strictObject({
   waitingFor: z.array(peerId),
   key,
 });
-export type ResolutionDocument = ViewOf<typeof resolution>;
+export type ResolveResponse = ViewOf<typeof resolution>;
 
 /** The result of `key forget`, as key ids. */
 export const forgotten = z.strictObject({
@@ -138,7 +138,7 @@ export const forgotten = z.strictObject({
   /** The creator's keys that were not deleted, because this host holds a share of them. */
   kept: z.array(hex),
 });
-export type ForgetDocument = ViewOf<typeof forgotten>;
+export type ForgetResponse = ViewOf<typeof forgotten>;
 
 /** The result of an import on this host. */
 export const imported = z.strictObject({
@@ -148,7 +148,7 @@ export const imported = z.strictObject({
   /** Null until the import is done. */
   key: key.nullable(),
 });
-export type ImportDocument = ViewOf<typeof imported>;
+export type ImportResponse = ViewOf<typeof imported>;
 
 const keyFormat = z.enum(['pem', 'ssh', 'zf-json', 'minisign', 'signify']);
 export const exportFormat = keyFormat.default('pem');
@@ -156,12 +156,12 @@ export const exported = z.strictObject({
   format: keyFormat,
   text: z.string(),
 });
-export type ExportDocument = ViewOf<typeof exported>;
+export type ExportResponse = ViewOf<typeof exported>;
 export const exportedShare = z.strictObject({ format: z.literal('zf-json'), text: z.string() });
-export type ShareDocument = ViewOf<typeof exportedShare>;
+export type ShareResponse = ViewOf<typeof exportedShare>;
 /** A delegate's share, lent to its operator. The client confirms the export with the receipt. */
 export const lentShare = exportedShare.extend({ receipt: z.string() });
-export type LentShareDocument = ViewOf<typeof lentShare>;
+export type LentShareResponse = ViewOf<typeof lentShare>;
 
 export const signature = z.strictObject({
   signature: hex,
@@ -180,31 +180,31 @@ export const signature = z.strictObject({
   cached: z.boolean(),
   elapsedMs: z.number(),
 });
-export type SignDocument = ViewOf<typeof signature>;
+export type SignResponse = ViewOf<typeof signature>;
 
 export const verified = z.strictObject({ valid: z.boolean() });
-export type VerifyDocument = ViewOf<typeof verified>;
+export type VerifyResponse = ViewOf<typeof verified>;
 
 /** A proposed change to a key's configuration, and the state of the operators' vote on it. */
 const keyChange = z.strictObject({
   state: z.enum(['open', 'agreed', 'done', 'over']),
   /** Name of the key. */
   key: z.string(),
-  answer,
+  answer: vote,
   waitingFor: z.array(peerId),
   /** Number of consents still needed. */
   needs: count,
-  before: terms,
+  before: keyConfig,
   /** Null if the change retires the key. */
-  after: terms.nullable(),
+  after: keyConfig.nullable(),
   /** Why the change was abandoned, or has not taken effect yet. */
   reason: z.string().optional(),
 });
-export type ChangeDocument = ViewOf<typeof keyChange>;
+export type KeyChangeView = ViewOf<typeof keyChange>;
 
 /** The message as this host parsed it. `form` is its format. Untrusted text is truncated. */
-const what = z.strictObject({
-  form: z.enum(FORMS),
+const parsedMessage = z.strictObject({
+  form: z.enum(MESSAGE_FORMATS),
   /** A one-line summary. */
   text: z.string(),
   fields: z.record(
@@ -230,19 +230,19 @@ const approval = z.strictObject({
   /** In bytes. */
   messageSize: count,
   /** The parsed message. Absent if the daemon is an older version that has not been restarted. */
-  what: what.optional(),
+  what: parsedMessage.optional(),
   meta,
   /** The operator's reason, if `state` is `denied`. */
   reason: z.string().optional(),
 });
-export type ApprovalDocument = ViewOf<typeof approval>;
+export type ApprovalView = ViewOf<typeof approval>;
 
 /** The raw bytes of a signing request, for the approving operator. `shown` is the preimage. */
 export const content = z.strictObject({
   message: hex,
   shown: hex.nullable().meta({ description: 'what the message has the hash of' }),
 });
-export type ContentDocument = ViewOf<typeof content>;
+export type ContentResponse = ViewOf<typeof content>;
 
 /**
  * Labelled rows for an operator to review. Values are complete, with invisible characters escaped.
@@ -254,7 +254,7 @@ export const review = z.strictObject({
   sessionId: hex.meta({ description: 'the running session of the request' }),
   details,
 });
-export type ReviewDocument = ViewOf<typeof review>;
+export type ReviewResponse = ViewOf<typeof review>;
 
 export const session = z.strictObject({
   sessionId: hex,
@@ -315,13 +315,13 @@ export const session = z.strictObject({
   /** Record addresses of the session's proposal and of each host's event log. */
   addresses: z.strictObject({ proposal: z.string(), events: z.array(z.string()) }).optional(),
 });
-export type SessionDocument = ViewOf<typeof session>;
+export type SessionResponse = ViewOf<typeof session>;
 
 /**
  * An enrollment: a key whose creation waits for members to join with a token, because discovery
  * could not find enough participants.
  */
-export const gathering = z.strictObject({
+export const enrollment = z.strictObject({
   name: z.string(),
   suite: z.enum(SUITES),
   threshold: count,
@@ -334,7 +334,7 @@ export const gathering = z.strictObject({
   token: z.string(),
   expiresAt: time,
 });
-export type GatheringDocument = ViewOf<typeof gathering>;
+export type EnrollmentView = ViewOf<typeof enrollment>;
 
 /** The response to a host that joined an enrollment. */
 export const joined = z.strictObject({
@@ -346,4 +346,4 @@ export const joined = z.strictObject({
   need: count,
   have: count,
 });
-export type JoinedDocument = ViewOf<typeof joined>;
+export type JoinEnrollmentResponse = ViewOf<typeof joined>;

@@ -12,7 +12,7 @@ import { POLICIES } from '../types.ts';
 import { limits } from './documents.ts';
 
 /** A request plus the name or id of the key, which comes from the URL path. */
-type OfKey<R> = R & { readonly key: string };
+type WithKey<R> = R & { readonly key: string };
 type Optional<R> = { readonly [K in keyof R]?: R[K] | undefined };
 
 /** Allowed message formats, in the syntax of `bzzz key create --allow`. */
@@ -57,7 +57,7 @@ export const reshareRequest = z.strictObject({
   timeoutMs: timeoutMs.optional(),
 });
 /** Without `participants` and `threshold`, this requests a refresh. */
-export type ChangeKeyRequest = OfKey<Optional<ViewOf<typeof reshareRequest>>>;
+export type ChangeKeyRequest = WithKey<Optional<ViewOf<typeof reshareRequest>>>;
 
 /** Absent fields are left unchanged. */
 export const rulesRequest = z.strictObject({
@@ -79,7 +79,7 @@ export const rulesRequest = z.strictObject({
   allow: rules.nullable().optional().meta({ description: 'null takes the rules away' }),
   timeoutMs: timeoutMs.optional(),
 });
-export type KeyRulesRequest = OfKey<ViewOf<typeof rulesRequest>>;
+export type KeyRulesRequest = WithKey<ViewOf<typeof rulesRequest>>;
 
 /**
  * A key package takes a few hundred bytes, and a public key package for 16 parties a few thousand.
@@ -104,11 +104,11 @@ export type ImportKeyRequest = ViewOf<typeof importKeyRequest>;
 
 /** `peer` is the holder that lost its share. */
 export const repairRequest = z.strictObject({ peer: reference, timeoutMs: timeoutMs.optional() });
-export type RepairKeyRequest = OfKey<ViewOf<typeof repairRequest>>;
+export type RepairKeyRequest = WithKey<ViewOf<typeof repairRequest>>;
 
 /** `wipe` also destroys the share on this host. */
 export const retireRequest = z.strictObject({ wipe: z.boolean().default(false) });
-export type RetireKeyRequest = OfKey<Optional<ViewOf<typeof retireRequest>>>;
+export type RetireKeyRequest = WithKey<Optional<ViewOf<typeof retireRequest>>>;
 
 const configHash = z
   .string()
@@ -124,10 +124,10 @@ export const resolveRequest = z.strictObject({
     description: 'refuses the request unless that host still has this configuration',
   }),
 });
-export type ResolveKeyRequest = OfKey<ViewOf<typeof resolveRequest>>;
+export type ResolveKeyRequest = WithKey<ViewOf<typeof resolveRequest>>;
 
 export const trustRequest = z.strictObject({ configHash });
-export type TrustKeyRequest = OfKey<ViewOf<typeof trustRequest>>;
+export type TrustKeyRequest = WithKey<ViewOf<typeof trustRequest>>;
 
 /** Exactly one of `key` and `creator` must be given. */
 export const forgetRequest = z.strictObject({

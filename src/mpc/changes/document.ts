@@ -4,12 +4,12 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import type { ErrorShape } from '../../base/errors.ts';
-import type { ChangeDocument, SessionDocument } from '../api/documents.ts';
+import type { KeyChangeView, SessionResponse } from '../api/documents.ts';
 import { CONSENT_TTL_MS } from '../certificate/consents.ts';
 import type { PendingChange, Progress } from './pending-change.ts';
 
 /** A change in the form of a session. */
-export type ChangeSession = SessionDocument & { readonly change: ChangeDocument };
+export type ChangeSession = SessionResponse & { readonly change: KeyChangeView };
 
 const STATES = { open: 'proposed', agreed: 'ready', done: 'completed', over: 'failed' } as const;
 
@@ -23,7 +23,7 @@ export function changeSession(
   self: PeerId,
   trouble?: ErrorShape,
 ): ChangeSession {
-  const said = (peer: PeerId): ChangeDocument['answer'] => {
+  const said = (peer: PeerId): KeyChangeView['answer'] => {
     if (consents.has(peer)) return 'approved';
     return denials.has(peer) ? 'denied' : 'waiting';
   };

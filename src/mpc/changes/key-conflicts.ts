@@ -5,7 +5,7 @@
  */
 import type { KeyId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { ForgetDocument } from '../api/documents.ts';
+import type { ForgetResponse } from '../api/documents.ts';
 import type { ForgetKeysRequest, TrustKeyRequest } from '../api/requests.ts';
 import { currentLink } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
@@ -85,7 +85,7 @@ export async function trustKey(
 export async function forgetKeys(
   request: ForgetKeysRequest,
   parts: Parts,
-): Promise<ForgetDocument> {
+): Promise<ForgetResponse> {
   const { deps, shares, changes, states } = parts;
   const { keyring } = deps;
   const { key, creator } = request;
@@ -118,7 +118,7 @@ export async function forgetKeys(
   return { forgotten, kept: [...held] };
 }
 
-async function unblock(blocked: string, { deps, certificates }: Parts): Promise<ForgetDocument> {
+async function unblock(blocked: string, { deps, certificates }: Parts): Promise<ForgetResponse> {
   if (!(await deps.keyring.unblock(blocked))) {
     throw new BzzzError('NOT_FOUND', `${blocked} is not the id of a forgotten key or creator`, {
       why: 'a forgotten key has no name on this host, so it needs its full id',

@@ -9,7 +9,7 @@
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { ResolutionDocument } from '../api/documents.ts';
+import type { ResolveResponse } from '../api/documents.ts';
 import type { ResolveKeyRequest } from '../api/requests.ts';
 import { checkResolutionFits } from '../certificate/certificate.ts';
 import {
@@ -50,7 +50,7 @@ interface Fork {
 export async function resolveKey(
   request: ResolveKeyRequest,
   parts: Parts,
-): Promise<Omit<ResolutionDocument, 'key'>> {
+): Promise<Omit<ResolveResponse, 'key'>> {
   const { keyId } = parts.deps.keyring.get(request.key).key;
   let fork = await findFork(keyId, request, parts);
   let waitingFor: readonly PeerId[] = [];

@@ -26,7 +26,7 @@ export const TAG = {
 export const context = (number: number): number => 0x80 | number;
 export const contextConstructed = (number: number): number => 0xa0 | number;
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 /** Longest supported length field, which allows values of up to 4 GiB. */
 const MAX_LENGTH_BYTES = 4;
 
@@ -37,56 +37,56 @@ const MAX_LENGTH_BYTES = 4;
  */
 export class DerReader {
   readonly #bytes: Uint8Array;
-  #at = 0;
-  #misfit = false;
+  #offset = 0;
+  #failed = false;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
   }
 
-  get left(): number {
-    return this.#misfit ? 0 : this.#bytes.length - this.#at;
+  get remaining(): number {
+    return this.#failed ? 0 : this.#bytes.length - this.#offset;
   }
 
   /** Whether the whole input was read without an error. */
   get complete(): boolean {
-    return !this.#misfit && this.#at === this.#bytes.length;
+    return !this.#failed && this.#offset === this.#bytes.length;
   }
 
   /** The tag of the next value, or undefined at the end. */
-  get next(): number | undefined {
-    return this.left === 0 ? undefined : this.#bytes[this.#at];
+  get nextTag(): number | undefined {
+    return this.remaining === 0 ? undefined : this.#bytes[this.#offset];
   }
 
   /** Reads the content of the next value, which must have this tag. */
   content(tag: number): Uint8Array {
-    return this.next === tag ? this.any().content : this.#fail();
+    return this.nextTag === tag ? this.any().content : this.#fail();
   }
 
   /** Like {@link content}, but includes the tag and length. */
-  whole(tag: number): Uint8Array {
-    return this.next === tag ? this.any().whole : this.#fail();
+  encoded(tag: number): Uint8Array {
+    return this.nextTag === tag ? this.any().encoded : this.#fail();
   }
 
   /** Reads the next value, whatever its tag. */
-  any(): { readonly tag: number; readonly content: Uint8Array; readonly whole: Uint8Array } {
-    const start = this.#at;
+  any(): { readonly tag: number; readonly content: Uint8Array; readonly encoded: Uint8Array } {
+    const start = this.#offset;
     const tag = this.#byte();
     const length = this.#length();
     // Tag numbers above 30 take several bytes. None of the supported formats uses them.
-    if (this.#misfit || (tag & 0x1f) === 0x1f || length > this.#bytes.length - this.#at) {
-      return { tag: 0, content: this.#fail(), whole: NOTHING };
+    if (this.#failed || (tag & 0x1f) === 0x1f || length > this.#bytes.length - this.#offset) {
+      return { tag: 0, content: this.#fail(), encoded: EMPTY };
     }
-    const from = this.#at;
-    this.#at += length;
-    const content = this.#bytes.subarray(from, this.#at);
-    return { tag, content, whole: this.#bytes.subarray(start, this.#at) };
+    const from = this.#offset;
+    this.#offset += length;
+    const content = this.#bytes.subarray(from, this.#offset);
+    return { tag, content, encoded: this.#bytes.subarray(start, this.#offset) };
   }
 
   #byte(): number {
-    const byte = this.#bytes[this.#at];
-    if (byte === undefined) this.#misfit = true;
-    else this.#at++;
+    const byte = this.#bytes[this.#offset];
+    if (byte === undefined) this.#failed = true;
+    else this.#offset++;
     return byte ?? 0;
   }
 
@@ -95,16 +95,16 @@ export class DerReader {
     const first = this.#byte();
     if (first < 0x80) return first;
     const count = first - 0x80;
-    if (count === 0 || count > MAX_LENGTH_BYTES) this.#misfit = true;
+    if (count === 0 || count > MAX_LENGTH_BYTES) this.#failed = true;
     let length = 0;
-    for (let i = 0; i < count && !this.#misfit; i++) length = length * 256 + this.#byte();
-    if (length < 0x80 || length < 256 ** (count - 1)) this.#misfit = true;
+    for (let i = 0; i < count && !this.#failed; i++) length = length * 256 + this.#byte();
+    if (length < 0x80 || length < 256 ** (count - 1)) this.#failed = true;
     return length;
   }
 
   #fail(): Uint8Array {
-    this.#misfit = true;
-    return NOTHING;
+    this.#failed = true;
+    return EMPTY;
   }
 }
 
@@ -124,9 +124,9 @@ function lengthBytes(size: number): readonly number[] {
 /** Encodes a non-negative INTEGER from big-endian bytes. */
 export function derInteger(value: Uint8Array): Uint8Array {
   const first = value.findIndex((byte) => byte !== 0);
-  const short = first < 0 ? Uint8Array.of(0) : value.subarray(first);
+  const trimmed = first < 0 ? Uint8Array.of(0) : value.subarray(first);
   // Prepend a zero if the top bit is set, or the number would be negative.
-  return der(TAG.integer, ...((short[0] ?? 0) >= 0x80 ? [Uint8Array.of(0)] : []), short);
+  return der(TAG.integer, ...((trimmed[0] ?? 0) >= 0x80 ? [Uint8Array.of(0)] : []), trimmed);
 }
 
 /**

@@ -3,14 +3,14 @@
  * @module
  */
 import { isUtf8 } from 'node:buffer';
-import { prose } from './words.ts';
+import { sanitizeText } from './words.ts';
 
 /** Only this many bytes are searched for the end of the line. */
-const LOOK_AT = 1_024;
+const SCAN_BYTES = 1_024;
 const NEWLINE = 0x0a;
 
 /** Drops a UTF-8 character that was split at the end, which leaves up to three stray bytes. */
-function wholeCharacters(bytes: Uint8Array): Uint8Array | undefined {
+function trimPartialCharacter(bytes: Uint8Array): Uint8Array | undefined {
   const ends = [0, 1, 2, 3].map((less) => bytes.subarray(0, bytes.length - less));
   return ends.find((part) => isUtf8(part));
 }
@@ -18,13 +18,13 @@ function wholeCharacters(bytes: Uint8Array): Uint8Array | undefined {
 /**
  * Returns the first non-empty line, sanitized for display, or undefined if it is not plain text.
  */
-export function firstLine(bytes: Uint8Array, most?: number): string | undefined {
+export function firstLine(bytes: Uint8Array, max?: number): string | undefined {
   const start = bytes.findIndex((byte) => byte !== NEWLINE && byte !== 0x0d);
   if (start < 0) return undefined;
-  const head = bytes.subarray(start, start + LOOK_AT);
+  const head = bytes.subarray(start, start + SCAN_BYTES);
   const end = head.indexOf(NEWLINE);
-  const line = end < 0 ? wholeCharacters(head) : head.subarray(0, end);
+  const line = end < 0 ? trimPartialCharacter(head) : head.subarray(0, end);
   if (line === undefined || !isUtf8(line)) return undefined;
   const text = Buffer.from(line).toString().replace(/\r$/, '');
-  return /(?!\t)\p{Cc}/u.test(text) ? undefined : prose(text, most) || undefined;
+  return /(?!\t)\p{Cc}/u.test(text) ? undefined : sanitizeText(text, max) || undefined;
 }

@@ -7,8 +7,8 @@
 import { isUtf8 } from 'node:buffer';
 import { equalBytes } from '../../base/bytes.ts';
 import { couldHoldClaims } from './lenient-jws.ts';
-import type { Question, Reading } from './types.ts';
-import { listOrCount, name, timeField, validity, word } from './words.ts';
+import type { MessageInput, ParsedMessage } from './types.ts';
+import { formatName, formatValidity, listOrCount, sanitizeName, timeField } from './words.ts';
 
 /** Web servers do not accept longer tokens. */
 const MAX_BYTES = 65_536;
@@ -41,7 +41,7 @@ function countMembers(json: string): number {
 const CHANGES_PAYLOAD = ['crit', 'b64', 'zip'];
 
 /** Members that this parser reads, or that change how verifiers read the token. */
-const KNOWN: ReadonlySet<string> = new Set([
+const KNOWN_MEMBERS: ReadonlySet<string> = new Set([
   'iss',
   'sub',
   'aud',
@@ -57,7 +57,8 @@ const KNOWN: ReadonlySet<string> = new Set([
  * s to s, and C parsers may truncate a name at a NUL.
  */
 const isVariant = (name: string): boolean =>
-  !KNOWN.has(name) && KNOWN.has(name.replace(/\0.*/s, '').toUpperCase().toLowerCase());
+  !KNOWN_MEMBERS.has(name) &&
+  KNOWN_MEMBERS.has(name.replace(/\0.*/s, '').toUpperCase().toLowerCase());
 
 /**
  * Parses a JSON object, or returns undefined. Rejects duplicate names as ambiguous, because some
@@ -99,13 +100,14 @@ function decode(message: Uint8Array): Jws | undefined {
 }
 
 /** Returns a string claim, sanitized, or null for any other value. */
-const textOf = (value: unknown): string | null => (typeof value === 'string' ? name(value) : null);
+const textOf = (value: unknown): string | null =>
+  typeof value === 'string' ? sanitizeName(value) : null;
 
 /** Parses `aud`, which is a string or an array of strings. Returns undefined for anything else. */
 function audience(value: unknown): readonly string[] | undefined {
   const all = value === undefined ? [] : Array.isArray(value) ? value : [value];
   const texts = all.filter((one) => typeof one === 'string');
-  return texts.length === all.length ? texts.map(name) : undefined;
+  return texts.length === all.length ? texts.map(sanitizeName) : undefined;
 }
 
 /** Converts a NumericDate (Unix seconds) to ms. */
@@ -113,22 +115,22 @@ const timeOf = (value: unknown): number | undefined =>
   typeof value === 'number' ? value * 1_000 : undefined;
 
 /** Parses a JWT, or a JWS with any other payload. */
-export function readJws({ message }: Question): Reading | undefined {
+export function parseJws({ message }: MessageInput): ParsedMessage | undefined {
   const jws = decode(message);
   if (jws === undefined) return undefined;
   const { claims = {} } = jws;
-  const receivers = audience(claims.aud);
-  if (receivers === undefined) return undefined;
+  const audiences = audience(claims.aud);
+  if (audiences === undefined) return undefined;
   const [iss, sub] = [textOf(claims.iss), textOf(claims.sub)];
   const [from, until] = [timeOf(claims.nbf) ?? timeOf(claims.iat), timeOf(claims.exp)];
-  const whom = receivers.length > 0 ? ` for ${listOrCount(receivers, 'audiences', 50)}` : '';
-  const by = iss === null ? '' : ` from ${word(iss, 50)}`;
-  const subject = sub === null ? '' : ` as ${word(sub, 36)}`;
-  const what =
-    jws.claims === undefined ? 'JWS of other data than claims' : `token${subject}${whom}${by}`;
+  const subjects = audiences.length > 0 ? ` for ${listOrCount(audiences, 'audiences', 50)}` : '';
+  const by = iss === null ? '' : ` from ${formatName(iss, 50)}`;
+  const subject = sub === null ? '' : ` as ${formatName(sub, 36)}`;
+  const description =
+    jws.claims === undefined ? 'JWS of other data than claims' : `token${subject}${subjects}${by}`;
   return {
     form: 'jws',
-    text: `${what}, ${validity(from, until)}`,
-    fields: { iss, sub, aud: receivers, from: timeField(from), until: timeField(until) },
+    text: `${description}, ${formatValidity(from, until)}`,
+    fields: { iss, sub, aud: audiences, from: timeField(from), until: timeField(until) },
   };
 }

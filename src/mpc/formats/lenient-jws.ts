@@ -26,9 +26,9 @@
  */
 import { isAscii } from 'node:buffer';
 import { StringDecoder } from 'node:string_decoder';
-import type { Condition } from './types.ts';
+import type { SniffCondition } from './types.ts';
 
-type Result = ReturnType<Condition>;
+type Result = ReturnType<SniffCondition>;
 
 const DOT = 0x2e;
 const ALPHANUMERIC = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
@@ -144,12 +144,12 @@ function search(part: Buffer, tests: readonly Test[]): Result {
   let result: Result = false;
   for (const view of isAscii(part) ? VIEWS.slice(0, 1) : VIEWS) {
     const preview = view(part.subarray(0, PREVIEW_BYTES));
-    let whole: Uint8Array | undefined;
+    let full: Uint8Array | undefined;
     for (const table of DECODERS) {
       for (const { keep, check } of tests) {
         if (check(decode(preview, table, keep)) === false) continue;
-        whole ??= view(part);
-        const found = check(decode(whole, table, keep));
+        full ??= view(part);
+        const found = check(decode(full, table, keep));
         if (found === true) return true;
         result ||= found;
       }
@@ -159,7 +159,7 @@ function search(part: Buffer, tests: readonly Test[]): Result {
 }
 
 /** Tests the condition described in the file header. */
-export const couldBeJws: Condition = (head, size) => {
+export const couldBeJws: SniffCondition = (head, size) => {
   const isPartial = head.length < size;
   const bytes = Buffer.from(head.buffer, head.byteOffset, head.length);
   const dot = bytes.indexOf(DOT);

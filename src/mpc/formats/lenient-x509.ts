@@ -23,7 +23,7 @@
  * as `raw`.
  * @module
  */
-import type { Condition } from './types.ts';
+import type { SniffCondition } from './types.ts';
 
 const TAG_NUMBER = 0x1f;
 /** UTCTime, GeneralizedTime, and the marker of a multi-byte tag, which could be either. */
@@ -86,7 +86,7 @@ function meetsCondition(head: Uint8Array, size: number, longTags: boolean) {
 }
 
 /** Tests the condition described in the file header. */
-export const couldBeX509: Condition = (head, size) => {
+export const couldBeX509: SniffCondition = (head, size) => {
   const results = [false, true].map((longTags) => meetsCondition(head, size, longTags));
   return results.includes(true) || (results.includes('undecided') && 'undecided');
 };

@@ -10,8 +10,8 @@ import { createHash } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { ed25519Suite } from '../suites/ed25519.ts';
 import { firstLine } from './first-line.ts';
-import type { Question, Reading } from './types.ts';
-import { prose, quote } from './words.ts';
+import type { MessageInput, ParsedMessage } from './types.ts';
+import { quote, sanitizeText } from './words.ts';
 
 const HASH_BYTES = 64;
 /** Size of the first signature, which precedes the comment in the second message. */
@@ -23,41 +23,43 @@ const MAX_COMMENT_BYTES = 8_192;
 export const minisignHash = (file: Uint8Array): Uint8Array =>
   new Uint8Array(createHash('blake2b512').update(file).digest());
 
-function readHash({ message, shown }: Question): Reading {
+function parseFileHash({ message, preimage }: MessageInput): ParsedMessage {
   const hash = toHex(message);
   const fields = { kind: 'file', hash };
-  if (shown === undefined) {
+  if (preimage === undefined) {
     // An OpenPGP SHA-512 digest of a large file has the same length. Show the full hash, because
     // nothing else identifies the file.
     const either = `minisign or OpenPGP, file with the hash ${hash}`;
     return { form: 'minisign', text: either, fields };
   }
-  if (!equalBytes(minisignHash(shown), message)) {
+  if (!equalBytes(minisignHash(preimage), message)) {
     const text = `minisign, BLAKE2b ${hash}; the file shown with it is another one`;
     return { form: 'minisign', text, fields: { ...fields, shown: false } };
   }
-  const line = firstLine(shown, 100);
-  const what = line === undefined ? `${shown.length} bytes` : quote(line, 100);
-  const text = `minisign, BLAKE2b ${hash.slice(0, 16)}…, ${what}`;
+  const line = firstLine(preimage, 100);
+  const preview = line === undefined ? `${preimage.length} bytes` : quote(line, 100);
+  const text = `minisign, BLAKE2b ${hash.slice(0, 16)}…, ${preview}`;
   return { form: 'minisign', text, fields: { ...fields, shown: true } };
 }
 
 /** Whether this key signed the file. `preimage` may be the file or its hash. */
-function isSigned(signature: Uint8Array, shown: Uint8Array, groupKey: Uint8Array): boolean {
-  const files = shown.length === HASH_BYTES ? [shown, minisignHash(shown)] : [minisignHash(shown)];
+function isSigned(signature: Uint8Array, preimage: Uint8Array, groupKey: Uint8Array): boolean {
+  const files =
+    preimage.length === HASH_BYTES ? [preimage, minisignHash(preimage)] : [minisignHash(preimage)];
   return files.some((file) => ed25519Suite.verify(groupKey, file, signature));
 }
 
-function readComment({ message, shown, groupKey }: Question): Reading | undefined {
-  if (shown === undefined || message.length > SIGNATURE_BYTES + MAX_COMMENT_BYTES) return undefined;
+function parseComment({ message, preimage, groupKey }: MessageInput): ParsedMessage | undefined {
+  if (preimage === undefined || message.length > SIGNATURE_BYTES + MAX_COMMENT_BYTES)
+    return undefined;
   const bytes = Buffer.from(message.subarray(SIGNATURE_BYTES));
   const comment = bytes.toString();
   if (!isUtf8(bytes) || /\p{Cc}/u.test(comment.replaceAll('\t', ''))) return undefined;
-  if (!isSigned(message.subarray(0, SIGNATURE_BYTES), shown, groupKey)) return undefined;
+  if (!isSigned(message.subarray(0, SIGNATURE_BYTES), preimage, groupKey)) return undefined;
   return {
     form: 'minisign',
-    text: `minisign, comment ${quote(prose(comment), 150)}`,
-    fields: { kind: 'comment', comment: prose(comment) },
+    text: `minisign, comment ${quote(sanitizeText(comment), 150)}`,
+    fields: { kind: 'comment', comment: sanitizeText(comment) },
   };
 }
 
@@ -65,5 +67,5 @@ function readComment({ message, shown, groupKey }: Question): Reading | undefine
  * Parses either minisign message. Any 64 bytes could be a hash, so call this only if no strict
  * parser matched. The preimage is the file. For the second message, the file's hash is enough.
  */
-export const readMinisign = (question: Question): Reading | undefined =>
-  question.message.length === HASH_BYTES ? readHash(question) : readComment(question);
+export const parseMinisign = (input: MessageInput): ParsedMessage | undefined =>
+  input.message.length === HASH_BYTES ? parseFileHash(input) : parseComment(input);

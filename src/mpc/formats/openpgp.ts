@@ -9,8 +9,8 @@ import { equalBytes } from '../../base/bytes.ts';
 import { firstLine } from './first-line.ts';
 import { ED25519_LEGACY, PREFERENCES, SUBPACKET } from './openpgp-numbers.ts';
 import { SshReader, SshWriter } from './ssh-wire.ts';
-import type { Question, Reading } from './types.ts';
-import { name, quote, timeField } from './words.ts';
+import type { MessageInput, ParsedMessage } from './types.ts';
+import { quote, sanitizeName, timeField } from './words.ts';
 
 const VERSION = 4;
 const SHA_512 = 10;
@@ -43,7 +43,7 @@ export const encodeOpenPgpHashed = ({ type, subpackets }: OpenPgpSignature): Uin
  * Encodes the bytes that are hashed after the content.
  * @param hashed the result of {@link encodeOpenPgpHashed}.
  */
-export const encodeOpenPgpEnd = (hashed: Uint8Array): Uint8Array =>
+export const encodeOpenPgpTrailer = (hashed: Uint8Array): Uint8Array =>
   new SshWriter().raw(hashed).u8(VERSION).u8(TRAILER_MARK).u32(hashed.length).bytes();
 
 /**
@@ -51,10 +51,13 @@ export const encodeOpenPgpEnd = (hashed: Uint8Array): Uint8Array =>
  * @param content a file, a text with CR LF line endings, or the result of
  * {@link encodeOpenPgpUserId}.
  */
-export const encodeOpenPgpShown = (content: Uint8Array, signature: OpenPgpSignature): Uint8Array =>
+export const encodeOpenPgpPreimage = (
+  content: Uint8Array,
+  signature: OpenPgpSignature,
+): Uint8Array =>
   new SshWriter()
     .raw(content)
-    .raw(encodeOpenPgpEnd(encodeOpenPgpHashed(signature)))
+    .raw(encodeOpenPgpTrailer(encodeOpenPgpHashed(signature)))
     .bytes();
 
 /** The length-prefixed OID of Ed25519 (RFC 9580 §9.2). */
@@ -97,16 +100,16 @@ interface Decoded extends OpenPgpSignature {
 }
 
 /** Parses a preimage. Returns undefined unless re-encoding the result yields the same bytes. */
-export function decode(shown: Uint8Array): Decoded | undefined {
-  const end = shown.length - TRAILER_BYTES;
+export function decode(preimage: Uint8Array): Decoded | undefined {
+  const end = preimage.length - TRAILER_BYTES;
   if (end < 0) return undefined;
-  const trailer = new SshReader(shown.subarray(end + 2));
+  const trailer = new SshReader(preimage.subarray(end + 2));
   const start = end - trailer.u32();
   if (start < 0) return undefined;
-  const hashed = shown.subarray(start, end);
-  const content = shown.subarray(0, start);
+  const hashed = preimage.subarray(start, end);
+  const content = preimage.subarray(0, start);
   const signature = { type: hashed[1] ?? 0, subpackets: hashed.subarray(6), content };
-  return equalBytes(encodeOpenPgpShown(content, signature), shown) ? signature : undefined;
+  return equalBytes(encodeOpenPgpPreimage(content, signature), preimage) ? signature : undefined;
 }
 
 /** The type of a subpacket without its critical bit, and its body. */
@@ -122,7 +125,7 @@ const MAX_SUBPACKETS = 64;
 function readSubpackets(area: Uint8Array): readonly Subpacket[] {
   const reader = new SshReader(area);
   const found: Subpacket[] = [];
-  while (reader.left > 0 && found.length < MAX_SUBPACKETS) {
+  while (reader.remaining > 0 && found.length < MAX_SUBPACKETS) {
     let size = reader.u8();
     if (size === 255) size = reader.u32();
     else if (size >= 192) size = (size - 192) * 256 + reader.u8() + 192;
@@ -185,7 +188,11 @@ function readUserId(content: Uint8Array, groupKey: Uint8Array): UserId | undefin
   const userId = reader.text();
   if (!reader.complete || !equalBytes(encodeOpenPgpUserId(key, userId), content)) return undefined;
   const created = new SshReader(key.subarray(1)).u32();
-  return { userId: name(userId), key, own: equalBytes(key, encodeOpenPgpKey(groupKey, created)) };
+  return {
+    userId: sanitizeName(userId),
+    key,
+    own: equalBytes(key, encodeOpenPgpKey(groupKey, created)),
+  };
 }
 
 /** Summarizes what the signature covers. */
@@ -193,22 +200,22 @@ function describe(
   { type, content }: Decoded,
   subpackets: readonly Subpacket[],
   groupKey: Uint8Array,
-): Pick<Reading, 'text' | 'fields'> {
+): Pick<ParsedMessage, 'text' | 'fields'> {
   if (type === OPENPGP_TYPE.binary || type === OPENPGP_TYPE.text) {
     const kind = type === OPENPGP_TYPE.text ? 'text' : 'file';
     const line = firstLine(content, 100);
-    const what = line === undefined ? `${content.length} bytes` : quote(line, 100);
-    return { text: `of ${kind}: ${what}`, fields: { kind, size: content.length } };
+    const preview = line === undefined ? `${content.length} bytes` : quote(line, 100);
+    return { text: `of ${kind}: ${preview}`, fields: { kind, size: content.length } };
   }
   const id = USER_ID_TYPES.has(type) ? readUserId(content, groupKey) : undefined;
   if (id === undefined) {
     return { text: `of type 0x${type.toString(16)}`, fields: { kind: 'other', type } };
   }
   const plain = isPlain(subpackets, id.key);
-  const whose = id.own ? 'for this key' : 'for another key';
+  const keyNote = id.own ? 'for this key' : 'for another key';
   const warning = id.own && !plain ? ', changing its terms' : '';
   return {
-    text: `of user id ${quote(id.userId, 100)} ${whose}${warning}`,
+    text: `of user id ${quote(id.userId, 100)} ${keyNote}${warning}`,
     fields: { kind: id.own ? 'own-user-id' : 'user-id', userId: id.userId, plain },
   };
 }
@@ -216,10 +223,14 @@ function describe(
 /**
  * Parses an OpenPGP signing request. Returns undefined without a preimage that matches the digest.
  */
-export function readOpenPgp({ message, shown, groupKey }: Question): Reading | undefined {
-  const signature = shown === undefined ? undefined : decode(shown);
-  if (shown === undefined || signature === undefined) return undefined;
-  if (!equalBytes(createHash('sha512').update(shown).digest(), message)) return undefined;
+export function parseOpenPgp({
+  message,
+  preimage,
+  groupKey,
+}: MessageInput): ParsedMessage | undefined {
+  const signature = preimage === undefined ? undefined : decode(preimage);
+  if (preimage === undefined || signature === undefined) return undefined;
+  if (!equalBytes(createHash('sha512').update(preimage).digest(), message)) return undefined;
   const subpackets = readSubpackets(signature.subpackets);
   const { text, fields } = describe(signature, subpackets, groupKey);
   const [time] = bodiesOf(subpackets, SUBPACKET.created);

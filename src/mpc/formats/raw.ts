@@ -4,8 +4,8 @@
  */
 import { sha256, toHex } from '../../base/bytes.ts';
 import { firstLine } from './first-line.ts';
-import { type Resemblance, resemblance } from './resemblance.ts';
-import type { Reading } from './types.ts';
+import { type SniffResult, sniffFormats } from './resemblance.ts';
+import type { ParsedMessage } from './types.ts';
 import { quote } from './words.ts';
 
 /** The data needed to describe a message of any size. */
@@ -35,8 +35,8 @@ export const rawMessage = (message: Uint8Array, hash = sha256(message)): RawMess
  */
 export function describeRaw(
   { head, size, sha256: hash }: RawMessage,
-  { resembles, undecided }: Resemblance = resemblance(head, size),
-): Reading {
+  { resembles, undecided }: SniffResult = sniffFormats(head, size),
+): ParsedMessage {
   const line = firstLine(head, 60);
   const start = line === undefined ? toHex(head.subarray(0, HEX_BYTES)) : quote(line, 60);
   const begins = size === 0 ? '' : `${start}, `;

@@ -19,7 +19,7 @@
 import { couldBeJws } from './lenient-jws.ts';
 import { couldBeX509 } from './lenient-x509.ts';
 import { SshReader } from './ssh-wire.ts';
-import { type Condition, FORMS, type Form } from './types.ts';
+import { MESSAGE_FORMATS, type MessageFormat, type SniffCondition } from './types.ts';
 
 /** For a message above 1 MiB, only this many leading bytes are kept for sniffing. */
 export const HEAD_BYTES = 4_096;
@@ -38,7 +38,7 @@ const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin
  * needs the type to find the other fields, and every certificate type contains `-cert`. The test
  * ignores case and anything after the name, such as padding after a NUL.
  */
-const couldBeSshCertificate: Condition = (head, size) => {
+const couldBeSshCertificate: SniffCondition = (head, size) => {
   const length = new SshReader(head).u32();
   const type = head.subarray(4, 4 + Math.min(length, MAX_NAME_BYTES));
   return 4 + length <= size && /-cert/i.test(latin1(type));
@@ -49,7 +49,7 @@ const couldBeSshCertificate: Condition = (head, size) => {
  * length-prefixed string, then the message number, then the user name as a string. The client
  * controls the rest, so the condition does not depend on it.
  */
-const couldBeSshLogin: Condition = (head, size) => {
+const couldBeSshLogin: SniffCondition = (head, size) => {
   const reader = new SshReader(head);
   const { length } = reader.string();
   if (length === 0 || length > MAX_SESSION_ID_BYTES) return false;
@@ -57,9 +57,9 @@ const couldBeSshLogin: Condition = (head, size) => {
 };
 
 /** The verifier builds the signed bytes itself, and starts them with this constant. */
-const couldBeSshSig: Condition = (head) => latin1(head.subarray(0, 6)) === 'SSHSIG';
+const couldBeSshSig: SniffCondition = (head) => latin1(head.subarray(0, 6)) === 'SSHSIG';
 
-const CONDITIONS: Readonly<Record<Form, Condition | undefined>> = {
+const CONDITIONS: Readonly<Record<MessageFormat, SniffCondition | undefined>> = {
   'ssh-login': couldBeSshLogin,
   'ssh-cert': couldBeSshCertificate,
   'ssh-sig': couldBeSshSig,
@@ -71,14 +71,14 @@ const CONDITIONS: Readonly<Record<Form, Condition | undefined>> = {
 };
 
 /** The formats that cannot be ruled out for a message. Both lists are empty for most messages. */
-export interface Resemblance {
+export interface SniffResult {
   /** Formats whose condition the message meets. */
-  readonly resembles: readonly Form[];
+  readonly resembles: readonly MessageFormat[];
   /**
    * Formats whose condition depends on bytes after the head. Empty if the head is the whole
    * message.
    */
-  readonly undecided: readonly Form[];
+  readonly undecided: readonly MessageFormat[];
 }
 
 /**
@@ -86,14 +86,14 @@ export interface Resemblance {
  * @param size the size of the whole message.
  * @param formats the formats to test.
  */
-export function resemblance(
+export function sniffFormats(
   head: Uint8Array,
   size: number,
-  forms: readonly Form[] = FORMS,
-): Resemblance {
-  const results = forms.map((form) => CONDITIONS[form]?.(head, size));
+  formats: readonly MessageFormat[] = MESSAGE_FORMATS,
+): SniffResult {
+  const results = formats.map((format) => CONDITIONS[format]?.(head, size));
   return {
-    resembles: forms.filter((_, i) => results[i] === true),
-    undecided: forms.filter((_, i) => results[i] === 'undecided'),
+    resembles: formats.filter((_, i) => results[i] === true),
+    undecided: formats.filter((_, i) => results[i] === 'undecided'),
   };
 }

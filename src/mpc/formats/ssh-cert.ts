@@ -6,8 +6,15 @@
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { CERTIFICATE_TYPES, isSshKeyOf, sshFingerprint } from './ssh-key.ts';
 import { SshReader, SshWriter } from './ssh-wire.ts';
-import type { Question, Reading } from './types.ts';
-import { listOrCount, name, prose, quote, timeField, validity } from './words.ts';
+import type { MessageInput, ParsedMessage } from './types.ts';
+import {
+  formatValidity,
+  listOrCount,
+  quote,
+  sanitizeName,
+  sanitizeText,
+  timeField,
+} from './words.ts';
 
 const KINDS = ['user', 'host'] as const;
 /** OpenSSH rejects certificates with more. */
@@ -57,7 +64,7 @@ function encodeSshCertificate(certificate: SshCertificate): Uint8Array {
 function readOptions(bytes: Uint8Array): readonly Option[] | undefined {
   const reader = new SshReader(bytes);
   const options: Option[] = [];
-  while (reader.left > 0 && options.length <= MAX_OPTIONS) {
+  while (reader.remaining > 0 && options.length <= MAX_OPTIONS) {
     options.push([reader.text(), reader.string()]);
   }
   return reader.complete ? options : undefined;
@@ -86,38 +93,41 @@ export function decode(message: Uint8Array): SshCertificate | undefined {
   };
   const { critical, extensions } = certificate;
   if (!reader.complete || critical === undefined || extensions === undefined) return undefined;
-  const whole = { ...certificate, critical, extensions };
-  return equalBytes(encodeSshCertificate(whole), message) ? whole : undefined;
+  const decoded = { ...certificate, critical, extensions };
+  return equalBytes(encodeSshCertificate(decoded), message) ? decoded : undefined;
 }
 
 /** Formats an option as `force-command=ls`, or as its name if it has no data. */
 function optionText([option, data]: Option): string {
   // An option whose name is `force-command=ls` must not be mistaken for force-command.
   const label = option.replaceAll('=', '\ufffd');
-  if (data.length === 0) return name(label);
+  if (data.length === 0) return sanitizeName(label);
   const reader = new SshReader(data);
   const value = reader.text();
-  return name(`${label}=${reader.complete ? value : toHex(data.subarray(0, 100))}`);
+  return sanitizeName(`${label}=${reader.complete ? value : toHex(data.subarray(0, 100))}`);
 }
 
 /** Converts 64-bit seconds to ms. `timeField` treats out-of-range results as "no expiry". */
 const toMs = (seconds: bigint): number => Number(seconds) * 1_000;
 
-export function readSshCertificate({ message, groupKey }: Question): Reading | undefined {
+export function parseSshCertificate({
+  message,
+  groupKey,
+}: MessageInput): ParsedMessage | undefined {
   const certificate = decode(message);
   const kind = KINDS[(certificate?.kind ?? 0) - 1];
   if (certificate === undefined || kind === undefined) return undefined;
-  const principals = certificate.principals.map(name);
+  const principals = certificate.principals.map(sanitizeName);
   const [from, until] = [toMs(certificate.validAfter), toMs(certificate.validBefore)];
-  const whom = principals.length === 0 ? `any ${kind}` : listOrCount(principals, 'principals');
-  const whose = isSshKeyOf(certificate.authority, groupKey) ? '' : ', of another authority';
-  const id = quote(prose(certificate.id), 40);
+  const subjects = principals.length === 0 ? `any ${kind}` : listOrCount(principals, 'principals');
+  const keyNote = isSshKeyOf(certificate.authority, groupKey) ? '' : ', of another authority';
+  const id = quote(sanitizeText(certificate.id), 40);
   return {
     form: 'ssh-cert',
-    text: `SSH ${kind} certificate ${id} for ${whom}, ${validity(from, until)}${whose}`,
+    text: `SSH ${kind} certificate ${id} for ${subjects}, ${formatValidity(from, until)}${keyNote}`,
     fields: {
       kind,
-      id: prose(certificate.id),
+      id: sanitizeText(certificate.id),
       principals,
       from: timeField(from),
       until: timeField(until),

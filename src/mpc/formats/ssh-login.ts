@@ -7,8 +7,8 @@
 import { equalBytes } from '../../base/bytes.ts';
 import { isSshKeyOf, sshFingerprint } from './ssh-key.ts';
 import { SshReader, SshWriter } from './ssh-wire.ts';
-import type { Question, Reading } from './types.ts';
-import { name, word } from './words.ts';
+import type { MessageInput, ParsedMessage } from './types.ts';
+import { formatName, sanitizeName } from './words.ts';
 
 /** SSH_MSG_USERAUTH_REQUEST (RFC 4252 §6). */
 const USERAUTH_REQUEST = 50;
@@ -53,16 +53,16 @@ export function decode(message: Uint8Array): SshLogin | undefined {
   return reader.complete && equalBytes(encodeSshLogin(login), message) ? login : undefined;
 }
 
-export function readSshLogin({ message, groupKey }: Question): Reading | undefined {
+export function parseSshLogin({ message, groupKey }: MessageInput): ParsedMessage | undefined {
   const login = decode(message);
   if (login === undefined) return undefined;
-  const user = name(login.user);
+  const user = sanitizeName(login.user);
   const host = login.host === undefined ? null : sshFingerprint(login.host);
   const where = host === null ? '' : ` at host ${host}`;
-  const whose = isSshKeyOf(login.key, groupKey) ? '' : ', with another key';
+  const keyNote = isSshKeyOf(login.key, groupKey) ? '' : ', with another key';
   return {
     form: 'ssh-login',
-    text: `ssh login as ${word(user, 60)}${where}${whose}`,
+    text: `ssh login as ${formatName(user, 60)}${where}${keyNote}`,
     fields: { user, host, key: sshFingerprint(login.key) },
   };
 }

@@ -7,10 +7,10 @@
 import { createHash } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { firstLine } from './first-line.ts';
-import { readGitObject } from './git.ts';
+import { parseGitObject } from './git.ts';
 import { SshReader, SshWriter } from './ssh-wire.ts';
-import type { Question, Reading } from './types.ts';
-import { cut, name, word } from './words.ts';
+import type { MessageInput, ParsedMessage } from './types.ts';
+import { formatName, sanitizeName, truncate } from './words.ts';
 
 const MAGIC = 'SSHSIG';
 const HASHES = [
@@ -51,34 +51,37 @@ export function decode(message: Uint8Array): SshSignature | undefined {
 }
 
 /** Summarizes the signed content, given a preimage that matches the digest. */
-function subjectOf(namespace: string, shown: Uint8Array): Pick<Reading, 'text' | 'fields'> {
-  const object = namespace === 'git' ? readGitObject(shown) : undefined;
+function subjectOf(
+  namespace: string,
+  preimage: Uint8Array,
+): Pick<ParsedMessage, 'text' | 'fields'> {
+  const object = namespace === 'git' ? parseGitObject(preimage) : undefined;
   if (object === undefined) {
-    const line = firstLine(shown, 100) ?? `${shown.length} bytes`;
-    return { text: `SSH signature for ${word(namespace, 40)}: ${line}`, fields: {} };
+    const line = firstLine(preimage, 100) ?? `${preimage.length} bytes`;
+    return { text: `SSH signature for ${formatName(namespace, 40)}: ${line}`, fields: {} };
   }
   const { kind, author, subject, tag } = object;
-  const what = tag === undefined ? 'git commit' : `git tag ${word(tag, 40)}`;
-  const by = author === '' ? '' : ` by ${cut(author, 50)}`;
+  const label = tag === undefined ? 'git commit' : `git tag ${formatName(tag, 40)}`;
+  const by = author === '' ? '' : ` by ${truncate(author, 50)}`;
   return {
-    text: `${what}${by}: ${cut(subject, 80)}`,
+    text: `${label}${by}: ${truncate(subject, 80)}`,
     fields: { git: kind, author, subject, ...(tag === undefined ? {} : { tag }) },
   };
 }
 
-export function readSshSig({ message, shown }: Question): Reading | undefined {
+export function parseSshSig({ message, preimage }: MessageInput): ParsedMessage | undefined {
   const signature = decode(message);
   if (signature === undefined) return undefined;
   const { hash, digest } = signature;
-  const namespace = name(signature.namespace);
+  const namespace = sanitizeName(signature.namespace);
   const fields = { namespace, hash, digest: toHex(digest) };
-  const bare = `SSH signature for ${word(namespace, 40)}, ${hash} ${fields.digest}`;
-  if (shown === undefined) return { form: 'ssh-sig', text: bare, fields };
-  if (!equalBytes(createHash(hash).update(shown).digest(), digest)) {
+  const bare = `SSH signature for ${formatName(namespace, 40)}, ${hash} ${fields.digest}`;
+  if (preimage === undefined) return { form: 'ssh-sig', text: bare, fields };
+  if (!equalBytes(createHash(hash).update(preimage).digest(), digest)) {
     const text = `${bare}; the text shown with it is another one`;
     return { form: 'ssh-sig', text, fields: { ...fields, shown: false } };
   }
-  const subject = subjectOf(namespace, shown);
+  const subject = subjectOf(namespace, preimage);
   return {
     form: 'ssh-sig',
     text: subject.text,

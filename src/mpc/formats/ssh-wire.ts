@@ -5,7 +5,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
 /**
  * Reads consecutive values. It never throws: after the first malformed value, all reads return
@@ -14,26 +14,26 @@ const NOTHING = new Uint8Array(0);
  */
 export class SshReader {
   readonly #bytes: Buffer;
-  #at = 0;
-  #misfit = false;
+  #offset = 0;
+  #failed = false;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
-  get left(): number {
-    return this.#misfit ? 0 : this.#bytes.length - this.#at;
+  get remaining(): number {
+    return this.#failed ? 0 : this.#bytes.length - this.#offset;
   }
 
   /** Whether the whole input was read without an error. */
   get complete(): boolean {
-    return !this.#misfit && this.#at === this.#bytes.length;
+    return !this.#failed && this.#offset === this.#bytes.length;
   }
 
   /** Reads bytes that have no length prefix. */
   raw(length: number): Uint8Array {
     const from = this.#take(length);
-    return from === undefined ? NOTHING : this.#bytes.subarray(from, from + length);
+    return from === undefined ? EMPTY : this.#bytes.subarray(from, from + length);
   }
 
   u8(): number {
@@ -58,26 +58,26 @@ export class SshReader {
   /** Reads a string that must be valid UTF-8. */
   text(): string {
     const bytes = this.string();
-    if (!isUtf8(bytes)) this.#misfit = true;
-    return this.#misfit ? '' : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
+    if (!isUtf8(bytes)) this.#failed = true;
+    return this.#failed ? '' : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
   }
 
   /** Reads a string that contains a list of UTF-8 strings, such as a certificate's principals. */
-  texts(most = 1_024): string[] {
+  texts(max = 1_024): string[] {
     const inner = new SshReader(this.string());
     const found: string[] = [];
-    while (inner.left > 0 && found.length < most) found.push(inner.text());
-    if (!inner.complete) this.#misfit = true;
-    return this.#misfit ? [] : found;
+    while (inner.remaining > 0 && found.length < max) found.push(inner.text());
+    if (!inner.complete) this.#failed = true;
+    return this.#failed ? [] : found;
   }
 
   #take(length: number): number | undefined {
-    if (this.#misfit || length > this.#bytes.length - this.#at) {
-      this.#misfit = true;
+    if (this.#failed || length > this.#bytes.length - this.#offset) {
+      this.#failed = true;
       return undefined;
     }
-    this.#at += length;
-    return this.#at - length;
+    this.#offset += length;
+    return this.#offset - length;
   }
 }
 

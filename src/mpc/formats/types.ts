@@ -5,7 +5,7 @@
  */
 
 /** The supported message formats, from the strictest to `raw`, which matches anything. */
-export const FORMS = [
+export const MESSAGE_FORMATS = [
   'ssh-login',
   'ssh-cert',
   'ssh-sig',
@@ -15,13 +15,13 @@ export const FORMS = [
   'minisign',
   'raw',
 ] as const;
-export type Form = (typeof FORMS)[number];
+export type MessageFormat = (typeof MESSAGE_FORMATS)[number];
 
 /** The input of a message parser. */
-export interface Question {
+export interface MessageInput {
   readonly message: Uint8Array;
   /** The content whose hash is in the message, if the requester sent it. Parsers must verify it. */
-  readonly shown?: Uint8Array | undefined;
+  readonly preimage?: Uint8Array | undefined;
   /** The public key that would sign, in its suite's encoding. */
   readonly groupKey: Uint8Array;
   /** SHA-256 of the message, if already known. */
@@ -33,8 +33,8 @@ export interface Question {
  * API returns this object as is, so its field names are public: `form` is the message's format, and
  * `fields.shown` says whether the preimage matched.
  */
-export interface Reading {
-  readonly form: Form;
+export interface ParsedMessage {
+  readonly form: MessageFormat;
   /**
    * A one-line summary of at most 200 characters, such as `SSH user certificate "alice" for root`.
    */
@@ -48,4 +48,4 @@ export interface Reading {
  * @param size the size of the whole message.
  * @returns 'undecided' if the result depends on bytes after the head.
  */
-export type Condition = (head: Uint8Array, size: number) => boolean | 'undecided';
+export type SniffCondition = (head: Uint8Array, size: number) => boolean | 'undecided';

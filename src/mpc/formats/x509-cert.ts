@@ -5,8 +5,8 @@
  */
 import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
 import { context, contextConstructed, DerReader, der, derInteger, TAG } from './der.ts';
-import type { Question, Reading } from './types.ts';
-import { listOrCount, name, quote, timeField, validity } from './words.ts';
+import type { MessageInput, ParsedMessage } from './types.ts';
+import { formatValidity, listOrCount, quote, sanitizeName, timeField } from './words.ts';
 import { EXTENSION } from './x509-ids.ts';
 import {
   type Attribute,
@@ -66,11 +66,11 @@ export function decode(message: Uint8Array): Certificate | undefined {
   fields.content(contextConstructed(0));
   const serial = fields.content(TAG.integer);
   fields.content(TAG.sequence);
-  const issuer = fields.whole(TAG.sequence);
+  const issuer = fields.encoded(TAG.sequence);
   const times = new DerReader(fields.content(TAG.sequence));
   const [from, until] = [readTime(times), readTime(times)];
-  const subject = fields.whole(TAG.sequence);
-  const publicKey = fields.whole(TAG.sequence);
+  const subject = fields.encoded(TAG.sequence);
+  const publicKey = fields.encoded(TAG.sequence);
   const extensions = readExtensions(fields.content(contextConstructed(3)));
   const isTime = Number.isFinite(from) && Number.isFinite(until);
   if (!fields.complete || !outer.complete || !isTime || extensions === undefined) return undefined;
@@ -84,7 +84,7 @@ const MAX_NAMES = 256;
 /** Formats one subject alternative name (RFC 5280 §4.2.1.6). */
 function altNameText(tag: number, content: Uint8Array): string {
   const bytes = Buffer.from(content);
-  const text = name(bytes.toString('latin1'));
+  const text = sanitizeName(bytes.toString('latin1'));
   if (tag === context(2)) return text.toLowerCase();
   if (tag === context(1)) return `email:${text}`;
   if (tag === context(6)) return `uri:${text}`;
@@ -104,7 +104,7 @@ function altNames(value: Uint8Array | undefined): readonly string[] | undefined 
   const outer = new DerReader(value);
   const names = new DerReader(outer.content(TAG.sequence));
   const found: string[] = [];
-  while (names.left > 0 && found.length < MAX_NAMES) {
+  while (names.remaining > 0 && found.length < MAX_NAMES) {
     const { tag, content } = names.any();
     found.push(altNameText(tag, content));
   }
@@ -118,7 +118,7 @@ const NO_GROUPS: ReadonlySet<string> = new Set(['CN', 'C', 'L', 'ST']);
  * Kubernetes does, and other attributes as a user name.
  */
 const groupsOf = (subject: readonly Attribute[]): readonly string[] =>
-  subject.flatMap(([type, value]) => (NO_GROUPS.has(type) ? [] : name(`${type}=${value}`)));
+  subject.flatMap(([type, value]) => (NO_GROUPS.has(type) ? [] : sanitizeName(`${type}=${value}`)));
 
 const KINDS = {
   none: 'certificate',
@@ -126,30 +126,33 @@ const KINDS = {
   other: 'CA certificate',
 } as const;
 
-export function readCertificate({ message, groupKey }: Question): Reading | undefined {
+export function parseX509Certificate({
+  message,
+  groupKey,
+}: MessageInput): ParsedMessage | undefined {
   const certificate = decode(message);
   if (certificate === undefined) return undefined;
   const { from, until, extensions, publicKey } = certificate;
   const find = (id: string) => extensions.find((one) => one.id === id)?.value;
   const subject = readName(certificate.subject);
   const issuer = readName(certificate.issuer);
-  const others = altNames(find(EXTENSION.subjectAltName));
-  const uses = readPurposes(find(EXTENSION.extendedKeyUsage));
+  const alternativeNames = altNames(find(EXTENSION.subjectAltName));
+  const purposes = readPurposes(find(EXTENSION.extendedKeyUsage));
   if (subject === undefined || issuer === undefined) return undefined;
-  if (others === undefined || uses === undefined) return undefined;
+  if (alternativeNames === undefined || purposes === undefined) return undefined;
   const common = subject.filter(([type]) => type === 'CN').map(([, value]) => value);
-  const hosts = new Set(others.map((one) => one.toLowerCase()));
-  const isOwn = others.length === 0 && equalBytes(publicKey, ed25519PublicKey(groupKey));
+  const hosts = new Set(alternativeNames.map((one) => one.toLowerCase()));
+  const isOwn = alternativeNames.length === 0 && equalBytes(publicKey, ed25519PublicKey(groupKey));
   const authority = isAuthority(find) ? (isOwn ? 'own' : 'other') : 'none';
   const names = [
     ...common.filter((one) => !hosts.has(one.toLowerCase())),
-    ...others,
+    ...alternativeNames,
     ...(authority === 'none' ? groupsOf(subject) : []),
   ];
-  const whom = names.length > 0 ? listOrCount(names, 'names') : quote(nameText(subject), 80);
+  const subjects = names.length > 0 ? listOrCount(names, 'names') : quote(nameText(subject), 80);
   return {
     form: 'x509',
-    text: `${KINDS[authority]} for ${whom}, ${validity(from, until)}`,
+    text: `${KINDS[authority]} for ${subjects}, ${formatValidity(from, until)}`,
     fields: {
       kind: 'certificate',
       names,
@@ -160,7 +163,7 @@ export function readCertificate({ message, groupKey }: Question): Reading | unde
       from: timeField(from),
       until: timeField(until),
       authority,
-      purposes: uses,
+      purposes,
       usages: readUsages(find(EXTENSION.keyUsage)),
       extensions: extensions.map(({ id }) => id),
       serial: serialText(certificate.serial),

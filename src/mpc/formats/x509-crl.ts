@@ -6,10 +6,10 @@
 import { equalBytes } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { contextConstructed, DerReader, der, derInteger, TAG } from './der.ts';
-import type { Question, Reading } from './types.ts';
-import { timeField, validity, word } from './words.ts';
+import type { MessageInput, ParsedMessage } from './types.ts';
+import { formatName, formatValidity, timeField } from './words.ts';
 import {
-  callName,
+  displayName,
   ED25519,
   type Extension,
   encodeExtensions,
@@ -61,11 +61,11 @@ function countRevoked(encoded: Uint8Array | undefined): number | undefined {
   if (encoded === undefined) return 0;
   const all = new DerReader(new DerReader(encoded).content(TAG.sequence));
   let count = 0;
-  for (; all.left > 0; count++) {
+  for (; all.remaining > 0; count++) {
     const one = new DerReader(all.content(TAG.sequence));
     one.content(TAG.integer);
     if (!isTimeTag(one.any().tag)) return undefined;
-    if (one.left > 0) one.content(TAG.sequence);
+    if (one.remaining > 0) one.content(TAG.sequence);
     if (!one.complete) return undefined;
   }
   return all.complete && count > 0 ? count : undefined;
@@ -77,28 +77,29 @@ export function decode(message: Uint8Array): RevocationList | undefined {
   const fields = new DerReader(outer.content(TAG.sequence));
   fields.content(TAG.integer);
   fields.content(TAG.sequence);
-  const issuer = fields.whole(TAG.sequence);
+  const issuer = fields.encoded(TAG.sequence);
   const from = readTime(fields);
-  const until = isTimeTag(fields.next) ? readTime(fields) : undefined;
-  const revoked = fields.next === TAG.sequence ? fields.whole(TAG.sequence) : undefined;
-  const extensions = fields.left > 0 ? readExtensions(fields.content(contextConstructed(0))) : [];
+  const until = isTimeTag(fields.nextTag) ? readTime(fields) : undefined;
+  const revoked = fields.nextTag === TAG.sequence ? fields.encoded(TAG.sequence) : undefined;
+  const extensions =
+    fields.remaining > 0 ? readExtensions(fields.content(contextConstructed(0))) : [];
   if (!fields.complete || !outer.complete || extensions === undefined) return undefined;
   if (!Number.isFinite(from) || !Number.isFinite(until ?? 0)) return undefined;
   const list = { issuer, from, until, revoked, extensions };
   return equalBytes(encode(list), message) ? list : undefined;
 }
 
-export function readRevocationList({ message }: Question): Reading | undefined {
+export function parseRevocationList({ message }: MessageInput): ParsedMessage | undefined {
   const list = decode(message);
   const issuer = list === undefined ? undefined : readName(list.issuer);
   const revoked = countRevoked(list?.revoked);
   if (list === undefined || issuer === undefined || revoked === undefined) return undefined;
   const { from, until } = list;
-  const who = word(callName(issuer), 60);
+  const issuerName = formatName(displayName(issuer), 60);
   const count = counted(revoked, 'certificate');
   return {
     form: 'x509',
-    text: `revocation list of ${who}, ${count}, ${validity(from, until)}`,
+    text: `revocation list of ${issuerName}, ${count}, ${formatValidity(from, until)}`,
     fields: {
       kind: 'revocation-list',
       issuer: nameText(issuer),

@@ -6,7 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import { toHex } from '../../base/bytes.ts';
 import { DerReader, der, derOid, oidText, TAG } from './der.ts';
-import { name } from './words.ts';
+import { sanitizeName } from './words.ts';
 
 /** The AlgorithmIdentifier of Ed25519 (RFC 8410 §3). */
 export const ED25519 = der(TAG.sequence, derOid('1.3.101.112'));
@@ -48,13 +48,16 @@ const MAX_ATTRIBUTES = 64;
  * @param sanitize applied to each value.
  * @returns undefined if the name is malformed or has too many attributes.
  */
-export function readName(encoded: Uint8Array, sanitize = name): readonly Attribute[] | undefined {
+export function readName(
+  encoded: Uint8Array,
+  sanitize = sanitizeName,
+): readonly Attribute[] | undefined {
   const outer = new DerReader(encoded);
   const sets = new DerReader(outer.content(TAG.sequence));
   const found: Attribute[] = [];
-  while (sets.left > 0 && found.length < MAX_ATTRIBUTES) {
+  while (sets.remaining > 0 && found.length < MAX_ATTRIBUTES) {
     const pairs = new DerReader(sets.content(TAG.set));
-    while (pairs.left > 0 && found.length < MAX_ATTRIBUTES) {
+    while (pairs.remaining > 0 && found.length < MAX_ATTRIBUTES) {
       const pair = new DerReader(pairs.content(TAG.sequence));
       const type = oidText(pair.content(TAG.oid));
       const value = pair.any();
@@ -68,10 +71,10 @@ export function readName(encoded: Uint8Array, sanitize = name): readonly Attribu
 
 /** Formats a name in the style of RFC 4514, but in encoded order: `O=Lab, CN=Lab CA`. */
 export const nameText = (attributes: readonly Attribute[]): string =>
-  name(attributes.map(([type, value]) => `${type}=${value}`).join(', '));
+  sanitizeName(attributes.map(([type, value]) => `${type}=${value}`).join(', '));
 
 /** Returns the common name, or the whole distinguished name if it has none. */
-export const callName = (attributes: readonly Attribute[]): string =>
+export const displayName = (attributes: readonly Attribute[]): string =>
   attributes.findLast(([type]) => type === 'CN')?.[1] ?? nameText(attributes);
 
 /** Formats a serial number as openssl does, without the leading zero byte. */
@@ -132,10 +135,10 @@ export function readExtensions(encoded: Uint8Array): readonly Extension[] | unde
   const outer = new DerReader(encoded);
   const all = new DerReader(outer.content(TAG.sequence));
   const found: Extension[] = [];
-  while (all.left > 0 && found.length < MAX_EXTENSIONS) {
+  while (all.remaining > 0 && found.length < MAX_EXTENSIONS) {
     const one = new DerReader(all.content(TAG.sequence));
     const id = oidText(one.content(TAG.oid));
-    const critical = one.next === TAG.boolean && one.content(TAG.boolean)[0] === 0xff;
+    const critical = one.nextTag === TAG.boolean && one.content(TAG.boolean)[0] === 0xff;
     const value = one.content(TAG.octetString);
     if (!one.complete || found.some((other) => other.id === id)) return undefined;
     found.push({ id, critical, value });

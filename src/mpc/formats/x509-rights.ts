@@ -19,10 +19,10 @@ export function readPurposes(value: Uint8Array | undefined): readonly string[] |
   const outer = new DerReader(value);
   const ids = new DerReader(outer.content(TAG.sequence));
   const found: string[] = [];
-  while (ids.left > 0 && found.length < MAX_PURPOSES) {
-    const { content, whole } = ids.any();
+  while (ids.remaining > 0 && found.length < MAX_PURPOSES) {
+    const { content, encoded } = ids.any();
     const id = oidText(content);
-    if (!equalBytes(derOid(id), whole)) return undefined;
+    if (!equalBytes(derOid(id), encoded)) return undefined;
     found.push(PURPOSES.get(id) ?? id);
   }
   return ids.complete && outer.complete ? found : undefined;

@@ -13,7 +13,7 @@ import type { KeyEntry } from '../keys/key-entry.ts';
 import { refusalHint } from '../request-errors.ts';
 
 /** This many keys get their own warning. The rest are summarized by a count. */
-const NAMED = 3;
+const NAMED_KEYS = 3;
 
 /** @param maxAgeMs undefined if the setting is off. */
 export const isOverdue = (ageMs: number, maxAgeMs: number | undefined): boolean =>
@@ -52,14 +52,14 @@ export function maxAgeWarnings(
     .filter((key) => validityOf(key.ageMs, maxAgeMs) !== 'active')
     .filter((key) => key.ageMs >= refreshMs || !canRefresh(key))
     .sort((a, b) => b.ageMs - a.ageMs);
-  const warnings = affected.slice(0, NAMED).map((key) => {
+  const warnings = affected.slice(0, NAMED_KEYS).map((key) => {
     const state = isOverdue(key.ageMs, maxAgeMs)
       ? 'is overdue and does not sign on this host'
       : `stops signing on this host in ${durationText(maxAgeMs - key.ageMs)}`;
     const command = canRefresh(key) ? `bzzz key refresh ${key.name}` : reshareCommand(key);
     return `key ${key.name} ${state} (sessions.key_max_age): \`${command}\``;
   });
-  if (affected.length <= NAMED) return warnings;
-  const more = counted(affected.length - NAMED, 'more key is', 'more keys are');
+  if (affected.length <= NAMED_KEYS) return warnings;
+  const more = counted(affected.length - NAMED_KEYS, 'more key is', 'more keys are');
   return [...warnings, `${more} near or beyond sessions.key_max_age: \`bzzz key ls\``];
 }

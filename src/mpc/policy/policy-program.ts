@@ -15,12 +15,12 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { Semaphore } from '../../base/semaphore.ts';
-import type { Reading } from '../formats/types.ts';
+import type { ParsedMessage } from '../formats/types.ts';
 import type { PolicyMode, SignedProposal, SignProposal } from '../types.ts';
 import type { SigningRequest } from './request.ts';
 
 /** The JSON line that the program reads from stdin. The field names are a public interface. */
-export interface PolicyQuestion {
+export interface PolicyInput {
   readonly v: 1;
   readonly sessionId: SessionId;
   readonly key: { readonly keyId: string; readonly name: string; readonly suite: string };
@@ -34,21 +34,23 @@ export interface PolicyQuestion {
   /** In hex, or null if the message is larger than 64 KiB. */
   readonly message: string | null;
   /** The message as this host parsed it. */
-  readonly what: Reading;
+  readonly what: ParsedMessage;
   /** The requester's note, if any. It is not verified. */
   readonly meta?: string;
 }
 
 /** The program's decision. A denial has a one-line reason. */
-export type PolicyVerdict = { readonly ok: true } | { readonly ok: false; readonly reason: string };
+export type PolicyDecision =
+  | { readonly ok: true }
+  | { readonly ok: false; readonly reason: string };
 
 /** Decides on one signing request. A rejected promise counts as a denial. */
-export type PolicyJudge = (question: PolicyQuestion) => Promise<PolicyVerdict>;
+export type PolicyHook = (input: PolicyInput) => Promise<PolicyDecision>;
 
-function policyQuestion(
+function policyInput(
   { sid, proposal }: SignedProposal<SignProposal>,
-  { key, message, what, meta }: SigningRequest,
-): PolicyQuestion {
+  { key, message, parsed, meta }: SigningRequest,
+): PolicyInput {
   const { keyId, name, suite, policy } = key;
   const isShort = message instanceof Uint8Array && message.length <= LIMITS.policyMessageBytes;
   return {
@@ -61,7 +63,7 @@ function policyQuestion(
     messageHash: toHex(proposal.messageHash),
     messageSize: message.length,
     message: isShort ? toHex(message) : null,
-    what: what(),
+    what: parsed(),
     ...(meta === undefined ? {} : { meta }),
   };
 }
@@ -71,55 +73,55 @@ function policyQuestion(
  * @throws REFUSED_BY_POLICY with the program's reason.
  */
 export async function checkProgram(
-  judge: PolicyJudge | undefined,
-  sealed: SignedProposal<SignProposal>,
+  hook: PolicyHook | undefined,
+  signed: SignedProposal<SignProposal>,
   request: SigningRequest,
 ): Promise<void> {
-  if (judge === undefined) return;
-  const verdict = await judge(policyQuestion(sealed, request));
-  if (verdict.ok) return;
-  throw new BzzzError('REFUSED_BY_POLICY', `the policy program says no: ${verdict.reason}`, {
+  if (hook === undefined) return;
+  const decision = await hook(policyInput(signed, request));
+  if (decision.ok) return;
+  throw new BzzzError('REFUSED_BY_POLICY', `the policy program says no: ${decision.reason}`, {
     details: { rule: 'program' },
   });
 }
 
-const RUNS = 4;
-const WAITING = 64;
-const WAIT_MS = 2_000;
+const MAX_RUNNING = 4;
+const MAX_WAITING = 64;
+const MAX_WAIT_MS = 2_000;
 const BUSY = { ok: false, reason: 'too many requests wait for the policy program' } as const;
 
 /** Wraps a program with a bounded queue, logs its decisions, and turns failures into denials. */
 export function policyGate(
-  judge: PolicyJudge,
+  hook: PolicyHook,
   deps: { readonly clock: Clock; readonly logger: Logger },
-): PolicyJudge {
+): PolicyHook {
   const { clock, logger } = deps;
-  const slots = new Semaphore(RUNS, WAITING);
-  const ask = async (question: PolicyQuestion): Promise<PolicyVerdict> => {
-    const patience = new AbortController();
-    const stop = clock.after(WAIT_MS, () => patience.abort());
-    const entry = await slots.acquire(patience.signal);
+  const semaphore = new Semaphore(MAX_RUNNING, MAX_WAITING);
+  const decide = async (input: PolicyInput): Promise<PolicyDecision> => {
+    const timeout = new AbortController();
+    const stop = clock.after(MAX_WAIT_MS, () => timeout.abort());
+    const entry = await semaphore.acquire(timeout.signal);
     stop();
     if (entry !== 'acquired') return BUSY;
     try {
-      return await judge(question);
+      return await hook(input);
     } catch (thrown) {
       return { ok: false, reason: toBzzzError(thrown).message };
     } finally {
-      slots.release();
+      semaphore.release();
     }
   };
-  return async (question) => {
+  return async (input) => {
     const startedAt = clock.now();
-    const verdict = await ask(question);
-    const { sessionId, requester, messageHash } = question;
-    const { name } = question.key;
+    const decision = await decide(input);
+    const { sessionId, requester, messageHash } = input;
+    const { name } = input.key;
     const elapsedMs = Math.round(clock.now() - startedAt);
-    const said = verdict.ok ? { ok: true } : { ok: false, reason: verdict.reason };
+    const outcome = decision.ok ? { ok: true } : { ok: false, reason: decision.reason };
     logger.info(
-      { sessionId, key: name, requester, messageHash, elapsedMs, ...said },
+      { sessionId, key: name, requester, messageHash, elapsedMs, ...outcome },
       'policy program',
     );
-    return verdict;
+    return decision;
   };
 }

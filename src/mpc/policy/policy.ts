@@ -17,13 +17,13 @@ import { whyNotAllowed } from './formats/rules.ts';
 import {
   type Content,
   checkMessageHash,
-  checkTerms,
+  checkProposalMatchesKey,
   hashRequest,
   type SigningRequest,
 } from './request.ts';
 
 /** A session that is running on this host. */
-interface Running {
+interface RunningSession {
   readonly proposer: PeerId;
   /** Size of the message that the session holds in memory. */
   readonly bytes: number;
@@ -33,14 +33,14 @@ interface Running {
  * Memory budget for the messages of all running sessions. A session may wait up to ten minutes for
  * an operator.
  */
-const MESSAGES_BYTES = 64 * LIMITS.signMessageBytes;
+const MESSAGE_BUDGET_BYTES = 64 * LIMITS.signMessageBytes;
 
 /** A snapshot of this host's state when a proposal arrives. */
 export interface PolicyContext {
   readonly self: PeerId;
   readonly roster: RosterView;
   readonly draining: boolean;
-  readonly running: readonly Running[];
+  readonly running: readonly RunningSession[];
   readonly suites: { has(suite: Proposal['suite']): boolean };
   /** Whether this creator's quota allows another key. */
   readonly hasKeyCapacity: (creator: PeerId) => boolean;
@@ -65,12 +65,13 @@ const refuse = (
  * message bytes than are free. A peer that floods this host therefore gets half of the capacity,
  * and the next peer still finds some.
  */
-function checkPlace(proposer: PeerId, { self, running }: PolicyContext, bytes: number): void {
+function checkCapacity(proposer: PeerId, { self, running }: PolicyContext, bytes: number): void {
   const own = running.filter((one) => proposer !== self && one.proposer === proposer);
-  const size = (all: readonly Running[]): number => all.reduce((sum, one) => sum + one.bytes, 0);
-  const hasPlace = own.length < LIMITS.activeSessions - running.length;
-  if (hasPlace && (bytes === 0 || size(own) + bytes <= MESSAGES_BYTES - size(running))) return;
-  const what = hasPlace ? `, with messages of ${size(running)} bytes` : '';
+  const size = (all: readonly RunningSession[]): number =>
+    all.reduce((sum, one) => sum + one.bytes, 0);
+  const hasSlot = own.length < LIMITS.activeSessions - running.length;
+  if (hasSlot && (bytes === 0 || size(own) + bytes <= MESSAGE_BUDGET_BYTES - size(running))) return;
+  const what = hasSlot ? `, with messages of ${size(running)} bytes` : '';
   throw new BzzzError('BUSY', `${self} runs ${running.length} sessions already${what}`, {
     ...(own.length === 0 ? {} : { why: `${own.length} of them are of ${proposer}` }),
   });
@@ -90,7 +91,7 @@ export function checkMember(proposer: PeerId, roster: RosterView): void {
 export function checkCommon(proposal: Proposal, context: PolicyContext, bytes = 0): void {
   checkMember(proposal.proposer, context.roster);
   if (context.draining) throw new BzzzError('DRAINING', `${context.self} is stopping`);
-  checkPlace(proposal.proposer, context, bytes);
+  checkCapacity(proposal.proposer, context, bytes);
   if (!context.suites.has(proposal.suite)) {
     throw new BzzzError('UNSUPPORTED_SUITE', `suite ${proposal.suite} is not built in`);
   }
@@ -123,11 +124,15 @@ export function checkKeygen(
       });
     }
   }
-  const durable = proposal.parties.filter(({ role }) => role === 'persistent').length;
-  if (durable < proposal.threshold && proposal.ephemeral !== true) {
-    refuse(`${durable} persistent parties for a threshold of ${proposal.threshold}`, 'ephemeral', {
-      why: 'a key that a restart may destroy has to be called ephemeral',
-    });
+  const persistent = proposal.parties.filter(({ role }) => role === 'persistent').length;
+  if (persistent < proposal.threshold && proposal.ephemeral !== true) {
+    refuse(
+      `${persistent} persistent parties for a threshold of ${proposal.threshold}`,
+      'ephemeral',
+      {
+        why: 'a key that a restart may destroy has to be called ephemeral',
+      },
+    );
   }
   validateRules(proposal.allow);
   if (nameTaken(proposal.name)) {
@@ -159,7 +164,7 @@ export function checkSigning(
   if (proposal.purpose !== key.purpose) {
     refuse(`key ${key.name} serves another purpose`, 'purpose');
   }
-  checkTerms(proposal, key);
+  checkProposalMatchesKey(proposal, key);
   const request = hashRequest(key, content, context.roster.clusterId);
   checkMessage(key, request, context.wallMs, context.roster.clusterName);
   checkMessageHash(proposal, request);
@@ -183,7 +188,7 @@ export const sizeOf = ({ message, shown }: Sized = { message: null }): number =>
  */
 export function checkMessage(
   key: KeyInfo,
-  { message, what }: SigningRequest,
+  { message, parsed: what }: SigningRequest,
   wallMs: number,
   clusterName: string,
 ): void {

@@ -9,11 +9,11 @@
  * Keys without format rules publish every signature, because programs read results by address.
  * @module
  */
-import type { Form } from '../formats/types.ts';
+import type { MessageFormat } from '../formats/types.ts';
 import type { SigningRequest } from './request.ts';
 
 /** Whether the signature alone lets someone impersonate a user. */
-const IS_CREDENTIAL: Readonly<Record<Form, boolean>> = {
+const IS_CREDENTIAL: Readonly<Record<MessageFormat, boolean>> = {
   'ssh-login': true,
   // A certificate grants no access without its subject's private key.
   'ssh-cert': false,
@@ -26,5 +26,5 @@ const IS_CREDENTIAL: Readonly<Record<Form, boolean>> = {
 };
 
 /** Whether only the participating hosts may see the signature. */
-export const isPrivate = ({ key, what }: Pick<SigningRequest, 'key' | 'what'>): boolean =>
-  key.allow !== undefined && IS_CREDENTIAL[what().form];
+export const isPrivate = ({ key, parsed }: Pick<SigningRequest, 'key' | 'parsed'>): boolean =>
+  key.allow !== undefined && IS_CREDENTIAL[parsed().form];

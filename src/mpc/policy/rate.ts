@@ -19,9 +19,9 @@ const MINUTE_MS = 60_000;
  * Refreshes are limited because each one occupies all holders and discards their precomputed
  * nonces.
  */
-const REFRESHES: Rate = { burst: 24, everyMs: 10 * MINUTE_MS };
+const REFRESH_RATE: Rate = { burst: 24, everyMs: 10 * MINUTE_MS };
 
-export class RateBook {
+export class RateLimiter {
   readonly #buckets = new TokenBuckets(LIMITS.ratedRequesters);
 
   /**
@@ -35,12 +35,12 @@ export class RateBook {
 
   /** Like {@link take}, for a refresh by any requester. */
   takeRefresh(keyId: KeyId, now: Millis): number {
-    return this.#buckets.take(keyId, REFRESHES, now);
+    return this.#buckets.take(keyId, REFRESH_RATE, now);
   }
 
   /** Like {@link take}, for one proposer's reshare attempts within one epoch. */
   takeReshare({ keyId, epoch }: KeyInfo, proposer: PeerId, now: Millis): number {
-    return this.#buckets.take(`${keyId}@${epoch}/${proposer}`, REFRESHES, now);
+    return this.#buckets.take(`${keyId}@${epoch}/${proposer}`, REFRESH_RATE, now);
   }
 }
 
@@ -48,7 +48,7 @@ export class RateBook {
  * Charges a signing request to its requester. Call it once per session, after all other checks.
  * @throws REFUSED_BY_POLICY.
  */
-export function checkRate(key: KeyInfo, requester: PeerId, rates: RateBook, now: Millis): void {
+export function checkRate(key: KeyInfo, requester: PeerId, rates: RateLimiter, now: Millis): void {
   const perMinute = key.limits?.perMinute;
   if (perMinute === undefined) return;
   const waitMs = rates.take(key.keyId, requester, perMinute, now);
@@ -64,10 +64,10 @@ export function checkRate(key: KeyInfo, requester: PeerId, rates: RateBook, now:
  * Charges a refresh to its key. Call it once per session, after all other checks.
  * @throws BUSY.
  */
-export function checkRefreshes({ keyId, name }: KeyInfo, rates: RateBook, now: Millis): void {
+export function checkRefreshRate({ keyId, name }: KeyInfo, rates: RateLimiter, now: Millis): void {
   const waitMs = rates.takeRefresh(keyId, now);
   if (waitMs === 0) return;
-  throw new BzzzError('BUSY', `key ${name} was refreshed ${REFRESHES.burst} times in a row`, {
+  throw new BzzzError('BUSY', `key ${name} was refreshed ${REFRESH_RATE.burst} times in a row`, {
     why: 'every refresh takes the time of all its holders',
     hint: `ask again in ${Math.ceil(waitMs / 1_000)} s`,
     details: { waitMs },
@@ -79,12 +79,17 @@ export function checkRefreshes({ keyId, name }: KeyInfo, rates: RateBook, now: M
  * share on disk.
  * @throws BUSY.
  */
-export function checkReshares(key: KeyInfo, proposer: PeerId, rates: RateBook, now: Millis): void {
+export function checkReshareRate(
+  key: KeyInfo,
+  proposer: PeerId,
+  rates: RateLimiter,
+  now: Millis,
+): void {
   const waitMs = rates.takeReshare(key, proposer, now);
   if (waitMs === 0) return;
   throw new BzzzError(
     'BUSY',
-    `${proposer} tried ${REFRESHES.burst} times to reshare key ${key.name}`,
+    `${proposer} tried ${REFRESH_RATE.burst} times to reshare key ${key.name}`,
     {
       hint: `it can try again in ${Math.ceil(waitMs / 1_000)} s`,
       details: { waitMs },

@@ -8,8 +8,8 @@ import { equalBytes, sha256 } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { describeRaw, rawMessage } from '../formats/raw.ts';
-import { readMessage } from '../formats/reading.ts';
-import type { Reading } from '../formats/types.ts';
+import { parseMessage } from '../formats/reading.ts';
+import type { ParsedMessage } from '../formats/types.ts';
 import { requestIdOf } from '../request-id.ts';
 import type { Message } from '../suites/types.ts';
 import type { KeyInfo, SignProposal } from '../types.ts';
@@ -28,13 +28,13 @@ export interface Content {
  * Space for the message in a frame that also carries the largest preimage. A message that contains
  * a hash takes a few hundred bytes.
  */
-const BESIDE_SHOWN_BYTES = 4_096;
+const MESSAGE_HEADROOM_BYTES = 4_096;
 
 /** A message with the key that is to sign it. Create it only with {@link hashRequest}. */
 export interface SigningRequest extends Content {
   readonly key: KeyInfo;
   /** Returns the parsed message. It parses on the first call and caches the result. */
-  readonly what: () => Reading;
+  readonly parsed: () => ParsedMessage;
   /** SHA-256 of the message. */
   readonly messageHash: Uint8Array;
   /** Equal on all hosts for the same key, purpose and message. */
@@ -57,29 +57,31 @@ export function hashRequest(
       details: { size: message.length, limit: LIMITS.signMessageBytes },
     });
   }
-  checkShown(message, shown);
+  checkPreimageSize(message, shown);
   const messageHash = inMemory ? sha256(message) : message.sha256;
   const { keyId, purpose, groupKey } = key;
   const requestId = requestIdOf({ clusterId, keyId, purpose, messageHash });
-  let reading: Reading | undefined;
-  const read = (): Reading => {
+  let cached: ParsedMessage | undefined;
+  const parse = (): ParsedMessage => {
     const raw = inMemory ? rawMessage(message, messageHash) : { ...message, size: message.length };
     // Only Ed25519 keys can produce signatures that verifiers of the structured formats accept.
     if (key.suite !== 'ed25519') return describeRaw(raw, { resembles: [], undecided: [] });
-    return inMemory ? readMessage({ message, messageHash, shown, groupKey }) : describeRaw(raw);
+    return inMemory
+      ? parseMessage({ message, messageHash, preimage: shown, groupKey })
+      : describeRaw(raw);
   };
-  const what = (): Reading => {
-    reading ??= read();
-    return reading;
+  const parsed = (): ParsedMessage => {
+    cached ??= parse();
+    return cached;
   };
-  return { key, message, shown, what, messageHash, requestId };
+  return { key, message, shown, parsed, messageHash, requestId };
 }
 
-function checkShown(message: Message, shown: Uint8Array | undefined): void {
+function checkPreimageSize(message: Message, shown: Uint8Array | undefined): void {
   if (shown === undefined) return;
   const limit = LIMITS.signMessageBytes;
   const isLong = shown.length > limit;
-  if (!isLong && message.length + shown.length <= limit + BESIDE_SHOWN_BYTES) return;
+  if (!isLong && message.length + shown.length <= limit + MESSAGE_HEADROOM_BYTES) return;
   throw new BzzzError(
     'TOO_LARGE',
     isLong
@@ -94,7 +96,7 @@ function checkShown(message: Message, shown: Uint8Array | undefined): void {
 }
 
 /** @throws BAD_MESSAGE if a proposal contradicts its key's certificate or itself (S2). */
-export function checkTerms(proposal: SignProposal, key: KeyInfo): void {
+export function checkProposalMatchesKey(proposal: SignProposal, key: KeyInfo): void {
   const same: readonly (readonly [string, unknown, unknown])[] = [
     ['purpose', proposal.purpose, key.purpose],
     ['keyId', proposal.keyId, key.keyId],
@@ -103,11 +105,11 @@ export function checkTerms(proposal: SignProposal, key: KeyInfo): void {
     ['threshold', proposal.threshold, key.threshold],
     ['requestId', proposal.requestId, requestIdOf(proposal)],
   ];
-  for (const [what, proposed, actual] of same) {
+  for (const [name, proposed, actual] of same) {
     if (proposed !== actual) {
       throw new BzzzError(
         'BAD_MESSAGE',
-        `a request for a signature has a wrong ${what}: ${proposed}, not ${actual}`,
+        `a request for a signature has a wrong ${name}: ${proposed}, not ${actual}`,
       );
     }
   }

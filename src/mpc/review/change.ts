@@ -5,15 +5,15 @@
  */
 import { counted } from '../../base/counted.ts';
 import { quoteIfOdd } from '../../base/escape.ts';
-import type { ChangeDocument } from '../api/documents.ts';
+import type { KeyChangeView } from '../api/documents.ts';
 import { ruleText } from '../policy/formats/rule-text.ts';
 import type { FormatRule, KeyConfig as KeyTerms } from '../types.ts';
 import { type Detail, listRow, row } from './detail.ts';
 
-type Terms = ChangeDocument['before'];
+type ConfigView = KeyChangeView['before'];
 /** Returns the display name of a host. */
-type Naming = (peerId: string) => string;
-type Comparison = (before: Terms, after: Terms, called: Naming) => readonly Detail[];
+type HostNamer = (peerId: string) => string;
+type Comparison = (before: ConfigView, after: ConfigView, nameOf: HostNamer) => readonly Detail[];
 
 /** Returns the elements of `all` that are not in `others`. */
 function without<T>(
@@ -25,56 +25,57 @@ function without<T>(
   return all.filter((one) => !known.has(JSON.stringify(id(one))));
 }
 
-const itself = <T>(one: T): T => one;
+const identity = <T>(one: T): T => one;
 
 const isSameSet = <T>(a: readonly T[], b: readonly T[], id: (one: T) => unknown): boolean =>
   without(a, b, id).length === 0 && without(b, a, id).length === 0;
 
-const holdersOf = ({ parties }: Terms): readonly string[] => parties.map(({ peerId }) => peerId);
+const holdersOf = ({ parties }: ConfigView): readonly string[] =>
+  parties.map(({ peerId }) => peerId);
 
 /** Lists added and removed hosts with their full peer ids, because hosts choose their own names. */
 function hostRows(
   [joins, leaves]: readonly [string, string],
   before: readonly string[],
   after: readonly string[],
-  called: Naming,
+  nameOf: HostNamer,
 ): readonly Detail[] {
   const host = (peer: string): string => {
-    const name = called(peer);
+    const name = nameOf(peer);
     return name.slice(0, 8) === peer.slice(0, 8) ? peer : `${name} ${peer}`;
   };
   return [
-    ...without(after, before, itself).map((peer) => row(joins, host(peer))),
-    ...without(before, after, itself).map((peer) => row(leaves, host(peer))),
+    ...without(after, before, identity).map((peer) => row(joins, host(peer))),
+    ...without(before, after, identity).map((peer) => row(leaves, host(peer))),
   ];
 }
 
-const holders: Comparison = (before, after, called) => {
+const holders: Comparison = (before, after, nameOf) => {
   const isSame = isSameSet(before.parties, after.parties, ({ peerId, role }) => [peerId, role]);
   if (isSame && before.threshold === after.threshold) return [];
-  const text = ({ threshold, parties }: Terms): string => {
+  const text = ({ threshold, parties }: ConfigView): string => {
     const names = parties.map(
-      ({ peerId, role }) => `${called(peerId)}${role === 'persistent' ? '' : ` as ${role}`}`,
+      ({ peerId, role }) => `${nameOf(peerId)}${role === 'persistent' ? '' : ` as ${role}`}`,
     );
     return `${threshold} of ${names.sort().join(', ')}`;
   };
   return [
     row('holders', `${text(after)}; was ${text(before)}`),
-    ...hostRows(['new holder', 'removed holder'], holdersOf(before), holdersOf(after), called),
+    ...hostRows(['new holder', 'removed holder'], holdersOf(before), holdersOf(after), nameOf),
   ];
 };
 
-const requesters: Comparison = (before, after, called) => {
-  if (isSameSet(before.requesters, after.requesters, itself)) return [];
-  const areHolders = (terms: Terms): boolean =>
-    isSameSet(terms.requesters, holdersOf(terms), itself);
+const requesters: Comparison = (before, after, nameOf) => {
+  if (isSameSet(before.requesters, after.requesters, identity)) return [];
+  const areHolders = (config: ConfigView): boolean =>
+    isSameSet(config.requesters, holdersOf(config), identity);
   if (areHolders(before) && areHolders(after)) return [row('requesters', 'the new holders')];
-  const text = (terms: Terms): string =>
-    areHolders(terms) ? 'the holders' : terms.requesters.map(called).sort().join(', ');
+  const text = (config: ConfigView): string =>
+    areHolders(config) ? 'the holders' : config.requesters.map(nameOf).sort().join(', ');
   const names = ['new requester', 'removed requester'] as const;
   return [
     row('requesters', `${text(after)}; was ${text(before)}`),
-    ...hostRows(names, before.requesters, after.requesters, called),
+    ...hostRows(names, before.requesters, after.requesters, nameOf),
   ];
 };
 
@@ -86,7 +87,7 @@ const amount =
   (count: number | undefined): string =>
     count === undefined ? 'no limit' : `${counted(count, unit)}${rest}`;
 
-type LimitName = keyof NonNullable<Terms['limits']> | keyof NonNullable<KeyTerms['limits']>;
+type LimitName = keyof NonNullable<ConfigView['limits']> | keyof NonNullable<KeyTerms['limits']>;
 
 /** The type requires a row for every limit, so that a new limit cannot be approved unseen. */
 const LIMIT_ROWS: Readonly<Record<LimitName, readonly [string, ReturnType<typeof amount>]>> = {
@@ -110,11 +111,11 @@ const ruleId = ({ form, limits }: FormatRule): unknown => [
 function limitLines(old: FormatRule, next: FormatRule): readonly string[] {
   const text = ([name, value]: readonly [string, string]): string =>
     `${quoteIfOdd(name)}=${quoteIfOdd(value)}`;
-  const removed = without(old.limits, next.limits, itself).map((limit) => {
+  const removed = without(old.limits, next.limits, identity).map((limit) => {
     const isLifted = next.limits.every(([name]) => name !== limit[0]);
     return `removes ${text(limit)}${isLifted ? `: NO ${quoteIfOdd(limit[0])} limit is left` : ''}`;
   });
-  const added = without(next.limits, old.limits, itself).map((limit) => `adds ${text(limit)}`);
+  const added = without(next.limits, old.limits, identity).map((limit) => `adds ${text(limit)}`);
   return [...removed, ...added].map((line) => `${quoteIfOdd(next.form)} ${line}`);
 }
 
@@ -140,24 +141,24 @@ const rules: Comparison = ({ allow: before = [] }, { allow: after = [] }) => {
 };
 
 /** The type requires every configuration field, so that a new field cannot be approved unseen. */
-const COMPARISONS: Readonly<Record<keyof Terms | keyof KeyTerms, Comparison>> = {
+const COMPARISONS: Readonly<Record<keyof ConfigView | keyof KeyTerms, Comparison>> = {
   threshold: holders,
   parties: holders,
   requesters,
-  policy: (before, after) => changed('policy', before.policy, after.policy, itself),
+  policy: (before, after) => changed('policy', before.policy, after.policy, identity),
   limits,
   allow: rules,
 };
 
 /** Returns one row per difference. */
 export function changeDetails(
-  { before, after }: Pick<ChangeDocument, 'before' | 'after'>,
-  called: Naming,
+  { before, after }: Pick<KeyChangeView, 'before' | 'after'>,
+  nameOf: HostNamer,
 ): readonly Detail[] {
   if (after === null) {
     return [row('change', 'nobody signs with the key any more; this cannot be undone')];
   }
   const comparisons = [...new Set(Object.values(COMPARISONS))];
-  const rows = comparisons.flatMap((compare) => compare(before, after, called));
+  const rows = comparisons.flatMap((compare) => compare(before, after, nameOf));
   return rows.length > 0 ? rows : [row('change', 'the same holders and rules, in any order')];
 }

@@ -55,12 +55,16 @@ export function contentRows(content: Uint8Array): readonly Detail[] {
   const isText = isUtf8(content) && !content.includes(0);
   const textBytes = content.length <= SHORT_TEXT_BYTES ? content.length : TEXT_PREVIEW_BYTES;
   const start = Buffer.from(content.subarray(0, isText ? textBytes : BINARY_PREVIEW_BYTES));
-  const shown = isText
+  const preimage = isText
     ? listRow('text', textLines(start.toString()))
     : listRow('bytes (hex)', start.toString('hex').match(HEX_LINE) ?? []);
-  if (start.length === content.length) return [size, shown];
+  if (start.length === content.length) return [size, preimage];
   const rest = 'bzzz session show ID --out FILE saves all of it';
-  return [size, shown, row('warning', `only the first ${start.length} bytes are shown; ${rest}`)];
+  return [
+    size,
+    preimage,
+    row('warning', `only the first ${start.length} bytes are shown; ${rest}`),
+  ];
 }
 
 /**

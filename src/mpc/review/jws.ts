@@ -3,7 +3,7 @@
  * @module
  */
 import { quoted, quoteIfOdd } from '../../base/escape.ts';
-import type { Question } from '../formats/types.ts';
+import type { MessageInput } from '../formats/types.ts';
 import { contentRows, type Detail, listRow, timeText } from './detail.ts';
 
 const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s"{}[\],:]+/g;
@@ -38,7 +38,7 @@ function memberLines(json: string): readonly string[] {
  * The strict parser has accepted the message, so a part that starts with `{` is a valid JSON
  * object.
  */
-export function jwsDetails({ message }: Question): readonly Detail[] {
+export function jwsDetails({ message }: MessageInput): readonly Detail[] {
   const [header = '', payload = ''] = Buffer.from(message)
     .toString()
     .split('.')

@@ -4,7 +4,7 @@
  * @module
  */
 import { counted } from '../../base/counted.ts';
-import type { Form, Question, Reading } from '../formats/types.ts';
+import type { MessageFormat, MessageInput, ParsedMessage } from '../formats/types.ts';
 import type { SigningRequest } from '../policy/request.ts';
 import { contentRows, type Detail, row } from './detail.ts';
 import { jwsDetails } from './jws.ts';
@@ -14,9 +14,9 @@ import { sshCertificateDetails, sshLoginDetails, sshSignatureDetails } from './s
 import { x509Details } from './x509.ts';
 
 /** Returns undefined if the message does not have the format. */
-type Decoder = (question: Question, reading: Reading) => readonly Detail[] | undefined;
+type Decoder = (input: MessageInput, parsed: ParsedMessage) => readonly Detail[] | undefined;
 
-const DECODERS: Readonly<Record<Form, Decoder>> = {
+const DECODERS: Readonly<Record<MessageFormat, Decoder>> = {
   'ssh-login': sshLoginDetails,
   'ssh-cert': sshCertificateDetails,
   'ssh-sig': sshSignatureDetails,
@@ -24,27 +24,32 @@ const DECODERS: Readonly<Record<Form, Decoder>> = {
   jws: jwsDetails,
   openpgp: openPgpDetails,
   minisign: minisignDetails,
-  raw: ({ message }, reading) => [...contentRows(message), ...resemblanceRows(reading)],
+  raw: ({ message }, parsed) => [...contentRows(message), ...resemblanceRows(parsed)],
 };
 
-function resemblanceRows({ fields: { resembles } }: Reading): readonly Detail[] {
+function resemblanceRows({ fields: { resembles } }: ParsedMessage): readonly Detail[] {
   if (!Array.isArray(resembles) || resembles.length === 0) return [];
   const formats = resembles.join(' or ');
   return [row('warning', `not decoded, but other software may accept it as ${formats}`)];
 }
 
 /** @param parsed the result of `parseMessage` for the same input. */
-export const messageDetails = (question: Question, reading: Reading): readonly Detail[] =>
-  DECODERS[reading.form](question, reading) ?? contentRows(question.message);
+export const messageDetails = (input: MessageInput, parsed: ParsedMessage): readonly Detail[] =>
+  DECODERS[parsed.form](input, parsed) ?? contentRows(input.message);
 
 /** Like {@link messageDetails}, for a request whose message may be too large to hold in memory. */
-export function requestDetails({ key, message, shown, what }: SigningRequest): readonly Detail[] {
+export function requestDetails({
+  key,
+  message,
+  shown: preimage,
+  parsed,
+}: SigningRequest): readonly Detail[] {
   if (message instanceof Uint8Array) {
-    return messageDetails({ message, shown, groupKey: key.groupKey }, what());
+    return messageDetails({ message, preimage, groupKey: key.groupKey }, parsed());
   }
   return [
     row('size', counted(message.length, 'byte')),
     row('warning', 'too large to show; compare the SHA-256 with `sha256sum FILE`'),
-    ...resemblanceRows(what()),
+    ...resemblanceRows(parsed()),
   ];
 }

@@ -6,13 +6,13 @@
 import { toHex } from '../../base/bytes.ts';
 import { escapeText } from '../../base/escape.ts';
 import { minisignHash, SIGNATURE_BYTES } from '../formats/minisign.ts';
-import type { Question, Reading } from '../formats/types.ts';
+import type { MessageInput, ParsedMessage } from '../formats/types.ts';
 import { ed25519Suite } from '../suites/ed25519.ts';
 import { type Detail, preimageRows, row } from './detail.ts';
 
 export function minisignDetails(
-  { message, shown, groupKey }: Question,
-  { fields }: Reading,
+  { message, preimage, groupKey }: MessageInput,
+  { fields }: ParsedMessage,
 ): readonly Detail[] | undefined {
   if (fields.kind === 'file') {
     const isVerified = fields.shown === true;
@@ -22,19 +22,19 @@ export function minisignDetails(
     return [
       row('step', step),
       row('BLAKE2b-512', toHex(message)),
-      ...preimageRows(shown, isVerified, 'b2sum'),
+      ...preimageRows(preimage, isVerified, 'b2sum'),
     ];
   }
-  if (shown === undefined) return undefined;
+  if (preimage === undefined) return undefined;
   // The parser has verified the first signature. The preimage is either the file or its hash.
-  const hash = minisignHash(shown);
+  const hash = minisignHash(preimage);
   const isFile = ed25519Suite.verify(groupKey, hash, message.subarray(0, SIGNATURE_BYTES));
   const comment = Buffer.from(message.subarray(SIGNATURE_BYTES)).toString();
   return [
     row('step', 'minisign 2 of 2: the trusted comment of a file that this key has signed'),
     row('trusted comment', `| ${escapeText(comment)}`),
     row('note', 'the requester wrote the comment; a file name or time in it is not verified'),
-    row('BLAKE2b-512', toHex(isFile ? hash : shown)),
-    ...preimageRows(isFile ? shown : undefined, true, 'b2sum'),
+    row('BLAKE2b-512', toHex(isFile ? hash : preimage)),
+    ...preimageRows(isFile ? preimage : undefined, true, 'b2sum'),
   ];
 }

@@ -8,7 +8,7 @@ import { quoted } from '../../base/escape.ts';
 import { decode, OPENPGP_TYPE } from '../formats/openpgp.ts';
 import { SUBPACKET } from '../formats/openpgp-numbers.ts';
 import { SshReader } from '../formats/ssh-wire.ts';
-import type { Question, Reading } from '../formats/types.ts';
+import type { MessageInput, ParsedMessage } from '../formats/types.ts';
 import { contentRows, type Detail, hexText, listRow, row, timeText } from './detail.ts';
 
 const CRITICAL = 0x80;
@@ -37,12 +37,12 @@ function valueText(type: number, body: Uint8Array): string {
 function subpacketLines(area: Uint8Array): readonly string[] {
   const reader = new SshReader(area);
   const lines: string[] = [];
-  while (reader.left > 0) {
-    const rest = area.subarray(area.length - reader.left);
+  while (reader.remaining > 0) {
+    const rest = area.subarray(area.length - reader.remaining);
     let size = reader.u8();
     if (size === 255) size = reader.u32();
     else if (size >= 192) size = (size - 192) * 256 + reader.u8() + 192;
-    if (size === 0 || size > reader.left) return [...lines, `malformed ${hexText(rest)}`];
+    if (size === 0 || size > reader.remaining) return [...lines, `malformed ${hexText(rest)}`];
     const tag = reader.u8();
     const type = tag & ~CRITICAL;
     const name = `${NAMES.get(type) ?? `type ${type}`}${tag & CRITICAL ? ' (critical)' : ''}`;
@@ -66,10 +66,10 @@ function userIdRows(content: Uint8Array, isOwn: boolean): readonly Detail[] {
 
 /** The parser has already checked the preimage against the signed digest. */
 export function openPgpDetails(
-  { shown }: Question,
-  { fields: { kind, userId } }: Reading,
+  { preimage }: MessageInput,
+  { fields: { kind, userId } }: ParsedMessage,
 ): readonly Detail[] | undefined {
-  const signature = shown && decode(shown);
+  const signature = preimage && decode(preimage);
   if (signature === undefined) return undefined;
   const { type, subpackets, content } = signature;
   // Text signatures always cover CR LF line endings, so convert them back for display.

@@ -9,14 +9,17 @@ import { isSshKeyOf, sshFingerprint } from '../formats/ssh-key.ts';
 import { decode as decodeLogin } from '../formats/ssh-login.ts';
 import { decode as decodeSignature } from '../formats/ssh-sig.ts';
 import { SshReader, SshWriter } from '../formats/ssh-wire.ts';
-import type { Question, Reading } from '../formats/types.ts';
+import type { MessageInput, ParsedMessage } from '../formats/types.ts';
 import { type Detail, hexText, listRow, preimageRows, row, timeText } from './detail.ts';
 
 const keyText = (blob: Uint8Array, groupKey: Uint8Array): string =>
   `${sshFingerprint(blob)} (${isSshKeyOf(blob, groupKey) ? 'this key' : 'NOT this key'})`;
 
 /** A login (RFC 4252 §7). */
-export function sshLoginDetails({ message, groupKey }: Question): readonly Detail[] | undefined {
+export function sshLoginDetails({
+  message,
+  groupKey,
+}: MessageInput): readonly Detail[] | undefined {
   const login = decodeLogin(message);
   if (login === undefined) return undefined;
   const { user, host, key, algorithm, session } = login;
@@ -39,8 +42,8 @@ function optionText([name, data]: readonly [string, Uint8Array]): string {
 
 /** A certificate (OpenSSH, PROTOCOL.certkeys). Only the random nonce is omitted. */
 export function sshCertificateDetails(
-  { message, groupKey }: Question,
-  { fields }: Reading,
+  { message, groupKey }: MessageInput,
+  { fields }: ParsedMessage,
 ): readonly Detail[] | undefined {
   const certificate = decodeCertificate(message);
   if (certificate === undefined) return undefined;
@@ -62,8 +65,8 @@ export function sshCertificateDetails(
 
 /** A signature of a file, commit or tag (OpenSSH, PROTOCOL.sshsig). */
 export function sshSignatureDetails(
-  { message, shown }: Question,
-  { fields }: Reading,
+  { message, preimage }: MessageInput,
+  { fields }: ParsedMessage,
 ): readonly Detail[] | undefined {
   const signature = decodeSignature(message);
   if (signature === undefined) return undefined;
@@ -71,6 +74,6 @@ export function sshSignatureDetails(
   return [
     row('namespace', quoteIfOdd(namespace)),
     row(hash, toHex(digest)),
-    ...preimageRows(shown, fields.shown === true, `${hash}sum`),
+    ...preimageRows(preimage, fields.shown === true, `${hash}sum`),
   ];
 }

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { quoted, quoteIfOdd } from '../../base/escape.ts';
 import { context, DerReader, oidText, TAG } from '../formats/der.ts';
-import type { Question, Reading } from '../formats/types.ts';
+import type { MessageInput, ParsedMessage } from '../formats/types.ts';
 import { decode as decodeCertificate, EXTENSION, ed25519PublicKey } from '../formats/x509-cert.ts';
 import { decode as decodeRevocationList } from '../formats/x509-crl.ts';
 import { type Extension, readName, readTime } from '../formats/x509-parts.ts';
@@ -25,7 +25,7 @@ const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin
 function valuesOf(bytes: Uint8Array): readonly Value[] | undefined {
   const reader = new DerReader(bytes);
   const values: Value[] = [];
-  while (reader.left > 0) values.push(reader.any());
+  while (reader.remaining > 0) values.push(reader.any());
   return reader.complete ? values : undefined;
 }
 
@@ -56,14 +56,14 @@ const TEXT_NAMES: ReadonlyMap<number, string> = new Map([
   [context(6), 'URI'],
 ]);
 
-function altNameText({ tag, content, whole }: Value): string {
+function altNameText({ tag, content, encoded }: Value): string {
   const kind = TEXT_NAMES.get(tag);
   if (kind !== undefined) return `${kind} ${quoteIfOdd(latin1(content))}`;
   if (tag === context(7) && content.length === 4) return `IP ${content.join('.')}`;
   if (tag === context(7) && content.length === 16) {
     return `IP ${toHex(content).match(/.{4}/g)?.join(':')}`;
   }
-  return `other ${derText(whole)}`;
+  return `other ${derText(encoded)}`;
 }
 
 function keyUsageText(value: Uint8Array): string {
@@ -87,20 +87,20 @@ function extensionText({ id, critical, value }: Extension): string {
 }
 
 function certificateRows(
-  { message, groupKey }: Question,
-  { fields }: Reading,
+  { message, groupKey }: MessageInput,
+  { fields }: ParsedMessage,
 ): readonly Detail[] | undefined {
   const certificate = decodeCertificate(message);
   if (certificate === undefined) return undefined;
   const { subject, issuer, publicKey, serial, from, until, extensions } = certificate;
   const altNames = extensions.find(({ id }) => id === EXTENSION.subjectAltName)?.value;
   const fingerprint = createHash('sha256').update(publicKey).digest('hex');
-  const whose = equalBytes(publicKey, ed25519PublicKey(groupKey)) ? ' (this key)' : '';
+  const keyNote = equalBytes(publicKey, ed25519PublicKey(groupKey)) ? ' (this key)' : '';
   const purposes = Array.isArray(fields.purposes) ? fields.purposes : [];
   return [
     listRow('subject', nameLines(subject)),
     listRow('alternative names', elementsOf(altNames).map(altNameText)),
-    row('certified key', `SHA256:${fingerprint}${whose}`),
+    row('certified key', `SHA256:${fingerprint}${keyNote}`),
     row('authority', fields.authority === 'none' ? 'no' : 'YES: it can vouch for other keys'),
     listRow('purposes', purposes, '(not restricted)'),
     row('valid from', timeText(from)),
@@ -116,11 +116,11 @@ function revokedText({ content }: Value): string {
   const serial = toHex(entry.content(TAG.integer));
   const since = readTime(entry);
   const time = Number.isNaN(since) ? '(an invalid time)' : timeText(since);
-  const extensions = entry.left > 0 ? ` ${derText(entry.any().whole)}` : '';
+  const extensions = entry.remaining > 0 ? ` ${derText(entry.any().encoded)}` : '';
   return `serial ${serial} since ${time}${extensions}`;
 }
 
-function revocationListRows({ message }: Question): readonly Detail[] | undefined {
+function revocationListRows({ message }: MessageInput): readonly Detail[] | undefined {
   const list = decodeRevocationList(message);
   if (list === undefined) return undefined;
   return [
@@ -132,5 +132,7 @@ function revocationListRows({ message }: Question): readonly Detail[] | undefine
   ];
 }
 
-export const x509Details = (question: Question, reading: Reading): readonly Detail[] | undefined =>
-  certificateRows(question, reading) ?? revocationListRows(question);
+export const x509Details = (
+  input: MessageInput,
+  parsed: ParsedMessage,
+): readonly Detail[] | undefined => certificateRows(input, parsed) ?? revocationListRows(input);

@@ -4,7 +4,7 @@
  */
 import type { Millis, PeerId, SessionId } from '../../base/brands.ts';
 import type { Cancel } from '../../base/ports.ts';
-import type { Reading } from '../formats/types.ts';
+import type { ParsedMessage } from '../formats/types.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import type { Failure, SignedProposal } from '../types.ts';
 import type { ProposeBody } from './wire.ts';
@@ -20,7 +20,7 @@ export interface Live {
   /** What its parties need to take part; undefined for one that came back from the disk. */
   readonly body: ProposeBody | undefined;
   /** Of a signature: what is signed. */
-  readonly what?: Reading;
+  readonly what?: ParsedMessage;
   /** When the machine last reported something. */
   readonly lastProgress: Millis;
   /** Whether it has ended; it may still answer those who missed the end. */

@@ -10,7 +10,7 @@ import type { RoundTrip } from '../distance.ts';
 import type { Keyring } from '../keys/keyring.ts';
 import type { Keystore } from '../keys/keystore.ts';
 import type { StoppedKeys } from '../keys/stopped-keys.ts';
-import type { PolicyJudge } from '../policy/policy-program.ts';
+import type { PolicyHook } from '../policy/policy-program.ts';
 import type { PartyPool } from '../pool.ts';
 import type { SessionStore } from '../sessions/store.ts';
 import type { Suites } from '../suites/types.ts';
@@ -97,7 +97,7 @@ export interface PartyDeps {
   readonly records: RecordsPort;
   readonly suites: Suites;
   /** Says yes or no to every signing request, when the operator has set a program. */
-  readonly judge?: PolicyJudge;
+  readonly judge?: PolicyHook;
   /** Tells the node's event log. */
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   /** Lets written frames leave before a long computation. */

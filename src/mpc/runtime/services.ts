@@ -5,7 +5,7 @@
 
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import type { ShareBook } from '../keys/share-book.ts';
-import type { RateBook } from '../policy/rate.ts';
+import type { RateLimiter } from '../policy/rate.ts';
 import type { PartyDeps, PartyOptions } from './ports.ts';
 
 export interface Services {

@@ -10,7 +10,7 @@
 import type { PeerId, SessionId } from '../../base/brands.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
 import type { Cancel } from '../../base/ports.ts';
-import { inShort } from '../formats/reading.ts';
+import { summaryOf } from '../formats/reading.ts';
 import type { EventData, EventKind } from '../sessions/events.ts';
 import type { CommonEffect, SignedProposal } from '../types.ts';
 import { Accusations } from './accusations.ts';
@@ -29,7 +29,7 @@ export interface ReportsDeps
 
 /** Never passed on to other nodes. */
 type Told = Pick<Live, 'what'>;
-const toldOf = ({ what }: Told) => (what === undefined ? {} : { what: inShort(what) });
+const toldOf = ({ what }: Told) => (what === undefined ? {} : { what: summaryOf(what) });
 
 /** The reports on all sessions with a machine here. */
 export class SessionReports {

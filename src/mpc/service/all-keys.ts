@@ -5,14 +5,14 @@
  * @module
  */
 import { memoizeLast } from '../../base/memoize.ts';
-import type { KeyDocument } from '../api/documents.ts';
+import type { KeyView } from '../api/documents.ts';
 import { type KeyAge, keyAge } from '../keys/key-age.ts';
 import type { ShareStatus } from '../keys/share-book.ts';
 import type { Services } from '../runtime/services.ts';
 
 /** A key in use, and how this node stands to it. */
 export interface KeyGlance {
-  readonly key: Pick<KeyDocument, 'name' | 'keyId' | 'threshold'> & {
+  readonly key: Pick<KeyView, 'name' | 'keyId' | 'threshold'> & {
     readonly parties: readonly { readonly peerId: string }[];
   };
   readonly standing: ShareStatus | 'pending';

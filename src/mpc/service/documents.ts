@@ -24,7 +24,7 @@ import { taprootScript } from '../suites/secp256k1-tr.ts';
 import type { Suites } from '../suites/types.ts';
 import type { KeyInfo } from '../types.ts';
 
-const statusOf = (standing: ShareStatus): KeyDocument['status'] =>
+const statusOf = (standing: ShareStatus): KeyView['status'] =>
   standing === 'none' ? 'public' : standing;
 
 const iso = (ms: number): string => new Date(ms).toISOString();
@@ -43,7 +43,7 @@ export function keyDocument(
   validity: Validity,
   clusterName: string,
   suites: Suites,
-): KeyDocument {
+): KeyView {
   const changes = asked.flatMap(openChange);
   const end = changes.find(({ retires }) => retires);
   const isEnding = stopped === 'retired' && retirement === undefined;
@@ -61,7 +61,7 @@ export function keyDocument(
 export function historyParts(
   { state, configHash, changeCount: changes, creator, isRestored, isShadowed }: KeyEntry,
   reports: readonly Report[],
-): Partial<KeyDocument> {
+): Partial<KeyView> {
   const conflicts = reports.map(({ peer, configHash: hash, history }) => ({
     peerId: peer,
     configHash: hash,
@@ -82,11 +82,7 @@ export function historyParts(
   };
 }
 
-function openChange({
-  sessionId,
-  initiator,
-  change,
-}: ChangeSession): readonly OpenChangeDocument[] {
+function openChange({ sessionId, initiator, change }: ChangeSession): readonly PendingChangeView[] {
   const { state, after, answer, waitingFor, needs, reason } = change;
   if (state !== 'open' && state !== 'agreed') return [];
   const why = reason === undefined ? {} : { reason };
@@ -99,7 +95,7 @@ export function pendingDocument(
   { sealed: { sid, proposal }, attestation: { keyId, public: outcome } }: PendingKey,
   clusterName: string,
   suites: Suites,
-): KeyDocument {
+): KeyView {
   const { imported, ...rules } = proposal;
   const mark = imported === undefined ? {} : ({ imported: true } as const);
   const key = { ...rules, ...outcome, ...mark, keyId, sid, epoch: 0 };
@@ -137,7 +133,7 @@ function publicParts(key: PublicKeyParts, clusterName: string, suites: Suites) {
 export function sessionDocument(
   { signed: sealed, view, receivedAtMs, meta }: KnownSession,
   description: SessionDescription,
-): SessionDocument {
+): SessionResponse {
   const { proposal } = sealed;
   const { parties, completedBy, refresh, waitingFor, needs, refusals, approval, ...subject } =
     description;

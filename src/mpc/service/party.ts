@@ -10,13 +10,13 @@ import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type {
-  ForgetDocument,
-  GatheringDocument,
-  ImportDocument,
-  JoinedDocument,
-  KeyDocument,
-  ResolutionDocument,
-  SignDocument,
+  EnrollmentView,
+  ForgetResponse,
+  ImportResponse,
+  JoinEnrollmentResponse,
+  KeyView,
+  ResolveResponse,
+  SignResponse,
 } from '../api/documents.ts';
 import type {
   ChangeKeyRequest,
@@ -185,7 +185,7 @@ export class Party {
    * Creates a key. Everything wrong with the request is found before anything is sent.
    * @throws what `createKey` throws; DRAINING.
    */
-  async createKey(request: CreateKeyRequest, signal: AbortSignal): Promise<KeyDocument> {
+  async createKey(request: CreateKeyRequest, signal: AbortSignal): Promise<KeyView> {
     this.#checkAble();
     return this.key(await createKey(request, signal, this.kinds.dkg.context));
   }
@@ -195,7 +195,7 @@ export class Party {
    * id and its name stay.
    * @throws what `changeKey` throws; DRAINING.
    */
-  async changeKey(request: ChangeKeyRequest, signal: AbortSignal): Promise<KeyDocument> {
+  async changeKey(request: ChangeKeyRequest, signal: AbortSignal): Promise<KeyView> {
     this.#checkAble();
     const { key } = await changeKey(request, signal, this.kinds.dkg.context);
     return this.key(key.keyId);
@@ -205,7 +205,7 @@ export class Party {
    * Lets the other holders rebuild the share that one of them has lost.
    * @throws what `repairKey` throws; DRAINING.
    */
-  async repairKey(request: RepairKeyRequest, signal: AbortSignal): Promise<KeyDocument> {
+  async repairKey(request: RepairKeyRequest, signal: AbortSignal): Promise<KeyView> {
     this.#checkAble();
     await this.kinds.repair.repair(request, signal);
     return this.key(request.key);
@@ -215,7 +215,7 @@ export class Party {
    * Ends the use of a key everywhere, and wipes the share here if asked to.
    * @throws what `retireKey` throws; DRAINING.
    */
-  async retireKey(request: RetireKeyRequest): Promise<KeyDocument> {
+  async retireKey(request: RetireKeyRequest): Promise<KeyView> {
     this.#checkAble();
     await retireKey(request, this.#services, this.#registry.kinds);
     return this.key(request.key);
@@ -225,31 +225,31 @@ export class Party {
    * Gives a key other rules, once operators of its holders have agreed.
    * @throws what `changeRules` throws; DRAINING.
    */
-  async changeRules(request: KeyRulesRequest, signal: AbortSignal): Promise<KeyDocument> {
+  async changeRules(request: KeyRulesRequest, signal: AbortSignal): Promise<KeyView> {
     this.#checkAble();
     return this.key((await changeRules(request, signal, this.#services)).key.keyId);
   }
 
   /** Consents to the repair of a fork. @throws what `resolveKey` throws; DRAINING. */
-  async resolveKey(request: ResolveKeyRequest): Promise<ResolutionDocument> {
+  async resolveKey(request: ResolveKeyRequest): Promise<ResolveResponse> {
     this.#checkAble();
     const { keyId } = this.#deps.keyring.get(request.key).key;
     return { ...(await resolveKey(request, this.#services)), key: this.key(keyId) };
   }
 
   /** Adopts another host's state of a key. @throws what `trustKey` throws. */
-  async trustKey(request: TrustKeyRequest): Promise<KeyDocument> {
+  async trustKey(request: TrustKeyRequest): Promise<KeyView> {
     await trustKey(request, this.#services);
     return this.key(request.key);
   }
 
   /** Deletes keys that are not held here. @throws what `forgetKeys` throws. */
-  forgetKeys(request: ForgetKeysRequest): Promise<ForgetDocument> {
+  forgetKeys(request: ForgetKeysRequest): Promise<ForgetResponse> {
     return forgetKeys(request, this.#services);
   }
 
   /** Ends the use of a key on this host alone. @throws NOT_FOUND, CONFLICT; DISK_FAILED. */
-  async stopKey(name: string): Promise<KeyDocument> {
+  async stopKey(name: string): Promise<KeyView> {
     const entry = this.#deps.keyring.get(name);
     await stopKey(entry, 'stopped', this.#services, this.#registry.kinds);
     return this.key(name);
@@ -260,7 +260,7 @@ export class Party {
    * @param requireOwner without it, the caller acts as the owner.
    * @throws NOT_FOUND, CONFLICT; what `startKey` throws.
    */
-  async startKey(name: string, requireOwner: RequireOwner = () => {}): Promise<KeyDocument> {
+  async startKey(name: string, requireOwner: RequireOwner = () => {}): Promise<KeyView> {
     await startKey(this.#deps.keyring.get(name), requireOwner, this.#services);
     return this.key(name);
   }
@@ -270,7 +270,7 @@ export class Party {
    * @throws NOT_FOUND, CONFLICT for the key; what `checkSignRequest` and `Signatures` throw;
    * DRAINING.
    */
-  async sign(request: SignCall, signal: AbortSignal): Promise<SignDocument> {
+  async sign(request: SignCall, signal: AbortSignal): Promise<SignResponse> {
     this.#checkAble();
     return this.kinds.sign.sign(request, signal);
   }
@@ -286,7 +286,7 @@ export class Party {
    * Every key of the cluster that is known here, and those that wait for their certificate.
    * @param isWanted leaves out known keys, whose documents take time.
    */
-  keys(isWanted: (key: KeyInfo) => boolean = () => true): readonly KeyDocument[] {
+  keys(isWanted: (key: KeyInfo) => boolean = () => true): readonly KeyView[] {
     const known = this.#deps.keyring.list().filter(({ key }) => isWanted(key));
     return [...known.map((entry) => this.#keyDocument(entry)), ...this.#pending()];
   }
@@ -304,7 +304,7 @@ export class Party {
     return this.#deps.keyring.size + this.#pending().length;
   }
 
-  #pending(): readonly KeyDocument[] {
+  #pending(): readonly KeyView[] {
     const { suites, roster } = this.#deps;
     const { clusterName } = roster();
     return this.kinds.dkg.pendingKeys().map((key) => pendingDocument(key, clusterName, suites));
@@ -356,14 +356,14 @@ export class Party {
   }
 
   /** @param name or key id. @throws NOT_FOUND; CONFLICT when two keys have the name. */
-  key(name: string): KeyDocument {
+  key(name: string): KeyView {
     const { keyring } = this.#deps;
     const pending = this.#pending().find((key) => key.name === name || key.keyId === name);
     if (pending !== undefined) return pending;
     return this.#keyDocument(keyring.get(name));
   }
 
-  #keyDocument(entry: KeyEntry): KeyDocument {
+  #keyDocument(entry: KeyEntry): KeyView {
     const { stops, suites, roster } = this.#deps;
     const { changes, shares } = this.#services;
     const { keyId } = entry.key;
@@ -470,7 +470,7 @@ export class Party {
   }
 
   /** Keys that wait here for their parties, because discovery fails. */
-  gatherings(): readonly GatheringDocument[] {
+  gatherings(): readonly EnrollmentView[] {
     return this.kinds.dkg.context.gatherings.list();
   }
 
@@ -478,13 +478,13 @@ export class Party {
    * Takes a seat in a key that waits on another node.
    * @throws what `joinGathering` throws; DRAINING.
    */
-  async joinGathering(token: string, signal: AbortSignal): Promise<JoinedDocument> {
+  async joinGathering(token: string, signal: AbortSignal): Promise<JoinEnrollmentResponse> {
     this.#checkAble();
     return joinGathering(token, signal, this.#services);
   }
 
   /** @throws what `importKey` throws; DRAINING. */
-  async importKey(request: ImportKeyRequest, signal: AbortSignal): Promise<ImportDocument> {
+  async importKey(request: ImportKeyRequest, signal: AbortSignal): Promise<ImportResponse> {
     this.#checkAble();
     const { keyId, waitingFor } = await importKey(request, signal, this.kinds.dkg.context);
     if (keyId === undefined) return { state: 'waiting', waitingFor, key: null };

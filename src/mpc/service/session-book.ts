@@ -5,7 +5,7 @@
  */
 import type { ChangeId, SessionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { ReviewDocument, SessionDocument } from '../api/documents.ts';
+import type { ReviewResponse, SessionResponse } from '../api/documents.ts';
 import type { ChangeSession } from '../changes/document.ts';
 import { isPerRequest } from '../proposal.ts';
 import type { ProtocolContext } from '../protocols/context.ts';
@@ -32,13 +32,13 @@ export class SessionBook {
   }
 
   /** Newest first; changes of keys stand before all others. */
-  list(): readonly SessionDocument[] {
+  list(): readonly SessionResponse[] {
     const { changes, deps } = this.#services;
     return [...changes.list(), ...deps.sessions.list().map((known) => this.#document(known))];
   }
 
   /** Those of {@link list} that wait for this host's operator. */
-  waiting(): readonly SessionDocument[] {
+  waiting(): readonly SessionResponse[] {
     const { changes, deps } = this.#services;
     const asked = changes
       .list()
@@ -51,7 +51,7 @@ export class SessionBook {
   }
 
   /** @throws NOT_FOUND, CONFLICT. */
-  get(id: string): SessionDocument {
+  get(id: string): SessionResponse {
     return this.#change(id) ?? this.#document(this.#services.deps.sessions.find(id));
   }
 
@@ -60,7 +60,7 @@ export class SessionBook {
    * the end of other parties, or the whole session if its id is given in full.
    * @throws NOT_FOUND, CONFLICT.
    */
-  async look(id: string): Promise<SessionDocument> {
+  async look(id: string): Promise<SessionResponse> {
     if (this.#change(id) !== undefined) return this.get(id);
     const { registry, deps } = this.#services;
     const { traces } = registry;
@@ -88,13 +88,13 @@ export class SessionBook {
    * Decodes the message of the session that `approve` would approve with the same ID.
    * @throws NOT_FOUND; CONFLICT unless it is a running signing session.
    */
-  review(id: string): ReviewDocument {
+  review(id: string): ReviewResponse {
     const { sid, content } = this.#approvals.current(this.#services.deps.sessions.find(id));
     return { sessionId: sid, details: requestDetails(content) };
   }
 
   /** @throws NOT_FOUND; CONFLICT when it waits for no answer here; SHARE_CORRUPT, DISK_FAILED. */
-  async approve(id: string): Promise<SessionDocument> {
+  async approve(id: string): Promise<SessionResponse> {
     const change = this.#change(id);
     if (change !== undefined) {
       await this.#services.changes.approve(change.sessionId as ChangeId);
@@ -110,7 +110,7 @@ export class SessionBook {
    * the no is on the disk when this resolves.
    * @throws NOT_FOUND; CONFLICT when it waits for no answer here; DISK_FAILED.
    */
-  async deny(id: string, reason: string): Promise<SessionDocument> {
+  async deny(id: string, reason: string): Promise<SessionResponse> {
     const change = this.#change(id);
     if (change !== undefined) {
       await this.#services.changes.deny(change.sessionId as ChangeId, reason);
@@ -123,7 +123,7 @@ export class SessionBook {
    * On a holder whose operator approved it, this takes the yes back.
    * @throws NOT_FOUND; CONFLICT when it has ended or has no machine here; DISK_FAILED.
    */
-  async cancel(id: string): Promise<SessionDocument> {
+  async cancel(id: string): Promise<SessionResponse> {
     const { state, sessionId, change } = this.get(id);
     if (change !== undefined) {
       throw new BzzzError('CONFLICT', `a change of key ${change.key} cannot be cancelled`, {
@@ -166,7 +166,7 @@ export class SessionBook {
     return found;
   }
 
-  #document(known: KnownSession): SessionDocument {
+  #document(known: KnownSession): SessionResponse {
     const { signed: sealed, view } = known;
     return sessionDocument(
       known,

@@ -18,7 +18,7 @@ import type { Clock, Logger } from '../../base/ports.ts';
 import { type LeaderTask, sleepInTask } from '../../election/duty.ts';
 import { LONGEST_SUBMIT_MS } from '../../election/jobs/ports.ts';
 import type { Submission } from '../../election/jobs/table.ts';
-import type { KeyDocument } from '../../mpc/api/documents.ts';
+import type { KeyView } from '../../mpc/api/documents.ts';
 import { dueKeys, type KeyAge } from '../../mpc/keys/key-age.ts';
 import type { Party } from '../../mpc/service/party.ts';
 
@@ -95,7 +95,7 @@ async function submitRefresh(key: KeyAge, everyMs: number, deps: RefreshDeps): P
  * @throws REFUSED_BY_POLICY; NOT_FOUND or CONFLICT if the subject names no single key.
  */
 export function checkRefresher(
-  party: { key(name: string): Pick<KeyDocument, 'name' | 'parties' | 'requesters'> },
+  party: { key(name: string): Pick<KeyView, 'name' | 'parties' | 'requesters'> },
   requester: PeerId,
   subject: string,
 ): void {

@@ -7,7 +7,7 @@ import { count, hex, peerId, text, time, type ViewOf } from '../../base/api-sche
 import { backendMetrics } from '../../base/backend-metrics.ts';
 import { healthStatus } from '../../dht/health.ts';
 import { details } from '../../mpc/api/documents.ts';
-import { FORMS } from '../../mpc/formats/types.ts';
+import { MESSAGE_FORMATS } from '../../mpc/formats/types.ts';
 
 export const overviewQuery = z.strictObject({ find: text(128).optional() });
 
@@ -52,7 +52,7 @@ const question = z.strictObject({
       hash: hex,
       size: count,
       text: z.string().optional(),
-      form: z.enum(FORMS).optional(),
+      form: z.enum(MESSAGE_FORMATS).optional(),
     })
     .nullable(),
   meta: z.string().optional().meta({ description: "the requester's note, which is unverified" }),

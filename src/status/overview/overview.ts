@@ -8,7 +8,7 @@ import type { AuditRow } from '../../audit/row.ts';
 import type { BackendMetrics } from '../../base/backend-meter.ts';
 import { quoteIfOdd } from '../../base/escape.ts';
 import type { HealthStatus } from '../../dht/health.ts';
-import type { SessionDocument } from '../../mpc/api/documents.ts';
+import type { SessionResponse } from '../../mpc/api/documents.ts';
 import { changeDetails } from '../../mpc/review/change.ts';
 import type { KeyGlance } from '../../mpc/service/all-keys.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
@@ -43,7 +43,7 @@ export interface OverviewInput {
   readonly keys: readonly KeyGlance[];
   /** Ids of the keys that have reached `sessions.key_max_age` on this host. */
   readonly overdue?: ReadonlySet<string>;
-  readonly sessions: readonly SessionDocument[];
+  readonly sessions: readonly SessionResponse[];
   readonly warnings: readonly string[];
   readonly auditEvents: readonly AuditRow[];
   readonly health: readonly HealthStatus[];
@@ -151,7 +151,7 @@ function addressIn(addrs: readonly string[]): string | null {
 
 /** Describes a session that waits for this host's operator, or returns undefined for any other. */
 function pendingApprovalOf(
-  session: SessionDocument,
+  session: SessionResponse,
   { members }: RosterDocument,
 ): OverviewDocument['questions'][number] | undefined {
   const { sessionId, approval, change, initiator, createdAt, expiresAt, needs = null } = session;

@@ -13,7 +13,7 @@ import { agentPath, createAgent } from '../../../src/frontends/ssh-agent/agent.t
 import type { AnswerDependencies } from '../../../src/frontends/ssh-agent/answers.ts';
 import { Frames, framed } from '../../../src/frontends/ssh-agent/frames.ts';
 import { listAnswer, signAnswer } from '../../../src/frontends/ssh-agent/protocol.ts';
-import type { SignDocument } from '../../../src/mpc/api/documents.ts';
+import type { SignResponse } from '../../../src/mpc/api/documents.ts';
 import type { SignRequest } from '../../../src/mpc/api/requests.ts';
 import { REQUESTS_PER_TURN } from '../../../src/system/limits/meter.ts';
 import { EventLog } from '../../../src/system/log/events.ts';
@@ -21,7 +21,7 @@ import { nextTurn, systemClock } from '../../../src/system/system.ts';
 import { KEY as DOCUMENT, PEER_A, SIGNED } from '../../api/fake-services.ts';
 import { bind, fileHash, KEY, LIST, login, plainLogin, signing } from './messages.ts';
 
-type Sign = (request: SignRequest, signal: AbortSignal) => Promise<SignDocument>;
+type Sign = (request: SignRequest, signal: AbortSignal) => Promise<SignResponse>;
 
 const FAILURE = Uint8Array.of(5);
 const SUCCESS = Uint8Array.of(6);

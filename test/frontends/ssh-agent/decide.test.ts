@@ -9,7 +9,7 @@ import {
   SSH_FORMS,
 } from '../../../src/frontends/ssh-agent/offered.ts';
 import { listAnswer, readRequest, signAnswer } from '../../../src/frontends/ssh-agent/protocol.ts';
-import type { KeyDocument } from '../../../src/mpc/api/documents.ts';
+import type { KeyView } from '../../../src/mpc/api/documents.ts';
 import { sshFingerprint } from '../../../src/mpc/formats/ssh-key.ts';
 import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
@@ -154,7 +154,7 @@ describe('offered keys', () => {
 
 describe('the order of keys', () => {
   const server = sshFingerprint(blob(HOST));
-  const key = (name: string, allow: string[], more: Partial<KeyDocument> = {}): KeyDocument => ({
+  const key = (name: string, allow: string[], more: Partial<KeyView> = {}): KeyView => ({
     ...DOCUMENT,
     keyId: name,
     name,
@@ -162,7 +162,7 @@ describe('the order of keys', () => {
     policy: 'auto',
     ...more,
   });
-  const names = (keys: readonly KeyDocument[], host?: string): string[] =>
+  const names = (keys: readonly KeyView[], host?: string): string[] =>
     offeredKeys(keys, PEER_A, host).map(({ name }) => name);
   const keys = [
     key('a-git', ['ssh-sig:namespace=git']),

@@ -1,3 +1,6 @@
+/**
+ * Tests that a key generation certificate verifies on its own, and that tampered ones are rejected.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ClusterId, KeyId } from '../../../src/base/brands.ts';
@@ -33,7 +36,7 @@ const statements = (network: Network): Uint8Array[] =>
   [1, 2, 3].map((i) => network.node(i).state!.statements.get(i)!.envelope);
 const mine = statements(net);
 
-/** The three parties' statements, all with the same change, and signed again. */
+/** Applies the same modification to all three statements and signs them again. */
 const restated = (change: (payload: Payloads['statement']) => object): Uint8Array[] =>
   mine.map((envelope, i) => {
     const { payload } = openMessage(CLUSTER, toyOpen, 'statement', envelope);
@@ -52,7 +55,7 @@ const why = (bytes: Uint8Array, cluster = CLUSTER): string => {
 };
 
 describe('a key certificate', () => {
-  it('proves the whole key and its rules without any other data', () => {
+  it('yields the key and its rules without any other data', () => {
     const { keyInfo, proposal: sealed } = verifyCertificate(certificate, CLUSTER, deps);
     expect(keyInfo).toEqual(info);
     expect(sealed.sid).toBe(net.sealed.sid);
@@ -116,15 +119,15 @@ describe('a key certificate', () => {
     ['it is of another version', () => encode({ v: 2, proposal, statements: mine })],
     ['it is empty', () => new Uint8Array()],
     ['it is huge', () => new Uint8Array(200_000)],
-  ])('is refused when %s', (_what, make) => {
+  ])('is rejected when %s', (_what, make) => {
     expect(why(make())).not.toBe('valid');
   });
 
-  it('is refused in another cluster', () => {
+  it('is rejected in another cluster', () => {
     expect(why(certificate, toHex(sha256(utf8Bytes('b'))) as ClusterId)).not.toBe('valid');
   });
 
-  it('is refused with any bit flipped', () => {
+  it('is rejected if any bit is flipped', () => {
     fc.assert(
       fc.property(fc.nat(certificate.length - 1), fc.nat(7), (at, bit) => {
         const bytes = certificate.with(at, certificate[at]! ^ (1 << bit));
@@ -134,7 +137,7 @@ describe('a key certificate', () => {
     );
   });
 
-  it('is stored at the address of its key, and refused at any other', () => {
+  it("is accepted as a record only at its key's address", () => {
     const kind = certificateKind(CLUSTER, 'lab', deps);
     const at = { agent: keyAgent(info.keyId), role: 'group', project: 'lab' };
     const address = { ...at, task: 'key', path: 'public' };
@@ -151,7 +154,7 @@ describe('a key certificate', () => {
     }
   });
 
-  it('of 16 parties fits in a record and in a packet', () => {
+  it('with 16 parties fits in a record and in a packet', () => {
     const { threshold, parties } = { threshold: 16, parties: 16 };
     const round1 = Array.from({ length: parties }, (_, i) =>
       suiteOf('ed25519').dkgRound1(i + 1, threshold, parties, net.node(1).deps.random),

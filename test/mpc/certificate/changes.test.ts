@@ -1,4 +1,7 @@
-/** Certificates with changes, read as self-contained chains the way earlier releases do. */
+/**
+ * Tests certificates that contain configuration changes, validated as self-contained chains the way
+ * earlier releases do (chain.ts).
+ */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { encode } from '../../../src/base/codec.ts';
@@ -27,7 +30,7 @@ const signerOf = (peer: PeerId) =>
   toySigner(SIGNERS.find(({ peerId }) => peerId === peer) ?? SIGNERS[0]!);
 const stranger = SIGNERS.find(({ peerId }) => !holders.includes(peerId))!.peerId;
 
-/** A change with the consents of these hosts. */
+/** Builds a change with consents from the given hosts. */
 function agreed(
   key: KeyInfo,
   number: number,
@@ -46,7 +49,7 @@ const linkOf = (net: Network): Uint8Array =>
   net.nodes.find(({ disk }) => disk.certificate !== undefined)!.disk.certificate!;
 const approve: KeyConfig = { ...keyConfigOf(made), policy: 'approve' };
 
-it('a certificate has the permitted forms of messages from the key generation proposal', () => {
+it('a certificate takes the allowed message formats from the key generation proposal', () => {
   const link = openLink(held.certificate, CLUSTER, certificateDeps);
   const { proposal } = link.signed;
   const allow = [{ form: 'release', limits: [['max', '1']] }] as const;
@@ -56,15 +59,15 @@ it('a certificate has the permitted forms of messages from the key generation pr
   expect(withKeyConfig(key, keyConfigOf(made))).toEqual(made);
 });
 
-describe('new rules in a certificate', () => {
-  it('take effect with the consents of as many holders as the threshold, one after the other', () => {
+describe('rule changes in a certificate', () => {
+  it('take effect in order, each with a threshold of consents', () => {
     const first = amend(held.certificate, agreed(made, 0, approve));
     expect(first.keyInfo).toMatchObject({ policy: 'approve', epoch: 0, keyId: made.keyId });
     expect([needsVersion3(first.chain), first.chain.changes.length]).toEqual([true, 1]);
     const back = amend(encodeParts(first.chain), agreed(first.keyInfo, 1, keyConfigOf(made)));
     expect(back.keyInfo.policy).toBe('auto');
     expect(certificateRank(back.chain)[1]).toBeGreaterThan(certificateRank(first.chain)[1]);
-    // Consents count once, also when the same terms come back.
+    // Consents cannot be replayed, even if the key returns to the same configuration.
     expect(() => amend(encodeParts(back.chain), agreed(made, 0, approve))).toThrow(
       /follows other terms/,
     );
@@ -75,13 +78,13 @@ describe('new rules in a certificate', () => {
     ['one holder twice', [holders[0]!, holders[0]!]],
     ['somebody who holds no share', [holders[0]!, stranger]],
     ['nobody', []],
-  ])('are refused with consents of %s', (_what, by) => {
+  ])('are rejected with consents from %s', (_what, by) => {
     expect(() => amend(held.certificate, agreed(made, 0, approve, by))).toThrow(
       expect.objectContaining({ code: 'BAD_MESSAGE' }),
     );
   });
 
-  it('are refused with consents to another change or forged consents', () => {
+  it('are rejected with forged consents or consents to another change', () => {
     const { body } = agreed(made, 0, approve);
     const { consents } = agreed(made, 0, null);
     expect(() => amend(held.certificate, { body, consents })).toThrow(/lacks the consents/);
@@ -95,7 +98,7 @@ describe('new rules in a certificate', () => {
     expect(() => amend(held.certificate, agreed(made, 0, fewer))).toThrow(/without shares/);
   });
 
-  it('are refused after the retirement of the key', () => {
+  it('are rejected after the key is retired', () => {
     const ended = amend(held.certificate, agreed(made, 0, null));
     expect(ended.chain.retired?.map(({ by }) => by)).toEqual(holders.slice(0, 2));
     expect(() => amend(encodeParts(ended.chain), agreed(made, 1, approve))).toThrow(
@@ -103,7 +106,7 @@ describe('new rules in a certificate', () => {
     );
   });
 
-  it('have one order in the record store if two were agreed at once, and a retirement wins', () => {
+  it('are ranked deterministically if two were agreed concurrently, and a retirement wins', () => {
     const rules = amend(held.certificate, agreed(made, 0, approve));
     const other = amend(
       held.certificate,
@@ -117,7 +120,7 @@ describe('new rules in a certificate', () => {
   });
 });
 
-describe('new holders in a certificate', () => {
+describe('holder changes in a certificate', () => {
   const net = handOn(held, { threshold: 2, parties: [1, 2, 3] });
   const link = linkOf(net.start().run());
   const extend = (change?: AgreedChange): VerifiedCertificate =>
@@ -127,23 +130,23 @@ describe('new holders in a certificate', () => {
   const terms = { ...keyConfigOf(made), threshold, parties, requesters };
   const outsider = 'somebody else' as PeerId;
 
-  it('are read with the consents of the old ones', () => {
+  it('are accepted with consents from the old holders', () => {
     const given = extend(agreed(made, 0, terms));
     expect([given.keyInfo.epoch, given.chain.changes.length]).toEqual([1, 1]);
   });
 
-  it('are read without consents too, as the first release made them', () => {
+  it('are accepted without consents, because the first release made such reshares', () => {
     expect([taken.keyInfo.epoch, taken.chain.changes.length]).toEqual([1, 0]);
     expect(taken.chain.config.parties).not.toEqual(made.parties);
   });
 
-  it('are refused with consents to other terms', () => {
+  it('are rejected with consents to another configuration', () => {
     const others = { ...terms, policy: 'approve' as const, requesters: [outsider] };
     expect(() => extend(agreed(made, 0, others))).toThrow();
   });
 });
 
-it('a certificate of version 3 is refused with unknown or missing fields', () => {
+it('a version 3 certificate is rejected if it has unknown or missing fields', () => {
   const { chain } = amend(held.certificate, agreed(made, 0, approve));
   const links = chain.links.map((one) => one.bytes);
   const parts = { v: 3, links, changes: chain.changes };

@@ -1,4 +1,4 @@
-/** Limits of the key history rule that the simulator does not reach. */
+/** Tests the bounds in the key history rule (history.ts) that the key simulator does not reach. */
 import { expect, it } from 'vitest';
 import { advance, keyOf, MAX_EPOCH, openEvidence } from '../../../src/mpc/certificate/history.ts';
 import { CLUSTER } from '../protocols/dkg/network.ts';
@@ -7,7 +7,7 @@ import { certificateDeps, makeKey } from '../protocols/dkg/reshare/support.ts';
 const deps = { ...certificateDeps, clusterId: CLUSTER };
 const { certificate, certified } = makeKey(2, 3);
 
-/** The epoch after a verified link, in which the holders signed this earlier epoch. */
+/** Returns the key's epoch after it receives a valid link that claims to follow `keyEpoch`. */
 function epochAfter(keyEpoch: number): number {
   const [first] = openEvidence(certificate, deps).links;
   const proposal = { ...first!.signed.proposal, kind: 'reshare', keyEpoch, witnesses: [] };
@@ -15,7 +15,7 @@ function epochAfter(keyEpoch: number): number {
   return keyOf(advance(certified.chain, { links: [link], changes: [] }, deps)).epoch;
 }
 
-it('a link is ignored if its epoch would not fit in the messages between hosts', () => {
+it('a link is ignored if its epoch is too large for the messages between hosts', () => {
   expect(epochAfter(MAX_EPOCH - 1)).toBe(MAX_EPOCH);
   expect(epochAfter(Number.MAX_SAFE_INTEGER)).toBe(0);
 });

@@ -1,4 +1,7 @@
-/** How large the certificate of a key becomes after many refreshes and reshares. */
+/**
+ * Tests that a key's certificate stays within the record size limit over many refreshes and
+ * reshares.
+ */
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { checkReshareFits } from '../../../src/mpc/certificate/certificate.ts';
@@ -16,7 +19,10 @@ const check = (held: Held, net: Network): void => {
 
 const newestOf = ({ certified }: Held): Uint8Array => currentLink(certified.chain).bytes;
 
-/** Reshares until the certificate is full. @returns the last certificate, and how many fitted. */
+/**
+ * Reshares until the certificate is full.
+ * @returns the last key and the number of reshares.
+ */
 function fill(held: Held, wishes: readonly Wish[], most: number): { held: Held; count: number } {
   for (let count = 0; count < most; count++) {
     const wish = wishes[count % wishes.length]!;
@@ -27,20 +33,20 @@ function fill(held: Held, wishes: readonly Wish[], most: number): { held: Held; 
       expect(error).toMatchObject({ code: 'TOO_LARGE', hint: 'make a new key' });
       return { held, count };
     }
-    // `next` throws if a reshare that `check` allowed makes a certificate that is too large.
+    // `next` throws if `check` allowed a reshare that makes the certificate too large.
     held = next(held, net.start().run());
   }
   return { held, count: most };
 }
 
-describe('the certificate of a key', () => {
-  it('refuses a further reshare before it would no longer fit into a record', () => {
+describe("a key's certificate", () => {
+  it('blocks a reshare that would make it too large for a record', () => {
     const away = { threshold: 2, parties: [1, 2, 3] };
     const back = { threshold: 2, parties: [0, 1, 2] };
     const { held, count } = fill(makeKey(2, 3), [away, back], 200);
     expect(count).toBeGreaterThan(30);
     expect(count).toBeLessThan(200);
-    // The free rest is for the consents to this change, and to the retirement of the key.
+    // The remaining space is reserved for this change's consents and for retiring the key.
     expect(held.certificate.length).toBeGreaterThan(
       LIMITS.recordBytes - 2 * newestOf(held).length - 8_192,
     );
@@ -52,7 +58,7 @@ describe('the certificate of a key', () => {
     expect(held.certificate.length).toBeLessThan(4 * newestOf(held).length);
   });
 
-  it('grows by a reshare with many parties no more than was estimated', () => {
+  it('grows by no more than the estimate in a reshare with many parties', () => {
     const parties = Array.from({ length: 5 }, (_, i) => i + 2);
     const { count } = fill(makeKey(3, 5), [{ threshold: 4, parties }], 1);
     expect(count).toBe(1);

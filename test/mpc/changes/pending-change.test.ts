@@ -1,4 +1,4 @@
-/** The states of a change, for every event of the table in pending-change.ts. */
+/** Tests the state machine of a proposed key change against the table in pending-change.ts. */
 import { describe, expect, it } from 'vitest';
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
 import {
@@ -55,8 +55,8 @@ const world = (nowMs = 0, members: readonly PeerId[] = [a, b, c]) => ({
   isMember: (peer: PeerId) => members.includes(peer),
 });
 
-describe('a change', () => {
-  it('waits for all missing answers, and is agreed with threshold-many consents', () => {
+describe('a pending change', () => {
+  it('waits for the missing votes, and is agreed once a threshold of holders consent', () => {
     expect(progressOf(yes(fresh, [a]), now(), world())).toEqual({
       state: 'open',
       needs: 1,
@@ -66,12 +66,12 @@ describe('a change', () => {
     expect(agreed).toMatchObject({ state: 'agreed', consents: [{ by: a }, { by: b }] });
   });
 
-  it('counts no expired consent, and none of a host that is not a member any more', () => {
+  it('ignores expired consents and consents from removed members', () => {
     const pending = yes(fresh, [a, b]);
     expect(progressOf(pending, now(), world(0, [a, c])).state).toBe('open');
     expect(progressOf(pending, now(), world(CONSENT_TTL_MS - 1)).state).toBe('agreed');
     expect(progressOf(pending, now(), world(CONSENT_TTL_MS)).state).toBe('over');
-    // Another yes takes the place of one that has ended.
+    // A new consent replaces an expired one.
     const again = yes(pending, [a, b], CONSENT_TTL_MS);
     expect(progressOf(again, now(), world(CONSENT_TTL_MS)).state).toBe('agreed');
   });
@@ -82,7 +82,7 @@ describe('a change', () => {
     expect(authors(yes(no(yes(fresh, [a]), [a], 10_000), [b], 20_000))).toBeUndefined();
   });
 
-  it('counts a limited number of statements of one host, whatever their times', () => {
+  it('accepts a bounded number of votes from one host, whatever their timestamps', () => {
     let pending = fresh;
     let counted = 0;
     for (let i = 0; i < 500; i++) {
@@ -95,7 +95,7 @@ describe('a change', () => {
     expect(yes(pending, [b], 0).consents.has(b)).toBe(true);
   });
 
-  it('is over after too many denials, after a day, and when other terms are in force', () => {
+  it('ends after too many denials, after a day, or when another change takes effect', () => {
     expect(progressOf(no(fresh, [a]), now(), world()).state).toBe('open');
     expect(progressOf(no(fresh, [a, b]), now(), world())).toMatchObject({
       state: 'over',
@@ -109,7 +109,7 @@ describe('a change', () => {
     );
   });
 
-  it('counts the later of a consent and a denial of one host, in any order of arrival', () => {
+  it("uses a host's later vote, regardless of arrival order", () => {
     const soon = 10_000;
     expect(progressOf(no(yes(fresh, [a, b]), [b], soon), now(), world())).toEqual({
       state: 'open',
@@ -120,7 +120,7 @@ describe('a change', () => {
     expect(progressOf(yes(no(fresh, [a]), [a, b], soon), now(), world()).state).toBe('agreed');
   });
 
-  it('can be asked for again after its end: earlier denials do not count any more', () => {
+  it('can be proposed again after it ended, and earlier denials then no longer count', () => {
     const ended = no(yes(fresh, [a]), [b, c]);
     const pending = again(ended, a, 1);
     expect(progressOf(pending, now(), world(1))).toEqual({
@@ -132,7 +132,7 @@ describe('a change', () => {
     expect(progressOf(yes(pending, [b], 10_000), now(), world(1)).state).toBe('agreed');
   });
 
-  it('is done when its terms are in force', () => {
+  it('is done once its configuration is in effect', () => {
     const renewed = { ...key, policy: 'approve' as const };
     expect(progressOf(fresh, now({ key: renewed, changeCount: 1 }), world()).state).toBe('done');
   });

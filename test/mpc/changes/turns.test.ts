@@ -1,4 +1,4 @@
-/** The order in which hosts deal the shares of an agreed change. */
+/** Tests dealer rotation: the order in which hosts try to run the reshare for an agreed change. */
 import { expect, it } from 'vitest';
 import type { ChangeId, PeerId } from '../../../src/base/brands.ts';
 import { Turns } from '../../../src/mpc/changes/turns.ts';
@@ -7,7 +7,7 @@ const id = 'ab' as ChangeId;
 const [a, b] = ['a', 'b'] as PeerId[] as [PeerId, PeerId];
 const trouble = { code: 'TIMEOUT', message: 'nobody there' } as never;
 
-it('the first host that consented deals at once, each next one a turn later', () => {
+it('the first host that consented deals immediately, and each further host one interval later', () => {
   const turns = new Turns();
   expect(turns.take(id, a, [a, b], 0)).toBeDefined();
   expect(turns.take(id, a, [a, b], 60_000)).toBeUndefined();
@@ -16,7 +16,7 @@ it('the first host that consented deals at once, each next one a turn later', ()
   expect(others.take(id, b, [a, b], 15_000)).toBeDefined();
 });
 
-it('the pause after a failure grows to a minute at most, and sessions get more time', () => {
+it('the delay after a failure grows up to one minute, and session timeouts grow too', () => {
   const turns = new Turns();
   let now = 0;
   const pauses: number[] = [];

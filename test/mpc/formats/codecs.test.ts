@@ -1,4 +1,6 @@
-/** The codecs of SSH and DER: one encoding for each value, and no trust in lengths. */
+/**
+ * Tests that the SSH and DER codecs accept only canonical encodings and do not trust length fields.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DerReader, der, derInteger, derOid, oidText, TAG } from '../../../src/mpc/formats/der.ts';
@@ -7,7 +9,7 @@ import { SshReader, SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
 describe('the SSH codec', () => {
-  it('reads what it wrote', () => {
+  it('round-trips every type', () => {
     const bytes = new SshWriter()
       .u8(7)
       .u32(0xfffffffe)
@@ -24,9 +26,9 @@ describe('the SSH codec', () => {
     expect(reader.complete).toBe(true);
   });
 
-  it('has no more to give once a value did not fit', () => {
+  it('returns only empty values after a malformed one', () => {
     const reader = new SshReader(new SshWriter().u32(0xffffffff).raw('abcdefgh').bytes());
-    expect([reader.string().length, reader.left, reader.u32(), reader.text()]).toEqual([
+    expect([reader.string().length, reader.remaining, reader.u32(), reader.text()]).toEqual([
       0,
       0,
       0,
@@ -38,7 +40,7 @@ describe('the SSH codec', () => {
   it.each([
     ['text that is no UTF-8', new SshWriter().string(Uint8Array.of(0xff)).bytes(), 'text'],
     ['a list with half a string', new SshWriter().string('\0\0\0\u0005ab').bytes(), 'texts'],
-  ] as const)('refuses %s', (_, bytes, read) => {
+  ] as const)('rejects %s', (_, bytes, read) => {
     const reader = new SshReader(bytes);
     reader[read]();
     expect(reader.complete).toBe(false);
@@ -46,7 +48,7 @@ describe('the SSH codec', () => {
 });
 
 describe('the DER codec', () => {
-  it.each([0, 1, 127, 128, 255, 256, 65_535, 65_536])('reads %i bytes that it wrote', (size) => {
+  it.each([0, 1, 127, 128, 255, 256, 65_535, 65_536])('round-trips %i bytes', (size) => {
     const content = new Uint8Array(size).fill(3);
     const reader = new DerReader(der(TAG.octetString, content));
     expect(reader.content(TAG.octetString)).toEqual(content);
@@ -63,13 +65,13 @@ describe('the DER codec', () => {
     ['a tag of several bytes', '1f810100'],
     ['a tag alone', '04'],
     ['nothing', ''],
-  ])('refuses %s', (_, bytes) => {
+  ])('rejects %s', (_, bytes) => {
     const reader = new DerReader(Buffer.from(bytes, 'hex'));
     expect(reader.any()).toMatchObject({ tag: 0, content: new Uint8Array(0) });
-    expect([reader.complete, reader.next]).toEqual([false, undefined]);
+    expect([reader.complete, reader.nextTag]).toEqual([false, undefined]);
   });
 
-  it('writes integers and object identifiers as openssl does', () => {
+  it('encodes integers and object identifiers as openssl does', () => {
     expect(hex(derInteger(Uint8Array.of(0, 0, 0x80)))).toBe('02020080');
     expect(hex(derInteger(Uint8Array.of(0)))).toBe('020100');
     expect(hex(derOid('1.3.101.112'))).toBe('06032b6570');
@@ -79,11 +81,11 @@ describe('the DER codec', () => {
     expect(hex(derOid('2.999'))).toBe('06028837');
   });
 
-  it('gives back the same bytes for whatever it accepts', () => {
+  it('re-encodes every accepted input to the same bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         const reader = new DerReader(bytes);
-        const { tag, content, whole } = reader.any();
+        const { tag, content, encoded: whole } = reader.any();
         expect(whole.length === 0 || hex(der(tag, content)) === hex(whole)).toBe(true);
       }),
     );

@@ -1,10 +1,13 @@
-/** A key's rules hold however a message is encoded, and ordinary data stays signable as raw. */
+/**
+ * Tests format sniffing. A non-canonical encoding must not get a certificate, token or login past a
+ * key's rules as `raw`, while ordinary data must remain signable.
+ */
 import { createHash, generateKeyPairSync, sign, X509Certificate } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DerReader, der, derInteger, TAG } from '../../../src/mpc/formats/der.ts';
 import { describeRaw } from '../../../src/mpc/formats/raw.ts';
-import { readMessage } from '../../../src/mpc/formats/reading.ts';
+import { parseMessage } from '../../../src/mpc/formats/reading.ts';
 import { HEAD_BYTES } from '../../../src/mpc/formats/resemblance.ts';
 import { SshReader, SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import { ED25519, encodeTime } from '../../../src/mpc/formats/x509-parts.ts';
@@ -21,9 +24,9 @@ const bytes = (...parts: readonly (Uint8Array | string | readonly number[])[]): 
   Buffer.concat(parts.map((part) => Buffer.from(part as string)));
 
 const why = (message: Uint8Array | string, rules = RULES): string | undefined =>
-  whyNotAllowed(parseRules(rules), readMessage({ message: bytes(message), groupKey }), 0);
+  whyNotAllowed(parseRules(rules), parseMessage({ message: bytes(message), groupKey }), 0);
 
-/** The verdict on a message of which holders keep only the head. */
+/** Checks a large message, of which holders keep only the first bytes. */
 function whyLarge(start: Uint8Array | string, rules = RULES, size = 2 << 20): string | undefined {
   const head = bytes(start, Buffer.alloc(HEAD_BYTES)).subarray(0, HEAD_BYTES);
   return whyNotAllowed(parseRules(rules), describeRaw({ head, size, sha256: groupKey }), 0);
@@ -31,8 +34,8 @@ function whyLarge(start: Uint8Array | string, rules = RULES, size = 2 << 20): st
 
 const hash = (text: string): Buffer => createHash('sha256').update(text).digest();
 
-describe('what an X.509 authority signs', () => {
-  /** Encodes the header of a value in one of the ways that parsers tolerate. */
+describe('an X.509 structure', () => {
+  /** Encodes a value's header in one of the ways that lenient parsers accept. */
   type Style = (tag: number, content: Uint8Array) => Uint8Array;
   const length = (content: Uint8Array) => new SshWriter().u32(content.length).bytes();
   const STYLES: readonly Style[] = [
@@ -48,7 +51,7 @@ describe('what an X.509 authority signs', () => {
   function restyle(value: Uint8Array, outer: Style, inner: readonly Style[]): Uint8Array {
     const reader = new DerReader(new DerReader(value).content(TAG.sequence));
     const fields: Uint8Array[] = [];
-    while (reader.left > 0) {
+    while (reader.remaining > 0) {
       const { tag, content } = reader.any();
       fields.push((inner[fields.length] ?? der)(tag, content));
     }
@@ -74,7 +77,7 @@ describe('what an X.509 authority signs', () => {
     fc.assert(property, { seed, numRuns: 500 });
   });
 
-  it('is refused as raw whenever OpenSSL parses an altered certificate', () => {
+  it('is refused as raw in every altered encoding that OpenSSL still parses', () => {
     const { privateKey, publicKey } = generateKeyPairSync('ed25519');
     const parse = (message: Uint8Array): boolean => {
       const signature = der(TAG.bitString, bytes([0], sign(null, message, privateKey)));
@@ -95,12 +98,12 @@ describe('what an X.509 authority signs', () => {
     for (const message of accepted) expect(why(message, ['raw'])).toMatch(/^it resembles x509/);
   });
 
-  it('is refused if it is too large to be read, and its fields go past the head', () => {
+  it('is refused if it is too large to parse and its fields extend past the sniffed prefix', () => {
     const large = der(TAG.sequence, der(0xa0, new Uint8Array(2 << 20)), ED25519, issuer, time);
     expect(whyLarge(large, RULES, large.length)).toMatch(/^it is too large .* x509; sign the/);
   });
 
-  it('stays signable as raw once it is complete, with its signature', () => {
+  it('can be signed as raw if it is a complete certificate with its signature', () => {
     const { message, signature } = signed('server certificate');
     const whole = der(TAG.sequence, message, ED25519, der(TAG.bitString, bytes([0], signature)));
     expect(why(whole)).toBeUndefined();
@@ -134,11 +137,11 @@ describe('a token for another audience', () => {
     ['claims in UTF-16', `${base64(HEADER)}.${base64(utf16(CLAIMS))}`],
     ['claims inside a string', `${base64(HEADER)}.${base64(JSON.stringify(CLAIMS))}`],
     ['a compressed payload', `${base64('{"alg":"EdDSA","zip":"DEF"}')}.${base64(CLAIMS)}`],
-  ])('is neither raw nor a readable token with %s', (_, token) => {
+  ])('is accepted neither as raw nor as a token with %s', (_, token) => {
     expect(why(token, ['jws', 'raw'])).toMatch(/^it resembles jws, .* `sha256sum < FILE` instead$/);
   });
 
-  it('is refused whenever Node.js decodes its header or its claims', () => {
+  it('is refused whenever Node.js can decode its header or claims', () => {
     const filler = fc.string({ unit: fc.constantFrom(...' \n\0!*~%é€'), maxLength: 3 });
     const disguised = (json: string) =>
       fc
@@ -165,7 +168,7 @@ describe('a token for another audience', () => {
   it('cannot hide in the session id of a valid SSH login', () => {
     const login = new SshReader(signed('ssh login').message);
     login.string();
-    const rest = login.raw(login.left);
+    const rest = login.raw(login.remaining);
     const withSession = (id: string) => new SshWriter().string(id.padEnd(64)).raw(rest).bytes();
     expect(why(withSession('harmless'))).toBeUndefined();
     expect(why(withSession(`${base64(HEADER)}.${base64(`${CLAIMS} `)}==`))).toMatch(
@@ -173,7 +176,7 @@ describe('a token for another audience', () => {
     );
   });
 
-  it('cannot hide behind the head of a large message, if the key signs tokens', () => {
+  it('cannot hide after the sniffed prefix of a large message, if the key signs tokens', () => {
     expect(whyLarge(' '.repeat(HEAD_BYTES))).toMatch(/^it is too large to rule out .* jws; sign/);
     expect(whyLarge(' '.repeat(HEAD_BYTES), ['x509', 'raw'])).toBeUndefined();
     expect(whyLarge(`${base64(HEADER)}.`, ['raw'])).toMatch(/^it resembles jws/);
@@ -181,15 +184,15 @@ describe('a token for another audience', () => {
   });
 });
 
-describe('what SSH signs', () => {
-  it('is refused as raw with any service and any length of user name', () => {
+describe('an SSH message', () => {
+  it('is refused as raw with any service name and any user name length', () => {
     const login = (user: string) =>
       new SshWriter().string(hash('session')).u8(50).string(user).string('other').bytes();
     expect(why(login('root'))).toMatch(/^it resembles ssh-login/);
     expect(whyLarge(login('x'.repeat(2 * HEAD_BYTES)))).toMatch(/^it resembles ssh-login/);
   });
 
-  it('is refused as raw however the type of a certificate is spelled or padded', () => {
+  it('is refused as raw however the certificate type is spelled or padded', () => {
     const type = 'ssh-ed25519-cert-v01@openssh.com';
     for (const name of [type.toUpperCase(), ` ${type}`, type.padEnd(2 * HEAD_BYTES, '\0')]) {
       const message = new SshWriter().string(name).string(hash('nonce')).bytes();
@@ -212,7 +215,7 @@ describe('ordinary data', () => {
     expect(why(text)).toBeUndefined();
   });
 
-  it('is signed as raw: hashes, checksum files, and the line that refusals recommend', () => {
+  it('is signed as raw: hashes, checksum files, and the sha256sum output that refusals suggest', () => {
     const refused = Array.from({ length: 500 }, (_, i) => hash(String(i)))
       .flatMap((one) => [one, `${one.toString('hex')}  app.exe\n`, `${one.toString('hex')}  -\n`])
       .filter((message) => why(message) !== undefined);

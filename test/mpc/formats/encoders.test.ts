@@ -1,14 +1,14 @@
-/** What the encoders write is what common programs, and the readers, take for valid. */
+/** Tests that the X.509 and OpenPGP encoders agree with common tools and with our own parsers. */
 import { generateKeyPairSync, sign, X509Certificate } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { der, TAG } from '../../../src/mpc/formats/der.ts';
 import {
   encodeOpenPgpKey,
-  encodeOpenPgpShown,
+  encodeOpenPgpPreimage,
   encodeOpenPgpUserId,
   OPENPGP_TYPE,
 } from '../../../src/mpc/formats/openpgp.ts';
-import { readMessage } from '../../../src/mpc/formats/reading.ts';
+import { parseMessage } from '../../../src/mpc/formats/reading.ts';
 import {
   EXTENSION,
   ed25519PublicKey,
@@ -27,7 +27,7 @@ const issuer = encodeName([
   ['CN', 'Lab CA'],
 ]);
 
-describe('the encoder of certificates', () => {
+describe('the X.509 certificate encoder', () => {
   const names = der(TAG.sequence, der(0x82, Buffer.from('shelf.lab')));
   const message = encodeCertificate({
     issuer,
@@ -39,7 +39,7 @@ describe('the encoder of certificates', () => {
     extensions: [{ id: EXTENSION.subjectAltName, critical: true, value: names }],
   });
 
-  it('writes what Node reads and verifies, with years on both sides of 2050', () => {
+  it('produces a certificate that Node verifies, with years before and after 2050', () => {
     const signature = der(TAG.bitString, Uint8Array.of(0), sign(null, message, privateKey));
     const certificate = new X509Certificate(der(TAG.sequence, message, ED25519, signature));
     expect(certificate.verify(publicKey)).toBe(true);
@@ -49,15 +49,15 @@ describe('the encoder of certificates', () => {
     expect(certificate.validToDate.getTime()).toBe(from + 30 * day);
   });
 
-  it('writes what the reader reads', () => {
-    const { form, fields } = readMessage({ message, groupKey });
+  it('produces a certificate that our parser accepts', () => {
+    const { form, fields } = parseMessage({ message, groupKey });
     const expected = { names: ['shelf.lab'], serial: '8001', authority: 'none' };
     expect([form, fields]).toEqual(['x509', expect.objectContaining(expected)]);
   });
 
-  it('can make no other key an authority unseen', () => {
+  it('cannot produce a CA certificate for another key that the parser fails to flag', () => {
     const authority = (id: string, value: Uint8Array): unknown =>
-      readMessage({
+      parseMessage({
         groupKey: new Uint8Array(32),
         message: encodeCertificate({
           issuer,
@@ -79,25 +79,25 @@ describe('the encoder of certificates', () => {
 });
 
 describe('a revocation list', () => {
-  it('is read, whether short or long', () => {
+  it('is parsed whether it is short or long', () => {
     const read = (count: number) => {
       const serials = Array.from({ length: count }, (_, i) => Uint8Array.of(1, i >> 8, i));
       const message = encodeRevocationList(issuer, from, from + 7 * day, serials);
-      return readMessage({ message, groupKey }).text;
+      return parseMessage({ message, groupKey }).text;
     };
     expect(read(0)).toMatch(/^revocation list of "Lab CA", 0 certificates, 7 days/);
     expect(read(20_000)).toMatch(/^revocation list of "Lab CA", 20000 certificates, 7 days/);
   });
 });
 
-describe('the encoders of OpenPGP', () => {
-  it('write what gpg hashed for a user id', () => {
-    const { shown = new Uint8Array(0), groupKey: key } = signed('own user id');
+describe('the OpenPGP encoders', () => {
+  it('reproduce the bytes that gpg hashed for a user id', () => {
+    const { preimage: shown = new Uint8Array(0), groupKey: key } = signed('own user id');
     const created = Buffer.from(shown).readUInt32BE(4);
     const content = encodeOpenPgpUserId(encodeOpenPgpKey(key, created), 'Lab <lab@lab>');
     const length = Buffer.from(shown).readUInt16BE(content.length + 4);
     const subpackets = shown.subarray(content.length + 6, content.length + 6 + length);
     const signature = { type: OPENPGP_TYPE.userId, subpackets };
-    expect(encodeOpenPgpShown(content, signature)).toEqual(shown);
+    expect(encodeOpenPgpPreimage(content, signature)).toEqual(shown);
   });
 });

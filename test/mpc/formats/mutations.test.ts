@@ -1,21 +1,24 @@
-/** Altered messages: never two readings, no exception, and no work that a false length asks for. */
+/**
+ * Fuzzes the message parsers with mutated messages. No message may match two parsers or cause an
+ * exception, and a bogus length field must not cost time or memory.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { encodeJws } from '../../../src/mpc/formats/jws.ts';
-import { readMessage, STRICT_READERS } from '../../../src/mpc/formats/reading.ts';
+import { parseMessage, STRICT_PARSERS } from '../../../src/mpc/formats/reading.ts';
 import { encodeSshSig } from '../../../src/mpc/formats/ssh-sig.ts';
 import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
-import type { Question } from '../../../src/mpc/formats/types.ts';
+import type { MessageInput } from '../../../src/mpc/formats/types.ts';
 import { SIGNED, signed } from './vectors/vectors.ts';
 
-const accepting = (question: Question): number =>
-  STRICT_READERS.filter((read) => read(question) !== undefined).length;
+const accepting = (question: MessageInput): number =>
+  STRICT_PARSERS.filter((read) => read(question) !== undefined).length;
 
-/** Bytes that lengths, tags and kinds often have. */
+/** Byte values that are common in lengths, tags and type fields. */
 const LIKELY = [0, 1, 2, 4, 22, 0x30, 50, 0x80, 0xff];
 const seed = 20_261_224;
 
-/** Whole numbers below a limit, the same in each run (mulberry32). */
+/** A seeded generator (mulberry32) of integers below a limit. */
 function numbers(): (limit: number) => number {
   let state = seed;
   return (limit) => {
@@ -26,27 +29,27 @@ function numbers(): (limit: number) => number {
   };
 }
 
-describe('an altered message', () => {
-  it.each(SIGNED)('has one reading at most, of one line: $name', (vector) => {
+describe('a mutated message', () => {
+  it.each(SIGNED)('matches at most one parser, and has a one-line summary: $name', (vector) => {
     const below = numbers();
     const faults: string[] = [];
     for (let i = 0; i < 1_000; i++) {
       const message = Uint8Array.from(vector.message);
-      const shown = vector.shown === undefined ? undefined : Uint8Array.from(vector.shown);
+      const shown = vector.preimage === undefined ? undefined : Uint8Array.from(vector.preimage);
       const altered = shown !== undefined && below(2) === 0 ? shown : message;
       for (let changes = below(4); changes >= 0; changes--) {
         const to = below(2) === 0 ? below(256) : LIKELY[below(LIKELY.length)];
         altered[below(altered.length)] = to ?? 0;
       }
-      const question = { ...vector, message, shown };
-      const { text } = readMessage(question);
+      const question = { ...vector, message, preimage: shown };
+      const { text } = parseMessage(question);
       const isLine = text.length <= 300 && !/\p{C}/u.test(text);
       if (accepting(question) > 1 || !isLine) faults.push(`${i}: ${text}`);
     }
     expect(faults).toEqual([]);
   });
 
-  it('has no strict reading if a byte is missing or too much', () => {
+  it('matches no strict parser if it is truncated or has an extra byte', () => {
     const strict = SIGNED.filter((vector) => accepting(vector) === 1);
     expect(strict).toHaveLength(18);
     for (const vector of strict) {
@@ -54,14 +57,14 @@ describe('an altered message', () => {
       for (const end of [0, 1, 0x30, 0x41]) {
         expect(accepting({ ...vector, message: Uint8Array.of(...message, end) })).toBe(0);
       }
-      // The payload of a token may be cut, or anything else.
+      // Skip tokens, whose payload may be anything and so is still valid when truncated.
       for (let size = 0; size < message.length && vector.name !== 'token'; size++) {
         expect(accepting({ ...vector, message: message.subarray(0, size) })).toBe(0);
       }
     }
   });
 
-  it('is the encoding of its fields', () => {
+  it('is accepted only if it equals the encoding of its fields', () => {
     const bytes = fc.oneof(fc.uint8Array({ minLength: 32, maxLength: 32 }), fc.uint8Array());
     const check = fc.property(fc.string(), bytes, (namespace, digest) => {
       const message = encodeSshSig({ namespace, hash: 'sha256', digest });
@@ -77,7 +80,7 @@ describe('an altered message', () => {
   });
 });
 
-describe('a message that claims to be large', () => {
+describe('a message with a huge length field', () => {
   const { groupKey } = signed('ssh login');
   const huge = [0xff, 0xff, 0xff, 0xff];
   it.each([
@@ -88,9 +91,9 @@ describe('a message that claims to be large', () => {
     ['a session id', new SshWriter().raw(Uint8Array.from(huge))],
     ['a sequence', new SshWriter().raw(Uint8Array.of(0x30, 0x84, ...huge))],
     ['an endless sequence', new SshWriter().raw(Uint8Array.of(0x30, 0x80, 0x30, 0x80))],
-  ])('costs no memory: %s', (_, writer) => {
+  ])('allocates no memory for it: %s', (_, writer) => {
     const before = process.memoryUsage().arrayBuffers;
-    for (let i = 0; i < 100; i++) readMessage({ message: writer.bytes(), groupKey });
+    for (let i = 0; i < 100; i++) parseMessage({ message: writer.bytes(), groupKey });
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(64 * 1024 * 1024);
   });
 
@@ -99,10 +102,10 @@ describe('a message that claims to be large', () => {
     ['empty sequences', '0\0'],
     ['zeros', '\0'],
     ['dots', '.'],
-  ])('is read in one pass if it is full of %s', (_, part) => {
+  ])('is parsed in one pass if it is full of %s', (_, part) => {
     const message = Buffer.from(part.repeat(1024 * 1024)).subarray(0, 1024 * 1024);
-    expect(readMessage({ message, groupKey, shown: message }).form).toBe('raw');
+    expect(parseMessage({ message, groupKey, preimage: message }).form).toBe('raw');
     const token = encodeJws('{"alg":"Ed25519"}', `{"a":${part.repeat(30_000)}`);
-    expect(readMessage({ message: token, groupKey }).form).toBe('raw');
+    expect(parseMessage({ message: token, groupKey }).form).toBe('raw');
   });
 });

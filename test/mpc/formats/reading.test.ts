@@ -1,10 +1,13 @@
-/** What holders are shown of messages that common tools sign, and of messages made to mislead. */
+/**
+ * Tests format detection and summaries, both for messages from common tools and for messages
+ * crafted to mislead.
+ */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { der, derInteger, TAG } from '../../../src/mpc/formats/der.ts';
 import { describeRaw } from '../../../src/mpc/formats/raw.ts';
-import { readMessage } from '../../../src/mpc/formats/reading.ts';
-import { HEAD_BYTES, resemblance } from '../../../src/mpc/formats/resemblance.ts';
+import { parseMessage } from '../../../src/mpc/formats/reading.ts';
+import { HEAD_BYTES, sniffFormats } from '../../../src/mpc/formats/resemblance.ts';
 import { encodeSshSig } from '../../../src/mpc/formats/ssh-sig.ts';
 import { SshReader, SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import { ed25519Suite } from '../../../src/mpc/suites/ed25519.ts';
@@ -12,7 +15,7 @@ import { SIGNED, signed } from './vectors/vectors.ts';
 
 const groupKey = signed('ssh login').groupKey;
 const read = (message: Uint8Array | string, shown?: Uint8Array) =>
-  readMessage({ message: Buffer.from(message), groupKey, shown });
+  parseMessage({ message: Buffer.from(message), groupKey, preimage: shown });
 const without = (text: string): string =>
   text.replaceAll(/SHA256:[\w+/]{43}/g, 'SHA256:…').replaceAll(/until [\d: -]+UTC/g, 'until …');
 
@@ -39,23 +42,23 @@ const TEXTS: Readonly<Record<string, string>> = {
   'own user id': 'OpenPGP signature of user id "Lab <lab@lab>" for this key',
 };
 
-describe('a message that a common tool signed', () => {
-  it.each(SIGNED)('is described: $name', (vector) => {
+describe('a message signed by a common tool', () => {
+  it.each(SIGNED)('gets the expected summary: $name', (vector) => {
     expect(ed25519Suite.verify(vector.groupKey, vector.message, vector.signature)).toBe(true);
-    expect(without(readMessage(vector).text)).toBe(TEXTS[vector.name]);
+    expect(without(parseMessage(vector).text)).toBe(TEXTS[vector.name]);
   });
 
-  it('has in its fields what widens or narrows rights', () => {
-    const { fields } = readMessage(signed('certificate with a command'));
+  it('has fields for everything that grants or restricts rights', () => {
+    const { fields } = parseMessage(signed('certificate with a command'));
     const critical = ['force-command=ls -l', 'source-address=10.0.0.0/8'];
     expect(fields).toMatchObject({ critical, extensions: [], until: null });
-    const usual = readMessage(signed('certificate for 8 h'));
+    const usual = parseMessage(signed('certificate for 8 h'));
     expect(usual.fields.extensions).toContain('permit-pty');
   });
 
-  it('says so if it names another key than the one that signs', () => {
+  it('is flagged if it names a key other than the signing key', () => {
     const other = new Uint8Array(32).fill(5);
-    const text = (name: string) => readMessage({ ...signed(name), groupKey: other }).text;
+    const text = (name: string) => parseMessage({ ...signed(name), groupKey: other }).text;
     expect(text('ssh login')).toMatch(/, with another key$/);
     expect(text('certificate for 8 h')).toMatch(/, of another authority$/);
     expect(text('own CA certificate')).toMatch(/^CA certificate for "Lab CA"/);
@@ -66,52 +69,52 @@ describe('a message that a common tool signed', () => {
 const jwt = (header: string, payload: string): string =>
   [header, payload].map((part) => Buffer.from(part).toString('base64url')).join('.');
 
-describe('a message that could be taken for another', () => {
-  it('is a token, though as long as the hash that minisign signs', () => {
+describe('an ambiguous message', () => {
+  it('is a token even if it has the length of a minisign hash', () => {
     const token = jwt('{"alg":"EdDSA"}', '{"sub":"admin","exp":1999999999}');
     expect(token).toHaveLength(64);
     expect(read(token).text).toBe('token as admin, until 2033-05-18 03:33 UTC');
   });
 
-  it('is no hash either if it only resembles a token', () => {
+  it('is raw, not a minisign hash, if it resembles a token', () => {
     const token = jwt('{"alg":"none"}', '{"sub":"admins","exp":1999999999}');
     expect(token).toHaveLength(64);
     expect(read(token)).toMatchObject({ form: 'raw', fields: { resembles: ['jws'] } });
   });
 
-  it('is an SSH signature, though as long as the hash that minisign signs', () => {
+  it('is an SSH signature even if it has the length of a minisign hash', () => {
     const digest = new Uint8Array(32);
     const message = encodeSshSig({ namespace: 'file', hash: 'sha256', digest });
     expect(message).toHaveLength(64);
     expect(read(message).form).toBe('ssh-sig');
   });
 
-  it('is a login whose session id is the type of a certificate', () => {
+  it('is a login even if its session id is the name of a certificate type', () => {
     const login = new SshReader(signed('ssh login').message);
     login.string();
     const writer = new SshWriter().string('ssh-ed25519-cert-v01@openssh.com');
-    const message = writer.raw(login.raw(login.left)).bytes();
+    const message = writer.raw(login.raw(login.remaining)).bytes();
     expect(read(message).form).toBe('ssh-login');
   });
 
-  it('is neither a certificate nor a login if its 37th byte is that of a login', () => {
+  it("is neither a certificate nor a login if its 37th byte is a login's message number", () => {
     const message = Buffer.from(signed('certificate for 8 h').message);
     message[36] = 50;
     expect(read(message)).toMatchObject({ form: 'raw', fields: { resembles: ['ssh-cert'] } });
   });
 
-  it('is a hash of minisign while the text of an OpenPGP signature is not shown', () => {
-    const { message, shown } = signed('file signed by gpg');
+  it('is a minisign hash if the preimage of an OpenPGP digest is missing', () => {
+    const { message, preimage: shown } = signed('file signed by gpg');
     expect(read(message).text).toBe(
       `minisign or OpenPGP, file with the hash ${Buffer.from(message).toString('hex')}`,
     );
     expect(read(message, shown).form).toBe('openpgp');
   });
 
-  it('counts as unread if two readers accept it', () => {
+  it('is raw if two parsers accept it', () => {
     const { message } = signed('ssh login');
     const as = (form: 'ssh-cert' | 'jws') => () => ({ form, text: '', fields: {} });
-    const { form, text, fields } = readMessage({ message, groupKey }, [as('ssh-cert'), as('jws')]);
+    const { form, text, fields } = parseMessage({ message, groupKey }, [as('ssh-cert'), as('jws')]);
     expect([form, fields.resembles]).toEqual(['raw', ['ssh-cert', 'jws']]);
     expect(text).toMatch(/^unclear, could be ssh-cert or jws; /);
   });
@@ -137,7 +140,7 @@ describe('a message that could be taken for another', () => {
     ['a token of another algorithm', jwt('{"alg":"none"}', '{}'), 'jws'],
     ['an SSH signature with a new hash', 'SSHSIG\0\0\0\u0004file', 'ssh-sig'],
     ['a certificate type of the future', '\0\0\0\u000fssh-new-cert-v2\0\0', 'ssh-cert'],
-  ])('warns of %s', (_, message, form) => {
+  ])('is raw with a warning: %s', (_, message, form) => {
     expect(read(message)).toMatchObject({ form: 'raw', fields: { resembles: [form] } });
   });
 
@@ -149,14 +152,14 @@ describe('a message that could be taken for another', () => {
     ['server certificate', '\xa0\x03\x02\x01\x02', '\xa0\x03\x02\x01\x01'],
     ['revocation list', '\x06\x03+ep', '\x06\x03+eq'],
     ['token', '.', '=.'],
-  ])('is unread if encoding what was read gives other bytes: %s with %j', (name, part, other) => {
+  ])('is raw if re-encoding gives different bytes: %s with %j', (name, part, other) => {
     const text = Buffer.from(signed(name).message).toString('latin1');
     expect(text).toContain(part);
     const altered = Buffer.from(text.replace(part, other), 'latin1');
     expect(read(altered).form).toBe('raw');
   });
 
-  it('warns of a certificate in a looser encoding, which other programs read', () => {
+  it('is raw with a warning if it is a certificate in a non-canonical encoding that other tools accept', () => {
     const message = Buffer.from(signed('server certificate').message);
     const length = message.readUInt16BE(2);
     const loose = Buffer.concat([
@@ -180,43 +183,45 @@ describe('a message that could be taken for another', () => {
     });
   });
 
-  it('is not, if it is another file in the encoding of certificates', () => {
+  it('gets no warning if it is another kind of DER file', () => {
     const content = der(TAG.sequence, new Uint8Array(6_000));
     const store = der(TAG.sequence, derInteger(Uint8Array.of(3)), content, content);
     expect(read(store)).toMatchObject({ form: 'raw', fields: { resembles: [] } });
   });
 
-  it('is a token whose header is longer than what is known of a large message', () => {
+  it("is undecided if a token's header extends past the sniffed prefix of a large message", () => {
     const token = Buffer.from(jwt(`${' '.repeat(3_200)}{"alg":"EdDSA"}`, '{"aud":"a","aud":"b"}'));
-    expect(resemblance(token, token.length).resembles).toEqual(['jws']);
-    expect(resemblance(token.subarray(0, HEAD_BYTES), 2_000_000).undecided).toEqual(['jws']);
-    expect(resemblance(new Uint8Array(HEAD_BYTES), 2_000_000).resembles).toEqual([]);
+    expect(sniffFormats(token, token.length).resembles).toEqual(['jws']);
+    expect(sniffFormats(token.subarray(0, HEAD_BYTES), 2_000_000).undecided).toEqual(['jws']);
+    expect(sniffFormats(new Uint8Array(HEAD_BYTES), 2_000_000).resembles).toEqual([]);
   });
 });
 
-describe('a text that is shown with a hash', () => {
-  it('is believed only if it has that hash', () => {
+describe('the preimage of a hash', () => {
+  it('is used only if it matches the hash', () => {
     const lie = Buffer.from('tree 0\n');
-    const shown = (name: string) => readMessage({ ...signed(name), shown: lie });
+    const shown = (name: string) => parseMessage({ ...signed(name), preimage: lie });
     expect(shown('git commit').text).toMatch(/; the text shown with it is another one$/);
     expect(shown('git commit').fields.shown).toBe(false);
     expect(shown('file signed by minisign').text).toMatch(
       /; the file shown with it is another one$/,
     );
-    const other = signed('text signed by gpg').shown;
-    expect(readMessage({ ...signed('file signed by gpg'), shown: other }).form).toBe('minisign');
+    const other = signed('text signed by gpg').preimage;
+    expect(parseMessage({ ...signed('file signed by gpg'), preimage: other }).form).toBe(
+      'minisign',
+    );
     expect(shown('comment of minisign').form).toBe('raw');
   });
 
-  it('can be the hash alone where a comment of minisign is signed', () => {
-    const { shown = new Uint8Array(0), ...comment } = signed('comment of minisign');
+  it("can be just the file's hash when a minisign comment is signed", () => {
+    const { preimage: shown = new Uint8Array(0), ...comment } = signed('comment of minisign');
     const hash = createHash('blake2b512').update(shown).digest();
-    expect(readMessage({ ...comment, shown: hash }).form).toBe('minisign');
-    expect(readMessage(comment).form).toBe('raw');
+    expect(parseMessage({ ...comment, preimage: hash }).form).toBe('minisign');
+    expect(parseMessage(comment).form).toBe('raw');
   });
 });
 
-describe('a message of no known form', () => {
+describe('a message of unknown format', () => {
   it('is described by size, hash and first line', () => {
     const hash = createHash('sha256').update('\nHello\nworld').digest('hex');
     expect(read('\nHello\nworld').text).toBe(`"Hello", 12 bytes, SHA-256 ${hash}`);
@@ -224,14 +229,14 @@ describe('a message of no known form', () => {
     expect(read(new Uint8Array(40).fill(0xfe)).text).toMatch(/^(?:fe){32}, /);
   });
 
-  it('is described by a hash and a head that are known already', () => {
+  it('can be described from a precomputed hash and its first bytes', () => {
     const size = 128 * 1024 * 1024;
     const { text } = describeRaw({ head: Buffer.from('PK\x03'), size, sha256: new Uint8Array(32) });
     expect(text).toBe(`504b03, 134217728 bytes, SHA-256 ${'00'.repeat(32)}`);
   });
 });
 
-describe('text from outside', () => {
+describe('untrusted text', () => {
   const certificate = (id: string, principals: readonly string[]): Uint8Array =>
     new SshWriter()
       .string('ssh-ed25519-cert-v01@openssh.com')
@@ -249,7 +254,7 @@ describe('text from outside', () => {
       .string('')
       .bytes();
 
-  it('cannot turn, break or fill the line', () => {
+  it('cannot reverse, break or overflow the summary line', () => {
     const { text, fields } = read(
       certificate('a\u202e\n\u001b[31mb'.padEnd(900, 'c'), ['ro\u200bot']),
     );
@@ -258,7 +263,7 @@ describe('text from outside', () => {
     expect(text.length).toBeLessThanOrEqual(200);
   });
 
-  it('leaves room for what matters, however many names there are', () => {
+  it('cannot push the validity out of the summary with many names', () => {
     const names = Array.from({ length: 200 }, (_, i) => `user${i}`);
     const { text, fields } = read(certificate('x', names));
     expect(text).toMatch(/for 200 principals, valid for ever/);

@@ -1,4 +1,7 @@
-/** Rules allow only the rights that they name: purposes, extensions, options and key terms. */
+/**
+ * Tests that a key's rules grant only the rights that they list: X.509 purposes and extensions,
+ * token subjects, SSH options, and OpenPGP key properties.
+ */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { der, derOid, TAG } from '../../../src/mpc/formats/der.ts';
@@ -6,11 +9,11 @@ import { openPgpKey } from '../../../src/mpc/formats/files/openpgp-write.ts';
 import { encodeJws } from '../../../src/mpc/formats/jws.ts';
 import {
   encodeOpenPgpKey,
-  encodeOpenPgpShown,
+  encodeOpenPgpPreimage,
   encodeOpenPgpUserId,
   OPENPGP_TYPE,
 } from '../../../src/mpc/formats/openpgp.ts';
-import { readMessage } from '../../../src/mpc/formats/reading.ts';
+import { parseMessage } from '../../../src/mpc/formats/reading.ts';
 import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import { ed25519PublicKey, encodeCertificate } from '../../../src/mpc/formats/x509-cert.ts';
 import { EXTENSION } from '../../../src/mpc/formats/x509-ids.ts';
@@ -22,7 +25,7 @@ import { signed } from './vectors/vectors.ts';
 
 const groupKey = new Uint8Array(32).fill(1);
 const why = (rule: string, message: Uint8Array): string | undefined =>
-  whyNotAllowed(parseRules([rule]), readMessage({ message, groupKey }), 0);
+  whyNotAllowed(parseRules([rule]), parseMessage({ message, groupKey }), 0);
 
 describe('an X.509 certificate', () => {
   const extension = (id: string, value: Uint8Array): Extension => ({ id, critical: false, value });
@@ -48,7 +51,7 @@ describe('an X.509 certificate', () => {
     ['1.3.6.1.5.5.7.3.8', 'timestamps'],
     ['2.5.29.37.0', 'any'],
     ['1.3.6.1.4.1.311.20.2.2', '1.3.6.1.4.1.311.20.2.2'],
-  ])('gets the purpose %s only from a rule that names it', (id, name) => {
+  ])('may have the purpose %s only if a rule lists it', (id, name) => {
     const message = certificate(purposes(SERVER, id));
     for (const rule of ['x509', 'x509:dns=*.lab,max=8h']) {
       expect(why(rule, message)).toContain(`the rule needs purpose=${name} to allow that`);
@@ -58,19 +61,19 @@ describe('an X.509 certificate', () => {
     expect(why(`x509:purpose=${name}`, message)).toMatch(/^for the purpose server; /);
   });
 
-  it('is for servers and clients by default, and needs a purpose if the rule names one', () => {
+  it('may be for servers and clients by default, and must state a purpose if the rule lists one', () => {
     expect(why('x509', certificate(purposes(SERVER, '1.3.6.1.5.5.7.3.2')))).toBeUndefined();
     expect(why('x509', certificate(usage(0xa0)))).toBeUndefined();
     expect(why('x509:purpose=server', certificate(usage(0xa0)))).toMatch(/^without an extended/);
   });
 
-  it('is not read if a purpose is encoded so that parsers could disagree', () => {
+  it('is treated as raw if parsers could disagree on the encoding of a purpose', () => {
     const value = Buffer.from('300b06092b0601050507030189', 'hex');
     const message = certificate(extension(EXTENSION.extendedKeyUsage, value));
     expect(why('x509', message)).toMatch(/^its form is raw/);
   });
 
-  it('lets no other key sign revocation lists', () => {
+  it('may not let another key sign revocation lists', () => {
     expect(why('x509', certificate(usage(0x82)))).toMatch(/^it would make another key an auth/);
   });
 
@@ -78,7 +81,7 @@ describe('an X.509 certificate', () => {
     ['certificate policies', '2.5.29.32'],
     ['a proxy certificate', '1.3.6.1.5.5.7.1.14'],
     ["Microsoft's application policies", '1.3.6.1.4.1.311.21.10'],
-  ])('gets the extension for %s only from a rule that names it', (_, id) => {
+  ])('may have the extension for %s only if a rule lists it', (_, id) => {
     const message = certificate(extension(id, der(TAG.sequence)));
     expect(why('x509', message)).toContain(`the rule needs extension=${id} to allow that`);
     expect(why(`x509:extension=${id}`, message)).toBeUndefined();
@@ -92,13 +95,13 @@ describe('an X.509 certificate', () => {
   });
 
   it.each(['x509:purpose=web', 'x509:extension=policies', 'x509:extension=2.5.029'])(
-    'has no rule %s',
+    'cannot be limited by the invalid rule %s',
     (rule) => expect(() => parseRule(rule)).toThrow('cannot be a limit'),
   );
 });
 
 describe('a token', () => {
-  it('has one of the subjects that the rule names', () => {
+  it('must have a subject that the rule lists', () => {
     const token = (claims: object) => encodeJws('{"alg":"EdDSA"}', JSON.stringify(claims));
     const rule = 'jws:sub=ci,sub=guest';
     expect(why(rule, token({ sub: 'guest' }))).toBeUndefined();
@@ -114,7 +117,7 @@ describe('an SSH certificate', () => {
   const forced = signed('certificate with a command').message;
   const usual = signed('certificate for 8 h').message;
 
-  it('has the critical options that the rule names', () => {
+  it('must have the critical options that the rule lists', () => {
     expect(why('ssh-cert:command=ls -l,source=10.0.0.0/8', forced)).toBeUndefined();
     expect(why('ssh-cert:command=ls', forced)).toMatch(/^for the command "ls -l"; /);
     expect(why('ssh-cert:source=10.1.0.0/16', forced)).toMatch(/^for logins from 10.0.0.0\/8; /);
@@ -122,12 +125,12 @@ describe('an SSH certificate', () => {
     expect(why('ssh-cert:source=10.0.0.0/8', usual)).toMatch(/^without source-address; /);
   });
 
-  it('has no other extensions than the rule names, if it names any', () => {
+  it('may have only the listed extensions, if the rule lists any', () => {
     expect(why('ssh-cert:extension=permit-pty', forced)).toBeUndefined();
     expect(why('ssh-cert:extension=permit-pty', usual)).toMatch(/^with the extension permit-X11/);
   });
 
-  it('cannot meet a limit with an option that only reads like the required one', () => {
+  it('cannot satisfy a limit with an option whose name imitates the required one', () => {
     const pair = (name: string, data: Uint8Array) =>
       Buffer.from(new SshWriter().string(name).string(data).bytes()).toString('latin1');
     const real = pair('force-command', new SshWriter().string('ls -l').bytes());
@@ -144,20 +147,20 @@ describe('an OpenPGP self-signature', () => {
   const USER_ID = 'release <release@lab>';
   function whyShown(shown: Uint8Array): string | undefined {
     const message = createHash('sha512').update(shown).digest();
-    const reading = readMessage({ message, shown, groupKey });
+    const reading = parseMessage({ message, preimage: shown, groupKey });
     return whyNotAllowed(parseRules(['openpgp']), reading, 0, USER_ID);
   }
   const withSubpackets = (hex: string): Uint8Array =>
-    encodeOpenPgpShown(encodeOpenPgpUserId(encodeOpenPgpKey(groupKey, 1), USER_ID), {
+    encodeOpenPgpPreimage(encodeOpenPgpUserId(encodeOpenPgpKey(groupKey, 1), USER_ID), {
       type: OPENPGP_TYPE.userId,
       subpackets: Buffer.from(hex.replaceAll(' ', ''), 'hex'),
     });
   const PLAIN = '050200000001 021b03';
 
-  it("is made as `key export` asks for it, and for the key's own name only", () => {
-    expect(whyShown(openPgpKey(groupKey, USER_ID).shown)).toBeUndefined();
+  it("is allowed as `key export` builds it, and only for the key's own user id", () => {
+    expect(whyShown(openPgpKey(groupKey, USER_ID).preimage)).toBeUndefined();
     expect(whyShown(withSubpackets(PLAIN))).toBeUndefined();
-    expect(whyShown(openPgpKey(groupKey, 'Ada <ada@bank.example>').shown)).toBe(
+    expect(whyShown(openPgpKey(groupKey, 'Ada <ada@bank.example>').preimage)).toBe(
       `it gives the key another name than ${USER_ID}`,
     );
   });

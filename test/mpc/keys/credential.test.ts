@@ -1,4 +1,7 @@
-/** A passphrase file that belongs to root, and that another user was lent. */
+/**
+ * Tests reading a passphrase file that root owns and shares with another user through an ACL, as
+ * systemd's `LoadCredential=` does.
+ */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,7 +11,7 @@ import { lendFile } from '../../support/lent-file.ts';
 
 const UID = 12_345;
 const KEYFILE = resolve(import.meta.dirname, '../../../src/mpc/keys/keyfile.ts');
-/** Becomes the user when everything is loaded: it may have no access to the sources. */
+/** Drops privileges only after the import, because the user may be unable to read the sources. */
 const PROGRAM = `
 const { readPassphrase } = await import(process.argv[1]);
 process.setgroups([]);
@@ -33,7 +36,7 @@ const tryToOpen = (): string =>
     encoding: 'utf8',
   }).trim();
 
-it('opens though its mode is that of the access list, 0440', ({ skip }) => {
+it('is accepted although the ACL makes its mode 0440', ({ skip }) => {
   try {
     lendFile(path, 'correct horse', UID);
   } catch (thrown) {
@@ -43,7 +46,7 @@ it('opens though its mode is that of the access list, 0440', ({ skip }) => {
   expect(tryToOpen()).toBe('opened');
 });
 
-it('is refused if others may read or write it', () => {
+it('is rejected if others can read or write it', () => {
   writeFileSync(path, 'correct horse');
   for (const mode of [0o444, 0o464]) {
     chmodSync(path, mode);

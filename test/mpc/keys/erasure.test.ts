@@ -1,4 +1,7 @@
-/** Destroyed shares are removed from the database files, even after a crash or a disk error. */
+/**
+ * Tests that deleted shares are purged from the database files (a "sweep"), even after a crash or a
+ * disk error.
+ */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Erasure, SWEEP_MARKER_ROW } from '../../../src/mpc/keys/erasure.ts';
 import { memoryKeyValue } from '../../support/world.ts';
@@ -20,14 +23,14 @@ const isNoted = () => map.has(SWEEP_MARKER_ROW);
 const turn = () => new Promise((done) => setImmediate(done));
 const nothing = () => Promise.resolve();
 
-/** Lets the sweep that began as number `n` end, with an error if there is one. */
+/** Completes the `n`th sweep, or fails it with `error`. */
 async function end(n: number, error?: Error): Promise<void> {
   if (error === undefined) begun[n]?.resolve();
   else begun[n]?.reject(error);
   await turn();
 }
 
-describe('the marker of a pending sweep', () => {
+describe('the sweep marker', () => {
   it('is stored before shares are destroyed, and deleted after the sweep', async () => {
     const erasure = await open();
     await erasure.destroy(async () => expect(isNoted()).toBe(true));
@@ -38,7 +41,7 @@ describe('the marker of a pending sweep', () => {
     expect(isNoted()).toBe(false);
   });
 
-  it('stays for changes during a sweep, until one more sweep has run for all of them', async () => {
+  it('stays if shares are destroyed during a sweep, until one further sweep covers them all', async () => {
     const erasure = await open();
     await erasure.destroy(nothing);
     await turn();
@@ -56,7 +59,7 @@ describe('the marker of a pending sweep', () => {
     expect([begun.length, isNoted()]).toEqual([3, false]);
   });
 
-  it('stays when a sweep fails, so that the next start sweeps again', async () => {
+  it('stays if a sweep fails, so that the next startup sweeps again', async () => {
     const erasure = await open();
     await erasure.destroy(nothing);
     await turn();

@@ -1,3 +1,4 @@
+/** Tests which keys are due for a refresh, and the maintenance reminders that operators get. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import {
@@ -25,19 +26,19 @@ const keyReminders = (keys: readonly KeyAge[], everyMs: number | undefined) =>
   remind(keys, everyMs, 'attic');
 const gone = ['p1' as PeerId];
 
-describe('the maintenance of keys', () => {
+describe('key maintenance', () => {
   it('refreshes old keys, unless a holder was removed', () => {
     expect(dueKeys([key({ ageMs: 999 })], 1_000)).toEqual([]);
     expect(dueKeys([key()], 1_000)).toHaveLength(1);
     expect(dueKeys([key({ removedHolders: gone })], 1_000)).toEqual([]);
   });
 
-  it('never refreshes a key with delegates, and does not ask for it', () => {
+  it('neither refreshes a key with delegates nor reminds the operator to', () => {
     expect(dueKeys([key({ isRefreshable: false })], 1_000)).toEqual([]);
     expect(keyReminders([key({ isRefreshable: false })], 1_000)).toEqual([]);
   });
 
-  it('always reports removed holders and lost shares, but old keys only if refreshes are set', () => {
+  it('always reports removed holders and lost shares, but old keys only if refresh is configured', () => {
     expect(keyReminders([key()], undefined)).toEqual([]);
     expect(keyReminders([key({ ageMs: 999 })], 1_000)).toEqual([]);
     expect(keyReminders([key()], 1_000)).toEqual([
@@ -61,7 +62,7 @@ describe('the maintenance of keys', () => {
     expect(keyReminders([key({ status: 'none' })], undefined)).toEqual([]);
   });
 
-  it('names a few of many keys with the same problem', () => {
+  it('names only a few keys if many have the same problem', () => {
     const many = Array.from({ length: 4_000 }, (_, i) =>
       key({ name: `key-${i}`, removedHolders: gone }),
     );
@@ -76,7 +77,7 @@ describe('the maintenance of keys', () => {
     [2, ['a', 'b', 'c'], /key repair/],
     [2, ['a', 'b'], /too few to rebuild it: restore a backup .* or make a new key/],
     [2, ['a', 'b', 'removed'], /too few to rebuild it/],
-  ])('advises a repair only where it can work: %i of %j', (threshold, holders, advice) => {
+  ])('suggests a repair only if it can succeed: %i of %j', (threshold, holders, advice) => {
     const parties = holders.map((peerId, i) => ({ peerId, index: i + 1, role: 'persistent' }));
     const entry = { key: { name: 'release', threshold, parties }, sinceMs: 0 };
     const age = keyAge(
@@ -101,7 +102,7 @@ describe('shares', () => {
     [357, undefined, 'active'],
     [358, undefined, 'expiring'],
     [365, undefined, 'expired'],
-  ])('of %f days, refreshed every %s, are %s', (age, every, validity) => {
+  ])('that are %f days old, with a refresh interval of %s, are %s', (age, every, validity) => {
     expect(validityOf(age * day, every && every * day)).toBe(validity);
   });
 });

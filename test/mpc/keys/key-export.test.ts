@@ -1,3 +1,4 @@
+/** Tests exporting a public key for the Zcash Foundation's FROST library. */
 import { describe, expect, it } from 'vitest';
 import { toHex } from '../../../src/base/bytes.ts';
 import { exportKey } from '../../../src/mpc/keys/key-export.ts';

@@ -1,4 +1,4 @@
-/** The key files of the Zcash Foundation's FROST library. */
+/** Tests reading and writing the key files of the Zcash Foundation's FROST library. */
 import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import fc from 'fast-check';
@@ -51,8 +51,8 @@ function refusal(run: () => unknown): BzzzError {
   throw new Error('it was accepted');
 }
 
-describe.skipIf(missing)('snapshots of the library', () => {
-  it.each(SUITES)('%s: a key package', (suite) => {
+describe.skipIf(missing)("the library's snapshots", () => {
+  it.each(SUITES)('%s: a key package round-trips', (suite) => {
     const bytes = snapshot(suite, 'key_package');
     const { element1, scalar1 } = samples(suite);
     const pack = keyFromBytes(bytes);
@@ -68,20 +68,23 @@ describe.skipIf(missing)('snapshots of the library', () => {
     expect(keyFromJson(keyToJson(pack))).toEqual(pack);
   });
 
-  it.each(SUITES)('%s: a public key package, with and without its threshold', (suite) => {
-    const share = fromHex(samples(suite).element1)!;
-    const old = { suite, verifyingShares: new Map([[42, share]]), verifyingKey: share };
-    for (const [name, expected] of [
-      ['public_key_package', old],
-      ['public_key_package_new', { ...old, minSigners: 2 }],
-    ] as const) {
-      const bytes = snapshot(suite, name);
-      const pack = publicFromBytes(bytes);
-      expect(pack).toEqual(expected);
-      expect(toHex(publicToBytes(pack))).toBe(toHex(bytes));
-      expect(publicFromJson(publicToJson(pack))).toEqual(pack);
-    }
-  });
+  it.each(SUITES)(
+    '%s: a public key package round-trips, with and without its threshold',
+    (suite) => {
+      const share = fromHex(samples(suite).element1)!;
+      const old = { suite, verifyingShares: new Map([[42, share]]), verifyingKey: share };
+      for (const [name, expected] of [
+        ['public_key_package', old],
+        ['public_key_package_new', { ...old, minSigners: 2 }],
+      ] as const) {
+        const bytes = snapshot(suite, name);
+        const pack = publicFromBytes(bytes);
+        expect(pack).toEqual(expected);
+        expect(toHex(publicToBytes(pack))).toBe(toHex(bytes));
+        expect(publicFromJson(publicToJson(pack))).toEqual(pack);
+      }
+    },
+  );
 });
 
 describe.each(SUITES)('%s', (name) => {
@@ -103,7 +106,7 @@ describe.each(SUITES)('%s', (name) => {
     verifyingShares: new Map(key.verifyingShares.map((bytes, i) => [i + 1, bytes])),
   };
 
-  it('can be read back from JSON and from the binary format', () => {
+  it('round-trips through JSON and the binary format', () => {
     for (const back of [keyFromJson(keyToJson(pack)), keyFromBytes(keyToBytes(pack))]) {
       expect(back).toEqual(pack);
       expect(() => checkKeyPackage(back, suite)).not.toThrow();
@@ -112,18 +115,18 @@ describe.each(SUITES)('%s', (name) => {
     expect(publicFromBytes(publicToBytes(open))).toEqual(open);
   });
 
-  it('is refused with the share of another party', () => {
+  it("is rejected if it has another party's share", () => {
     const other = { ...pack, signingShare: shares[0]!.signingShare };
     expect(refusal(() => checkKeyPackage(other, suite)).code).toBe('SHARE_CORRUPT');
   });
 
-  it('is refused if it is too short, too long, or has another version or ciphersuite', () => {
+  it('is rejected if it is too short, too long, or has an unknown version or ciphersuite', () => {
     for (const [bytes, from] of [
       [keyToBytes(pack), keyFromBytes],
       [publicToBytes(open), publicFromBytes],
     ] as const) {
       for (let length = 0; length < bytes.length; length++) {
-        // Without its last field a public package is one of the older form.
+        // Without its last field, a public key package is valid in the older format.
         if (from === publicFromBytes && length === bytes.length - 2) continue;
         expect(refusal(() => from(bytes.subarray(0, length))).code).toBe('BAD_MESSAGE');
       }
@@ -136,7 +139,7 @@ describe.each(SUITES)('%s', (name) => {
   });
 });
 
-describe('a JSON key file is refused with', () => {
+describe('a key file is rejected if it has', () => {
   const { key } = makeKey(suiteOf('ed25519'), 2, 3);
   const good = JSON.parse(
     publicToJson({
@@ -173,7 +176,7 @@ describe('a JSON key file is refused with', () => {
     const error = refusal(() => publicFromJson(JSON.stringify({ ...good, ...change })));
     expect(error.code).toBe('BAD_MESSAGE');
     expect(error.message).toMatch(expected);
-    // Its file is wrong, and no other host.
+    // The hint must blame the file, not a peer.
     expect(error.hint).toMatch(/export it again|cannot be imported/);
   });
 
@@ -185,7 +188,7 @@ describe('a JSON key file is refused with', () => {
     expect(refusal(() => publicFromJson('{')).code).toBe('BAD_MESSAGE');
   });
 
-  it('random bytes, without any other error', () => {
+  it('random bytes, with no unexpected exception', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         for (const from of [keyFromBytes, publicFromBytes]) {

@@ -1,4 +1,4 @@
-/** Simultaneous changes of one key in the key ring, while the disk is slow. */
+/** Tests concurrent updates to one key in the keyring while the disk is slow. */
 import { expect, it } from 'vitest';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { createChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
@@ -31,7 +31,7 @@ const open = (kv: KeyValue) =>
   });
 
 it.each(['new shares first', 'new rules first'])(
-  'the key ring keeps new shares and new rules that arrive at the same time: %s',
+  'the keyring keeps both a refresh and a rule change that arrive concurrently: %s',
   async (order) => {
     const map = new Map<string, Uint8Array>();
     const kv = memoryKeyValue(map);

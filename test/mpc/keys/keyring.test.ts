@@ -1,4 +1,6 @@
-/** The key ring: lookup, storage, migration, and the admission of unknown keys. */
+/**
+ * Tests the keyring: lookup, storage, migration, consent expiry and the admission of unknown keys.
+ */
 import { describe, expect, it } from 'vitest';
 import type { ClusterId, KeyId, PeerId } from '../../../src/base/brands.ts';
 import { encode } from '../../../src/base/codec.ts';
@@ -48,7 +50,7 @@ const open = (kv: KeyValue, { self = c, wallMs = (): number => 1_000 } = {}) =>
     logger: quietLogger,
   });
 
-/** The next change of a key, with the consents of a and b at time 1,000. */
+/** Builds a key's next change, with consents from a and b at time 1,000. */
 function agreed({ key, changeCount: changes }: KeyEntry, rules: Partial<KeyConfig>) {
   const { id, body } = createChange(key, changes, { ...keyConfigOf(key), ...rules });
   return { body, consents: [a, b].map((by) => signConsent(id, 1_000, clusterId, by).envelope) };
@@ -57,8 +59,8 @@ function agreed({ key, changeCount: changes }: KeyEntry, rules: Partial<KeyConfi
 const rowOf = (bytes: Uint8Array) =>
   encode({ v: 1, certificate: bytes, createdAtMs: null, sinceMs: 5, retirement: null });
 
-describe('the key ring', () => {
-  it('finds a key by id, name and session, also after a restart', async () => {
+describe('the keyring', () => {
+  it('finds a key by id, name and session, including after a restart', async () => {
     const kv = memoryKeyValue();
     const ring = await open(kv);
     const bytes = certificate('release');
@@ -74,7 +76,7 @@ describe('the key ring', () => {
     expect(ring.list()).toBe(ring.list());
   });
 
-  it('notes the creation time of its own key even if a peer sent the certificate first', async () => {
+  it('records the creation time of its own key even if a peer sent the certificate first', async () => {
     const kv = memoryKeyValue();
     const ring = await open(kv);
     const bytes = certificate('release');
@@ -84,7 +86,7 @@ describe('the key ring', () => {
     expect((await open(kv)).get('release').createdAtMs).toBe(5_000);
   });
 
-  it('adds only valid certificates that it could store, and calls its listeners once', async () => {
+  it('adds a certificate only if it is valid and was stored, and notifies listeners once', async () => {
     const inner = memoryKeyValue();
     let isFull = false;
     const ring = await open({
@@ -109,7 +111,7 @@ describe('the key ring', () => {
     expect(ring.list().map(({ key }) => key.name)).toEqual(['a', 'c']);
   });
 
-  it('survives one damaged row of a key, and starts without a key that has no sound row', async () => {
+  it('recovers a key with one corrupt row, and skips a key whose rows are all corrupt', async () => {
     const map = new Map<string, Uint8Array>();
     const ring = await open(memoryKeyValue(map));
     const { keyId } = (await ring.add(certificate('a'))).entry.key;
@@ -128,8 +130,8 @@ describe('the key ring', () => {
   });
 });
 
-describe('the rows of an earlier release', () => {
-  it('become the state once, and are only evidence afterwards', async () => {
+describe('stored rows', () => {
+  it('from an earlier release are migrated once, and are treated as untrusted evidence afterwards', async () => {
     const bytes = certificate('release');
     const { entry } = await (await open(memoryKeyValue())).add(bytes);
     const { keyId } = entry.key;
@@ -143,13 +145,13 @@ describe('the rows of an earlier release', () => {
     map.set(`c/${keyId}`, rowOf(bytes));
     expect((await open(memoryKeyValue(map))).get(keyId).key.policy).toBe('approve');
 
-    // Or it applied another one.
+    // Or it applied a further change.
     const limits = { perMinute: 7 };
     map.set(`d/${keyId}`, rowOf(amendCertificate(strict, agreed(migrated, { limits }), clusterId)));
     expect((await open(memoryKeyValue(map))).get(keyId).key.limits).toEqual(limits);
   });
 
-  it('are marked after a restore if this host is a holder, until it confirms them', async () => {
+  it('are marked as restored on a holder after a restore, until they are confirmed', async () => {
     for (const [self, isMarked] of [
       [c, true],
       [observer, false],
@@ -179,7 +181,7 @@ describe('a change whose consents have expired', () => {
     };
   }
 
-  it('waits until a threshold of holders have sent it', async () => {
+  it('takes effect only after a threshold of holders have sent it', async () => {
     const { ring, newer } = await changed();
     for (const { peerId } of [a, a, observer]) await ring.add(newer, { from: peerId });
     expect(ring.get('release').key.policy).toBe('auto');
@@ -187,14 +189,14 @@ describe('a change whose consents have expired', () => {
     expect(ring.get('release').key.policy).toBe('approve');
   });
 
-  it('is not carried into force by a later change with expired consents', async () => {
+  it('is not activated by a later change whose consents have also expired', async () => {
     const { ring, newer } = await changed();
     const { entry } = await (await open(memoryKeyValue())).add(newer);
     await ring.add(amendCertificate(newer, agreed(entry, {}), clusterId), { from: a.peerId });
     expect(ring.get('release').changeCount).toBe(0);
   });
 
-  it('counts at first sight, except on a holder', async () => {
+  it('is accepted for a previously unknown key, unless this host is a holder', async () => {
     const { newer } = await changed();
     const policyAt = async (self: Signer) =>
       (await (await open(memoryKeyValue(), { ...later, self })).add(newer)).entry.key.policy;
@@ -207,7 +209,7 @@ describe('an unknown key', () => {
     ['its creator is no member', [outsider, a, b]],
     ['a holder is no member', [a, b, outsider]],
     ['a holder is an observer', [a, b, observer]],
-  ])('is refused if %s', async (_why, holders) => {
+  ])('is rejected if %s', async (_why, holders) => {
     const ring = await open(memoryKeyValue());
     await expect(ring.add(certificate('x', holders))).rejects.toMatchObject({
       code: 'NOT_A_MEMBER',
@@ -215,7 +217,7 @@ describe('an unknown key', () => {
     expect(ring.size).toBe(0);
   });
 
-  it('is refused if its proposal has made another key', async () => {
+  it('is rejected if its proposal has already produced another key', async () => {
     const ring = await open(memoryKeyValue());
     const [first, second] = [outcome, dealKey(3, random).outcome].map((dealt) => {
       const made = { outcome: dealt, called: () => 'x' };
@@ -225,7 +227,7 @@ describe('an unknown key', () => {
     await expect(ring.add(second!.certificate)).rejects.toMatchObject({ code: 'CONFLICT' });
   });
 
-  it('does not take the name of a key that was here first, also after a restart', async () => {
+  it('does not take the name of an existing key, including after a restart', async () => {
     let nowMs = 0;
     const kv = memoryKeyValue();
     const ring = await open(kv, { wallMs: () => nowMs });
@@ -238,7 +240,7 @@ describe('an unknown key', () => {
     }
   });
 
-  it('makes the name ambiguous if both arrive together, until one is forgotten', async () => {
+  it('makes the name ambiguous if two keys arrive together, until one is forgotten', async () => {
     const kv = memoryKeyValue();
     const ring = await open(kv);
     const unwanted = certificate('twin');
@@ -255,7 +257,7 @@ describe('an unknown key', () => {
     expect((await again.add(unwanted)).added).toBe(true);
   });
 
-  it('is charged to its creator, who gets half of the free space', () => {
+  it("counts against its creator's quota of half the free capacity", () => {
     const admission = new KeyAdmission(() => roster, new Set());
     const fill = ({ peerId }: Signer): number => {
       let count = 0;

@@ -1,3 +1,4 @@
+/** Tests the encrypted storage of shares, and unlocking it with a key file or a passphrase. */
 import { createSecretKey } from 'node:crypto';
 import { chmod, mkdir, mkdtemp, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -60,7 +61,7 @@ describe('the keystore', () => {
     }
   });
 
-  it('K1: syncs, reads back, decrypts and checks a pending share before it reports success', async () => {
+  it('K1: syncs, reads back, decrypts and verifies a pending share before it reports success', async () => {
     const log: string[] = [];
     const inner = memoryKeyValue(map);
     const kv: KeyValue = {
@@ -85,7 +86,7 @@ describe('the keystore', () => {
     expect((await store.pending(sid))?.attached).toEqual(Uint8Array.of(1, 2, 3));
   });
 
-  it('K1: deletes a pending share that was stored wrongly or belongs to another key', async () => {
+  it('K1: deletes a pending share that was stored incorrectly or belongs to another key', async () => {
     const store = await openStore();
     await expect(store.putPending(sid, stored(), () => false)).rejects.toMatchObject({
       code: 'SHARE_CORRUPT',
@@ -112,7 +113,7 @@ describe('the keystore', () => {
     expect(await store.pendingSessions()).toEqual([]);
   });
 
-  it('makes a pending share the share of its key in one durable write', async () => {
+  it('activates a pending share in one durable write', async () => {
     const batches: unknown[] = [];
     const inner = memoryKeyValue(map);
     const store = await openStore({
@@ -137,7 +138,7 @@ describe('the keystore', () => {
     });
   });
 
-  it('K3: stores no share in plain text', async () => {
+  it('K3: never stores a share in plaintext', async () => {
     const store = await openStore();
     await store.putPending(sid, stored(), fine);
     const other = '55'.repeat(32) as SessionId;
@@ -149,7 +150,7 @@ describe('the keystore', () => {
     expect(toHex(await readFile(join(dir, 'share.key')))).not.toContain(toHex(secret).slice(0, 16));
   });
 
-  it('reports which share is corrupt when any byte of it was altered', async () => {
+  it('identifies the corrupt share if any byte of it is modified', async () => {
     const store = await openStore();
     await store.putPending(sid, stored(), fine);
     await store.activate(sid, keyId);
@@ -166,7 +167,7 @@ describe('the keystore', () => {
     }
   });
 
-  it('opens a share only for its own key, state, party and cluster', async () => {
+  it('decrypts a share only for its own key, state, party and cluster', async () => {
     const store = await openStore();
     await store.putPending(sid, stored(), fine);
     await store.activate(sid, keyId);
@@ -198,7 +199,7 @@ describe('the keystore', () => {
     expect(() => openShare(createSecretKey(new Uint8Array(32)), header, record)).toThrow();
   });
 
-  it('encrypts the same share differently each time', async () => {
+  it('produces a different ciphertext each time for the same share', async () => {
     const store = await openStore();
     await store.putPending(sid, stored(), fine);
     const first = toHex(map.get(`p/${sid}`) ?? new Uint8Array());
@@ -207,7 +208,7 @@ describe('the keystore', () => {
     expect(toHex(map.get(`p/${sid}`) ?? new Uint8Array())).not.toBe(first);
   });
 
-  it('opens no share after it was closed', async () => {
+  it('cannot decrypt shares after it is closed', async () => {
     const store = await openStore();
     await store.putPending(sid, stored(), fine);
     store.close();
@@ -216,7 +217,7 @@ describe('the keystore', () => {
 });
 
 describe('the key file', () => {
-  it('is created with mode 0600, and never again while shares are encrypted under it', async () => {
+  it('is created with mode 0600, and is not recreated while shares are encrypted under it', async () => {
     await openStore();
     const path = join(dir, 'share.key');
     expect((await stat(path)).mode & 0o777).toBe(0o600);
@@ -230,7 +231,7 @@ describe('the key file', () => {
     });
   });
 
-  it('is replaced if a power cut left it empty at the first start, and reported later', async () => {
+  it('is replaced if it is empty at first startup, and is an error if it is empty later', async () => {
     const path = join(dir, 'share.key');
     await writeFile(path, '', { mode: 0o600 });
     await openStore();
@@ -243,8 +244,8 @@ describe('the key file', () => {
     });
   });
 
-  it('gets its name only after it was written completely', async () => {
-    // Where it is written first there is no place for it.
+  it('is renamed into place only after it is fully written', async () => {
+    // A directory at the temporary path makes the write fail.
     await mkdir(join(dir, 'share.key.tmp'));
     await expect(openStore()).rejects.toMatchObject({ code: 'DISK_FAILED' });
     await expect(stat(join(dir, 'share.key'))).rejects.toMatchObject({ code: 'ENOENT' });
@@ -252,7 +253,7 @@ describe('the key file', () => {
     await openStore();
   });
 
-  it('is refused if it is the wrong one, too short, not a file, or readable for others', async () => {
+  it('is rejected if it is the wrong key, too short, not a file, or readable by others', async () => {
     await openStore();
     const path = join(dir, 'share.key');
     await writeFile(path, new Uint8Array(32));
@@ -277,7 +278,7 @@ describe('the passphrase', () => {
     return passphraseFile(path);
   };
 
-  it('opens the shares with or without a line feed, and a wrong one is WRONG_PASSPHRASE', async () => {
+  it('unlocks the shares with or without a newline, and a wrong one gives WRONG_PASSPHRASE', async () => {
     const store = await openStore(undefined, await file('correct horse'));
     await store.putPending(sid, stored(), fine);
     const again = await openStore(undefined, await file('correct horse\n'));
@@ -292,7 +293,7 @@ describe('the passphrase', () => {
     });
   });
 
-  it('opens the shares after an editor saved the file in another encoding', async () => {
+  it('unlocks the shares after an editor saved the file in another encoding', async () => {
     await (await openStore(undefined, await file('correct horse'))).putPending(sid, stored(), fine);
     for (const text of ['\ufeffcorrect horse\r\n', Buffer.from('\ufeffcorrect horse', 'utf16le')]) {
       const again = await openStore(undefined, await file(text));
@@ -300,14 +301,14 @@ describe('the passphrase', () => {
     }
   });
 
-  it('with a byte order mark encrypts new shares so that the first release can open them', async () => {
+  it('with a byte order mark encrypts new shares so that the first release can decrypt them', async () => {
     await openStore(undefined, await file('\ufeffcorrect horse'));
     const bytes = utf8Bytes('\ufeffcorrect horse');
     const former: KeySource = { kind: 'passphrase', path: 'former', read: async () => [bytes] };
     await openStore(undefined, former);
   });
 
-  it('is refused if its file is readable for others, empty or missing', async () => {
+  it('is rejected if its file is readable by others, empty or missing', async () => {
     await expect(openStore(undefined, await file('x', 0o644))).rejects.toMatchObject({
       code: 'LOOSE_PERMISSIONS',
     });
@@ -318,7 +319,7 @@ describe('the passphrase', () => {
     await expect(openStore(undefined, missing)).rejects.toMatchObject({ code: 'KEYSTORE_LOCKED' });
   });
 
-  it('is refused if the stored argon2 parameters were weakened', async () => {
+  it('is rejected if the stored argon2 parameters were weakened', async () => {
     const kdf = { name: 'argon2id' as const, salt: new Uint8Array(16), memoryKiB: 64, passes: 1 };
     await expect(deriveKek(Uint8Array.of(1), kdf)).rejects.toMatchObject({
       code: 'KEYSTORE_LOCKED',

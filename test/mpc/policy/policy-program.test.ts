@@ -1,16 +1,19 @@
-/** The policy program: its queue, and its verdicts in a cluster. */
+/**
+ * Tests the queue for the external policy program, and how a cluster enforces the program's
+ * decisions and a key's size and rate limits.
+ */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { SessionId } from '../../../src/base/brands.ts';
 import type { Logger } from '../../../src/base/ports.ts';
 import {
-  type PolicyQuestion,
-  type PolicyVerdict,
+  type PolicyDecision,
+  type PolicyInput,
   policyGate,
 } from '../../../src/mpc/policy/policy-program.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
 import { forever, TestCluster, until } from '../service/cluster.ts';
 
-const question = (n: number): PolicyQuestion => ({
+const question = (n: number): PolicyInput => ({
   v: 1,
   sessionId: `${n}` as SessionId,
   key: { keyId: 'aa', name: 'release', suite: 'ed25519' },
@@ -24,10 +27,10 @@ const question = (n: number): PolicyQuestion => ({
 });
 const settle = () => new Promise((resolve) => setImmediate(resolve));
 
-describe('the queue in front of a policy program', () => {
+describe("the policy program's queue", () => {
   function setup() {
     const clock = testClock();
-    const runs: { id: string; end: (verdict: PolicyVerdict) => void; fail: (e: Error) => void }[] =
+    const runs: { id: string; end: (verdict: PolicyDecision) => void; fail: (e: Error) => void }[] =
       [];
     const lines: object[] = [];
     const logger: Logger = { ...quietLogger, info: (fields) => void lines.push(fields) };
@@ -41,7 +44,7 @@ describe('the queue in front of a policy program', () => {
     return { clock, runs, lines, gate };
   }
 
-  it('runs four at once; the next begins when one ends', async () => {
+  it('runs four requests at once, and starts the next when one ends', async () => {
     const { runs, gate } = setup();
     const asked = [0, 1, 2, 3, 4, 5].map((n) => gate(question(n)));
     await settle();
@@ -56,7 +59,7 @@ describe('the queue in front of a policy program', () => {
     expect(await asked[5]).toEqual({ ok: false, reason: 'no' });
   });
 
-  it('P3: refuses when too many questions wait, or one has waited too long', async () => {
+  it('P3: denies a request if the queue is full or the request has waited too long', async () => {
     const { clock, runs, gate } = setup();
     const busy = { ok: false, reason: 'too many requests wait for the policy program' };
     const asked = Array.from({ length: 68 }, (_, n) => gate(question(n)));
@@ -67,13 +70,13 @@ describe('the queue in front of a policy program', () => {
     expect(await asked[0]).toEqual({ ok: true });
     await settle();
     expect(runs).toHaveLength(4);
-    // All places are free again.
+    // All slots are free again.
     for (let n = 100; n < 104; n++) void gate(question(n));
     await settle();
     expect(runs).toHaveLength(8);
   });
 
-  it('counts a failure as a no, frees its place, and logs every verdict', async () => {
+  it('treats a failure as a denial, frees its slot, and logs every decision', async () => {
     const { runs, gate, lines } = setup();
     for (let n = 0; n < 5; n++) {
       const asked = gate(question(n));
@@ -86,10 +89,10 @@ describe('the queue in front of a policy program', () => {
   });
 });
 
-describe('rules of a key in a cluster', () => {
+describe('key policies in a cluster', () => {
   let cluster: TestCluster;
-  const verdicts = new Map<string, PolicyVerdict>();
-  const asked: { readonly node: string; readonly question: PolicyQuestion }[] = [];
+  const verdicts = new Map<string, PolicyDecision>();
+  const asked: { readonly node: string; readonly question: PolicyInput }[] = [];
   beforeAll(async () => {
     cluster = await TestCluster.start(3, {
       judge: (node) => async (one) => {
@@ -126,7 +129,7 @@ describe('rules of a key in a cluster', () => {
     expect(await sign(0, 'limited', 'x'.repeat(32))).toMatchObject({ ok: true });
   });
 
-  it('a key with a rate limit counts each requester; existing results do not count', async () => {
+  it('a rate limit applies per requester, and cached results do not count against it', async () => {
     for (const text of ['two', 'three', 'three', 'three']) {
       expect(await sign(0, 'limited', text)).toMatchObject({ ok: true });
     }
@@ -136,7 +139,7 @@ describe('rules of a key in a cluster', () => {
     expect(await sign(1, 'limited', 'one of another requester')).toMatchObject({ ok: true });
   });
 
-  it('every holder asks its own program, and enough approvals make a signature', async () => {
+  it('every holder runs its own program, and a threshold of approvals yields a signature', async () => {
     asked.length = 0;
     verdicts.set('node2', { ok: false, reason: 'not on a Friday' });
     const done = await sign(0, 'judged', 'with two of three');
@@ -152,7 +155,7 @@ describe('rules of a key in a cluster', () => {
     });
   });
 
-  it('after too many refusals the requester gets the rule and reason of each holder', async () => {
+  it("after too many denials, the requester gets each holder's rule and reason", async () => {
     verdicts.set('node1', { ok: false, reason: 'too big a day' });
     verdicts.set('node2', { ok: false, reason: 'not on a Friday' });
     const done = await sign(0, 'judged', 'with one of three');
@@ -170,7 +173,7 @@ describe('rules of a key in a cluster', () => {
     });
   });
 
-  it('the requester’s own program is asked first, and its no keeps everything on the host', async () => {
+  it("the requester's own program runs first, and nothing is sent if it denies", async () => {
     verdicts.clear();
     verdicts.set('node0', { ok: false, reason: 'not from here' });
     asked.length = 0;

@@ -1,4 +1,4 @@
-/** The checks of proposals, and the join tokens that come with them. */
+/** Tests the admission checks for session proposals, and the join tokens that accompany them. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import type {
   ClusterId,
@@ -131,7 +131,7 @@ beforeAll(async () => {
 const free = () => false;
 const code = (code: string) => expect.objectContaining({ code });
 
-describe('places for sessions', () => {
+describe('session capacity', () => {
   const running = (sessions: readonly (readonly [PeerId, number])[]) => ({
     ...context,
     running: sessions.flatMap(([proposer, many]) =>
@@ -139,7 +139,7 @@ describe('places for sessions', () => {
     ),
   });
 
-  it('go to a flooding member only up to half, so others still find room', () => {
+  it('gives a flooding member at most half of the slots, so that others are still admitted', () => {
     const [a, b, c] = peers as [PeerId, PeerId, PeerId];
     const flooded = running([[b, 128]]);
     expect(() => checkKeygen(keygen, running([[b, 127]]), free)).not.toThrow();
@@ -154,7 +154,7 @@ describe('places for sessions', () => {
   });
 });
 
-it('messages of sessions get half of the free room, so a flooding member leaves some', () => {
+it('a flooding member gets at most half of the memory budget for messages', () => {
   const [a, b, c] = peers as [PeerId, PeerId, PeerId];
   const full = Array.from({ length: 32 }, () => ({ proposer: b, bytes: 1_048_576 }));
   const by = (proposer: PeerId, running = full) => {
@@ -163,7 +163,7 @@ it('messages of sessions get half of the free room, so a flooding member leaves 
   expect(by(b, full.slice(1))).not.toThrow();
   expect(by(b)).toThrow(code('BUSY'));
   for (const other of [a, c]) expect(by(other)).not.toThrow();
-  // One without a message finds room.
+  // A session without a message is still admitted.
   expect(() => checkKeygen(keygen, { ...context, running: full }, free)).not.toThrow();
 });
 
@@ -172,7 +172,7 @@ describe('policy for a new key', () => {
     expect(() => checkKeygen(keygen, context, free)).not.toThrow();
   });
 
-  it('refuses each violation with its own reason, whatever the proposer checked', () => {
+  it("refuses each violation with a specific error, regardless of the proposer's own checks", () => {
     const [a, b, c, d] = peers as [PeerId, PeerId, PeerId, PeerId];
     const cases: [string, Partial<KeygenProposal>, Partial<PolicyContext>, string][] = [
       ['proposer not a member', { proposer: 'x' as PeerId }, {}, 'NOT_A_MEMBER'],
@@ -239,7 +239,7 @@ describe('policy for a signature', () => {
     expect(() => checkSigning(sign, key, { message }, context)).not.toThrow();
   });
 
-  it('names the commands that help a host that may not ask', () => {
+  it('suggests commands to a host that is not a requester', () => {
     const asked = (): void => checkRequester({ ...key, name: 'release' }, peers[3]!);
     const hint = expect.stringMatching(/`bzzz key show release`.*`bzzz key rules release /);
     expect(asked).toThrow(expect.objectContaining({ code: 'REFUSED_BY_POLICY', hint }));
@@ -277,14 +277,14 @@ describe('policy for a signature', () => {
     ).toThrow(code('TOO_LARGE'));
   });
 
-  it('refuses every message for a key that signs certain forms only', () => {
+  it('refuses every message if the key allows only an unknown format', () => {
     const strict = { ...key, allow: [{ form: 'release', limits: [] }] };
     expect(() => checkSigning(sign, strict, { message }, context)).toThrow(
       code('REFUSED_BY_POLICY'),
     );
   });
 
-  it('refuses a suite that the key does not have although it is built in', () => {
+  it("refuses a supported suite that is not the key's suite", () => {
     const both = { ...context, suites: new Set(['ed25519', 'secp256k1-tr']) };
     expect(() => checkSigning({ ...sign, suite: 'secp256k1-tr' }, key, { message }, both)).toThrow(
       code('BAD_MESSAGE'),
@@ -302,7 +302,7 @@ describe('join token', () => {
     expect.objectContaining({ details: expect.objectContaining({ reason: text }) });
   const at = (ms: number) => ms as Millis;
 
-  it('is bound to session, proposer, peer and seat, each refused with its reason', () => {
+  it('is bound to its session, proposer, peer and identifier, with a specific error for each', () => {
     const [one, two] = keygen.parties as [Party, Party];
     expect(openJoinToken(make(one), expected(one))).toMatchObject({ sid });
     const both = signJoinToken(clusterId, sid, [one, two], 1_000, { signer: signers[1]!, random });
@@ -326,7 +326,7 @@ describe('join token', () => {
     );
   });
 
-  it('serves once, also as a second token for the same seat', () => {
+  it('can be redeemed once, and a second token for the same identifier is rejected', () => {
     const one = keygen.parties[0]!;
     const ledger = new TokenLedger();
     ledger.redeem(openJoinToken(make(one), expected(one)), at(0));
@@ -335,7 +335,7 @@ describe('join token', () => {
     );
   });
 
-  it('expires by the monotonic clock of its receiver, from the first receipt', () => {
+  it("expires on the receiver's monotonic clock, counted from first receipt", () => {
     const one = keygen.parties[0]!;
     const ledger = new TokenLedger();
     const token = openJoinToken(make(one), expected(one));
@@ -345,7 +345,7 @@ describe('join token', () => {
     expect(() => ledger.redeem(token, at(5_999))).not.toThrow();
   });
 
-  it('has room for the seats of the largest change', () => {
+  it('can list all participants of the largest reshare', () => {
     const seats = Array.from({ length: 2 * LIMITS.parties }, (_, i) => ({
       peerId: peers[1]!,
       index: i + 1,

@@ -1,7 +1,7 @@
-/** Rate limits for requesters and refreshes. */
+/** Tests the rate limits for signing requests, refreshes and reshares. */
 import { describe, expect, it } from 'vitest';
 import type { KeyId, Millis, PeerId } from '../../../src/base/brands.ts';
-import { checkReshares, RateBook } from '../../../src/mpc/policy/rate.ts';
+import { checkReshareRate, RateLimiter } from '../../../src/mpc/policy/rate.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 
 const key = (n: number) => String(n).padStart(64, '0') as KeyId;
@@ -9,9 +9,9 @@ const ann = 'ann' as PeerId;
 const ben = 'ben' as PeerId;
 const at = (ms: number) => ms as Millis;
 
-describe('rates of requesters', () => {
-  it('admits a minute’s worth of requests at once, then one at a time', () => {
-    const book = new RateBook();
+describe('the rate limiter', () => {
+  it("admits a burst of one minute's requests, then one at a time", () => {
+    const book = new RateLimiter();
     for (let i = 0; i < 6; i++) expect(book.take(key(1), ann, 6, at(0))).toBe(0);
     expect(book.take(key(1), ann, 6, at(0))).toBe(10_000);
     expect(book.take(key(1), ann, 6, at(4_000))).toBe(6_000);
@@ -19,23 +19,23 @@ describe('rates of requesters', () => {
     expect(book.take(key(1), ann, 6, at(10_001))).toBeGreaterThan(9_000);
   });
 
-  it('admits no more than a minute’s worth after a long pause', () => {
-    const book = new RateBook();
+  it("caps the burst at one minute's requests after a long idle period", () => {
+    const book = new RateLimiter();
     expect(book.take(key(1), ann, 2, at(0))).toBe(0);
     const passed = [1, 2, 3, 4].filter(() => book.take(key(1), ann, 2, at(9_999_999)) === 0);
     expect(passed).toHaveLength(2);
   });
 
   it('counts each requester and each key separately', () => {
-    const book = new RateBook();
+    const book = new RateLimiter();
     expect(book.take(key(1), ann, 1, at(0))).toBe(0);
     expect(book.take(key(1), ben, 1, at(0))).toBe(0);
     expect(book.take(key(2), ann, 1, at(0))).toBe(0);
     expect(book.take(key(1), ann, 1, at(0))).toBe(60_000);
   });
 
-  it('is bounded, and forgets the least recent requester first', () => {
-    const book = new RateBook();
+  it('is bounded, and evicts the least recent requester first', () => {
+    const book = new RateLimiter();
     for (let i = 0; i < 16_384; i++) book.take(key(i), ann, 1, at(0));
     expect(book.take(key(0), ann, 1, at(1))).toBeGreaterThan(0);
     book.take(key(99_999), ann, 1, at(1));
@@ -44,7 +44,7 @@ describe('rates of requesters', () => {
   });
 
   it('admits 24 refreshes of a key, then one every ten minutes', () => {
-    const book = new RateBook();
+    const book = new RateLimiter();
     for (let i = 0; i < 24; i++) expect(book.takeRefresh(key(1), at(0))).toBe(0);
     expect(book.takeRefresh(key(1), at(0))).toBe(600_000);
     expect(book.takeRefresh(key(2), at(0))).toBe(0);
@@ -53,10 +53,15 @@ describe('rates of requesters', () => {
     expect(book.takeRefresh(key(1), at(1_200_000))).toBe(0);
   });
 
-  it('admits 24 attempts at a reshare, for each proposer and epoch', () => {
-    const book = new RateBook();
+  it('admits 24 reshare attempts per proposer and epoch', () => {
+    const book = new RateLimiter();
     const attempt = (proposer: PeerId, epoch: number, ms: number) => () =>
-      checkReshares({ keyId: key(1), name: 'release', epoch } as KeyInfo, proposer, book, at(ms));
+      checkReshareRate(
+        { keyId: key(1), name: 'release', epoch } as KeyInfo,
+        proposer,
+        book,
+        at(ms),
+      );
     for (let i = 0; i < 24; i++) attempt(ann, 0, 0)();
     expect(attempt(ann, 0, 0)).toThrow('ann tried 24 times to reshare key release');
     expect(attempt(ben, 0, 0)).not.toThrow();

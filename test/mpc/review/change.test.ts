@@ -1,9 +1,12 @@
-/** Every difference between two configurations of a key is shown. */
+/**
+ * Tests that the diff shown to an approving operator includes every difference between two key
+ * configurations.
+ */
 import { describe, expect, it } from 'vitest';
-import type { ChangeDocument } from '../../../src/mpc/api/documents.ts';
+import type { KeyChangeView } from '../../../src/mpc/api/documents.ts';
 import { changeDetails } from '../../../src/mpc/review/change.ts';
 
-type Terms = ChangeDocument['before'];
+type Terms = KeyChangeView['before'];
 
 const terms = (holders: readonly string[], rest: Partial<Terms> = {}): Terms => ({
   threshold: 2,
@@ -24,8 +27,8 @@ const HOLDERS = ['attic', 'shed'];
 const rule = (form: string, ...limits: [string, string][]) => ({ form, limits });
 const allowing = (...allow: ReturnType<typeof rule>[]): Terms => terms(HOLDERS, { allow });
 
-describe('a change of rules', () => {
-  it('shows a limit that disappears into the value of another one', () => {
+describe('the diff of a rule change', () => {
+  it("reveals a limit that is hidden in another limit's value", () => {
     const before = allowing(rule('ssh-cert', ['principal', 'ops'], ['max', '1h']));
     const after = allowing(rule('ssh-cert', ['principal', 'ops,max=1h']));
     expect(compare(before, after)).toEqual({
@@ -41,7 +44,7 @@ describe('a change of rules', () => {
     });
   });
 
-  it('shows a name that only looks the same', () => {
+  it('reveals a lookalike name', () => {
     const [before, after] = ['wiki', 'w\u0456ki'].map((aud) => allowing(rule('jws', ['aud', aud])));
     expect(compare(before as Terms, after as Terms)['may sign']).toEqual([
       'added: jws:aud="w\\u0456ki"',
@@ -49,21 +52,21 @@ describe('a change of rules', () => {
     ]);
   });
 
-  it('lists the rules that stay beside a wider new one', () => {
+  it('lists the unchanged rules next to a broader new one', () => {
     const narrow = rule('jws', ['aud', 'wiki']);
     expect(compare(allowing(narrow), allowing(narrow, rule('jws')))).toEqual({
       'may sign': ['added: jws', 'unchanged: jws:aud=wiki'],
     });
   });
 
-  it('tells no rules from a rule named "anything"', () => {
+  it('distinguishes having no rules from a rule named "anything"', () => {
     expect(compare(allowing(rule('anything')), terms(HOLDERS))['may sign']).toEqual([
       'added: ANYTHING (no rules are left)',
       'removed: anything',
     ]);
   });
 
-  it('says so if only the order differs', () => {
+  it('reports when only the order differs', () => {
     const [a, b] = [rule('jws'), rule('x509')];
     expect(Object.keys(compare(allowing(a, b), allowing(b, a)))).toEqual(['change']);
   });
@@ -78,19 +81,19 @@ describe('a change of rules', () => {
   });
 });
 
-describe('a change of hosts', () => {
-  it('names each holder once, with its role', () => {
+describe('the diff of a host change', () => {
+  it('lists each holder once, with its role', () => {
     expect(compare(terms(['phone', ...HOLDERS]), terms(HOLDERS)).holders).toEqual([
       '2 of attic, shed; was 2 of attic, phone as delegate, shed',
     ]);
   });
 
-  it('tells hosts with the same name apart by peer ID', () => {
+  it('distinguishes hosts with the same name by peer ID', () => {
     const rows = compare(terms(['id1', 'id2']), terms(['id1', 'id3']), () => 'pi');
     expect(rows).toMatchObject({ 'new holder': ['pi id3'], 'removed holder': ['pi id2'] });
   });
 
-  it('names a holder that becomes a requester', () => {
+  it('lists a holder that becomes a requester', () => {
     expect(compare(terms(HOLDERS, { requesters: ['attic'] }), terms(HOLDERS))).toEqual({
       requesters: ['the holders; was attic'],
       'new requester': ['shed'],

@@ -1,12 +1,15 @@
-/** Operators see every decoded field of a message, and no value can hide or forge another. */
+/**
+ * Tests that an approving operator sees every decoded field of a message, and that no value can
+ * hide or forge another.
+ */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { context, der, derOid, TAG } from '../../../src/mpc/formats/der.ts';
 import { encodeJws } from '../../../src/mpc/formats/jws.ts';
-import { encodeOpenPgpShown } from '../../../src/mpc/formats/openpgp.ts';
-import { readMessage } from '../../../src/mpc/formats/reading.ts';
+import { encodeOpenPgpPreimage } from '../../../src/mpc/formats/openpgp.ts';
+import { parseMessage } from '../../../src/mpc/formats/reading.ts';
 import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
-import type { Question } from '../../../src/mpc/formats/types.ts';
+import type { MessageInput } from '../../../src/mpc/formats/types.ts';
 import {
   EXTENSION,
   ed25519PublicKey,
@@ -20,12 +23,12 @@ import { SIGNED, signed } from '../formats/vectors/vectors.ts';
 
 const groupKey = new Uint8Array(32).fill(1);
 
-const rowsOf = (question: Question): Record<string, readonly string[]> =>
+const rowsOf = (question: MessageInput): Record<string, readonly string[]> =>
   Object.fromEntries(
-    messageDetails(question, readMessage(question)).map(({ name, values }) => [name, values]),
+    messageDetails(question, parseMessage(question)).map(({ name, values }) => [name, values]),
   );
 const rows = (message: Uint8Array | string, shown?: Uint8Array) =>
-  rowsOf({ message: Buffer.from(message), shown, groupKey });
+  rowsOf({ message: Buffer.from(message), preimage: shown, groupKey });
 const hash = (algorithm: string, bytes: Uint8Array = new Uint8Array()): Buffer =>
   createHash(algorithm).update(bytes).digest();
 
@@ -53,7 +56,7 @@ describe('a token', () => {
 });
 
 describe('an SSH certificate', () => {
-  it('shows its options, and the fingerprint of the certified key', () => {
+  it('shows its options and the fingerprint of the certified key', () => {
     expect(rowsOf(signed('certificate with a command'))).toMatchObject({
       principals: ['deploy', 'backup'],
       'critical options': ['force-command "ls -l"', 'source-address "10.0.0.0/8"'],
@@ -71,7 +74,7 @@ describe('an SSH certificate', () => {
     });
   });
 
-  it('shows all principals in full, and quotes odd ones', () => {
+  it('shows all principals in full, and quotes unusual ones', () => {
     const plain = [...Array.from({ length: 200 }, (_, i) => `user${i}`), 'x'.repeat(500), 'root'];
     const principals = [...plain, 'a, b', 'ro\u200bot', '(none)'];
     const message = userCertificate({ ca: groupKey, principals, from: 0, until: 1 });
@@ -142,25 +145,28 @@ describe('a text', () => {
     expect(rows(Uint8Array.of(0xff, 0))['bytes (hex)']).toEqual(['ff00']);
   });
 
-  it.each(['git commit', 'file signed by minisign'])('behind a hash is verified: %s', (name) => {
-    const question = signed(name);
-    const lines = Buffer.from(question.shown ?? [])
-      .toString()
-      .replace(/\n$/, '')
-      .split('\n');
-    expect(rowsOf(question).text).toEqual(lines.map((line) => `| ${line}`));
-    const forged = rowsOf({ ...question, shown: Buffer.from('harmless') });
-    expect(forged.text).toBeUndefined();
-    expect(forged.warning).toEqual([expect.stringContaining('does NOT have this hash')]);
-    expect(rowsOf({ ...question, shown: undefined }).warning).toEqual([
-      expect.stringContaining('only the hash'),
-    ]);
-  });
+  it.each(['git commit', 'file signed by minisign'])(
+    'is checked against the signed hash before it is shown: %s',
+    (name) => {
+      const question = signed(name);
+      const lines = Buffer.from(question.preimage ?? [])
+        .toString()
+        .replace(/\n$/, '')
+        .split('\n');
+      expect(rowsOf(question).text).toEqual(lines.map((line) => `| ${line}`));
+      const forged = rowsOf({ ...question, preimage: Buffer.from('harmless') });
+      expect(forged.text).toBeUndefined();
+      expect(forged.warning).toEqual([expect.stringContaining('does NOT have this hash')]);
+      expect(rowsOf({ ...question, preimage: undefined }).warning).toEqual([
+        expect.stringContaining('only the hash'),
+      ]);
+    },
+  );
 });
 
 it("minisign's second approval shows the comment and the file that it belongs to", () => {
   const question = signed('comment of minisign');
-  const digest = hash('blake2b512', question.shown);
+  const digest = hash('blake2b512', question.preimage);
   const known = {
     'trusted comment': ['| file:file.txt'],
     'BLAKE2b-512': [digest.toString('hex')],
@@ -169,8 +175,8 @@ it("minisign's second approval shows the comment and the file that it belongs to
     ...known,
     text: expect.arrayContaining(['| Origin: lab']),
   });
-  expect(rowsOf({ ...question, shown: digest })).toMatchObject(known);
-  expect(rowsOf({ ...question, shown: digest }).text).toBeUndefined();
+  expect(rowsOf({ ...question, preimage: digest })).toMatchObject(known);
+  expect(rowsOf({ ...question, preimage: digest }).text).toBeUndefined();
 });
 
 it('an OpenPGP signature shows its user ID and all subpackets', () => {
@@ -179,7 +185,7 @@ it('an OpenPGP signature shows its user ID and all subpackets', () => {
     'certified key': ['this key'],
   });
   const subpackets = Uint8Array.of(5, 9, 0, 0, 0, 1, 2, 0x80 | 99, 7, 9, 1);
-  const shown = encodeOpenPgpShown(Buffer.from('a\r\nb'), { type: 1, subpackets });
+  const shown = encodeOpenPgpPreimage(Buffer.from('a\r\nb'), { type: 1, subpackets });
   expect(rows(hash('sha512', shown), shown)).toMatchObject({
     subpackets: [
       'key expires after: 1 seconds',
@@ -190,8 +196,8 @@ it('an OpenPGP signature shows its user ID and all subpackets', () => {
   });
 });
 
-describe.each(SIGNED)('an altered message: $name', (vector) => {
-  it('is decoded without an error or a control character', () => {
+describe.each(SIGNED)('a mutated message: $name', (vector) => {
+  it('is decoded without an exception, and the rows contain no control characters', () => {
     for (let at = 0; at < vector.message.length; at++) {
       const message = Uint8Array.from(vector.message).with(at, at % 2 === 0 ? 0x1b : 0xff);
       expect(Object.values(rowsOf({ ...vector, message })).join()).not.toMatch(/\p{C}/u);

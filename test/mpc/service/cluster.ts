@@ -5,7 +5,7 @@ import type { TagSupport } from '../../../src/base/tags.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
-import type { PolicyJudge } from '../../../src/mpc/policy/policy-program.ts';
+import type { PolicyHook } from '../../../src/mpc/policy/policy-program.ts';
 import { type AnnouncedParty, createPool } from '../../../src/mpc/pool.ts';
 import type { ProtocolContext } from '../../../src/mpc/protocols/context.ts';
 import { Outbox } from '../../../src/mpc/protocols/sign/outbox.ts';
@@ -126,7 +126,7 @@ export interface ClusterOptions {
   readonly roles?: readonly Role[];
   readonly options?: Partial<PartyOptions>;
   /** Each node's policy program. */
-  readonly judge?: (name: string) => PolicyJudge;
+  readonly judge?: (name: string) => PolicyHook;
   /** What a node knows of the versions of others. @default all are of today */
   readonly tags?: (name: string) => TagSupport;
   /** Whether a node's operator consents to changes of keys. @default all do */

@@ -139,7 +139,7 @@ describe('a key with rules about what it signs', () => {
   it('certifies no other OpenPGP user id than that of its export', async () => {
     const { publicKey } = await make('pgp', ['openpgp']);
     const certify = (userId: string) => {
-      const { shown } = openPgpKey(Buffer.from(publicKey, 'hex'), userId);
+      const { preimage: shown } = openPgpKey(Buffer.from(publicKey, 'hex'), userId);
       const message = createHash('sha512').update(shown).digest();
       return cluster.node(0).party.sign({ key: 'pgp', message, shown, fresh: false }, forever());
     };

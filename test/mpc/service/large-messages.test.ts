@@ -2,7 +2,7 @@
 import { verify } from 'node:crypto';
 import { afterEach, describe, expect, it } from 'vitest';
 import { fromHex, sha256, toHex } from '../../../src/base/bytes.ts';
-import type { SignDocument } from '../../../src/mpc/api/documents.ts';
+import type { SignResponse } from '../../../src/mpc/api/documents.ts';
 import { inParts, noise } from '../../dht/blocks-support.ts';
 import {
   type ClusterOptions,
@@ -43,7 +43,7 @@ const ask = (i: number, bytes = message, more: { fresh?: boolean; timeoutMs?: nu
     .node(i)
     .party.sign({ key: 'files', message: inParts(bytes), fresh: false, ...more }, forever());
 
-function expectSigned({ signature, messageHash }: SignDocument, bytes = message): void {
+function expectSigned({ signature, messageHash }: SignResponse, bytes = message): void {
   const pem = cluster.node(0).party.exportKey('files', 'pem');
   expect(verify(null, bytes, pem, fromHex(signature) ?? new Uint8Array())).toBe(true);
   expect(messageHash).toBe(toHex(sha256(bytes)));

@@ -2,7 +2,7 @@
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import type { Tag } from '../../../src/base/tags.ts';
-import type { PolicyQuestion } from '../../../src/mpc/policy/policy-program.ts';
+import type { PolicyInput } from '../../../src/mpc/policy/policy-program.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { openMeta, SIGNED_META_BYTES, signMeta } from '../../../src/mpc/sessions/meta.ts';
 import { quietLogger } from '../../support/world.ts';
@@ -44,7 +44,7 @@ const without =
   });
 
 it('reaches every holder and its policy program, and survives a restart', async () => {
-  const asked: PolicyQuestion[] = [];
+  const asked: PolicyInput[] = [];
   await start({
     judge: () => async (question) => {
       asked.push(question);

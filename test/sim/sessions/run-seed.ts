@@ -1,6 +1,6 @@
 /** One seed: a key in peace, then faults, then peace again, and what must have come of it. */
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
-import type { SessionDocument } from '../../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../../src/mpc/api/documents.ts';
 import { isReshare } from '../../../src/mpc/proposal.ts';
 import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
@@ -281,17 +281,17 @@ function timeLeft(world: World, there: readonly Host[]): number {
   return Math.max(0, ...left);
 }
 
-const lifeOf = ({ createdAt, expiresAt }: SessionDocument): number =>
+const lifeOf = ({ createdAt, expiresAt }: SessionResponse): number =>
   Date.parse(expiresAt) - Date.parse(createdAt);
 
 /** Until a session must have ended on a host whose clock may go wrong, ms. */
-function timeOf(session: SessionDocument, process: Process | undefined, { plan }: World): number {
+function timeOf(session: SessionResponse, process: Process | undefined, { plan }: World): number {
   const late = LATE_MS + plan.skew * lifeOf(session);
   return Date.parse(session.expiresAt) + late - (process?.deps?.clock.wallMs() ?? 0);
 }
 
 /** A change of a key stays open for a day, and its holders begin sessions by themselves. */
-const openOnes = (process: Process | undefined): readonly SessionDocument[] =>
+const openOnes = (process: Process | undefined): readonly SessionResponse[] =>
   (process?.party?.sessions.list() ?? []).filter(
     ({ change, state }) => change === undefined && !isOver(state),
   );

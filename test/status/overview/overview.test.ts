@@ -134,7 +134,7 @@ describe('the cluster overview', () => {
         ...times,
         change: { state: 'open', answer: 'waiting', key: 'coins', after: null, needs: 2 },
       },
-    ] as unknown as SessionDocument[];
+    ] as unknown as SessionResponse[];
     expect(look({ sessions }).questions).toMatchObject([
       {
         key: 'release',

@@ -6,7 +6,7 @@
  */
 import { createHash } from 'node:crypto';
 import { BzzzError } from '../../../base/errors.ts';
-import type { KeyDocument } from '../../../mpc/api/documents.ts';
+import type { KeyView } from '../../../mpc/api/documents.ts';
 import { openPgpKey, userIdOf } from '../../../mpc/formats/files/openpgp-write.ts';
 import type { StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -22,7 +22,7 @@ export async function openPgpExport(
   client: ControlClient,
   name: string,
 ): Promise<string> {
-  const key = await client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(name)}`);
+  const key = await client.call<KeyView>('GET', `/v1/keys/${encodeURIComponent(name)}`);
   if (key.suite !== 'ed25519') {
     throw new BzzzError('NOT_SUPPORTED', `a ${key.suite} key has no openpgp form`, {
       why: 'bzzz writes OpenPGP keys with Ed25519 only',
@@ -31,7 +31,7 @@ export async function openPgpExport(
   }
   const { cluster } = await client.call<StatusDocument>('GET', '/v1/status');
   const publicKey = Buffer.from(key.publicKey, 'hex');
-  const { shown, text } = openPgpKey(publicKey, userIdOf(key.name, cluster));
+  const { preimage: shown, text } = openPgpKey(publicKey, userIdOf(key.name, cluster));
   const digest = createHash('sha512').update(shown).digest();
   const { signature } = await requestSignature(context, client, { key: key.keyId }, digest, shown);
   return text(Buffer.from(signature, 'hex'));

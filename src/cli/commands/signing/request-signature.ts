@@ -5,7 +5,7 @@
  */
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import type { SignDocument } from '../../../mpc/api/documents.ts';
+import type { SignResponse } from '../../../mpc/api/documents.ts';
 import { toBase64 } from '../../../mpc/formats/files/armour.ts';
 import { readPrivateFile } from '../../../storage/datadir.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -60,7 +60,7 @@ export async function requestSignature(
   { key, share: file, fresh = false, meta }: SignRequest,
   octets: Uint8Array,
   shown?: Uint8Array,
-): Promise<SignDocument> {
+): Promise<SignResponse> {
   const times = signTimeouts(context);
   const query = { key, fresh: fresh ? 1 : undefined, meta };
   const body =
@@ -80,7 +80,7 @@ export async function requestSignature(
     const call = body
       ? { json: { ...body, meta, timeoutMs: server } }
       : { query: { ...query, timeoutMs: server }, octets };
-    return client.call<SignDocument>('POST', '/v1/sign', { ...call, timeoutMs });
+    return client.call<SignResponse>('POST', '/v1/sign', { ...call, timeoutMs });
   });
   return whileApproving(context, client, octets, request);
 }

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { systemCode, toBzzzError } from '../../../base/errors.ts';
-import type { SessionDocument } from '../../../mpc/api/documents.ts';
+import type { SessionResponse } from '../../../mpc/api/documents.ts';
 import type { PeerDocument, StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -15,7 +15,7 @@ import { SLOW_MS, whileWaiting } from '../../terminal/while-waiting.ts';
 import { approversText, shortId } from '../texts/key-changes.ts';
 import { isWaiting, refusalTexts } from '../texts/sessions-text.ts';
 
-const isOpen = ({ endedAt, state }: SessionDocument): boolean =>
+const isOpen = ({ endedAt, state }: SessionResponse): boolean =>
   endedAt === undefined && state !== 'completed';
 
 /** The delay before retrying after the daemon has exited. */
@@ -77,13 +77,13 @@ export function whileRunning<T>(
   client: ControlClient,
   what: string,
   request: Promise<T>,
-  isOwn: (session: SessionDocument) => boolean,
+  isOwn: (session: SessionResponse) => boolean,
 ): Promise<T> {
   const since = performance.now();
   let lastText = '';
   let self: string | undefined;
   return whileWaiting(context, what, request, async (over) => {
-    const sessions = await client.call<SessionDocument[]>('GET', '/v1/sessions');
+    const sessions = await client.call<SessionResponse[]>('GET', '/v1/sessions');
     const session = sessions.find((one) => isOpen(one) && isOwn(one));
     if (session === undefined) return false;
     const needsApproval = isWaiting(session);
@@ -106,13 +106,13 @@ export function whileRunning<T>(
   });
 }
 
-const waitingLine = (session: SessionDocument, host: NameLookup, id: string): string =>
+const waitingLine = (session: SessionResponse, host: NameLookup, id: string): string =>
   `waits for ${approversText(session, host)}; type there: bzzz session approve ${id}`;
 
 /**
  * Lists the other hosts that have not finished. Returns `''` once enough operators have approved.
  */
-function workingLine({ parties, needs }: SessionDocument, host: NameLookup, self: string): string {
+function workingLine({ parties, needs }: SessionResponse, host: NameLookup, self: string): string {
   if (needs === 0) return '';
   const others = parties.filter(({ peerId, state }) => peerId !== self && WORKING.has(state));
   if (others.length === 0) return '';

@@ -8,7 +8,7 @@ import { createHash, type Hash } from 'node:crypto';
 import { basename } from 'node:path';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import type { KeyDocument, SignDocument } from '../../../mpc/api/documents.ts';
+import type { KeyView, SignResponse } from '../../../mpc/api/documents.ts';
 import { CanonicalText, inlineSigned } from '../../../mpc/formats/files/canonical-text.ts';
 import { fileKind } from '../../../mpc/formats/files/file-kind.ts';
 import {
@@ -54,7 +54,7 @@ interface Content {
 /** The inputs for writing a signature file. */
 interface SignFileJob extends Content {
   readonly options: SignFileOptions;
-  readonly key: KeyDocument;
+  readonly key: KeyView;
   readonly publicKey: Uint8Array;
   /**
    * Requests a threshold signature.
@@ -188,9 +188,9 @@ export async function signFile(
   if (out !== undefined) await requireSafeOverwrite(context, out, isSignatureOf(writer));
   const content = await contentOf(context, dash, options, writer);
   const client = await context.client({ waitForStart: true });
-  const key = await client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(signer.key)}`);
+  const key = await client.call<KeyView>('GET', `/v1/keys/${encodeURIComponent(signer.key)}`);
   mustBeEd25519(key, options.format);
-  const responses: SignDocument[] = [];
+  const responses: SignResponse[] = [];
   const sign = async (message: Uint8Array, shown?: Uint8Array): Promise<Uint8Array> => {
     const response = await requestSignature(context, client, signer, message, shown);
     responses.push(response);
@@ -235,7 +235,7 @@ async function contentOf(
   return { hash, bytes: size > maxBytes ? undefined : Buffer.concat(chunks) };
 }
 
-function mustBeEd25519({ name, suite }: KeyDocument, format: Format): void {
+function mustBeEd25519({ name, suite }: KeyView, format: Format): void {
   if (suite === 'ed25519') return;
   throw new BzzzError('NOT_SUPPORTED', `key ${name} cannot sign for ${format}`, {
     why: `it is a ${suite} key, and ${format} knows Ed25519`,

@@ -7,7 +7,7 @@ import { writeFile } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import type { KeyDocument, VerifyDocument } from '../../../mpc/api/documents.ts';
+import type { KeyView, VerifyResponse } from '../../../mpc/api/documents.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
 import { pastedText } from '../../../mpc/formats/files/pasted-text.ts';
 import { FILE_FORMATS, type FileFormat } from '../../../mpc/formats/files/types.ts';
@@ -160,7 +160,7 @@ async function verify(
   if (isToolFormat(given)) {
     const { verifyNamed } = await import('./verify-file.ts');
     const client = await context.client(KEY_LOOKUP);
-    const known = await client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(key)}`);
+    const known = await client.call<KeyView>('GET', `/v1/keys/${encodeURIComponent(key)}`);
     return verifyNamed(context, known, given, dash, options);
   }
   const signature = Buffer.from(given).toString('hex');
@@ -169,8 +169,8 @@ async function verify(
   const path = `/v1/keys/${encodeURIComponent(key)}`;
   const request =
     octets.length > LIMITS.signMessageBytes
-      ? verifyLarge(await client.call<KeyDocument>('GET', path), octets, given)
-      : client.call<VerifyDocument>('POST', `${path}/verify`, { query: { signature }, octets });
+      ? verifyLarge(await client.call<KeyView>('GET', path), octets, given)
+      : client.call<VerifyResponse>('POST', `${path}/verify`, { query: { signature }, octets });
   const done = await whileSlow(context, request, () => 'waits for the daemon of this host');
   const why =
     done.valid || context.json ? '' : await wrongLength(client, key, signature.length / 2);
@@ -187,12 +187,12 @@ async function verify(
  * @throws TOO_LARGE unless the key is Ed25519.
  */
 async function verifyLarge(
-  { suite, publicKey }: KeyDocument,
+  { suite, publicKey }: KeyView,
   message: Uint8Array,
   signature: Uint8Array,
-): Promise<VerifyDocument> {
+): Promise<VerifyResponse> {
   if (suite !== 'ed25519') throw tooLargeToSign(LIMITS.signMessageBytes)('the message');
-  const { signs } = await import('../../../mpc/formats/files/plain-check.ts');
+  const { verifyEd25519: signs } = await import('../../../mpc/formats/files/plain-check.ts');
   return { valid: signs(Buffer.from(publicKey, 'hex'), message, signature) };
 }
 
@@ -201,7 +201,7 @@ async function verifyLarge(
  * right.
  */
 async function wrongLength(client: ControlClient, key: string, length: number): Promise<string> {
-  const { suite } = await client.call<KeyDocument>('GET', `/v1/keys/${encodeURIComponent(key)}`);
+  const { suite } = await client.call<KeyView>('GET', `/v1/keys/${encodeURIComponent(key)}`);
   const right = SIGNATURE_BYTES[suite];
   return length === right ? '' : `: its signatures have ${right} bytes, this has ${length}`;
 }

@@ -4,14 +4,14 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
-import type { KeyDocument } from '../../../mpc/api/documents.ts';
+import type { KeyView } from '../../../mpc/api/documents.ts';
 import { checkFile } from '../../../mpc/formats/files/check.ts';
 import { minisignKey } from '../../../mpc/formats/files/minisign.ts';
 import { exportedKey } from '../../../mpc/formats/files/openpgp-key.ts';
 import { readKeyFile } from '../../../mpc/formats/files/read-key.ts';
 import { readSignatureFile } from '../../../mpc/formats/files/read-signature.ts';
 import { NAMESPACE } from '../../../mpc/formats/files/ssh.ts';
-import type { KeyFile, SignatureFile, Verdict } from '../../../mpc/formats/files/types.ts';
+import type { KeyFile, SignatureFile, VerifyResult } from '../../../mpc/formats/files/types.ts';
 import type { Context } from '../../terminal/context.ts';
 import { forEachChunk, hexBytes, type MessageOptions, readInput } from '../../terminal/input.ts';
 import { visible } from '../../terminal/text.ts';
@@ -71,7 +71,7 @@ export async function verifyFile(
 /** Verifies a signature file against a key of this cluster, and returns the exit code. */
 export async function verifyNamed(
   context: Context,
-  { name, suite, publicKey }: KeyDocument,
+  { name, suite, publicKey }: KeyView,
   signatureFile: Uint8Array,
   dash: string | undefined,
   options: CheckOptions,
@@ -106,7 +106,7 @@ async function verifyWith(
   const isAlone = [options.file, options.message, options.hex, dash].every(
     (source) => source === undefined,
   );
-  let verdict: Verdict | undefined;
+  let verdict: VerifyResult | undefined;
   // A cleartext-signed file must be intact even if the text is also given separately. signify
   // ignores what follows the signature when it is given a file.
   if (text !== undefined && (isAlone || signature.form === 'openpgp')) {
@@ -122,7 +122,7 @@ async function verifyWith(
   context.result({ ...verdict, form: signature.form }, () => {
     if (!verdict.valid) return `NOT valid: ${visible(verdict.why)}\n`;
     const note =
-      verdict.told === undefined ? '' : ` (${visible(verdict.told.replaceAll('\t', ' '))})`;
+      verdict.metadata === undefined ? '' : ` (${visible(verdict.metadata.replaceAll('\t', ' '))})`;
     const warning = verdict.warning === undefined ? '' : `warning: ${verdict.warning}\n`;
     return `valid: ${keyLabel} signed this${note}\n${warning}`;
   });

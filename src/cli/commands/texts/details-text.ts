@@ -5,7 +5,7 @@
 import { counted } from '../../../base/counted.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { escapeText } from '../../../base/escape.ts';
-import type { ReviewDocument } from '../../../mpc/api/documents.ts';
+import type { ReviewResponse } from '../../../mpc/api/documents.ts';
 import { type Detail, row } from '../../../mpc/review/detail.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import { visible, widthOf } from '../../terminal/text.ts';
@@ -16,8 +16,8 @@ const LONGEST_WORD = 80;
 const LISTED_CHARACTERS = 8_192;
 
 /** Fetches the decoded message of a signing request from its current session. */
-export const fetchReview = (client: ControlClient, id: string): Promise<ReviewDocument> =>
-  client.call<ReviewDocument>('GET', `/v1/sessions/${encodeURIComponent(id)}/review`);
+export const fetchReview = (client: ControlClient, id: string): Promise<ReviewResponse> =>
+  client.call<ReviewResponse>('GET', `/v1/sessions/${encodeURIComponent(id)}/review`);
 
 /**
  * Returns the details of a signing request, or a warning if they are unavailable. That happens if

@@ -4,7 +4,7 @@
  * shown.
  * @module
  */
-import type { KeyDocument, SessionDocument } from '../../../mpc/api/documents.ts';
+import type { KeyView, SessionResponse } from '../../../mpc/api/documents.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import type { StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -24,7 +24,7 @@ const list = (peers: readonly string[], nameOf: NameLookup): string =>
 /** Shows who requested a key change, and every difference that it makes. */
 export function changeText(
   context: Context,
-  { initiator, change }: SessionDocument,
+  { initiator, change }: SessionResponse,
   nameOf: NameLookup,
 ): string {
   if (change === undefined) return '';
@@ -35,14 +35,14 @@ export function changeText(
   );
 }
 
-type Open = NonNullable<KeyDocument['changes']>[number];
+type Open = NonNullable<KeyView['changes']>[number];
 
 /**
  * Lists the pending approvers. If not all of them are needed, says how many, as in `1 of cellar,
  * shed`.
  */
 export const approversText = (
-  { waitingFor = [], needs }: Pick<SessionDocument, 'waitingFor' | 'needs'>,
+  { waitingFor = [], needs }: Pick<SessionResponse, 'waitingFor' | 'needs'>,
   nameOf: NameLookup,
 ): string => {
   const some = needs !== undefined && needs < waitingFor.length ? `${needs} of ` : '';
@@ -68,14 +68,14 @@ export function whileAwaitingConsent(
   context: Context,
   client: ControlClient,
   name: string,
-  request: Promise<KeyDocument>,
-): Promise<KeyDocument> {
+  request: Promise<KeyView>,
+): Promise<KeyView> {
   let lastText = '';
   let self: string | undefined;
   return whileWaiting(context, `key ${name}`, request, async (over) => {
     const path = `/v1/keys/${encodeURIComponent(name)}`;
     self ??= (await client.call<StatusDocument>('GET', '/v1/status')).peerId;
-    const key = await client.call<KeyDocument>('GET', path);
+    const key = await client.call<KeyView>('GET', path);
     // Ignore changes that other hosts requested.
     const changes = (key.changes ?? []).filter(
       ({ answer, initiator }) => answer === 'approved' || (answer === 'none' && initiator === self),

@@ -3,7 +3,7 @@
  * @module
  */
 import { counted } from '../../../base/counted.ts';
-import type { KeyDocument } from '../../../mpc/api/documents.ts';
+import type { KeyView } from '../../../mpc/api/documents.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import { row } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -11,12 +11,12 @@ import type { NameLookup } from '../../terminal/host-names.ts';
 import { visible } from '../../terminal/text.ts';
 import { detailsText } from './details-text.ts';
 
-type Conflict = NonNullable<KeyDocument['conflicts']>[number];
+type Conflict = NonNullable<KeyView['conflicts']>[number];
 
 /** Formats one holder's configuration as a diff against this host's. */
 export function conflictText(
   context: Context,
-  key: KeyDocument,
+  key: KeyView,
   conflict: Conflict,
   nameOf: NameLookup,
 ): string {
@@ -36,7 +36,7 @@ export function conflictText(
 }
 
 /** Formats all conflicts of a key with their remedies, or returns `''` if there are none. */
-export function conflictsText(context: Context, key: KeyDocument, nameOf: NameLookup): string {
+export function conflictsText(context: Context, key: KeyView, nameOf: NameLookup): string {
   if (key.conflicts === undefined) return '';
   const name = visible(key.name);
   return (

@@ -3,7 +3,7 @@
  * @module
  */
 import { counted } from '../../../base/counted.ts';
-import type { KeyDocument } from '../../../mpc/api/documents.ts';
+import type { KeyView } from '../../../mpc/api/documents.ts';
 import type { RosterDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -11,7 +11,7 @@ import { nameLookup } from '../../terminal/host-names.ts';
 import { fields, visible } from '../../terminal/text.ts';
 import { conflictsText } from './key-conflicts.ts';
 
-const limitRows = ({ limits }: KeyDocument): readonly (readonly [string, string])[] => [
+const limitRows = ({ limits }: KeyView): readonly (readonly [string, string])[] => [
   ...(limits.messageBytes === undefined
     ? []
     : [['longest message', counted(limits.messageBytes, 'byte')] as const]),
@@ -39,17 +39,14 @@ export async function memberNames(context: Context, client: ControlClient): Prom
  * `lacks holders`.
  * @param members empty if the roster is not known.
  */
-export function statusText(
-  { status, waitingFor, parties, threshold }: KeyDocument,
-  members: Names,
-) {
+export function statusText({ status, waitingFor, parties, threshold }: KeyView, members: Names) {
   if (status === 'retired') return waitingFor === undefined ? status : 'stopped';
   const left = parties.filter(({ peerId }) => members.has(peerId)).length;
   return members.size > 0 && left < threshold ? 'lacks holders' : status;
 }
 
 /** Returns rows that explain why a key is unusable and how to fix that. */
-function statusRows(key: KeyDocument, members: Names): readonly (readonly [string, string])[] {
+function statusRows(key: KeyView, members: Names): readonly (readonly [string, string])[] {
   const { name, parties, status, threshold } = key;
   if (key.restored) {
     const start = `or run \`bzzz key start ${name}\``;
@@ -69,7 +66,7 @@ function statusRows(key: KeyDocument, members: Names): readonly (readonly [strin
  * Formats a key, one field per line.
  * @param names displayed next to the peer ids.
  */
-export const keyText = (context: Context, k: KeyDocument, names: Names = new Map()): string =>
+export const keyText = (context: Context, k: KeyView, names: Names = new Map()): string =>
   fields([
     ['name', k.shadowed ? `${k.name} (another key has this name; use the key id)` : k.name],
     ['key id', k.keyId],

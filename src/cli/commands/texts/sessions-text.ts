@@ -6,7 +6,7 @@
 import { counted } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { escapeText } from '../../../base/escape.ts';
-import type { ApprovalDocument, SessionDocument } from '../../../mpc/api/documents.ts';
+import type { ApprovalView, SessionResponse } from '../../../mpc/api/documents.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -25,18 +25,18 @@ const KINDS = {
 } as const;
 
 /** Describes the kind of session. For a signature, adds a prefix of the message hash. */
-function kindText({ kind, refresh, change, messageHash }: SessionDocument): string {
+function kindText({ kind, refresh, change, messageHash }: SessionResponse): string {
   if (refresh === true) return 'refresh';
   if (change !== undefined) return change.after === null ? 'retirement' : 'new terms';
   return messageHash === undefined ? KINDS[kind] : `${KINDS[kind]} ${messageHash.slice(0, 8)}`;
 }
 
 /** Whether the session still needs an operator's approval, on this host or another. */
-export const isWaiting = ({ waitingFor = [], needs }: SessionDocument): boolean =>
+export const isWaiting = ({ waitingFor = [], needs }: SessionResponse): boolean =>
   waitingFor.length > 0 && needs !== 0;
 
 /** Describes each refusal of a signature, such as `cellar said no: not on a Friday`. */
-export const refusalTexts = ({ refusals = [] }: SessionDocument, nameOf: NameLookup): string[] =>
+export const refusalTexts = ({ refusals = [] }: SessionResponse, nameOf: NameLookup): string[] =>
   refusals.map(({ peerId, rule, reason }) => {
     const what = rule === 'approval' ? 'said no' : 'refused';
     return `${nameOf(peerId)} ${what}${reason === undefined ? '' : `: ${visible(reason)}`}`;
@@ -46,10 +46,10 @@ export const refusalTexts = ({ refusals = [] }: SessionDocument, nameOf: NameLoo
  * A retirement takes effect as soon as it is agreed. A change of holders is complete only after
  * resharing.
  */
-const agreedText = ({ state, after }: NonNullable<SessionDocument['change']>): string =>
+const agreedText = ({ state, after }: NonNullable<SessionResponse['change']>): string =>
   after === null ? 'retired' : state === 'done' ? 'completed' : 'agreed';
 
-function stateText(session: SessionDocument): string {
+function stateText(session: SessionResponse): string {
   const { state, error, reported, change } = session;
   if (isWaiting(session)) return 'waiting';
   if (change?.state === 'agreed' || change?.state === 'done') return agreedText(change);
@@ -58,12 +58,12 @@ function stateText(session: SessionDocument): string {
 }
 
 /** Whether the session waits for this host's operator. */
-const waitsForYou = ({ approval, change }: SessionDocument): boolean =>
+const waitsForYou = ({ approval, change }: SessionResponse): boolean =>
   approval?.state === 'waiting' || (change?.state === 'open' && change.answer === 'waiting');
 
 /** A session, with the time at which its request was first made. */
 interface Listed {
-  readonly session: SessionDocument;
+  readonly session: SessionResponse;
   readonly sinceMs: number;
 }
 
@@ -72,7 +72,7 @@ interface Listed {
  * listed once, by its latest.
  * @param sessions newest first.
  */
-export function requestsOf(sessions: readonly SessionDocument[]): readonly Listed[] {
+export function requestsOf(sessions: readonly SessionResponse[]): readonly Listed[] {
   const requests = new Map<string, Listed>();
   for (const session of sessions) {
     const { sessionId, initiator, askId } = session;
@@ -89,7 +89,7 @@ export function requestsOf(sessions: readonly SessionDocument[]): readonly Liste
  */
 export const sessionsText = (
   context: Context,
-  sessions: readonly SessionDocument[],
+  sessions: readonly SessionResponse[],
   nameOf: NameLookup,
   nowMs: number,
   details: ReadonlyMap<string, readonly Detail[]> = new Map(),
@@ -120,7 +120,7 @@ export const sessionsText = (
   ].join('');
 
 /** Shows who requests a signature, and a summary of the message. */
-export function signingText(approval: ApprovalDocument, nameOf: NameLookup): string {
+export function signingText(approval: ApprovalView, nameOf: NameLookup): string {
   const { key, purpose, requester, messageSize, messageHash, what, meta } = approval;
   const why = purpose === '' ? '' : `, for "${visible(purpose)}"`;
   return (
@@ -159,7 +159,7 @@ const NOTES: Readonly<Record<string, string>> = {
  */
 export const sessionText = (
   context: Context,
-  s: SessionDocument,
+  s: SessionResponse,
   nameOf: NameLookup,
   details: readonly Detail[] = [],
 ): string =>
@@ -208,14 +208,14 @@ export const sessionText = (
 
 /** Formats the reason in an event, such as `round1 did not end in time; silent: cellar`. */
 function reasonText(
-  { message, silent }: SessionDocument['events'][number],
+  { message, silent }: SessionResponse['events'][number],
   nameOf: NameLookup,
 ): string {
   const names = silent === undefined ? [] : [`silent: ${silent.map(nameOf).join(' ')}`];
   return [...(message === undefined ? [] : [visible(message)]), ...names].join('; ');
 }
 
-const waitedFor = ({ waitingFor, needs, change }: SessionDocument, nameOf: NameLookup): string =>
+const waitedFor = ({ waitingFor, needs, change }: SessionResponse, nameOf: NameLookup): string =>
   approversText({ waitingFor, needs: needs ?? change?.needs }, nameOf);
 
 const paragraph = (text: string): string => (text === '' ? '' : `\n${text}`);
@@ -223,11 +223,11 @@ const paragraph = (text: string): string => (text === '' ? '' : `\n${text}`);
 const row = (name: string, text: string | undefined): readonly Row[] =>
   text === undefined ? [] : [[name, text]];
 
-const sizeText = ({ approval }: SessionDocument): string =>
+const sizeText = ({ approval }: SessionResponse): string =>
   approval === undefined ? '' : `, ${counted(approval.messageSize, 'byte')}`;
 
-const messageText = (session: SessionDocument): string | undefined =>
+const messageText = (session: SessionResponse): string | undefined =>
   session.messageHash && `SHA-256 ${session.messageHash}${sizeText(session)}`;
 
-const approvalText = ({ approval }: SessionDocument): string | undefined =>
+const approvalText = ({ approval }: SessionResponse): string | undefined =>
   approval && `${approval.state}${approval.reason ? `: ${approval.reason}` : ''}`;

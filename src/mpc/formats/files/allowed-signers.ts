@@ -52,11 +52,11 @@ export function signerStatus({ signer }: PlainKey, namespace: string, now: numbe
   const [after = 0, before = Number.POSITIVE_INFINITY] = ['valid-after', 'valid-before']
     .map((name) => values.get(name))
     .map((value) => (value === undefined ? undefined : parseTime(value)));
-  const isRead =
-    parsed.map(([whole]) => whole).join('') === options && values.size === parsed.length;
+  const isFullyParsed =
+    parsed.map(([matched]) => matched).join('') === options && values.size === parsed.length;
   // authorized_keys and known_hosts have these markers where allowed_signers has the principals.
   const isMarker = /^@revoked$|(?:^|[@,])cert-authority(?:,|$)/.test(principals);
-  if (!isRead || isMarker || Number.isNaN(after) || Number.isNaN(before)) {
+  if (!isFullyParsed || isMarker || Number.isNaN(after) || Number.isNaN(before)) {
     const start = JSON.stringify(`${principals} ${options}`.trim());
     return {
       unsupported: `the key's line starts with ${start}, which is not allowed_signers syntax`,

@@ -47,9 +47,9 @@ export function readArmour(text: string): Armoured {
   let open: string | undefined;
   let from = 0;
   for (const marker of text.matchAll(/-----(BEGIN|END) ([A-Z\d ]{1,40})-----/g)) {
-    const [whole, edge, label = ''] = marker;
+    const [matched, edge, label = ''] = marker;
     const before = text.slice(from, marker.index);
-    from = marker.index + whole.length;
+    from = marker.index + matched.length;
     if (open === undefined) outside.push(before);
     const isClosed = edge === 'END' && label === open;
     if (open !== undefined)

@@ -21,14 +21,14 @@ export function readBareValue(
   name: 'signature' | 'publicKey',
 ): BareValue | undefined {
   const lines = text.split('\n').map((line) => unquoted(line).trim());
-  const whole = lines.join('');
-  const json = parseObject(whole);
+  const joined = lines.join('');
+  const json = parseObject(joined);
   const field = (key: keyof typeof LABELS): string | undefined => {
     const pattern = new RegExp(`^${LABELS[key]}:? +(\\S+)$`);
     const value = json?.[key] ?? lines.map((line) => pattern.exec(line)?.[1]).find(Boolean);
     return typeof value === 'string' ? value : undefined;
   };
-  const bytes = decode(field(name) ?? whole);
+  const bytes = decode(field(name) ?? joined);
   return bytes?.length ? { bytes, suite: field('suite') } : undefined;
 }
 

@@ -8,42 +8,42 @@ import { BzzzError } from '../../../base/errors.ts';
 import { readArmour } from './armour.ts';
 
 /** Bounds memory use: a longer run of trailing whitespace is treated as content. */
-const MOST_BLANKS = 65_536;
+const MAX_TRAILING_BLANKS = 65_536;
 
 /** Streaming canonicalizer. It reads bytes as Latin-1, so that every byte is one character. */
 export class CanonicalText {
   readonly #isInline: boolean;
   /** Whitespace that is emitted only if more text follows on the same line. */
-  #held = '';
+  #pendingBlanks = '';
   /** A line has ended, but its CR LF has not been emitted yet. */
-  #isEnded = false;
+  #hasPendingNewline = false;
 
   constructor(isInline: boolean) {
     this.#isInline = isInline;
   }
 
   /** Canonicalizes the next chunk, holding back any bytes that may turn out to be trailing. */
-  push(piece: Uint8Array): Uint8Array {
-    const lines = (this.#held + Buffer.from(piece).toString('latin1')).split('\n');
+  push(chunk: Uint8Array): Uint8Array {
+    const lines = (this.#pendingBlanks + Buffer.from(chunk).toString('latin1')).split('\n');
     const last = lines.pop() ?? '';
     let text = '';
     for (const line of lines) {
-      text += `${this.#isEnded ? '\r\n' : ''}${line.slice(0, this.#lengthOf(line))}`;
-      this.#isEnded = true;
+      text += `${this.#hasPendingNewline ? '\r\n' : ''}${line.slice(0, this.#lengthOf(line))}`;
+      this.#hasPendingNewline = true;
     }
-    const counted = last.length > MOST_BLANKS ? last.length : this.#lengthOf(last);
-    this.#held = last.slice(counted);
+    const counted = last.length > MAX_TRAILING_BLANKS ? last.length : this.#lengthOf(last);
+    this.#pendingBlanks = last.slice(counted);
     if (counted > 0) {
-      text += `${this.#isEnded ? '\r\n' : ''}${last.slice(0, counted)}`;
-      this.#isEnded = false;
+      text += `${this.#hasPendingNewline ? '\r\n' : ''}${last.slice(0, counted)}`;
+      this.#hasPendingNewline = false;
     }
     return Buffer.from(text, 'latin1');
   }
 
   /** Returns the final bytes, after the last chunk. */
   end(): Uint8Array {
-    const counts = this.#isInline ? this.#held !== '' : true;
-    return Buffer.from(this.#isEnded && counts ? '\r\n' : '');
+    const counts = this.#isInline ? this.#pendingBlanks !== '' : true;
+    return Buffer.from(this.#hasPendingNewline && counts ? '\r\n' : '');
   }
 
   /** Returns the length of a line without its trailing whitespace. */
@@ -62,7 +62,7 @@ const DASH = /(^|\n)-/g;
 const ESCAPED_DASH = /(^|\n)- /g;
 
 /** The longest line that GnuPG accepts. */
-const LINE_BYTES = 19_990;
+const MAX_LINE_BYTES = 19_990;
 
 /**
  * Detects texts that verifiers canonicalize differently. Sequoia's sqv treats a lone CR as a line
@@ -79,20 +79,21 @@ export class AmbiguousText {
     this.#pattern = isInline ? /\0\r?$/ : /\r[\s\S]|\0\r?$/;
   }
 
-  push(piece: Uint8Array): void {
+  push(chunk: Uint8Array): void {
     if (this.#isFound) return;
-    const lines = (this.#line + Buffer.from(piece).toString('latin1')).split('\n');
+    const lines = (this.#line + Buffer.from(chunk).toString('latin1')).split('\n');
     this.#line = lines.pop() ?? '';
-    this.#isFound = this.#line.length > LINE_BYTES || lines.some((line) => this.#isOdd(line));
+    this.#isFound =
+      this.#line.length > MAX_LINE_BYTES || lines.some((line) => this.#isAmbiguous(line));
   }
 
   /** Read this only after the last chunk. */
   get isFound(): boolean {
-    return this.#isFound || this.#isOdd(`${this.#line}\r`);
+    return this.#isFound || this.#isAmbiguous(`${this.#line}\r`);
   }
 
-  #isOdd(line: string): boolean {
-    return line.length > LINE_BYTES + 1 || this.#pattern.test(line);
+  #isAmbiguous(line: string): boolean {
+    return line.length > MAX_LINE_BYTES + 1 || this.#pattern.test(line);
   }
 }
 
@@ -102,10 +103,10 @@ export class AmbiguousText {
  */
 export function inlineSigned(text: Uint8Array, signature: string): Uint8Array {
   const lines = Buffer.from(text).toString('latin1').replace(DASH, '$1- -');
-  const longest = lines.split('\n').reduce((most, line) => Math.max(most, line.length), 0);
-  if (longest > LINE_BYTES) {
+  const longest = lines.split('\n').reduce((max, line) => Math.max(max, line.length), 0);
+  if (longest > MAX_LINE_BYTES) {
     throw new BzzzError('TOO_LARGE', `the text has a line of ${longest} bytes`, {
-      why: `programs that verify such a file take lines of ${LINE_BYTES}`,
+      why: `programs that verify such a file take lines of ${MAX_LINE_BYTES}`,
       hint: 'leave out --clearsign: then the signature stands in its own file',
     });
   }
@@ -140,7 +141,7 @@ export function splitInline(file: string): Inline | undefined {
   const signature = file.slice(end + 1);
   const { blocks, outside } = readArmour(signature);
   const isAlone = outside.trim() === '' && blocks.every(({ label }) => label === 'PGP SIGNATURE');
-  if (headers.length > LINE_BYTES || !HEADERS.test(headers) || !isAlone) return undefined;
+  if (headers.length > MAX_LINE_BYTES || !HEADERS.test(headers) || !isAlone) return undefined;
   const text = file.slice(start + body.index + body[0].length, end + 1);
   const hashes = headers.toLowerCase().match(/sha\d+/g) ?? [];
   return { text: text.replace(ESCAPED_DASH, '$1'), signature, hashes };

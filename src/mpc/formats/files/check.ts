@@ -11,7 +11,7 @@ import { encodeSshSig } from '../ssh-sig.ts';
 import { signerStatus } from './allowed-signers.ts';
 import { encodeMinisignComment } from './minisign.ts';
 import { checkOpenPgp } from './openpgp-check.ts';
-import { plainCheck, signs } from './plain-check.ts';
+import { plainCheck, verifyEd25519 } from './plain-check.ts';
 import type {
   FileCheck,
   KeyFile,
@@ -21,9 +21,9 @@ import type {
   PlainSignature,
   SignatureFile,
   SshSignature,
-  Verdict,
+  VerifyResult,
 } from './types.ts';
-import { cannotJudge, OTHER_KEY, settled } from './verdicts.ts';
+import { cannotVerify, fixedResult, OTHER_KEY } from './verdicts.ts';
 
 const CHANGED = 'the file or the signature was changed, or they do not belong together';
 
@@ -46,16 +46,16 @@ export function checkFile(
   keys: KeyFile,
   signature: SignatureFile,
   expected: Expected,
-): FileCheck<Verdict> {
+): FileCheck<VerifyResult> {
   const check = checkOf(keys, signature, expected.namespace, Math.floor(expected.now / 1_000));
   return {
-    update: (piece) => check.update(piece),
+    update: (chunk) => check.update(chunk),
     finish() {
       const outcome = check.finish();
-      if ('unsupported' in outcome) throw cannotJudge(outcome);
+      if ('unsupported' in outcome) throw cannotVerify(outcome);
       if (!outcome.valid && 'hasMore' in signature && signature.hasMore) {
         const unsupported = `the file has several signatures, and only the first is read: ${outcome.why}`;
-        throw cannotJudge({ unsupported });
+        throw cannotVerify({ unsupported });
       }
       return outcome;
     },
@@ -84,12 +84,12 @@ function checkOf(
     ({ keyId }) => signature.form === 'raw' || !keyId || equalBytes(keyId, signature.keyId),
   );
   if (candidates.length > MAX_CANDIDATES) {
-    return settled({ unsupported: `more than ${MAX_CANDIDATES} keys could have made it` });
+    return fixedResult({ unsupported: `more than ${MAX_CANDIDATES} keys could have made it` });
   }
   const checks = candidates.map((key) => checkPlain(key, signature));
   return {
-    update(piece) {
-      for (const check of checks) check.update(piece);
+    update(chunk) {
+      for (const check of checks) check.update(chunk);
     },
     finish: () => best(checks.map((check) => check.finish())),
   };
@@ -107,17 +107,17 @@ function checkSsh(
 ): FileCheck {
   const lines = keys.filter((key) => equalBytes(key.publicKey, publicKey));
   if (lines.length > 0 && namespace !== expected) {
-    const [is, must] = [namespace, expected].map((name) => JSON.stringify(name));
-    return settled({ valid: false, why: `it was made for ${is}, not ${must}` });
+    const [actual, wanted] = [namespace, expected].map((name) => JSON.stringify(name));
+    return fixedResult({ valid: false, why: `it was made for ${actual}, not ${wanted}` });
   }
   const allowed = best(lines.map((key) => signerStatus(key, namespace, now)));
-  if (!allowed.valid) return settled(allowed);
+  if (!allowed.valid) return fixedResult(allowed);
   const hash = createHash(algorithm);
   return {
-    update: (piece) => hash.update(piece),
+    update: (chunk) => hash.update(chunk),
     finish() {
       const signed = encodeSshSig({ namespace, hash: algorithm, digest: hash.digest() });
-      return signs(publicKey, signed, signature) ? allowed : { valid: false, why: CHANGED };
+      return verifyEd25519(publicKey, signed, signature) ? allowed : { valid: false, why: CHANGED };
     },
   };
 }
@@ -127,7 +127,7 @@ function checkPlain(key: PlainKey, signature: Exclude<PlainSignature, SshSignatu
   const isHashed = signature.form === 'minisign' && signature.isHashed;
   const hash = isHashed ? createHash('blake2b512') : undefined;
   return {
-    update: (piece) => (hash ?? check).update(piece),
+    update: (chunk) => (hash ?? check).update(chunk),
     finish() {
       if (hash !== undefined) check.update(hash.digest());
       if (!check.isValid()) {
@@ -145,8 +145,8 @@ function checkPlain(key: PlainKey, signature: Exclude<PlainSignature, SshSignatu
 function checkComment(
   { publicKey }: PlainKey,
   { signature, comment, commentSignature }: MinisignSignature,
-): Verdict {
-  return signs(publicKey, encodeMinisignComment(signature, comment), commentSignature)
-    ? { valid: true, told: fileText(comment) }
+): VerifyResult {
+  return verifyEd25519(publicKey, encodeMinisignComment(signature, comment), commentSignature)
+    ? { valid: true, metadata: fileText(comment) }
     : { valid: false, why: 'its comment was changed' };
 }

@@ -3,7 +3,7 @@
  * @module
  */
 import { createHash } from 'node:crypto';
-import { encodeOpenPgpEnd, OPENPGP_TYPE } from '../openpgp.ts';
+import { encodeOpenPgpTrailer, OPENPGP_TYPE } from '../openpgp.ts';
 import { SUBPACKET } from '../openpgp-numbers.ts';
 import { AmbiguousText, CanonicalText } from './canonical-text.ts';
 import {
@@ -16,7 +16,7 @@ import {
   timeText,
 } from './openpgp-packets.ts';
 import type { FileCheck, OpenPgpKey, OpenPgpSignatureFile, Outcome } from './types.ts';
-import { OTHER_KEY, settled } from './verdicts.ts';
+import { fixedResult, OTHER_KEY } from './verdicts.ts';
 
 interface Finding {
   readonly outcome: Outcome;
@@ -42,12 +42,12 @@ export function checkOpenPgp(
 ): FileCheck {
   const checks = file.signatures.map((signature) =>
     'unsupported' in signature
-      ? settled(nonFatal(signature))
+      ? fixedResult(nonFatal(signature))
       : checkOne(keys, signature, file, now),
   );
   return {
-    update(piece) {
-      for (const check of checks) check.update(piece);
+    update(chunk) {
+      for (const check of checks) check.update(chunk);
     },
     finish() {
       const findings = checks.map((check) => check.finish());
@@ -70,17 +70,18 @@ function checkOne(
   now: number,
 ): FileCheck<Finding> {
   if (namesIssuer(signature, new Uint8Array()) === undefined) {
-    return settled(nonFatal({ unsupported: 'it does not name the key that made it' }));
+    return fixedResult(nonFatal({ unsupported: 'it does not name the key that made it' }));
   }
   const issuers = keys.filter(({ fingerprint }) => namesIssuer(signature, fingerprint));
   const [issuer] = issuers;
-  if (issuer === undefined) return settled(nonFatal(OTHER_KEY));
+  if (issuer === undefined) return fixedResult(nonFatal(OTHER_KEY));
   const { publicKey, algorithm } = issuer;
   if (publicKey === undefined) {
     const unsupported = `it was made by a key of the type ${algorithmName(algorithm)}`;
-    return settled(nonFatal({ unsupported }));
+    return fixedResult(nonFatal({ unsupported }));
   }
-  if (signature.hash === undefined) return settled(fatal({ unsupported: `it ${signature.flaw}` }));
+  if (signature.hash === undefined)
+    return fixedResult(fatal({ unsupported: `it ${signature.flaw}` }));
   const isInline = hashes !== undefined;
   const isText = signature.type === OPENPGP_TYPE.text;
   const text = isText || isInline ? new CanonicalText(isInline) : undefined;
@@ -90,9 +91,9 @@ function checkOne(
     (key) => key.publicKey && Buffer.compare(key.publicKey, publicKey) === 0,
   );
   return {
-    update(piece) {
-      ambiguous?.push(piece);
-      hash.update(text?.push(piece) ?? piece);
+    update(chunk) {
+      ambiguous?.push(chunk);
+      hash.update(text?.push(chunk) ?? chunk);
     },
     finish() {
       if (ambiguous?.isFound) {
@@ -101,7 +102,7 @@ function checkOne(
         return fatal({ unsupported });
       }
       if (text !== undefined) hash.update(text.end());
-      const digest = hash.update(encodeOpenPgpEnd(signature.hashed)).digest();
+      const digest = hash.update(encodeOpenPgpTrailer(signature.hashed)).digest();
       if (!isSignedBy(publicKey, signature, digest)) {
         return fatal({ valid: false, why: 'the file or the signature was changed' });
       }
@@ -109,21 +110,24 @@ function checkOne(
       if (isInline && !hashes.includes(signature.hash ?? '')) {
         return fatal({ valid: false, why: `its Hash header does not name ${signature.hash}` });
       }
-      const findings = copies.slice(0, MAX_ISSUERS).map((key) => judge(signature, key, now));
+      const findings = copies
+        .slice(0, MAX_ISSUERS)
+        .map((key) => checkValidity(signature, key, now));
       return findings.reduce((best, next) => (next.outcome.valid ? next : best));
     },
   };
 }
 
 /** Checks the timestamps and key status of a signature that has verified cryptographically. */
-function judge(signature: ParsedSignature, key: OpenPgpKey, now: number): Finding {
+function checkValidity(signature: ParsedSignature, key: OpenPgpKey, now: number): Finding {
   const invalid = (why: string): Finding => fatal({ valid: false, why });
   if (!signature.signed.has(SUBPACKET.created)) return invalid('it does not say when it was made');
-  const made = createdAt(signature);
+  const signedAt = createdAt(signature);
   if (expiresAt(signature) <= now) return invalid('the signature has expired');
-  if (made > now) return invalid(`it is dated ${timeText(made)}, later than this host's clock`);
-  if (made < key.created) return invalid('the signature is older than the key');
-  const { isRetired = false, ...status } = key.status(made, now);
-  if (status.valid) return nonFatal({ ...status, told: timeText(made) });
+  if (signedAt > now)
+    return invalid(`it is dated ${timeText(signedAt)}, later than this host's clock`);
+  if (signedAt < key.created) return invalid('the signature is older than the key');
+  const { isRetired = false, ...status } = key.status(signedAt, now);
+  if (status.valid) return nonFatal({ ...status, metadata: timeText(signedAt) });
   return isRetired || 'unsupported' in status ? nonFatal(status) : fatal(status);
 }

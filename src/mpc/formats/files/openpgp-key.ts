@@ -7,7 +7,7 @@
  */
 import { createHash } from 'node:crypto';
 import { equalBytes } from '../../../base/bytes.ts';
-import { encodeOpenPgpEnd, encodeOpenPgpKey, hashedKey, hashedUserId } from '../openpgp.ts';
+import { encodeOpenPgpKey, encodeOpenPgpTrailer, hashedKey, hashedUserId } from '../openpgp.ts';
 import { HASHES, PACKET, SUBPACKET } from '../openpgp-numbers.ts';
 import {
   algorithmName,
@@ -37,7 +37,9 @@ export const keysIn = ({ certificates, revocations }: Ring): readonly OpenPgpKey
     [certificate.primary, ...certificate.subkeys.values()]
       .filter(({ packet: { body } }) => body[0] === 4 && body.length > 6)
       .map((key) =>
-        keyOf(key.packet.body, (made, now) => statusOf(certificate, key, revocations, made, now)),
+        keyOf(key.packet.body, (signedAt, now) =>
+          statusOf(certificate, key, revocations, signedAt, now),
+        ),
       ),
   );
 
@@ -54,8 +56,9 @@ const keyOf = (body: Buffer, status: OpenPgpKey['status']): OpenPgpKey => ({
  */
 function pointOf(body: Buffer): Uint8Array | undefined {
   const point = body.subarray(-32);
-  const isIt = body.length > 32 && equalBytes(encodeOpenPgpKey(point, body.readUInt32BE(1)), body);
-  return isIt ? point : undefined;
+  const isEd25519 =
+    body.length > 32 && equalBytes(encodeOpenPgpKey(point, body.readUInt32BE(1)), body);
+  return isEd25519 ? point : undefined;
 }
 
 function verifies(signer: Packet, signature: ParsedSignature, over: readonly Packet[]): boolean {
@@ -65,7 +68,11 @@ function verifies(signer: Packet, signature: ParsedSignature, over: readonly Pac
   for (const { tag, body } of over) {
     hash.update(tag === PACKET.userId ? hashedUserId(body) : hashedKey(body));
   }
-  return isSignedBy(publicKey, signature, hash.update(encodeOpenPgpEnd(signature.hashed)).digest());
+  return isSignedBy(
+    publicKey,
+    signature,
+    hash.update(encodeOpenPgpTrailer(signature.hashed)).digest(),
+  );
 }
 
 /** Cache of verification results, because every signature in a file needs the same ones. */
@@ -101,7 +108,7 @@ function statusOf(
   { primary, userIds }: Certificate,
   signer: Component,
   revocations: readonly ParsedSignature[],
-  made: number,
+  signedAt: number,
   now: number,
 ): KeyStatus {
   const { body } = primary.packet;
@@ -142,10 +149,10 @@ function statusOf(
     userIds: [...userIds.values()].map((id) => verified(id, userId, userIdRevocation)),
     subkey: signer === primary ? undefined : verified(signer, subkey, subkeyRevocation),
   };
-  const status = judge(key, made, now);
+  const status = evaluateKey(key, signedAt, now);
   const revokers = revokersOf(key);
-  const isInDoubt = revocations.some((one) => mayRevoke(one, fingerprint, revokers));
-  return status.valid && isInDoubt
+  const mayBeRevoked = revocations.some((one) => mayRevoke(one, fingerprint, revokers));
+  return status.valid && mayBeRevoked
     ? { unsupported: 'the key file has a revocation that bzzz cannot verify' }
     : status;
 }
@@ -176,31 +183,33 @@ function mayRevoke(
   return issuer !== undefined && revokers.has(keyIdOf(issuer));
 }
 
-function judge(key: VerifiedKey, made: number, now: number): KeyStatus {
-  const revoked = revocationAt(key, made);
+function evaluateKey(key: VerifiedKey, signedAt: number, now: number): KeyStatus {
+  const revoked = revocationAt(key, signedAt);
   if (revoked !== undefined) return { valid: false, why: revoked, isRetired: true };
-  const then = stateAt(key, made);
-  if (then === undefined) return whyUnbound(key, made);
+  const stateThen = stateAt(key, signedAt);
+  if (stateThen === undefined) return whyUnbound(key, signedAt);
   // Sequoia skips a self-signature with a weak hash, but may act on one with another flaw.
   const flaw = [key.primary, ...key.userIds, key.subkey]
-    .map((part) => part?.bindings.find((one) => hasStrongHash(one) && isInForce(one, made))?.flaw)
+    .map(
+      (part) => part?.bindings.find((one) => hasStrongHash(one) && isInEffect(one, signedAt))?.flaw,
+    )
     .find(Boolean);
   if (flaw !== undefined) return { unsupported: `a self-signature of the key ${flaw}` };
-  if (then.expires <= made) {
+  if (stateThen.expires <= signedAt) {
     const why = 'the key was not valid when the signature was made';
     return { valid: false, why, isRetired: true };
   }
   const current = currentBinding(key, now);
   if (key.subkey !== undefined && current === undefined) return EXPIRED_BINDING;
-  if (maySign(then.flags) === false || maySign(current) === false) {
+  if (maySign(stateThen.flags) === false || maySign(current) === false) {
     return { valid: false, why: 'the key is not marked for signing' };
   }
-  if (then.flags === undefined) return { unsupported: 'the key has no usage flags' };
+  if (stateThen.flags === undefined) return { unsupported: 'the key has no usage flags' };
   const back =
-    backSignatureProblem(key, then.binding, made) ??
+    backSignatureProblem(key, stateThen.binding, signedAt) ??
     (current && backSignatureProblem(key, current, now));
   if (back !== undefined) return back;
-  const { expires } = stateAt(key, now) ?? then;
+  const { expires } = stateAt(key, now) ?? stateThen;
   const expired = expires <= now ? `the key expired at ${timeText(expires)}` : undefined;
   const since = revocationAt(key, now) ?? expired;
   return since === undefined
@@ -210,9 +219,9 @@ function judge(key: VerifiedKey, made: number, now: number): KeyStatus {
 
 /** Returns the self-signature that is in effect at `time`. */
 const bindingAt = ({ bindings }: Verified, time: number): ParsedSignature | undefined =>
-  bindings.find((one) => one.flaw === undefined && isInForce(one, time));
+  bindings.find((one) => one.flaw === undefined && isInEffect(one, time));
 
-const isInForce = (signature: ParsedSignature, time: number): boolean =>
+const isInEffect = (signature: ParsedSignature, time: number): boolean =>
   signature.signed.has(SUBPACKET.created) &&
   createdAt(signature) <= time &&
   time < expiresAt(signature);
@@ -310,7 +319,7 @@ function backSignatureProblem(
   if (back?.flaw) return { unsupported: `the back signature of the subkey ${back.flaw}` };
   const isValid =
     back?.type === KEY_SIGNATURE.back[0] &&
-    isInForce(back, time) &&
+    isInEffect(back, time) &&
     verifies(subkey.packet, back, [primary.packet, subkey.packet]);
   return isValid ? undefined : { valid: false, why: 'the subkey has no valid back signature' };
 }
@@ -318,8 +327,8 @@ function backSignatureProblem(
 const EXPIRED_BINDING: Outcome = { valid: false, why: 'a self-signature of the key has expired' };
 
 /** Explains why no self-signature was in effect when the signature was made. */
-function whyUnbound(key: VerifiedKey, made: number): Outcome {
-  const isSubkey = key.subkey !== undefined && primaryBindingsAt(key, made).length > 0;
+function whyUnbound(key: VerifiedKey, signedAt: number): Outcome {
+  const isSubkey = key.subkey !== undefined && primaryBindingsAt(key, signedAt).length > 0;
   const components = isSubkey ? [key.subkey] : [key.primary, ...key.userIds];
   const bindings = components.flatMap((component) => component.bindings);
   const name = isSubkey ? 'binding signature of the subkey' : 'self-signature of the key';
@@ -327,7 +336,7 @@ function whyUnbound(key: VerifiedKey, made: number): Outcome {
   const flaw = bindings.find((one) => one.flaw !== undefined)?.flaw;
   if (flaw !== undefined) return { unsupported: `the ${name} ${flaw}` };
   // GnuPG drops the old self-signature when it extends a key's expiry.
-  if (bindings.every((one) => createdAt(one) > made)) {
+  if (bindings.every((one) => createdAt(one) > signedAt)) {
     return { unsupported: `it is older than the ${name}; append an earlier export of the key` };
   }
   return EXPIRED_BINDING;
@@ -349,7 +358,7 @@ const overrides = (
   binding: ParsedSignature | undefined,
   time: number,
 ): boolean =>
-  isInForce(revocation, time) && (!binding || createdAt(revocation) >= createdAt(binding));
+  isInEffect(revocation, time) && (!binding || createdAt(revocation) >= createdAt(binding));
 
 /** Describes the revocation, if any, that invalidates a signature made at `time`. */
 function revocationAt(key: VerifiedKey, time: number): string | undefined {

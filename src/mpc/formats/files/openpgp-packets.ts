@@ -4,7 +4,7 @@
  */
 import { equalBytes } from '../../../base/bytes.ts';
 import { ED25519_LEGACY, HASHES, SUBPACKET } from '../openpgp-numbers.ts';
-import { signs } from './plain-check.ts';
+import { verifyEd25519 } from './plain-check.ts';
 
 export interface Packet {
   readonly tag: number;
@@ -15,7 +15,7 @@ export interface Packet {
  * Splits bytes into packets.
  * @returns undefined if any packet is malformed or truncated.
  */
-export function packetsIn(bytes: Uint8Array): readonly Packet[] | undefined {
+export function parsePackets(bytes: Uint8Array): readonly Packet[] | undefined {
   const all = Buffer.from(bytes);
   const found: Packet[] = [];
   for (let at = 0; at < all.length; ) {
@@ -56,7 +56,7 @@ function sizeAt(
 }
 
 /** Parses exactly `count` multiprecision integers (MPIs, §3.2). */
-function numbersIn(bytes: Buffer, count: number): readonly Buffer[] | undefined {
+function parseMpis(bytes: Buffer, count: number): readonly Buffer[] | undefined {
   const found: Buffer[] = [];
   let at = 0;
   while (at + 2 <= bytes.length && found.length < count) {
@@ -81,8 +81,8 @@ export interface ParsedSignature {
   /** Why the signature must not be trusted even if it verifies, such as `uses the hash sha1`. */
   readonly flaw: string | undefined;
   /** The first two bytes of the digest. */
-  readonly start: Buffer;
-  readonly numbers: Buffer;
+  readonly digestPrefix: Buffer;
+  readonly mpis: Buffer;
 }
 
 /** Hashes that we accept for revocations only. */
@@ -120,7 +120,7 @@ const TIMES: ReadonlySet<number> = new Set([
 const MAX_AREA_BYTES = 10_000;
 
 /** @returns undefined if the area is malformed. */
-function subpacketsIn(area: Buffer) {
+function parseSubpackets(area: Buffer) {
   const found = new Map<number, Buffer>();
   let flaw = area.length > MAX_AREA_BYTES ? `has ${area.length} bytes of subpackets` : undefined;
   for (let at = 0; at < area.length; ) {
@@ -151,8 +151,8 @@ export function parseSignature(body: Buffer): ParsedSignature | undefined {
   const middle = 6 + body.readUInt16BE(4);
   if (middle + 2 > body.length) return undefined;
   const end = middle + 2 + body.readUInt16BE(middle);
-  const signed = subpacketsIn(body.subarray(6, middle));
-  const unsigned = subpacketsIn(body.subarray(middle + 2, end));
+  const signed = parseSubpackets(body.subarray(6, middle));
+  const unsigned = parseSubpackets(body.subarray(middle + 2, end));
   if (end + 2 > body.length || signed === undefined || unsigned === undefined) return undefined;
   const hash = HASHES.get(hashId) ?? OTHER_HASHES.get(hashId);
   return {
@@ -163,8 +163,8 @@ export function parseSignature(body: Buffer): ParsedSignature | undefined {
     signed: signed.found,
     unsigned: unsigned.found,
     flaw: HASHES.has(hashId) ? (signed.flaw ?? unsigned.flaw) : `uses the hash ${hash ?? hashId}`,
-    start: body.subarray(end, end + 2),
-    numbers: body.subarray(end + 2),
+    digestPrefix: body.subarray(end, end + 2),
+    mpis: body.subarray(end + 2),
   };
 }
 
@@ -174,13 +174,13 @@ export function isSignedBy(
   signature: ParsedSignature,
   digest: Uint8Array,
 ): boolean {
-  const { algorithm, start } = signature;
+  const { algorithm, digestPrefix: start } = signature;
   if (algorithm !== ED25519_LEGACY || !start.equals(digest.subarray(0, 2))) return false;
-  const numbers = numbersIn(signature.numbers, 2);
+  const numbers = parseMpis(signature.mpis, 2);
   if (numbers === undefined || numbers.some(({ length }) => length > 32)) return false;
   // R and S are stored without their leading zeros.
   const padded = numbers.flatMap((part) => [Buffer.alloc(32 - part.length), part]);
-  return signs(publicKey, digest, Buffer.concat(padded));
+  return verifyEd25519(publicKey, digest, Buffer.concat(padded));
 }
 
 /** Looks in both subpacket areas. Use it only for hints and self-authenticating subpackets. */

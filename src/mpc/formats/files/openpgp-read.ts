@@ -11,7 +11,7 @@ import {
   algorithmName,
   type Packet,
   type ParsedSignature,
-  packetsIn,
+  parsePackets,
   parseSignature,
 } from './openpgp-packets.ts';
 import { readRing } from './openpgp-ring.ts';
@@ -26,7 +26,7 @@ const IGNORED: readonly number[] = [PACKET.marker, PACKET.trust, PACKET.padding]
 
 /** @returns undefined if any part is damaged. Skipping it could hide a revocation. */
 function packetsOf(parts: readonly (Uint8Array | undefined)[]): readonly Packet[] | undefined {
-  const lists = parts.map((bytes) => bytes && packetsIn(bytes));
+  const lists = parts.map((bytes) => bytes && parsePackets(bytes));
   if (lists.includes(undefined)) return undefined;
   return lists.flatMap((list) => list ?? []).filter(({ tag }) => !IGNORED.includes(tag));
 }

@@ -11,7 +11,7 @@ import { utf8Bytes } from '../../../base/bytes.ts';
 import {
   encodeOpenPgpHashed,
   encodeOpenPgpKey,
-  encodeOpenPgpShown,
+  encodeOpenPgpPreimage,
   encodeOpenPgpUserId,
   hashedKey,
   KEY_FLAGS,
@@ -23,7 +23,7 @@ import { armourChecksum, base64Lines } from './armour.ts';
 
 /** Unix time in seconds. */
 export const KEY_CREATED = Date.UTC(2025, 0, 1) / 1_000;
-const LINE = 64;
+const LINE_WIDTH = 64;
 
 const uint = (value: number, bytes: 2 | 4): Buffer => {
   const buffer = Buffer.alloc(bytes);
@@ -45,7 +45,7 @@ const subpacket = (type: number, body: Uint8Array): Uint8Array =>
  * Builds the issuer and creation time subpackets.
  * @param key the body of the key packet.
  */
-const madeBy = (key: Uint8Array, created: number): readonly Uint8Array[] => [
+const issuerSubpackets = (key: Uint8Array, created: number): readonly Uint8Array[] => [
   subpacket(SUBPACKET.issuer, Buffer.concat([Uint8Array.of(4), fingerprintOf(key)])),
   subpacket(SUBPACKET.created, uint(created, 4)),
 ];
@@ -60,7 +60,7 @@ function packet(tag: number, body: Uint8Array): Uint8Array {
 }
 
 /** Encodes a multiprecision integer: its bit length, then its bytes (RFC 9580 §3.2). */
-function number(bytes: Uint8Array): Uint8Array {
+function encodeMpi(bytes: Uint8Array): Uint8Array {
   const from = bytes.findIndex((byte) => byte !== 0);
   const rest = from < 0 ? new Uint8Array() : bytes.subarray(from);
   const bits = rest.length * 8 - Math.clz32(rest[0] ?? 0) + 24;
@@ -68,7 +68,7 @@ function number(bytes: Uint8Array): Uint8Array {
 }
 
 /** Parameters of a signature over a document. */
-export interface Document {
+export interface DocumentOptions {
   /** Whether to make a text signature, which ignores the style of line endings. */
   readonly isText: boolean;
   /** Unix time in seconds. */
@@ -76,15 +76,18 @@ export interface Document {
 }
 
 /** Returns the hashed fields of a document signature. */
-export function documentSignature(publicKey: Uint8Array, document: Document): OpenPgpSignature {
-  const subpackets = madeBy(encodeOpenPgpKey(publicKey, KEY_CREATED), document.created);
+export function documentSignature(
+  publicKey: Uint8Array,
+  document: DocumentOptions,
+): OpenPgpSignature {
+  const subpackets = issuerSubpackets(encodeOpenPgpKey(publicKey, KEY_CREATED), document.created);
   const type = document.isText ? OPENPGP_TYPE.text : OPENPGP_TYPE.binary;
   return { type, subpackets: Buffer.concat(subpackets) };
 }
 
 /** Returns the bytes to hash after the document. The resulting digest is the message to sign. */
 export const trailerOf = (signature: OpenPgpSignature): Uint8Array =>
-  encodeOpenPgpShown(new Uint8Array(), signature);
+  encodeOpenPgpPreimage(new Uint8Array(), signature);
 
 /** @param digest the digest that was signed. */
 function signaturePacket(
@@ -103,8 +106,8 @@ function signaturePacket(
       uint(unhashed.length, 2),
       unhashed,
       digest.subarray(0, 2),
-      number(signature.subarray(0, 32)),
-      number(signature.subarray(32)),
+      encodeMpi(signature.subarray(0, 32)),
+      encodeMpi(signature.subarray(32)),
     ]),
   );
 }
@@ -112,7 +115,7 @@ function signaturePacket(
 /** The checksum is optional, but some tools from before 2024 reject files without it. */
 const armoured = (label: string, bytes: Uint8Array, comment?: string): string =>
   `-----BEGIN PGP ${label}-----\n${comment === undefined ? '' : `Comment: ${comment}\n`}\n` +
-  `${base64Lines(bytes, LINE)}=${armourChecksum(bytes)}\n-----END PGP ${label}-----\n`;
+  `${base64Lines(bytes, LINE_WIDTH)}=${armourChecksum(bytes)}\n-----END PGP ${label}-----\n`;
 
 /**
  * Builds the file that `gpg --verify` reads.
@@ -139,7 +142,7 @@ export function userIdOf(name: string, cluster: string): string {
 /** An OpenPGP public key that still needs the self-signature on its user id. */
 export interface UnsignedKey {
   /** The bytes whose SHA-512 must be signed. They are sent to the holders for review. */
-  readonly shown: Uint8Array;
+  readonly preimage: Uint8Array;
   /** Builds the file that `gpg --import` reads. */
   readonly text: (signature: Uint8Array) => string;
 }
@@ -148,13 +151,13 @@ export interface UnsignedKey {
 export function openPgpKey(publicKey: Uint8Array, userId: string): UnsignedKey {
   const key = encodeOpenPgpKey(publicKey, KEY_CREATED);
   const subpackets = [
-    ...madeBy(key, KEY_CREATED),
+    ...issuerSubpackets(key, KEY_CREATED),
     subpacket(SUBPACKET.keyFlags, Uint8Array.of(KEY_FLAGS)),
   ];
   const parts = { type: OPENPGP_TYPE.userId, subpackets: Buffer.concat(subpackets) };
-  const shown = encodeOpenPgpShown(encodeOpenPgpUserId(key, userId), parts);
+  const preimage = encodeOpenPgpPreimage(encodeOpenPgpUserId(key, userId), parts);
   const text = (signature: Uint8Array): string => {
-    const digest = createHash('sha512').update(shown).digest();
+    const digest = createHash('sha512').update(preimage).digest();
     const packets = [
       packet(PACKET.publicKey, key),
       packet(PACKET.userId, utf8Bytes(userId)),
@@ -162,5 +165,5 @@ export function openPgpKey(publicKey: Uint8Array, userId: string): UnsignedKey {
     ];
     return armoured('PUBLIC KEY BLOCK', Buffer.concat(packets));
   };
-  return { shown, text };
+  return { preimage, text };
 }

@@ -8,7 +8,7 @@ import { verifyDigest } from '../../suites/verifier-digest.ts';
 
 /** Consumes the message in chunks. `isValid` returns false for a malformed key or signature. */
 export interface PlainCheck {
-  update(piece: Uint8Array): void;
+  update(chunk: Uint8Array): void;
   isValid(): boolean;
 }
 
@@ -16,7 +16,7 @@ export interface PlainCheck {
 export function plainCheck(publicKey: Uint8Array, signature: Uint8Array): PlainCheck {
   const hash = createHash('sha512').update(signature.subarray(0, 32)).update(publicKey);
   return {
-    update: (piece) => hash.update(piece),
+    update: (chunk) => hash.update(chunk),
     // Reject small-order points, as libsodium and minisign do. Such a key verifies any message.
     isValid: () =>
       verifyDigest(publicKey, hash.digest(), signature) &&
@@ -28,7 +28,11 @@ const hasSmallOrder = (point: Uint8Array): boolean =>
   ed25519.Point.fromBytes(new Uint8Array(point)).isSmallOrder();
 
 /** Verifies a signature over a message that is in memory. */
-export function signs(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean {
+export function verifyEd25519(
+  publicKey: Uint8Array,
+  message: Uint8Array,
+  signature: Uint8Array,
+): boolean {
   const check = plainCheck(publicKey, signature);
   check.update(message);
   return check.isValid();

@@ -10,7 +10,7 @@ import { readArmouredOpenPgpSignature, readBinaryOpenPgpSignature } from './open
 import { dedented, pastedText } from './pasted-text.ts';
 import { readSshSignature } from './ssh.ts';
 import type { SignatureFile, Unsupported } from './types.ts';
-import { cannotJudge } from './verdicts.ts';
+import { cannotVerify } from './verdicts.ts';
 
 const SIGNATURE_BYTES = 64;
 
@@ -30,7 +30,7 @@ export function readSignatureFile(bytes: Uint8Array, path: string): SignatureFil
   if (bytes.length === SIGNATURE_BYTES) return { form: 'raw', signature: bytes };
   const text = pastedText(bytes);
   const found = readBinaryOpenPgpSignature(bytes) ?? readText(text);
-  if (found !== undefined && 'unsupported' in found) throw cannotJudge(found);
+  if (found !== undefined && 'unsupported' in found) throw cannotVerify(found);
   if (found !== undefined) return found;
   const kind = fileKind(dedented(text), bytes.length);
   throw new BzzzError('BAD_USAGE', `${path} is no signature`, {

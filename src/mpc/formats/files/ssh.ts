@@ -15,7 +15,7 @@ const KEY_TYPE = 'ssh-ed25519';
 /** The namespace that ssh-keygen(1) suggests for file signatures. */
 export const NAMESPACE = 'file';
 /** The line width that `ssh-keygen` uses. */
-const LINE = 70;
+const LINE_WIDTH = 70;
 
 /**
  * Builds the file that `ssh-keygen -Y verify` reads.
@@ -35,11 +35,11 @@ export function sshSignatureText(
     .string('sha512')
     .strings([KEY_TYPE, signature])
     .bytes();
-  return `-----BEGIN ${LABEL}-----\n${base64Lines(blob, LINE)}-----END ${LABEL}-----\n`;
+  return `-----BEGIN ${LABEL}-----\n${base64Lines(blob, LINE_WIDTH)}-----END ${LABEL}-----\n`;
 }
 
 /** Parses a type name followed by bytes, which is the layout of Ed25519 keys and signatures. */
-function typed(blob: Uint8Array): { type: string; bytes: Uint8Array | undefined } {
+function parseTypedBlob(blob: Uint8Array): { type: string; bytes: Uint8Array | undefined } {
   const reader = new SshReader(blob);
   const [type, bytes] = [reader.text(), reader.string()];
   return { type, bytes: reader.complete ? bytes : undefined };
@@ -55,16 +55,17 @@ export function readSshSignature(text: string): SshSignature | Unsupported | und
   if (Buffer.from(reader.raw(MAGIC.length)).toString() !== MAGIC) return undefined;
   const version = reader.u32();
   if (version !== VERSION) return { unsupported: `it is an SSH signature of version ${version}` };
-  const key = typed(reader.string());
+  const key = parseTypedBlob(reader.string());
   const namespace = reader.text();
   reader.string();
   const hash = reader.text();
-  const signed = typed(reader.string());
+  const signed = parseTypedBlob(reader.string());
   if (!reader.complete || key.type === '') return undefined;
   if (key.type !== KEY_TYPE) return { unsupported: `it was made by a key of the type ${key.type}` };
   const [publicKey, signature] = [key.bytes, signed.bytes];
-  const isWhole = publicKey?.length === 32 && signature?.length === 64 && signed.type === KEY_TYPE;
-  if (!isWhole || namespace === '') return undefined;
+  const isWellFormed =
+    publicKey?.length === 32 && signature?.length === 64 && signed.type === KEY_TYPE;
+  if (!isWellFormed || namespace === '') return undefined;
   if (hash !== 'sha512' && hash !== 'sha256') return { unsupported: `it uses the hash ${hash}` };
   return { form: 'ssh', publicKey, namespace, hash, signature, hasMore: others.length > 0 };
 }
@@ -76,6 +77,6 @@ export function readSshSignature(text: string): SshSignature | Unsupported | und
 export function readSshKey(line: string): PlainKey | string | undefined {
   const [type = '', base64 = ''] = line.trim().split(/[ \t]+/);
   if (type !== KEY_TYPE) return type;
-  const { type: stated, bytes: publicKey } = typed(fromBase64(base64) ?? new Uint8Array());
+  const { type: stated, bytes: publicKey } = parseTypedBlob(fromBase64(base64) ?? new Uint8Array());
   return stated === KEY_TYPE && publicKey?.length === 32 ? { publicKey } : undefined;
 }

@@ -34,7 +34,7 @@ export interface OpenPgpKey {
   /** Unix time in seconds, like all times in this interface. */
   readonly created: number;
   /** Whether the key was valid for signing at `signedAt`. */
-  status(made: number, now: number): KeyStatus;
+  status(signedAt: number, now: number): KeyStatus;
 }
 
 /** All keys in a file. */
@@ -95,11 +95,11 @@ export interface OpenPgpSignatureFile {
 
 export type SignatureFile = PlainSignature | OpenPgpSignatureFile;
 
-export type Verdict =
+export type VerifyResult =
   | {
       readonly valid: true;
       /** Metadata that the signature covers, for display: a comment or a timestamp. */
-      readonly told?: string;
+      readonly metadata?: string;
       /** Set if the key expired or was revoked after it made the signature. */
       readonly warning?: string;
     }
@@ -111,10 +111,10 @@ export interface Unsupported {
   readonly unsupported: string;
 }
 
-export type Outcome = Verdict | Unsupported;
+export type Outcome = VerifyResult | Unsupported;
 
 /** A streaming verifier. It consumes the file in chunks, using constant memory. */
 export interface FileCheck<Result = Outcome> {
-  update(piece: Uint8Array): void;
+  update(chunk: Uint8Array): void;
   finish(): Result;
 }

@@ -3,17 +3,17 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
-import type { FileCheck, Unsupported, Verdict } from './types.ts';
+import type { FileCheck, Unsupported, VerifyResult } from './types.ts';
 
-export const OTHER_KEY: Verdict = { valid: false, why: 'another key made the signature' };
+export const OTHER_KEY: VerifyResult = { valid: false, why: 'another key made the signature' };
 
 /** Returns a verifier that ignores the file and yields a fixed result. */
-export const settled = <Result>(result: Result): FileCheck<Result> => ({
+export const fixedResult = <Result>(result: Result): FileCheck<Result> => ({
   update: () => {},
   finish: () => result,
 });
 
-export const cannotJudge = ({ unsupported }: Unsupported): BzzzError =>
+export const cannotVerify = ({ unsupported }: Unsupported): BzzzError =>
   new BzzzError('NOT_SUPPORTED', 'bzzz cannot tell whether this signature is valid', {
     why: unsupported,
     hint: 'verify it with the tool that made it',

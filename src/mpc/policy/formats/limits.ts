@@ -5,37 +5,37 @@
  * @module
  */
 import { TAGS, type Tag } from '../../../base/tags.ts';
-import { FORMS, type Form, type Reading } from '../../formats/types.ts';
-import { list } from '../../formats/words.ts';
+import { MESSAGE_FORMATS, type MessageFormat, type ParsedMessage } from '../../formats/types.ts';
+import { formatList } from '../../formats/words.ts';
 import { DEFAULT_EXTENSIONS, DEFAULT_PURPOSES, PURPOSES } from '../../formats/x509-ids.ts';
 import type { FormatRule } from '../../types.ts';
 
 /**
  * The input for checking one limit. `values` are the rule's values for it, any of which may match.
  */
-interface Case {
-  readonly fields: Reading['fields'];
+interface LimitInput {
+  readonly fields: ParsedMessage['fields'];
   readonly values: readonly string[];
   /** Unix time in ms, by the holder's clock. */
   readonly now: number;
 }
 
-type FormsTag = Extract<Tag, `forms/${string}`>;
+type FormatsTag = Extract<Tag, `forms/${string}`>;
 
 export interface Limit {
   /** Validates a value that an operator entered. */
-  readonly takes: (value: string) => boolean;
+  readonly isValid: (value: string) => boolean;
   /** Describes the valid values, for error messages. */
   readonly expects: string;
   /** If set, `violation` is also called, with no values, for rules that omit this limit. */
   readonly hasDefault?: true;
   /** The feature tag that a host needs to enforce this limit, if `forms/1` is not enough. */
-  readonly tag?: FormsTag;
+  readonly tag?: FormatsTag;
   /**
    * Returns why the message violates the limit, such as `for root; the key signs for deploy only`,
    * or undefined if it does not.
    */
-  readonly why: (one: Case) => string | undefined;
+  readonly violation: (one: LimitInput) => string | undefined;
 }
 
 const MAX_VALUE = 200;
@@ -45,33 +45,38 @@ const isName = (value: string): boolean =>
 /**
  * Returns a field as a list of strings, which is empty if the field is absent or of another type.
  */
-export const textsOf = (field: Reading['fields'][string] | undefined): readonly string[] =>
+export const textsOf = (field: ParsedMessage['fields'][string] | undefined): readonly string[] =>
   Array.isArray(field) ? field : typeof field === 'string' ? [field] : [];
 
 type Matches = (found: string, value: string) => boolean;
 const isEqual: Matches = (found, value) => found === value;
 
-interface Named {
+interface AllowListOptions {
   /** The field that holds the names, or a function that extracts them. */
-  readonly field: string | ((fields: Reading['fields']) => readonly string[]);
+  readonly field: string | ((fields: ParsedMessage['fields']) => readonly string[]);
   /** The word that precedes a name in the refusal, such as `for` in `for root`. */
-  readonly word: string;
-  readonly none: string;
+  readonly preposition: string;
+  readonly whenAbsent: string;
   readonly matches?: Matches;
 }
 
 /**
  * An allow-list limit. The message must have at least one name, and all its names must be listed.
  */
-const named = ({ field, word, none, matches = isEqual }: Named): Limit => ({
-  takes: isName,
+const allowList = ({
+  field,
+  preposition,
+  whenAbsent,
+  matches = isEqual,
+}: AllowListOptions): Limit => ({
+  isValid: isName,
   expects: 'a name without commas',
-  why({ fields, values }) {
+  violation({ fields, values }) {
     const found = typeof field === 'string' ? textsOf(fields[field]) : field(fields);
     const others = found.filter((one) => !values.some((value) => matches(one, value)));
     if (found.length > 0 && others.length === 0) return undefined;
-    const what = found.length === 0 ? none : `${word} ${list(others)}`;
-    return `${what}; the key signs ${word} ${list(values)} only`;
+    const problem = found.length === 0 ? whenAbsent : `${preposition} ${formatList(others)}`;
+    return `${problem}; the key signs ${preposition} ${formatList(values)} only`;
   },
 });
 
@@ -79,8 +84,8 @@ const DURATION = /^(?=\d)(?:(\d{1,5})d)?(?:(\d{1,5})h)?(?:(\d{1,5})m)?$/;
 
 /** Parses a duration such as `30d`, `8h` or `1h30m` to ms. Returns undefined if invalid or zero. */
 function durationOf(text: string): number | undefined {
-  const [whole, ...parts] = DURATION.exec(text) ?? [];
-  if (whole === undefined) return undefined;
+  const [matched, ...parts] = DURATION.exec(text) ?? [];
+  if (matched === undefined) return undefined;
   const [days = 0, hours = 0, minutes = 0] = parts.map((part) => Number(part ?? 0));
   return ((days * 24 + hours) * 60 + minutes) * 60_000 || undefined;
 }
@@ -96,15 +101,15 @@ const REVOCATION_LIST_MS = 7 * 86_400_000;
  * requester could obtain 8-hour certificates that start at any time in the future.
  */
 const max: Limit = {
-  takes: (value) => durationOf(value) !== undefined,
+  isValid: (value) => durationOf(value) !== undefined,
   expects: 'a duration such as 8h or 30d',
-  why({ fields, values, now }) {
+  violation({ fields, values, now }) {
     const until = typeof fields.until === 'string' ? Date.parse(fields.until) : Infinity;
-    const least = fields.kind === 'revocation-list' ? [REVOCATION_LIST_MS] : [];
-    const longest = Math.max(...values.flatMap((value) => durationOf(value) ?? []), ...least);
+    const floor = fields.kind === 'revocation-list' ? [REVOCATION_LIST_MS] : [];
+    const longest = Math.max(...values.flatMap((value) => durationOf(value) ?? []), ...floor);
     if (until <= now + longest + TOLERANCE_MS) return undefined;
     const end = until === Infinity ? 'for ever' : `until ${fields.until}`;
-    return `valid ${end}; the key signs for ${list(values)} from now at most`;
+    return `valid ${end}; the key signs for ${formatList(values)} from now at most`;
   },
 };
 
@@ -127,26 +132,36 @@ const isHost: Matches = (found, value) => {
  * Whether the message is this key's own root certificate, which grants nobody else any rights. It
  * must be self-issued, or it would let this key impersonate the subject.
  */
-const isOwnAuthority = ({ fields }: Case): boolean =>
+const isOwnAuthority = ({ fields }: LimitInput): boolean =>
   fields.authority === 'own' && fields.selfIssued === true;
-const isRevocationList = ({ fields }: Case): boolean => fields.kind === 'revocation-list';
+const isRevocationList = ({ fields }: LimitInput): boolean => fields.kind === 'revocation-list';
 
 /** Wraps a limit so that it does not apply to messages that match any of the exemptions. */
-const except = (limit: Limit, ...free: readonly ((one: Case) => boolean)[]): Limit => ({
+const except = (limit: Limit, ...exemptions: readonly ((one: LimitInput) => boolean)[]): Limit => ({
   ...limit,
-  why: (one) => (free.some((is) => is(one)) ? undefined : limit.why(one)),
+  violation: (one) =>
+    exemptions.some((isExempt) => isExempt(one)) ? undefined : limit.violation(one),
 });
 
-const DNS = named({ field: 'names', word: 'for', none: 'for no host', matches: isHost });
+const DNS = allowList({
+  field: 'names',
+  preposition: 'for',
+  whenAbsent: 'for no host',
+  matches: isHost,
+});
 
 const KIND: Limit = {
-  ...named({ field: 'kind', word: 'for a', none: 'for nobody' }),
-  takes: (value) => value === 'user' || value === 'host',
+  ...allowList({ field: 'kind', preposition: 'for a', whenAbsent: 'for nobody' }),
+  isValid: (value) => value === 'user' || value === 'host',
   expects: 'user or host',
 };
 const HOST_KEY: Limit = {
-  ...named({ field: 'host', word: 'at host', none: 'at a host that the client does not name' }),
-  takes: (value) => /^SHA256:[A-Za-z0-9+/]{43}$/.test(value),
+  ...allowList({
+    field: 'host',
+    preposition: 'at host',
+    whenAbsent: 'at a host that the client does not name',
+  }),
+  isValid: (value) => /^SHA256:[A-Za-z0-9+/]{43}$/.test(value),
   expects: 'the fingerprint of a host key, as `ssh-keygen -lf FILE` prints it',
 };
 
@@ -154,13 +169,13 @@ const OID = /^[0-2](?:\.(?:0|[1-9]\d*))+$/;
 const isOid = (value: string): boolean => isName(value) && OID.test(value);
 
 /** Returns the name of each `name=value` in a field. */
-const namesIn = (field: Reading['fields'][string] | undefined): readonly string[] =>
+const namesIn = (field: ParsedMessage['fields'][string] | undefined): readonly string[] =>
   textsOf(field).map((text) => text.replace(/=.*/s, ''));
 
-const NAMED_PURPOSE = named({
+const NAMED_PURPOSE = allowList({
   field: 'purposes',
-  word: 'for the purpose',
-  none: 'without an extended key usage, so for any purpose',
+  preposition: 'for the purpose',
+  whenAbsent: 'without an extended key usage, so for any purpose',
   matches: (found, value) => found === (PURPOSES.get(value) ?? value),
 });
 
@@ -170,74 +185,74 @@ const NAMED_PURPOSE = named({
  * absence as permission to sign OCSP responses or timestamps.
  */
 const PURPOSE: Limit = {
-  takes: (value) => isOid(value) || [...PURPOSES.values()].includes(value),
+  isValid: (value) => isOid(value) || [...PURPOSES.values()].includes(value),
   expects: `one of ${[...PURPOSES.values()].join(', ')}, or an object identifier`,
   hasDefault: true,
   tag: 'forms/2',
-  why(one) {
-    if (one.values.length > 0) return NAMED_PURPOSE.why(one);
+  violation(one) {
+    if (one.values.length > 0) return NAMED_PURPOSE.violation(one);
     const others = textsOf(one.fields.purposes).filter((name) => !DEFAULT_PURPOSES.includes(name));
     if (others.length === 0) return undefined;
-    return `for the purpose ${list(others)}; the rule needs purpose=${others[0]} to allow that`;
+    return `for the purpose ${formatList(others)}; the rule needs purpose=${others[0]} to allow that`;
   },
 };
 
 /** Every extension must be listed in the rule or in `always`. A message may have no extensions. */
 const extensions = (always: readonly string[]): Limit => ({
-  takes: isName,
+  isValid: isName,
   expects: 'the name of an extension, such as permit-pty',
   tag: 'forms/2',
-  why({ fields, values }) {
+  violation({ fields, values }) {
     const allowed = [...always, ...values];
     const others = namesIn(fields.extensions).filter((name) => !allowed.includes(name));
     if (others.length === 0) return undefined;
-    return `with the extension ${list(others)}; the rule needs extension=${others[0]} to allow that`;
+    return `with the extension ${formatList(others)}; the rule needs extension=${others[0]} to allow that`;
   },
 });
 
 const X509_EXTENSION: Limit = {
   ...extensions(DEFAULT_EXTENSIONS),
-  takes: isOid,
+  isValid: isOid,
   expects: 'an object identifier, such as 2.5.29.32',
   hasDefault: true,
 };
 
 /** Returns the values of a critical option in an SSH certificate, or none if it is absent. */
-const optionValues = (fields: Reading['fields'], option: string): readonly string[] =>
+const optionValues = (fields: ParsedMessage['fields'], option: string): readonly string[] =>
   textsOf(fields.critical)
     .filter((text) => text === option || text.startsWith(`${option}=`))
     .map((text) => text.slice(option.length + 1));
 
-const COMMAND = named({
+const COMMAND = allowList({
   field: (fields) => optionValues(fields, 'force-command'),
-  word: 'for the command',
-  none: 'without force-command',
+  preposition: 'for the command',
+  whenAbsent: 'without force-command',
 });
-const SOURCE = named({
+const SOURCE = allowList({
   field: (fields) => optionValues(fields, 'source-address').flatMap((text) => text.split(',')),
-  word: 'for logins from',
-  none: 'without source-address',
+  preposition: 'for logins from',
+  whenAbsent: 'without source-address',
 });
 
 const limits = (all: Readonly<Record<string, Limit>>): ReadonlyMap<string, Limit> =>
   new Map(Object.entries(all));
 
 /** The limits of each message format, keyed by name. */
-export const LIMITS_OF: Readonly<Record<Form, ReadonlyMap<string, Limit>>> = {
+export const FORMAT_LIMITS: Readonly<Record<MessageFormat, ReadonlyMap<string, Limit>>> = {
   'ssh-login': limits({
-    user: named({ field: 'user', word: 'as', none: 'as nobody' }),
+    user: allowList({ field: 'user', preposition: 'as', whenAbsent: 'as nobody' }),
     host: HOST_KEY,
   }),
   'ssh-cert': limits({
     kind: KIND,
-    principal: named({ field: 'principals', word: 'for', none: 'for anybody' }),
+    principal: allowList({ field: 'principals', preposition: 'for', whenAbsent: 'for anybody' }),
     max,
     command: { ...COMMAND, tag: 'forms/2' },
     source: { ...SOURCE, tag: 'forms/2' },
     extension: extensions([]),
   }),
   'ssh-sig': limits({
-    namespace: named({ field: 'namespace', word: 'for', none: 'for nothing' }),
+    namespace: allowList({ field: 'namespace', preposition: 'for', whenAbsent: 'for nothing' }),
   }),
   x509: limits({
     dns: except(DNS, isOwnAuthority, isRevocationList),
@@ -246,10 +261,13 @@ export const LIMITS_OF: Readonly<Record<Form, ReadonlyMap<string, Limit>>> = {
     extension: except(X509_EXTENSION, isOwnAuthority, isRevocationList),
   }),
   jws: limits({
-    iss: named({ field: 'iss', word: 'from', none: 'from nobody' }),
-    aud: named({ field: 'aud', word: 'for', none: 'for anybody' }),
+    iss: allowList({ field: 'iss', preposition: 'from', whenAbsent: 'from nobody' }),
+    aud: allowList({ field: 'aud', preposition: 'for', whenAbsent: 'for anybody' }),
     max,
-    sub: { ...named({ field: 'sub', word: 'about', none: 'without a subject' }), tag: 'forms/2' },
+    sub: {
+      ...allowList({ field: 'sub', preposition: 'about', whenAbsent: 'without a subject' }),
+      tag: 'forms/2',
+    },
   }),
   openpgp: limits({}),
   minisign: limits({}),
@@ -259,21 +277,21 @@ export const LIMITS_OF: Readonly<Record<Form, ReadonlyMap<string, Limit>>> = {
 /**
  * Returns the newest feature tag that a holder needs to enforce these rules. It implies older tags.
  */
-export function tagForRules(rules: readonly FormatRule[]): FormsTag {
-  const tags = FORMS.flatMap((form) =>
+export function tagForRules(rules: readonly FormatRule[]): FormatsTag {
+  const tags = MESSAGE_FORMATS.flatMap((form) =>
     rules
       .filter((rule) => rule.form === form)
-      .flatMap((rule) => rule.limits.map(([name]) => LIMITS_OF[form].get(name)?.tag)),
+      .flatMap((rule) => rule.limits.map(([name]) => FORMAT_LIMITS[form].get(name)?.tag)),
   );
-  return TAGS.findLast((tag): tag is FormsTag => tags.some((one) => one === tag)) ?? 'forms/1';
+  return TAGS.findLast((tag): tag is FormatsTag => tags.some((one) => one === tag)) ?? 'forms/1';
 }
 
 /**
  * Formats whose messages are bare hashes or arbitrary bytes. The same bytes can be valid in several
  * of them, so a key's rules may allow at most one.
  */
-const VAGUE_FORMS: readonly string[] = ['openpgp', 'minisign', 'raw'] satisfies Form[];
+const OPAQUE_FORMATS: readonly string[] = ['openpgp', 'minisign', 'raw'] satisfies MessageFormat[];
 
 /** Returns the {@link OPAQUE_FORMATS} that these rules allow. */
-export const vagueForms = (rules: readonly FormatRule[]): readonly string[] =>
-  VAGUE_FORMS.filter((form) => rules.some((rule) => rule.form === form));
+export const opaqueFormats = (rules: readonly FormatRule[]): readonly string[] =>
+  OPAQUE_FORMATS.filter((form) => rules.some((rule) => rule.form === form));

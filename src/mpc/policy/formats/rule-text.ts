@@ -4,22 +4,23 @@
  */
 import { BzzzError } from '../../../base/errors.ts';
 import { quoted } from '../../../base/escape.ts';
-import { FORMS, type Form } from '../../formats/types.ts';
-import { prose, quote } from '../../formats/words.ts';
+import { MESSAGE_FORMATS, type MessageFormat } from '../../formats/types.ts';
+import { quote, sanitizeText } from '../../formats/words.ts';
 import type { FormatRule } from '../../types.ts';
-import { LIMITS_OF, vagueForms } from './limits.ts';
+import { FORMAT_LIMITS, opaqueFormats } from './limits.ts';
 
 const EXAMPLE = 'write for instance ssh-cert:principal=deploy,max=8h';
 
 /** Hints for names that users commonly try instead of the real format names. */
-const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
+const ALIAS_HINTS: ReadonlyMap<string, string> = new Map([
   ['git', 'for commits and tags write ssh-sig:namespace=git'],
   ['jwt', 'for tokens write jws'],
   ['gpg', 'for GnuPG write openpgp'],
   ['pgp', 'for GnuPG write openpgp'],
 ]);
 
-const isForm = (text: string): text is Form => FORMS.some((form) => form === text);
+const isFormat = (text: string): text is MessageFormat =>
+  MESSAGE_FORMATS.some((form) => form === text);
 
 /** The syntax of format and limit names, including any that later versions may add. */
 const NAME = /^[a-z][a-z0-9-]*$/;
@@ -42,37 +43,42 @@ export function ruleText({ form, limits }: FormatRule, format = valueText): stri
   return texts.length === 0 ? nameText(form) : `${nameText(form)}:${texts.join(',')}`;
 }
 
-function bad(message: string, why: string, hint = EXAMPLE): BzzzError {
+function invalidRule(message: string, why: string, hint = EXAMPLE): BzzzError {
   return new BzzzError('BAD_REQUEST', message, { why, hint });
 }
 
-function parseLimit(form: Form | 'ssh', text: string): readonly [string, string] {
-  const shown = quote(prose(text), 80);
+function parseLimit(form: MessageFormat | 'ssh', text: string): readonly [string, string] {
+  const quotedText = quote(sanitizeText(text), 80);
   const equals = text.indexOf('=');
   const [name, value] = [text.slice(0, equals).trim(), text.slice(equals + 1).trim()];
-  if (equals < 0) throw bad(`${shown} is no limit`, 'a limit is a name, = and a value');
+  if (equals < 0)
+    throw invalidRule(`${quotedText} is no limit`, 'a limit is a name, = and a value');
   if (form === 'ssh') {
     const hint = 'write for instance ssh-login:user=deploy';
-    throw bad(`ssh takes no limits such as ${shown}`, 'each of its three forms has its own', hint);
+    throw invalidRule(
+      `ssh takes no limits such as ${quotedText}`,
+      'each of its three forms has its own',
+      hint,
+    );
   }
-  const limit = LIMITS_OF[form].get(name);
+  const limit = FORMAT_LIMITS[form].get(name);
   if (limit === undefined) {
-    const names = [...LIMITS_OF[form].keys()].join(', ');
+    const names = [...FORMAT_LIMITS[form].keys()].join(', ');
     const why = names === '' ? `${form} has no limits` : `the limits of ${form} are ${names}`;
-    throw bad(`${form} has no limit ${quote(prose(name), 80)}`, why);
+    throw invalidRule(`${form} has no limit ${quote(sanitizeText(name), 80)}`, why);
   }
   validateLimit(form, name, value);
   return [name, value];
 }
 
 function validateLimit(form: string, name: string, value: string): void {
-  const limit = isForm(form) ? LIMITS_OF[form].get(name) : undefined;
-  if (NAME.test(name) && isValue(value) && limit?.takes(value) !== false) return;
+  const limit = isFormat(form) ? FORMAT_LIMITS[form].get(name) : undefined;
+  if (NAME.test(name) && isValue(value) && limit?.isValid(value) !== false) return;
   const why =
     limit === undefined
       ? 'a limit is a lowercase name, = and a value without commas or control characters'
       : `${name} is ${limit.expects}`;
-  throw bad(`${quote(prose(`${name}=${value}`), 80)} cannot be a limit`, why);
+  throw invalidRule(`${quote(sanitizeText(`${name}=${value}`), 80)} cannot be a limit`, why);
 }
 
 /**
@@ -91,14 +97,18 @@ export function validateRules(
   for (const { form, limits } of rules) {
     if (!NAME.test(form)) {
       const why = 'a format name has lowercase letters, digits and hyphens only';
-      throw bad(`invalid format name ${quote(prose(form), 80)} in a rule`, why);
+      throw invalidRule(`invalid format name ${quote(sanitizeText(form), 80)} in a rule`, why);
     }
     for (const [name, value] of limits) validateLimit(form, name, value);
   }
-  const vague = vagueForms(rules);
-  if (vague.length > 1) {
+  const opaque = opaqueFormats(rules);
+  if (opaque.length > 1) {
     const why = 'the bytes of one can pass for those of the other';
-    throw bad(`one key cannot sign both ${vague.join(' and ')}`, why, 'make a key for each');
+    throw invalidRule(
+      `one key cannot sign both ${opaque.join(' and ')}`,
+      why,
+      'make a key for each',
+    );
   }
 }
 
@@ -116,12 +126,16 @@ const sameRules = (a: readonly FormatRule[], b: readonly FormatRule[]): boolean 
 export function parseRule(text: string): FormatRule {
   const colon = text.indexOf(':');
   const form = (colon < 0 ? text : text.slice(0, colon)).trim();
-  if (form !== 'ssh' && !isForm(form)) {
-    const why = `the forms are ssh, ${FORMS.join(', ')}`;
+  if (form !== 'ssh' && !isFormat(form)) {
+    const why = `the forms are ssh, ${MESSAGE_FORMATS.join(', ')}`;
     const hint = form.includes(',')
       ? 'give each rule an --allow of its own'
-      : OTHER_NAMES.get(form);
-    throw bad(`${quote(prose(form), 80)} is no form that a key can be limited to`, why, hint);
+      : ALIAS_HINTS.get(form);
+    throw invalidRule(
+      `${quote(sanitizeText(form), 80)} is no form that a key can be limited to`,
+      why,
+      hint,
+    );
   }
   const limits = colon < 0 ? [] : text.slice(colon + 1).split(',');
   return { form, limits: limits.map((limit) => parseLimit(form, limit)) };

@@ -5,12 +5,12 @@
  * @module
  */
 
-import type { Form, Reading } from '../../formats/types.ts';
+import type { MessageFormat, ParsedMessage } from '../../formats/types.ts';
 import type { FormatRule } from '../../types.ts';
-import { LIMITS_OF, textsOf, vagueForms } from './limits.ts';
+import { FORMAT_LIMITS, opaqueFormats, textsOf } from './limits.ts';
 
 /** `ssh` in a rule is shorthand for all three `ssh-*` formats. */
-const covers = (rule: FormatRule, form: Form): boolean =>
+const covers = (rule: FormatRule, form: MessageFormat): boolean =>
   rule.form === form || (rule.form === 'ssh' && form.startsWith('ssh-'));
 
 /** Safe to suggest, because that output is never mistaken for a structured format. */
@@ -19,20 +19,22 @@ const SIGN_CHECKSUM = 'sign the output of `sha256sum < FILE` instead';
 /**
  * Returns why a message is forbidden regardless of the rules' limits, or undefined if it is not.
  */
-function whyNever(
-  { form, fields }: Reading,
+function whyForbidden(
+  { form, fields }: ParsedMessage,
   rules: readonly FormatRule[],
   userId: string | undefined,
 ): string | undefined {
-  const alike = textsOf(fields.resembles).join(' and ');
-  if (alike !== '') {
-    return `it resembles ${alike}, and a lenient verifier could accept it as such; use the standard encoding, or ${SIGN_CHECKSUM}`;
+  const lookalikes = textsOf(fields.resembles).join(' and ');
+  if (lookalikes !== '') {
+    return `it resembles ${lookalikes}, and a lenient verifier could accept it as such; use the standard encoding, or ${SIGN_CHECKSUM}`;
   }
   // Consider only formats that the rules name. Many large files, such as disk images, cannot be
   // classified by their first bytes.
-  const open = textsOf(fields.undecided).find((one) => rules.some((rule) => rule.form === one));
-  if (open !== undefined) {
-    return `it is too large to rule out that it passes for ${open}; ${SIGN_CHECKSUM}`;
+  const undecided = textsOf(fields.undecided).find((one) =>
+    rules.some((rule) => rule.form === one),
+  );
+  if (undecided !== undefined) {
+    return `it is too large to rule out that it passes for ${undecided}; ${SIGN_CHECKSUM}`;
   }
   if (form === 'ssh-cert' && Array.isArray(fields.principals) && fields.principals.length === 0) {
     return 'it names no principal, which can mean anybody; name them with `ssh-keygen -n`';
@@ -51,21 +53,25 @@ function whyNever(
       return `it gives the key another name than ${userId}`;
     }
   }
-  const vague = vagueForms(rules);
-  return vague.length > 1 && vague.includes(form)
-    ? `the rules allow ${vague.join(' and ')}, which cannot be told apart`
+  const opaque = opaqueFormats(rules);
+  return opaque.length > 1 && opaque.includes(form)
+    ? `the rules allow ${opaque.join(' and ')}, which cannot be told apart`
     : undefined;
 }
 
 /** Returns why a rule for the message's format rejects it, or undefined if the rule accepts it. */
-function whyNotBy(rule: FormatRule, { form, fields }: Reading, now: number): string | undefined {
-  const known = rule.form === form ? LIMITS_OF[form] : new Map<string, never>();
+function whyRuleRejects(
+  rule: FormatRule,
+  { form, fields }: ParsedMessage,
+  now: number,
+): string | undefined {
+  const known = rule.form === form ? FORMAT_LIMITS[form] : new Map<string, never>();
   const defaults = [...known].flatMap(([name, { hasDefault }]) => (hasDefault ? [name] : []));
   for (const name of new Set([...rule.limits.map(([limit]) => limit), ...defaults])) {
     const limit = known.get(name);
     if (limit === undefined) return `this version of bzzz does not know the limit ${name}`;
     const values = rule.limits.filter(([other]) => other === name).map(([, value]) => value);
-    const why = limit.why({ fields, values, now });
+    const why = limit.violation({ fields, values, now });
     if (why !== undefined) return why;
   }
   return undefined;
@@ -79,18 +85,18 @@ function whyNotBy(rule: FormatRule, { form, fields }: Reading, now: number): str
  */
 export function whyNotAllowed(
   rules: readonly FormatRule[],
-  reading: Reading,
+  parsed: ParsedMessage,
   now: number,
   userId?: string,
 ): string | undefined {
-  const covering = rules.filter((rule) => covers(rule, reading.form));
+  const covering = rules.filter((rule) => covers(rule, parsed.form));
   if (covering.length === 0) {
-    const forms = [...new Set(rules.map(({ form }) => form))].join(', ');
-    return `its form is ${reading.form}; the key signs ${forms} only`;
+    const formats = [...new Set(rules.map(({ form }) => form))].join(', ');
+    return `its form is ${parsed.form}; the key signs ${formats} only`;
   }
-  const never = whyNever(reading, rules, userId);
-  if (never !== undefined) return never;
-  const reasons = covering.map((rule) => whyNotBy(rule, reading, now));
+  const forbidden = whyForbidden(parsed, rules, userId);
+  if (forbidden !== undefined) return forbidden;
+  const reasons = covering.map((rule) => whyRuleRejects(rule, parsed, now));
   return reasons.includes(undefined) ? undefined : [...new Set(reasons)].join('; or ');
 }
 
@@ -101,9 +107,9 @@ const STRUCTURED = ['ssh', 'ssh-login', 'ssh-cert', 'ssh-sig', 'x509', 'jws'];
  * Returns a warning if rules allow both `raw` and a structured format.
  * @param formats the formats that the rules name.
  */
-export function mixedRawWarning(forms: readonly string[]): string | undefined {
-  const others = STRUCTURED.filter((form) => forms.includes(form));
-  if (!forms.includes('raw') || others.length === 0) return undefined;
+export function mixedRawWarning(formats: readonly string[]): string | undefined {
+  const others = STRUCTURED.filter((form) => formats.includes(form));
+  if (!formats.includes('raw') || others.length === 0) return undefined;
   return (
     `these rules combine raw with ${others.join(', ')}. Raw messages that could pass for another ` +
     'format are refused, but that check makes assumptions about verifiers and can refuse ' +

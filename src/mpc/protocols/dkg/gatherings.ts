@@ -12,7 +12,7 @@ import { toHex } from '../../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import type { Cancel } from '../../../base/ports.ts';
 import type { Role } from '../../../roster/types.ts';
-import type { GatheringDocument } from '../../api/documents.ts';
+import type { EnrollmentView } from '../../api/documents.ts';
 import type { CreateKeyRequest } from '../../api/requests.ts';
 import { type Composition, checkComposition } from '../../composition.ts';
 import type { PartyPool } from '../../pool.ts';
@@ -136,7 +136,7 @@ export class Gatherings {
     return [...this.#waiting.values()].some(({ wish }) => wish.name === name);
   }
 
-  list(): readonly GatheringDocument[] {
+  list(): readonly EnrollmentView[] {
     return [...this.#waiting.values()].map((waiting) => this.#document(waiting));
   }
 
@@ -313,7 +313,7 @@ export class Gatherings {
     emit('session.gathering', { name, token, reason, need, have });
   }
 
-  #document(waiting: Waiting): GatheringDocument {
+  #document(waiting: Waiting): EnrollmentView {
     const { wish, token, state, expiresAt } = waiting;
     const { name, suite, composition, trouble } = wish;
     const { signer } = this.#deps;

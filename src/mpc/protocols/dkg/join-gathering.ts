@@ -4,7 +4,7 @@
  */
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import type { JoinedDocument } from '../../api/documents.ts';
+import type { JoinEnrollmentResponse } from '../../api/documents.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import type { Services } from '../../runtime/services.ts';
 import { throwIfGone } from '../../runtime/wait.ts';
@@ -25,7 +25,7 @@ export async function joinGathering(
   text: string,
   signal: AbortSignal,
   { deps, clusterId, self }: Pick<Services, 'deps' | 'clusterId' | 'self'>,
-): Promise<JoinedDocument> {
+): Promise<JoinEnrollmentResponse> {
   const token = openGatheringToken(text, clusterId);
   const { name, threshold, proposer } = token;
   if (proposer === self) {

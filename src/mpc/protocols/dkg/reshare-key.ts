@@ -15,7 +15,7 @@ import { keyConfigOf, samePeers } from '../../key-config.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
-import { checkRefreshes } from '../../policy/rate.ts';
+import { checkRefreshRate } from '../../policy/rate.ts';
 import { dkgPeers } from '../../proposal.ts';
 import { type Plan, timeoutOf } from '../../runtime/plan.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
@@ -162,7 +162,7 @@ async function attemptChange(
   try {
     requireUnlocked(proposal, context);
     if (isRefresh(proposal, entry.key)) {
-      checkRefreshes(entry.key, rates, deps.clock.now());
+      checkRefreshRate(entry.key, rates, deps.clock.now());
     }
   } catch (error) {
     if (share !== undefined) wipe(share.signingShare);

@@ -15,15 +15,15 @@
  */
 import { toHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import type { ApprovalDocument } from '../../api/documents.ts';
+import type { ApprovalView } from '../../api/documents.ts';
 import type { SigningRequest } from '../../policy/request.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
 
 /** One question to the operator of this node. */
 export class Approval {
-  readonly #asked: Omit<ApprovalDocument, 'state' | 'reason'>;
-  readonly #changed: (document: ApprovalDocument) => void;
-  #state: ApprovalDocument['state'] = 'waiting';
+  readonly #asked: Omit<ApprovalView, 'state' | 'reason'>;
+  readonly #changed: (document: ApprovalView) => void;
+  #state: ApprovalView['state'] = 'waiting';
   #reason: string | undefined;
   #ended = false;
 
@@ -33,9 +33,9 @@ export class Approval {
    */
   constructor(
     { proposal }: SignedProposal<SignProposal>,
-    { key, message, what, meta }: SigningRequest,
+    { key, message, parsed, meta }: SigningRequest,
     isApproved: boolean,
-    changed: (document: ApprovalDocument) => void,
+    changed: (document: ApprovalView) => void,
   ) {
     this.#asked = {
       key: key.name,
@@ -43,14 +43,14 @@ export class Approval {
       requester: proposal.proposer,
       messageHash: toHex(proposal.messageHash),
       messageSize: message.length,
-      what: what(),
+      what: parsed(),
       ...(meta === undefined ? {} : { meta }),
     };
     this.#changed = changed;
     if (isApproved) this.#state = 'approved';
   }
 
-  get document(): ApprovalDocument {
+  get document(): ApprovalView {
     const reason = this.#reason;
     return { state: this.#state, ...this.#asked, ...(reason === undefined ? {} : { reason }) };
   }
@@ -86,7 +86,7 @@ export class Approval {
     });
   }
 
-  #set(state: ApprovalDocument['state']): void {
+  #set(state: ApprovalView['state']): void {
     this.#state = state;
     this.#changed(this.document);
   }

@@ -230,7 +230,7 @@ export class Signatures {
     asking: Asking,
     signal: AbortSignal,
   ): Promise<SigningSession> {
-    const { key, message, shown, what, messageHash, requestId, meta } = request;
+    const { key, message, shown, parsed, messageHash, requestId, meta } = request;
     const { deps, self, options, rates, shares } = this.#services;
     // A request that waits for hours goes on while a host is away.
     if (asking.name === undefined) await this.#enoughHolders(request, signal);
@@ -251,7 +251,7 @@ export class Signatures {
       key,
       message,
       shown,
-      what,
+      parsed,
       messageHash,
       requestId,
       meta,

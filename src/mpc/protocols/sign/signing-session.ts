@@ -5,9 +5,9 @@
  */
 import type { Millis, PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import type { ApprovalDocument } from '../../api/documents.ts';
-import { inShort } from '../../formats/reading.ts';
-import type { Reading } from '../../formats/types.ts';
+import type { ApprovalView } from '../../api/documents.ts';
+import { summaryOf } from '../../formats/reading.ts';
+import type { ParsedMessage } from '../../formats/types.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { isPrivate } from '../../policy/private-results.ts';
 import type { SigningRequest } from '../../policy/request.ts';
@@ -131,12 +131,12 @@ export class SigningSession extends Session<Signing> {
   }
 
   /** What is signed, as this node reads it. */
-  get what(): Reading {
-    return this.#start.what();
+  get what(): ParsedMessage {
+    return this.#start.parsed();
   }
 
   /** The question to this node's operator; undefined when there is none. */
-  get approval(): ApprovalDocument | undefined {
+  get approval(): ApprovalView | undefined {
     return this.#approval?.document;
   }
 
@@ -452,9 +452,9 @@ export class SigningSession extends Session<Signing> {
   }
 
   /** Logs the question and each answer: requester, key, message and decision. */
-  #report(document: ApprovalDocument): void {
+  #report(document: ApprovalView): void {
     const { logger, emit } = this.#host.deps;
-    const told = { sessionId: this.sid, ...document, what: inShort(this.what) };
+    const told = { sessionId: this.sid, ...document, what: summaryOf(this.what) };
     logger.info(told, `approval: ${document.state}`);
     emit('session.approval', told);
   }

@@ -1,8 +1,9 @@
 /**
- * Compares `bzzz verify --key` with sqv, gpgv, minisign, signify and ssh-keygen. bzzz may say
- * "valid" only if every tool for the format does. If they all do, it must say "valid" or "unsupported".
+ * Differential test of `bzzz verify --key` against sqv, gpgv, minisign, signify and ssh-keygen.
+ * bzzz may report "valid" only if every tool for the format does. If they all do, bzzz must report
+ * "valid" or "unsupported".
  *
- * TEST_HISTORIES and TEST_SEED choose the random OpenPGP key histories.
+ * TEST_HISTORIES and TEST_SEED control the randomly generated OpenPGP key histories.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,3 +1,6 @@
+/**
+ * Tests parsing and verifying the key and signature files that other tools wrote (tool-files.ts).
+ */
 import { createHash, generateKeyPairSync, randomBytes, sign, verify } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../../../src/base/errors.ts';
@@ -7,7 +10,7 @@ import { openPgpKey, userIdOf } from '../../../../src/mpc/formats/files/openpgp-
 import { plainCheck } from '../../../../src/mpc/formats/files/plain-check.ts';
 import { readKeyFile } from '../../../../src/mpc/formats/files/read-key.ts';
 import { readSignatureFile } from '../../../../src/mpc/formats/files/read-signature.ts';
-import type { Verdict } from '../../../../src/mpc/formats/files/types.ts';
+import type { VerifyResult } from '../../../../src/mpc/formats/files/types.ts';
 import { EXPIRED_PRIMARY, TOOL_FILES } from './tool-files.ts';
 
 const HELLO = Buffer.from('hello\n');
@@ -17,7 +20,7 @@ interface Files {
   readonly signature: string | Uint8Array;
 }
 
-function check({ key, signature }: Files, file = HELLO, namespace = 'file'): Verdict {
+function check({ key, signature }: Files, file = HELLO, namespace = 'file'): VerifyResult {
   const one = checkFile(
     readKeyFile(Buffer.from(key), 'key'),
     readSignatureFile(Buffer.from(signature), 'signature'),
@@ -27,8 +30,8 @@ function check({ key, signature }: Files, file = HELLO, namespace = 'file'): Ver
   return one.finish();
 }
 
-describe.each(Object.entries(TOOL_FILES))('files of %s', (tool, files) => {
-  it('are verified, with whatever line ends and marks an editor gave them', () => {
+describe.each(Object.entries(TOOL_FILES))('files written by %s', (tool, files) => {
+  it('verify regardless of line endings and byte order marks', () => {
     const edited = (text: string): string => `\ufeff${text.replaceAll('\n', '\r\n')}`;
     const windows = { key: edited(files.key), signature: edited(files.signature) };
     const short = { key: files.key.trimEnd(), signature: files.signature.trimEnd() };
@@ -38,10 +41,10 @@ describe.each(Object.entries(TOOL_FILES))('files of %s', (tool, files) => {
 
   const isOpenPgp = tool.startsWith('gpg');
 
-  it.skipIf(isOpenPgp)('are refused after any change of what is signed or signs', () => {
+  it.skipIf(isOpenPgp)('are rejected after any change to the key or the signed data', () => {
     for (const part of ['key', 'signature'] as const) {
       const text = files[part];
-      // Nobody signs the first line of minisign and signify, or the comment of an SSH key.
+      // The first line of a minisign or signify file and the comment of an SSH key are not signed.
       const first = text.startsWith('untrusted') ? text.indexOf('\n') : 0;
       const last = text.trimEnd().replace(/ me$/, '').length;
       for (let at = first; at < last; at++) {
@@ -54,11 +57,11 @@ describe.each(Object.entries(TOOL_FILES))('files of %s', (tool, files) => {
   });
 });
 
-it('an OpenPGP signature is refused after any change beyond its unsigned part', () => {
+it('an OpenPGP signature is rejected after any change outside its unhashed area', () => {
   const { key, signature } = TOOL_FILES['gpg, by a subkey'] ?? { key: '', signature: '' };
   const lines = signature.split('\n').filter((line) => !/^[-=]|^$/.test(line));
   const packet = Buffer.from(lines.join(''), 'base64');
-  // Two bytes of header, six in front of the signed part.
+  // Skip two bytes of packet header and six bytes before the hashed subpackets.
   const unsigned = 8 + packet.readUInt16BE(6) + 2;
   const rest = unsigned + packet.readUInt16BE(unsigned - 2);
   for (let at = 0; at < packet.length; at++) {
@@ -70,10 +73,10 @@ it('an OpenPGP signature is refused after any change beyond its unsigned part', 
   expect(isValid({ key, signature: packet })).toBe(true);
 });
 
-it('an OpenPGP key counts only with its own signature under its name', () => {
+it('an OpenPGP key is valid only with a self-signature on its user id', () => {
   const { publicKey, privateKey } = generateKeyPairSync('ed25519');
   const point = Buffer.from(publicKey.export({ format: 'jwk' }).x ?? '', 'base64url');
-  const { shown, text } = openPgpKey(point, userIdOf('a..b.', 'my_lab-'));
+  const { preimage: shown, text } = openPgpKey(point, userIdOf('a..b.', 'my_lab-'));
   const digest = createHash('sha512').update(shown).digest();
   const signature = sign(null, digest, privateKey);
   const now = Date.now() / 1_000;
@@ -93,7 +96,7 @@ it('an OpenPGP subkey expires with its primary key', () => {
   });
 });
 
-it('texts count as RFC 9580 has it, however they are cut into pieces', () => {
+it('text is canonicalized as in RFC 9580, regardless of chunk size', () => {
   const canonical = (text: string, isInline: boolean, size: number): string => {
     const one = new CanonicalText(isInline);
     let found = '';
@@ -112,7 +115,7 @@ it('texts count as RFC 9580 has it, however they are cut into pieces', () => {
   }
 });
 
-/** Whether a pair passes; what no longer reads as a key or signature does not. */
+/** Whether a key and signature verify. A file that fails to parse counts as invalid. */
 function isValid(files: Files): boolean {
   try {
     return check(files).valid;
@@ -122,7 +125,7 @@ function isValid(files: Files): boolean {
   }
 }
 
-it('an SSH signature is valid only for what it was made for', () => {
+it('an SSH signature is valid only in its namespace', () => {
   const files = TOOL_FILES['ssh-keygen'] ?? { key: '', signature: '' };
   expect(check(files, HELLO, 'git')).toEqual({
     valid: false,
@@ -130,7 +133,7 @@ it('an SSH signature is valid only for what it was made for', () => {
   });
 });
 
-it('files in pieces verify as OpenSSL verifies them in one', () => {
+it("streaming verification agrees with OpenSSL's one-shot verification", () => {
   for (let i = 0; i < 40; i++) {
     const { publicKey, privateKey } = generateKeyPairSync('ed25519');
     const message = randomBytes(i * 7);
@@ -144,7 +147,7 @@ it('files in pieces verify as OpenSSL verifies them in one', () => {
   }
 });
 
-describe('a file of the wrong kind is named', () => {
+describe('the error for a wrong file says what the file is', () => {
   const { key = '', signature = '' } = TOOL_FILES.minisign ?? {};
   const ssh = TOOL_FILES['ssh-keygen'];
   it.each([
@@ -154,7 +157,7 @@ describe('a file of the wrong kind is named', () => {
     [key.slice(0, -9), 'it is damaged or incomplete'],
     ['', 'it is an empty file'],
     ['hello', 'it is of no form that bzzz knows'],
-  ])('in place of a key: %j', (text = '', why) => {
+  ])('when a key is expected: %j', (text = '', why) => {
     expect(() => readKeyFile(Buffer.from(text), 'F')).toThrow(
       expect.objectContaining({ code: 'BAD_USAGE', message: 'F is no public key', why }),
     );
@@ -164,12 +167,12 @@ describe('a file of the wrong kind is named', () => {
     [ssh?.key, 'it is a public key of SSH'],
     [signature.slice(0, -9), 'it is damaged or incomplete'],
     ['{"signature":"00"}', 'it is a JSON document'],
-  ])('in place of a signature: %j', (text = '', why) => {
+  ])('when a signature is expected: %j', (text = '', why) => {
     expect(() => readSignatureFile(Buffer.from(text), 'F')).toThrow(
       expect.objectContaining({ code: 'BAD_USAGE', message: 'F is no signature', why }),
     );
   });
-  it('a key of another type', () => {
+  it('when the key is not Ed25519', () => {
     const rsa = generateKeyPairSync('rsa', { modulusLength: 1_024 });
     const pem = rsa.publicKey.export({ type: 'spki', format: 'pem' });
     for (const text of [pem.toString(), 'ssh-rsa AAAAB3NzaC1yc2E= me']) {

@@ -1,4 +1,4 @@
-/** Key files to which somebody without the secret key has added something. */
+/** Tests key files to which an attacker without the private key has added data. */
 import { describe, expect, it } from 'vitest';
 import { checkFile } from '../../../../src/mpc/formats/files/check.ts';
 import { readKeyFile } from '../../../../src/mpc/formats/files/read-key.ts';
@@ -69,16 +69,16 @@ it('a revocation that lost its line breaks is never skipped', () => {
   expect(() => verdict(key + oneLine(revocation), ada.document())).toThrow('KEY is no public key');
 });
 
-it('armour headers are skipped only in front of the data', () => {
+it('armour headers are skipped only before the data', () => {
   const key = armoured(certificate).replace('-----END', 'Note: not a header\n$&');
   expect(() => keysIn(key)).toThrow('KEY is no public key');
 });
 
-describe('packets that anybody can append to an OpenPGP key', () => {
+describe('packets that anyone can append to an OpenPGP key', () => {
   const times = (count: number, make: (index: number) => Buffer): Buffer =>
     Buffer.concat(Array.from({ length: count }, (_, index) => make(index)));
 
-  /** CPU time, which the load on the machine does not change. */
+  /** Measures CPU time, which does not depend on the machine's load. */
   function cost(appended: readonly Buffer[], signatures = ada.document()): number {
     const before = process.cpuUsage();
     expect(verdict(concat(certificate, ...appended), signatures).valid).toBe(true);
@@ -93,7 +93,7 @@ describe('packets that anybody can append to an OpenPGP key', () => {
     expect(cost(copies, signatures)).toBeLessThan(5 * once);
   });
 
-  it('take linear time: revocations by strangers, and user ids', () => {
+  it('take linear time: third-party revocations and user ids', () => {
     const revocation = new Key().overKey(0x20, {}, ada);
     const userIds = times(20_000, (index) => packet(13, Buffer.from(`${index}`)));
     const revocations = times(20_000, () => revocation);

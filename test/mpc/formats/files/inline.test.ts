@@ -1,4 +1,7 @@
-/** Texts that stand in one file with their signature: nothing else may stand there. */
+/**
+ * Tests OpenPGP cleartext-signed files, which must contain no unsigned text, and the detection of
+ * binary OpenPGP messages.
+ */
 import { describe, expect, it } from 'vitest';
 import { inlineSigned, splitInline } from '../../../../src/mpc/formats/files/canonical-text.ts';
 import { readSignatureFile } from '../../../../src/mpc/formats/files/read-signature.ts';
@@ -6,13 +9,13 @@ import { readSignatureFile } from '../../../../src/mpc/formats/files/read-signat
 const signature = '-----BEGIN PGP SIGNATURE-----\n\niHUE\n-----END PGP SIGNATURE-----\n';
 const file = Buffer.from(inlineSigned(Buffer.from('Pay Ada.\n- now\n'), signature)).toString();
 
-describe('a text in one file with its signature', () => {
+describe('a cleartext-signed file', () => {
   it.each([
     ['as it was written', file],
     ['without headers', file.replace('Hash: SHA512\n', '')],
     ['with line ends of Windows', file.replaceAll('\n', '\r\n')],
     ['with two hashes', file.replace('SHA512', 'SHA256, SHA512')],
-  ])('is found %s', (_, whole) => {
+  ])('is parsed %s', (_, whole) => {
     expect(splitInline(whole)?.text.replaceAll('\r', '')).toBe('Pay Ada.\n- now\n');
   });
 
@@ -22,19 +25,19 @@ describe('a text in one file with its signature', () => {
     ['in a header', file.replace('SHA512\n', 'SHA512 Pay Eve.\n')],
     ['in front', `Pay Eve.\n${file}`],
     ['behind the signature', `${file}\nPay Eve.\n`],
-  ])('is not found with words %s that nobody signed', (_, whole) => {
+  ])('is rejected with unsigned text %s', (_, whole) => {
     expect(whole).not.toBe(file);
     expect(splitInline(whole)).toBeUndefined();
   });
 
-  it('keeps a dash behind a return that ends no line', () => {
+  it('does not escape a dash after a lone CR', () => {
     const text = '10\r-5\n';
     const whole = Buffer.from(inlineSigned(Buffer.from(text), signature)).toString();
     expect(whole).toContain(`\n${text}`);
     expect(splitInline(whole)?.text).toBe(text);
   });
 
-  it('has no line that other programs refuse', () => {
+  it('cannot be written with a line that is too long for other tools', () => {
     const text = Buffer.from(`a\n${'b'.repeat(20_000)}\n`);
     expect(() => inlineSigned(text, signature)).toThrow(/line of 20000 bytes/);
   });

@@ -1,4 +1,6 @@
-/** Keys and signatures of `hello` with a line end, as the tools themselves wrote them. */
+/**
+ * Fixtures: keys, and signatures over `hello` plus a newline, exactly as other tools wrote them.
+ */
 export interface ToolFiles {
   readonly key: string;
   readonly signature: string;
@@ -6,7 +8,7 @@ export interface ToolFiles {
 
 const lines = (...all: readonly string[]): string => all.map((line) => `${line}\n`).join('');
 
-/** With two subkeys, of which one signs by itself. */
+/** Has two subkeys, one of which can sign. */
 const GPG_KEY = lines(
   '-----BEGIN PGP PUBLIC KEY BLOCK-----',
   '',
@@ -115,7 +117,7 @@ export const TOOL_FILES: Readonly<Record<string, ToolFiles>> = {
   },
 };
 
-/** A primary key that only certifies and expired in February 2024, with a subkey that has no expiry. */
+/** A certify-only primary key that expired in February 2024, with a subkey that has no expiry. */
 export const EXPIRED_PRIMARY = {
   key: lines(
     '-----BEGIN PGP PUBLIC KEY BLOCK-----',

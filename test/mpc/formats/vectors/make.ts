@@ -1,6 +1,7 @@
 /**
- * Makes the vectors: what common tools have signed, with the public key and their signature. Needs
- * OpenSSH with its server, git, minisign, GnuPG, openssl and npm; all keys are thrown away.
+ * Generates the test vectors: messages that common tools signed, each with its public key and
+ * signature. Needs OpenSSH with its server, git, minisign, GnuPG, openssl and npm. All private keys
+ * are discarded.
  *
  *     node test/mpc/formats/vectors/make.ts > test/mpc/formats/vectors/signed.json
  */
@@ -21,7 +22,7 @@ const put = (name: string, text: string | Uint8Array): string => {
   return at(name);
 };
 
-/** Runs a program in the folder of this run and gives its output. */
+/** Runs a program in the temporary directory and returns its output. */
 function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
   return new Promise<Buffer>((resolve, reject) => {
     const child = spawn(program, args, {
@@ -74,7 +75,7 @@ const add = (
   });
 };
 
-// -- SSH: an agent that notes what it is asked to sign
+// -- SSH: an agent that records the messages that it signs
 
 let asked: Uint8Array = new Uint8Array(0);
 
@@ -104,14 +105,14 @@ const agent = createServer((socket) => {
 await new Promise<void>((resolve) => agent.listen(at('agent.sock'), resolve));
 const ssh = { SSH_AUTH_SOCK: at('agent.sock') };
 
-/** Adds what the agent signed while a program ran. */
+/** Runs a program, and adds the message that the agent signed as a vector. */
 async function signed(name: string, program: string, args: readonly string[], shown?: string) {
   await run(program, args, ssh);
   const bytes = shown === undefined ? undefined : Buffer.from(shown);
   add(name, asked, sign(null, asked, privateKey), bytes);
 }
 
-/** The options of a login over the standard streams of a server that only this run has. */
+/** Returns ssh options for logging in to a private sshd over stdin and stdout. */
 async function loginOptions(): Promise<readonly string[]> {
   await run('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', at('host')]);
   put('authorized', readFileSync(at('key.pub')));
@@ -148,7 +149,7 @@ for (const [file, ...kind] of [
 ] as const) {
   await run('ssh-keygen', ['-q', ...kind, '-N', '', '-C', '', '-f', at(file)]);
 }
-/** Keys on tokens: ssh-keygen certifies them without the token. */
+/** Builds a public key for a hardware token. ssh-keygen can certify it without the token. */
 const token = (type: string, ...parts: readonly (Uint8Array | string)[]): string => {
   const writer = new SshWriter().string(type);
   for (const part of parts) writer.string(part);
@@ -200,12 +201,12 @@ const tag = `${await git('cat-file', 'tag', 'v1.0')}`.replace(/-----BEGIN SSH.*$
 add('git tag', asked, sign(null, asked, privateKey), Buffer.from(tag));
 agent.close();
 
-// -- X.509: the signed part is the first one inside the certificate
+// -- X.509: the signed part is the certificate's first element
 
 function x509(name: string, file: string): void {
   const all = readFileSync(at(file));
   const parts = new DerReader(new DerReader(all).content(TAG.sequence));
-  add(name, parts.whole(TAG.sequence), all.subarray(-64));
+  add(name, parts.encoded(TAG.sequence), all.subarray(-64));
 }
 
 const der = ['-outform', 'DER', '-out'];
@@ -278,7 +279,7 @@ for (const [name, message, signature] of [
   vectors.push({ name, ...shown, groupKey: miniKey, signature: hex(signature) });
 }
 
-// -- OpenPGP: what was hashed is put together from the signature's own parts
+// -- OpenPGP: the preimage is rebuilt from the fields of the signature packet
 
 const gnupg = [
   '--homedir',
@@ -292,7 +293,7 @@ const gnupg = [
 const gpg = (...args: readonly string[]) => run('gpg', [...gnupg, '--passphrase', '', ...args]);
 await gpg('--quick-gen-key', 'Lab <lab@lab>', 'ed25519', 'sign', 'never');
 
-/** The packets of a file, with their tag. */
+/** Splits a file into packets. */
 function packets(bytes: Buffer): { tag: number; body: Buffer }[] {
   const found: { tag: number; body: Buffer }[] = [];
   for (let from = 0; from < bytes.length; ) {
@@ -312,7 +313,7 @@ function openPgp(name: string, content: Uint8Array, signature: Buffer): void {
   const hashed = signature.subarray(0, 6 + signature.readUInt16BE(4));
   const trailer = new SshWriter().u8(4).u8(0xff).u32(hashed.length).bytes();
   const shown = Buffer.concat([content, hashed, trailer]);
-  // Two numbers with their length in bits, which loses zeros in front.
+  // R and S are MPIs, which drop leading zeros.
   const numbers = signature.subarray(hashed.length + 2 + signature.readUInt16BE(hashed.length) + 2);
   const size = (numbers.readUInt16BE() + 7) >> 3;
   const [r, s] = [numbers.subarray(2, 2 + size), numbers.subarray(4 + size)];

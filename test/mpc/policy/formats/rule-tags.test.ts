@@ -1,17 +1,21 @@
-/** Which feature tag a holder needs for a key's rules. */
+/** Tests which feature tag a holder needs in order to enforce a key's rules. */
 import { expect, it, onTestFinished } from 'vitest';
-import { LIMITS_OF, type Limit, tagForRules } from '../../../../src/mpc/policy/formats/limits.ts';
+import {
+  FORMAT_LIMITS,
+  type Limit,
+  tagForRules,
+} from '../../../../src/mpc/policy/formats/limits.ts';
 
 const tagFor = (...names: string[]) =>
   tagForRules([{ form: 'jws', limits: names.map((name) => [name, 'x'] as const) }]);
 
-it('rules need the newest tag among their limits', () => {
-  const limits = LIMITS_OF.jws as Map<string, Limit>;
-  // There is no later forms tag yet, so another late tag stands in for one.
+it('rules require the newest tag of any of their limits', () => {
+  const limits = FORMAT_LIMITS.jws as Map<string, Limit>;
+  // There is no later `forms/` tag yet, so another recent tag stands in for one.
   limits.set('later', {
-    takes: () => true,
+    isValid: () => true,
     expects: '',
-    why: () => undefined,
+    violation: () => undefined,
     tag: 'keys/3' as never,
   });
   onTestFinished(() => void limits.delete('later'));

@@ -1,4 +1,7 @@
-/** Rules as they arrive from another host: structures that no honest parser has produced. */
+/**
+ * Tests the validation and display of rules from a faulty host, which can send structures that the
+ * rule parser would never produce.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ruleText, validateRules } from '../../../../src/mpc/policy/formats/rule-text.ts';
@@ -20,20 +23,20 @@ describe('validateRules', () => {
     ['an unknown limit with a comma', [rule('jws', ['scope', 'a,max=1h'])]],
     ['a format name with limits in it', [rule('ssh-cert:max=1h')]],
     ['formats that cannot be told apart', [rule('raw'), rule('minisign')]],
-  ])('refuses %s, unless the key has these rules already', (_, rules) => {
+  ])('rejects %s, unless the key already has these rules', (_, rules) => {
     const refusal = expect.objectContaining({ code: 'BAD_REQUEST' });
     expect(() => validateRules(rules)).toThrow(refusal);
     expect(() => validateRules(rules, [rule('jws')])).toThrow(refusal);
     expect(() => validateRules(rules, structuredClone(rules))).not.toThrow();
   });
 
-  it('accepts well-formed formats and limits of later versions', () => {
+  it('accepts well-formed formats and limits from later versions', () => {
     expect(() => validateRules([rule('cose'), rule('jws', ['scope', 'read'])])).not.toThrow();
   });
 });
 
 describe('ruleText', () => {
-  it('quotes a value that would read as a second limit', () => {
+  it('quotes a value that would look like a second limit', () => {
     expect(ruleText(rule('ssh-cert', ['principal', 'ops,max=1h']))).toBe(
       'ssh-cert:principal="ops,max=1h"',
     );

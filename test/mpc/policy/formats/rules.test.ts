@@ -1,8 +1,8 @@
-/** What the rules of a key allow, and how they are typed. */
+/** Tests which messages a key's rules allow, and the syntax of rules. */
 import { describe, expect, it } from 'vitest';
 import { der, TAG } from '../../../../src/mpc/formats/der.ts';
-import { readMessage } from '../../../../src/mpc/formats/reading.ts';
-import type { Reading } from '../../../../src/mpc/formats/types.ts';
+import { parseMessage } from '../../../../src/mpc/formats/reading.ts';
+import type { ParsedMessage } from '../../../../src/mpc/formats/types.ts';
 import {
   EXTENSION,
   ed25519PublicKey,
@@ -14,12 +14,12 @@ import { encodeName } from '../../../support/x509-bytes.ts';
 import { signed } from '../../formats/vectors/vectors.ts';
 
 const MINUTE = 60_000;
-/** When the vectors were made. */
-const now = Date.parse(String(readMessage(signed('certificate for 8 h')).fields.from)) + MINUTE;
+/** The time at which the test vectors were generated. */
+const now = Date.parse(String(parseMessage(signed('certificate for 8 h')).fields.from)) + MINUTE;
 
-/** What a holder answers whose key has these rules. */
+/** Returns why a holder with these rules refuses the named vector, or undefined if it signs. */
 const why = (name: string, rules: readonly string[], at = now): string | undefined =>
-  whyNotAllowed(parseRules(rules), readMessage(signed(name)), at);
+  whyNotAllowed(parseRules(rules), parseMessage(signed(name)), at);
 
 describe('a key with rules', () => {
   it.each([
@@ -41,7 +41,7 @@ describe('a key with rules', () => {
     ['own user id', ['openpgp']],
     ['file signed by minisign', ['minisign', 'ssh']],
     ['comment of minisign', ['minisign']],
-  ])('signs %s by %j', (name, rules) => {
+  ])('signs %s under %j', (name, rules) => {
     expect(why(name, rules)).toBeUndefined();
   });
 
@@ -78,23 +78,23 @@ describe('a key with rules', () => {
     ['token', ['jws:iss=https://other'], 'from https://lab; the key signs from https://other only'],
     ['file signed by gpg', ['minisign'], 'its form is openpgp; the key signs minisign only'],
     ['file signed by minisign', ['ssh'], 'its form is minisign; the key signs ssh only'],
-  ])('refuses %s by %j', (name, rules, reason) => {
+  ])('refuses %s under %j', (name, rules, reason) => {
     expect(why(name, rules)).toContain(reason);
   });
 
-  it('names the limit of each rule that came close', () => {
+  it("reports the violated limit of each rule for the message's format", () => {
     const rules = ['ssh-cert:principal=ops', 'ssh-cert:max=1h', 'x509'];
     expect(why('certificate for 8 h', rules)).toMatch(/^for root; .* ops only; or valid until/);
   });
 
-  it('counts a duration from its own clock, so that nothing can be dated ahead', () => {
+  it("measures the maximum validity from the holder's clock, which prevents postdating", () => {
     const rules = ['ssh-cert:max=8h'];
     expect(why('certificate for 8 h', rules, now - 8 * MINUTE)).toBeUndefined();
     expect(why('certificate for 8 h', rules, now - 12 * MINUTE)).toMatch(/^valid until/);
   });
 
-  it('names the host where a login is limited to one', () => {
-    const { host } = readMessage(signed('ssh login')).fields;
+  it("can restrict logins to one server's host key", () => {
+    const { host } = parseMessage(signed('ssh login')).fields;
     expect(why('ssh login', [`ssh-login:host=${host}`])).toBeUndefined();
     expect(why('ssh login', [`ssh-login:host=SHA256:${'A'.repeat(43)}`])).toMatch(
       /^at host SHA256/,
@@ -107,7 +107,7 @@ describe('a key with rules', () => {
     ['a mail address there', 'CN', 'a.lab', 0x81, 'root@shelf.lab'],
     ['an address on the web there', 'CN', 'a.lab', 0x86, 'spiffe://shelf.lab'],
     ['a group', 'O', 'system:masters', 0x82, 'a.lab'],
-  ])('signs for hosts of a domain, and not for %s', (_, type, value, tag, other) => {
+  ])('signs for the hosts of a domain, but not for %s', (_, type, value, tag, other) => {
     const id = encodeName([[type, value]]);
     const message = encodeCertificate({
       serial: Uint8Array.of(1),
@@ -124,18 +124,18 @@ describe('a key with rules', () => {
         },
       ],
     });
-    const reading = readMessage({ message, groupKey: new Uint8Array(32).fill(1) });
+    const reading = parseMessage({ message, groupKey: new Uint8Array(32).fill(1) });
     expect(reading.form).toBe('x509');
     expect(whyNotAllowed([parseRule('x509:dns=*.lab')], reading, now)).toMatch(
       / for \*\.lab only$/,
     );
   });
 
-  it('makes no other key an authority', () => {
+  it('refuses a CA certificate for another key', () => {
     const { message } = signed('own CA certificate');
-    const reading = readMessage({ message, groupKey: new Uint8Array(32) });
+    const reading = parseMessage({ message, groupKey: new Uint8Array(32) });
     expect(whyNotAllowed([parseRule('x509')], reading, now)).toMatch(/^it would make another key/);
-    const userId = readMessage({ ...signed('own user id'), groupKey: new Uint8Array(32) });
+    const userId = parseMessage({ ...signed('own user id'), groupKey: new Uint8Array(32) });
     expect(whyNotAllowed([parseRule('openpgp')], userId, now)).toMatch(/^it is about another key/);
   });
 
@@ -146,7 +146,7 @@ describe('a key with rules', () => {
     ['a key usage with a long length', EXTENSION.keyUsage, '0381020204'],
     ['a key usage in parts', EXTENSION.keyUsage, '230403020204'],
     ['a purpose of Netscape', '2.16.840.1.113730.1.1', '03020001'],
-  ])('takes %s for those of an authority', (_, id, value) => {
+  ])('treats %s as granting CA rights', (_, id, value) => {
     const name = encodeName([['CN', 'a.lab']]);
     const message = encodeCertificate({
       serial: Uint8Array.of(1),
@@ -157,22 +157,22 @@ describe('a key with rules', () => {
       publicKey: ed25519PublicKey(new Uint8Array(32).fill(2)),
       extensions: [{ id, critical: true, value: Buffer.from(value, 'hex') }],
     });
-    const reading = readMessage({ message, groupKey: new Uint8Array(32).fill(1) });
+    const reading = parseMessage({ message, groupKey: new Uint8Array(32).fill(1) });
     expect(whyNotAllowed([parseRule('x509:dns=a.lab')], reading, now)).toMatch(
       /^it would make another key an authority/,
     );
   });
 
-  it('signs nothing as raw that resembles another form', () => {
+  it('refuses to sign as raw a message that resembles another format', () => {
     const { message, groupKey } = signed('certificate for 8 h');
-    const cut = readMessage({ message: message.subarray(0, -1), groupKey });
+    const cut = parseMessage({ message: message.subarray(0, -1), groupKey });
     expect(whyNotAllowed([parseRule('raw')], cut, now)).toMatch(/^it resembles ssh-cert/);
-    const plain = readMessage({ message: Buffer.from('hello'), groupKey });
+    const plain = parseMessage({ message: Buffer.from('hello'), groupKey });
     expect(whyNotAllowed([parseRule('raw')], plain, now)).toBeUndefined();
   });
 
-  it('allows nothing by what it does not know', () => {
-    const reading = readMessage(signed('certificate for 8 h'));
+  it('allows nothing under an unknown format or limit', () => {
+    const reading = parseMessage(signed('certificate for 8 h'));
     const by = (form: string, name: string, value: string): string | undefined =>
       whyNotAllowed([{ form, limits: [[name, value]] }], reading, now);
     expect(by('ssh-cert', 'colour', 'red')).toMatch(/does not know the limit colour$/);
@@ -180,21 +180,21 @@ describe('a key with rules', () => {
     expect(by('ssh', 'principal', 'root')).toMatch(/does not know/);
     expect(by('ssh-cert2', 'max', '8h')).toMatch(/^its form is ssh-cert/);
     const both = ['minisign', 'raw'].map((form) => ({ form, limits: [] }));
-    const hash: Reading = readMessage(signed('file signed by minisign'));
+    const hash: ParsedMessage = parseMessage(signed('file signed by minisign'));
     expect(whyNotAllowed(both, hash, now)).toMatch(/cannot be told apart$/);
   });
 });
 
-describe('the text of a rule', () => {
+describe('rule syntax', () => {
   it.each(['ssh', 'raw', 'ssh-cert:principal=deploy,max=8h', 'jws:iss=https://lab/?a=b,max=1h30m'])(
-    'is read and written: %s',
+    'round-trips %s',
     (text) => expect(ruleText(parseRule(text))).toBe(text),
   );
 
   it.each([
     ['git', 'ssh-sig:namespace=git'],
     ['ssh-sig,ssh-login', 'an --allow of its own'],
-  ])('has a hint for what people type: %s', (text, hint) => {
+  ])('gives a hint for a common mistake: %s', (text, hint) => {
     expect(() => parseRule(text)).toThrow(
       expect.objectContaining({ hint: expect.stringContaining(hint) }),
     );
@@ -213,7 +213,7 @@ describe('the text of a rule', () => {
     ['ssh-login:host=shelf', '"host=shelf" cannot be a limit', 'the fingerprint of a host key'],
     ['ssh:user=root', 'ssh takes no limits such as "user=root"', 'each of its three forms'],
     ['raw:max=1h', 'raw has no limit "max"', 'raw has no limits'],
-  ])('is refused with the reason: %s', (text, message, reason) => {
+  ])('rejects %s with a reason', (text, message, reason) => {
     const wrong = { code: 'BAD_REQUEST', why: expect.stringContaining(reason) };
     expect(() => parseRule(text)).toThrow(expect.objectContaining(wrong));
     expect(() => parseRule(text)).toThrow(message);
@@ -222,7 +222,7 @@ describe('the text of a rule', () => {
     );
   });
 
-  it('has one of the forms at most that cannot be told apart', () => {
+  it('allows at most one of the formats that cannot be told apart', () => {
     expect(() => parseRules(['minisign', 'raw'])).toThrow(
       'one key cannot sign both minisign and raw',
     );

@@ -10,7 +10,7 @@
 
 import type { PeerId } from '../../../../base/brands.ts';
 import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
-import { checkMessageHash, checkTerms } from '../../../policy/request.ts';
+import { checkMessageHash, checkProposalMatchesKey } from '../../../policy/request.ts';
 import { onApproved } from './approval.ts';
 import type { Supersession } from './arbiter.ts';
 import { ChallengeNeeded, deferInput, recordChallenge } from './challenge.ts';
@@ -110,7 +110,7 @@ function checkStart(start: SigningStart, deps: SigningDeps): void {
   };
   if (proposal.clusterId !== deps.clusterId) refuse('it is of another cluster');
   if (deps.suite.name !== key.suite) refuse('it is for another kind of key');
-  checkTerms(proposal, key);
+  checkProposalMatchesKey(proposal, key);
   checkMessageHash(proposal, start);
   const index = key.parties.find(({ peerId }) => peerId === deps.self)?.index;
   if (share !== undefined && share.index !== index) refuse('the share is that of another holder');

@@ -1,4 +1,6 @@
-/** A case of the differential test, and the reference tools that judge it. */
+/**
+ * The test case type of the differential test, and wrappers that run the reference tools on a case.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,12 +10,12 @@ export type Content = string | Uint8Array;
 export interface Files {
   readonly key: Content;
   readonly signature: Content;
-  /** null if the signature file contains the message. Default: {@link MESSAGE}. */
+  /** Null if the signature file contains the message. Defaults to {@link MESSAGE}. */
   readonly file?: Content | null;
   readonly namespace?: string;
 }
 
-/** Exit code 0, 1, 2 with NOT_SUPPORTED, and 2 with BAD_USAGE. */
+/** In order: exit code 0, exit code 1, NOT_SUPPORTED and BAD_USAGE (both exit code 2). */
 export type Answer = 'valid' | 'invalid' | 'unsupported' | 'unreadable';
 
 export interface Case extends Files {
@@ -22,7 +24,7 @@ export interface Case extends Files {
   readonly expected?: Answer;
   /** Must match the output of bzzz. */
   readonly says?: RegExp;
-  /** What the tools get instead, if they cannot read the files in this shape. */
+  /** The files to give the reference tools instead, if they cannot read the mangled ones. */
   readonly original?: Partial<Files>;
 }
 
@@ -31,7 +33,7 @@ export const MESSAGE = 'release 1.2\nsecond line\n';
 export const concat = (...parts: readonly Content[]): Buffer =>
   Buffer.concat(parts.map((part) => Buffer.from(part)));
 
-/** A directory in which tools run. It is also their home directory. */
+/** A temporary directory that serves as the tools' working directory and home directory. */
 export class Workshop {
   readonly dir: string;
 
@@ -69,7 +71,7 @@ export class Workshop {
   }
 }
 
-/** Whether each tool accepts the files, which `lay` has written. */
+/** Reports whether each tool accepts the files, which `writeCase` has written. */
 export type Reference = (shop: Workshop, files: Files) => Readonly<Record<string, boolean>>;
 
 export const openPgpTools: Reference = (shop, { key, file }) => {
@@ -77,7 +79,8 @@ export const openPgpTools: Reference = (shop, { key, file }) => {
   const ring = shop.write('ring', isArmoured ? shop.run(['gpg', '--dearmor'], key).stdout : key);
   const paths = file === null ? ['signature'] : ['signature', 'message'];
   const { status, stdout } = shop.run(['gpgv', '--status-fd', '1', '--keyring', ring, ...paths]);
-  // gpgv exits with 2 if it lacks the key of any signature. Like apt, accept a good one beside it.
+  // gpgv exits with 2 if it lacks the key for any signature. Like apt, accept the file if another
+  // signature is good.
   const said = stdout.toString();
   const lacksOnlyKeys = /NO_PUBKEY/.test(said) && /VALIDSIG/.test(said) && !/BADSIG/.test(said);
   const gpgv = status === 0 || lacksOnlyKeys;
@@ -96,7 +99,7 @@ export const signifyTool: Reference = (shop, { file }) => {
   return { signify: shop.run(['signify-openbsd', '-V', ...args]).status === 0 };
 };
 
-/** A line without principals gets the principal `ada`, which all cases use. */
+/** Adds the principal `ada`, which all cases use, to a key line that has none. */
 export const sshTool: Reference = (shop, { key, file, namespace = 'file' }) => {
   shop.write(
     'signers',

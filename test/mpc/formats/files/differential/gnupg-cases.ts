@@ -1,4 +1,6 @@
-/** Cases with keys and signatures that GnuPG makes, at faked times. */
+/**
+ * Differential test cases whose keys and signatures are made by GnuPG, with a faked system time.
+ */
 import { type Case, concat, MESSAGE, type Workshop } from './case.ts';
 import { pasted } from './pasted.ts';
 

@@ -1,4 +1,7 @@
-/** OpenPGP cases that are built packet by packet: a table of defects, and random key histories. */
+/**
+ * Differential test cases for OpenPGP, built packet by packet: a table of defects, and random key
+ * histories.
+ */
 import fc from 'fast-check';
 import { type Answer, type Case, concat } from './case.ts';
 import {
@@ -282,7 +285,7 @@ export function packetCases(): readonly Case[] {
   return found;
 }
 
-/** Mostly the first value, so that a fair share of the histories is valid. */
+/** Usually picks the first value, so that a fair share of the histories is valid. */
 const mostly = <T>(usual: T, ...others: readonly T[]): fc.Arbitrary<T> =>
   fc.oneof(
     { weight: 3, arbitrary: fc.constant(usual) },
@@ -301,7 +304,10 @@ const selfSignature = fc.record({
     )
     .map((parts) => parts.flat()),
 });
-/** The first is from day 0. Times differ, because the tools break ties in different ways. */
+/**
+ * The first self-signature is from day 0. Times are distinct, because the tools break ties
+ * differently.
+ */
 const history = fc
   .tuple(selfSignature, fc.uniqueArray(selfSignature, { maxLength: 2, selector: (one) => one.day }))
   .map(([first, later]) => [{ ...first, day: 0 }, ...later.filter((one) => one.day > 0)]);
@@ -312,7 +318,10 @@ const revocation = fc.record({
 const rarely = <T>(one: fc.Arbitrary<T>): fc.Arbitrary<readonly T[]> =>
   fc.tuple(mostly(false, true), one).map(([isThere, value]) => (isThere ? [value] : []));
 
-/** Keys with random self-signatures and revocations around a signature on day 50. */
+/**
+ * Generates keys with random self-signatures and revocations before and after a signature on day
+ * 50.
+ */
 export function randomCases(count: number, seed: number): readonly Case[] {
   const plans = fc.record({
     direct: rarely(selfSignature),

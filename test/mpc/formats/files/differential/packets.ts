@@ -1,4 +1,7 @@
-/** Writes OpenPGP packets that GnuPG refuses to make. Shares no code with the product. */
+/**
+ * Builds OpenPGP packets, including ones that GnuPG refuses to make. Shares no code with the code
+ * under test.
+ */
 import { createHash, generateKeyPairSync, sign } from 'node:crypto';
 import { concat, MESSAGE } from './case.ts';
 
@@ -41,7 +44,7 @@ const HASH_IDS = {
 };
 
 export interface SignOptions {
-  /** null: no creation time. */
+  /** Null omits the creation time. */
   readonly day?: number | null;
   readonly hash?: keyof typeof HASH_IDS;
   readonly hashed?: readonly Buffer[];
@@ -125,7 +128,10 @@ export class Key {
     return concat(packet(13, Buffer.from(name)), ...made);
   }
 
-  /** A subkey binding. @param back null: no back signature. */
+  /**
+   * A subkey binding.
+   * @param back null omits the back signature.
+   */
   bind(subkey: Key, options: SignOptions, back: SignOptions | null = {}): Buffer {
     const data = concat(this.#hashed, subkey.#hashed);
     const embedded = back

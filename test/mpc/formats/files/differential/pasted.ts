@@ -1,4 +1,4 @@
-/** The shapes that keys and signatures take in editors, mails and web pages. */
+/** Derives test cases by mangling keys and signatures the way editors, email and web pages do. */
 import type { Case, Content } from './case.ts';
 
 const prefixed = (prefix: string) => (text: string) =>
@@ -22,7 +22,7 @@ const SHAPES: Readonly<Record<string, (text: string) => Content>> = {
   'nested mail quoting': (text) => crlf(prefixed('> > ')(text)),
 };
 
-/** These would change a signed text that is in the same file. */
+/** Only for detached signatures, because these would also alter an inline signed text. */
 const DETACHED_SHAPES: typeof SHAPES = {
   'double spacing': (text) => text.replaceAll('\n', '\n\n'),
   'no blank lines': (text) => text.replaceAll('\n\n', '\n'),
@@ -30,7 +30,10 @@ const DETACHED_SHAPES: typeof SHAPES = {
   'a mail around it': (text) => `From: Ada\n\nHi Jörg,\n\n${text}\nRegards\n-- \nAda\n`,
 };
 
-/** Every shape of the key and of the signature, and each once more for a changed message. */
+/**
+ * Applies every mangling to the key and to the signature, with both the original and a modified
+ * message.
+ */
 export function pasted(base: Case & { key: string; signature: string }): readonly Case[] {
   const original = { key: base.key, signature: base.signature };
   const isInline = base.file === null;

@@ -1,4 +1,6 @@
-/** Cases with keys and signatures that minisign, signify and ssh-keygen make. */
+/**
+ * Differential test cases whose keys and signatures are made by minisign, signify and ssh-keygen.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Answer, type Case, concat, MESSAGE, type Workshop } from './case.ts';
@@ -6,7 +8,7 @@ import { pasted } from './pasted.ts';
 
 const lineOf = (text: string, at: number): string => text.split('\n')[at] ?? '';
 
-/** Cases that minisign and signify share. `other` is another key. */
+/** Cases common to minisign and signify. `other` has an unrelated key. */
 function common(key: string, signature: string, other: { key: string; signature: string }): Case[] {
   const good = { key, signature, expected: 'valid' } as const;
   const [bare, original] = [lineOf(key, 1), { key }];
