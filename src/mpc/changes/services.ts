@@ -9,8 +9,8 @@ import { toBzzzError } from '../../base/errors.ts';
 import { REPORT_IT } from '../../base/hints.ts';
 import { certificateAddress } from '../certificate/certificate.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
-import { ShareBook } from '../keys/share-book.ts';
-import { RateBook } from '../policy/rate.ts';
+import { ShareStore } from '../keys/share-book.ts';
+import { RateLimiter } from '../policy/rate.ts';
 import type { PartyDeps, PartyOptions } from '../runtime/ports.ts';
 import type { Services } from '../runtime/services.ts';
 import { CertificateExchange } from './certificates.ts';
@@ -24,8 +24,8 @@ export class KeyServices implements Services {
   readonly options: PartyOptions;
   readonly self: PeerId;
   readonly clusterId: ClusterId;
-  readonly shares: ShareBook;
-  readonly rates = new RateBook();
+  readonly shares: ShareStore;
+  readonly rates = new RateLimiter();
   readonly certificates: CertificateExchange;
   /** Compares the state of single keys with peers, and records conflicts. */
   readonly states: KeyStates;
@@ -48,7 +48,7 @@ export class KeyServices implements Services {
       states: this.states,
       retired: (envelope) => this.#retirements.receive(envelope),
     });
-    this.shares = new ShareBook({ ...deps, self, delegateMs: options.delegateMs });
+    this.shares = new ShareStore({ ...deps, self, delegateMs: options.delegateMs });
     this.changes = new ChangeDesk({
       ...deps,
       kv: deps.changes,

@@ -8,7 +8,7 @@
  */
 
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
-import type { SessionDocument } from '../api/documents.ts';
+import type { SessionResponse } from '../api/documents.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import type { SessionView } from '../sessions/fold.ts';
 import type { KeyInfo, Party, Proposal, SignedProposal } from '../types.ts';
@@ -24,7 +24,7 @@ export interface Participants {
 /** The fields of a session's API response that depend on its kind. */
 export interface SessionDescription
   extends Pick<
-    SessionDocument,
+    SessionResponse,
     | 'refresh'
     | 'keyId'
     | 'key'

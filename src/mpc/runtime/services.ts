@@ -4,7 +4,7 @@
  */
 
 import type { ClusterId, PeerId } from '../../base/brands.ts';
-import type { ShareBook } from '../keys/share-book.ts';
+import type { ShareStore } from '../keys/share-book.ts';
 import type { RateLimiter } from '../policy/rate.ts';
 import type { PartyDeps, PartyOptions } from './ports.ts';
 
@@ -14,9 +14,9 @@ export interface Services {
   readonly self: PeerId;
   readonly clusterId: ClusterId;
   /** This host's key shares. */
-  readonly shares: ShareBook;
+  readonly shares: ShareStore;
   /** Recent request counts, for rate limits. */
-  readonly rates: RateBook;
+  readonly rates: RateLimiter;
   readonly certificates: {
     /** Fetches the key certificates that `peer` has and this host lacks. */
     pull(peer: PeerId): Promise<void>;

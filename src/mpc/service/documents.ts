@@ -4,7 +4,7 @@
  */
 
 import { toHex } from '../../base/bytes.ts';
-import type { KeyDocument, OpenChangeDocument, SessionDocument } from '../api/documents.ts';
+import type { KeyView, PendingChangeView, SessionResponse } from '../api/documents.ts';
 import { certificateAddress } from '../certificate/certificate.ts';
 import { currentLink } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';

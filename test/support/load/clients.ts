@@ -46,7 +46,7 @@ export interface Outcome {
   readonly ms: number;
 }
 
-interface SignDocument {
+interface SignResponse {
   readonly signature: string;
   readonly address: string;
   readonly cached: boolean;
@@ -114,7 +114,7 @@ async function askOne(
     const left = deadlineMs - (performance.now() - began);
     if (left <= 0) throw new BzzzError('TIMEOUT', `nobody answered in ${deadlineMs} ms`);
     try {
-      const { signature, address, cached } = await by.post<SignDocument>(
+      const { signature, address, cached } = await by.post<SignResponse>(
         '/v1/sign',
         { key, message },
         Math.ceil(Math.min(left, ASK_MS)),

@@ -11,7 +11,7 @@ import { checkInUse } from '../../certificate/retirement.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon, checkKeygen } from '../../policy/policy.ts';
-import { checkRefreshes, checkReshares } from '../../policy/rate.ts';
+import { checkRefreshRate, checkReshareRate } from '../../policy/rate.ts';
 import { dkgParticipants } from '../../proposal.ts';
 import { checkSender, learnedKey, ownShare, redeem, seatOf } from '../../runtime/admit.ts';
 import type { Services } from '../../runtime/services.ts';
@@ -79,13 +79,13 @@ export async function admitReshare(
     checkUnfinished(proposal.proposer, !isRefresh(proposal, entry.key), context);
     redeem(sealed, body, seat, context);
     const now = context.deps.clock.now();
-    if (isRefresh(proposal, entry.key)) checkRefreshes(entry.key, context.rates, now);
-    else checkReshares(entry.key, proposal.proposer, context.rates, now);
+    if (isRefresh(proposal, entry.key)) checkRefreshRate(entry.key, context.rates, now);
+    else checkReshareRate(entry.key, proposal.proposer, context.rates, now);
   } catch (error) {
     if (share !== undefined) wipe(share.signingShare);
     throw error;
   }
-  return { key: entry.key, hash: entry.hash, ...(share === undefined ? {} : { share }) };
+  return { key: entry.key, hash: entry.linkHash, ...(share === undefined ? {} : { share }) };
 }
 
 /** Whether operators agreed to a change. The host that sent the proposal has their consents. */

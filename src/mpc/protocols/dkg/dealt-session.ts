@@ -113,7 +113,7 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
   }
 
   override onKeyChanged(entry: KeyEntry): void {
-    if (entry.key.sid === this.sid) this.certify(entry.newest);
+    if (entry.key.sid === this.sid) this.certify(entry.linkBytes);
   }
 
   override cancelByOperator(reason: string): void {

@@ -7,7 +7,7 @@ import type { ErrorCode } from '../../../base/errors.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { RepairKeyRequest } from '../../api/requests.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
-import { WITHOUT_REPAIR } from '../../keys/key-age.ts';
+import { CANNOT_REPAIR_HINT } from '../../keys/key-age.ts';
 import { checkCommon } from '../../policy/policy.ts';
 import { tooFewHolders } from '../../request-errors.ts';
 import type { Plan } from '../../runtime/plan.ts';
@@ -114,7 +114,7 @@ function planRepair(
     const isPossible = key.parties.length > need;
     throw tooFewHolders(`${able.length} of ${need} holders can help`, {
       why: `a share is rebuilt by ${need} others, for a holder that is connected`,
-      ...(isPossible ? {} : { hint: `if the share is lost, ${WITHOUT_REPAIR}` }),
+      ...(isPossible ? {} : { hint: `if the share is lost, ${CANNOT_REPAIR_HINT}` }),
       need,
       have: able.length,
       missing,

@@ -5,7 +5,7 @@
 
 import type { PeerId } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
-import type { SessionDocument } from '../../api/documents.ts';
+import type { SessionResponse } from '../../api/documents.ts';
 import { requestTagOf } from '../../proposal.ts';
 import type { SessionDescription } from '../../runtime/kind.ts';
 import { describeKeySession } from '../../runtime/kind.ts';
@@ -51,7 +51,7 @@ function waitingOf(
   view: SessionView,
   key: KeyInfo | undefined,
   refusals: ReadonlyMap<PeerId, Refusal>,
-): Pick<SessionDocument, 'waitingFor' | 'needs'> {
+): Pick<SessionResponse, 'waitingFor' | 'needs'> {
   if (key?.policy !== 'approve' || isTerminal(view.state)) return {};
   const approved = new Set(
     view.events.flatMap(({ event }) => (event.data.what === 'approved' ? [event.author] : [])),
@@ -65,7 +65,7 @@ function waitingOf(
   return waitingFor.length === 0 ? {} : { waitingFor, needs };
 }
 
-function refusalsOf(refusals: ReadonlyMap<PeerId, Refusal>): Pick<SessionDocument, 'refusals'> {
+function refusalsOf(refusals: ReadonlyMap<PeerId, Refusal>): Pick<SessionResponse, 'refusals'> {
   if (refusals.size === 0) return {};
   return {
     refusals: [...refusals].map(([peerId, { rule, reason }]) => {

@@ -9,7 +9,7 @@ import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import type { Cancel } from '../../../base/ports.ts';
-import type { SignDocument } from '../../api/documents.ts';
+import type { SignResponse } from '../../api/documents.ts';
 import { checkEpoch } from '../../keys/epoch.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import { isPrivate } from '../../policy/private-results.ts';
@@ -79,7 +79,7 @@ export class SignKind implements SessionKind<SignProposal> {
    * Signs a message for a client, or returns the existing signature of an equal request.
    * @throws NOT_FOUND or CONFLICT for the key name; the errors of `checkSignRequest` and `Signatures`.
    */
-  async sign(request: SignCall, signal: AbortSignal): Promise<SignDocument> {
+  async sign(request: SignCall, signal: AbortSignal): Promise<SignResponse> {
     const { clock, keyring, suites } = this.context.deps;
     const startedAt = clock.now();
     const entry = keyring.get(request.key);
