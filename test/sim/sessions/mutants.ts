@@ -66,13 +66,13 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       },
       {
         file: 'src/mpc/certificate/link.ts',
-        snippet: 'raw.statements.length !== seats.length',
-        replacement: 'raw.statements.length < seats.length - 1',
+        snippet: 'raw.statements.length !== participants.length',
+        replacement: 'raw.statements.length < participants.length - 1',
       },
       {
         file: 'src/mpc/certificate/link.ts',
-        snippet: 'author !== seats[i]',
-        replacement: '!seats.includes(author)',
+        snippet: 'author !== participants[i]',
+        replacement: '!participants.includes(author)',
       },
     ],
     expects: ['K4'],
