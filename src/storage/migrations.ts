@@ -34,7 +34,8 @@ export const MIGRATIONS: readonly Migration[] = [
   {
     // Schedule a compaction, because earlier releases left deleted shares in the database files.
     to: 2,
-    changes: async () => inNamespace('shares', [{ type: 'put', key: SWEEP_DUE, value: DUE }]),
+    changes: async () =>
+      inNamespace('shares', [{ type: 'put', key: SWEEP_MARKER_ROW, value: SWEEP_MARKER_VALUE }]),
   },
 ];
 

@@ -16,7 +16,7 @@ import { whileWaiting } from '../terminal/while-waiting.ts';
  */
 function printInstructions(
   context: Context,
-  { name, reason, need, have, token }: GatheringDocument,
+  { name, reason, need, have, token }: EnrollmentView,
 ): void {
   const hosts = counted(need - have, 'more host');
   context.io.err.write(

@@ -8,7 +8,7 @@ import type { KeyView, SessionResponse } from '../../mpc/api/documents.ts';
 import { resolveMember } from '../../net/members/reference.ts';
 import { hasIdentity } from '../../node/control-socket/find-socket.ts';
 import type {
-  ContentDocument,
+  ContentResponse,
   RosterDocument,
   StatusDocument,
 } from '../../node/schemas/schemas.ts';
@@ -138,7 +138,7 @@ export async function unpinPrompt(
   client: ControlClient,
   what: string,
 ): Promise<Prompt | undefined> {
-  const all = await client.call<ContentDocument[]>('GET', '/v1/records/contents');
+  const all = await client.call<ContentResponse[]>('GET', '/v1/records/contents');
   const found = all.find(({ pin }) => what.includes(pin));
   // Unknown content needs no prompt: the daemon will report the error.
   if (found === undefined) return undefined;

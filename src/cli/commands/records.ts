@@ -6,7 +6,7 @@
 import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
 import type {
-  ContentDocument,
+  ContentResponse,
   RemovedDocument,
   ResolveDocument,
 } from '../../node/schemas/schemas.ts';
@@ -96,7 +96,7 @@ async function remove(
   }
   const client = await context.client({ waitForStart: true });
   if (what === undefined) {
-    const all = await client.call<ContentDocument[]>('GET', '/v1/records/contents');
+    const all = await client.call<ContentResponse[]>('GET', '/v1/records/contents');
     context.result(
       all,
       (rows) =>

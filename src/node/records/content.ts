@@ -15,7 +15,7 @@ import { BlockStreams, type BlockStreamsDeps } from '../../net/block-streams.ts'
 import type { Address } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import { parseTemporal } from '../../ucxl/temporal.ts';
-import type { ContentDocument, RemovedDocument } from '../schemas/schemas.ts';
+import type { ContentResponse, RemovedDocument } from '../schemas/schemas.ts';
 
 export interface ContentDeps extends Omit<BlocksDeps, 'net' | 'loadFor'> {
   /** Opens a temporary file for a large message that is being signed. */
@@ -68,7 +68,7 @@ export class Content implements Service {
 }
 
 /** Lists the large content that this host may remove, largest first. */
-export const contentsOf = ({ blocks }: Pick<Content, 'blocks'>): readonly ContentDocument[] =>
+export const contentsOf = ({ blocks }: Pick<Content, 'blocks'>): readonly ContentResponse[] =>
   [...blocks.own.list(), ...blocks.own.listOrphaned()]
     .sort((a, b) => b.size - a.size)
     .map(({ root, at, ...content }) => {

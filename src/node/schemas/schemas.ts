@@ -399,7 +399,7 @@ export const content = z.strictObject({
   holders: z.array(peerId),
   storedBy: z.array(peerId).meta({ description: 'as far as that is known' }),
 });
-export type ContentDocument = ViewOf<typeof content>;
+export type ContentResponse = ViewOf<typeof content>;
 
 /** A version without content was made. */
 export const versionRemoved = put.omit({ pin: true, merged: true });

@@ -29,7 +29,7 @@ import type {
   AcceptedDocument,
   BackendDocument,
   BackupDocument,
-  ContentDocument,
+  ContentResponse,
   DiagnosisDocument,
   DiscoverDocument,
   FoundedDocument,
@@ -251,7 +251,7 @@ export interface AddressServices {
    */
   query(address: string, query: LinkQuery): Promise<LinkedDocument>;
   /** Large content that this host may remove, the largest first. */
-  contents(): readonly ContentDocument[];
+  contents(): readonly ContentResponse[];
   /**
    * Removes large content that this host stored.
    * @param what a pin, or an address that contains one.
