@@ -15,7 +15,7 @@ import { epochOfChange, quorumLossError } from './changes.ts';
 import type { LeaderWatch } from './leader-watch.ts';
 import { LEADER_TOPICS, leaderWire, MAX_WAIT_MS } from './leader-wire.ts';
 import type { Leadership } from './machine/types.ts';
-import type { PendingRequests } from './open-requests.ts';
+import type { PendingRequests } from './pending-requests.ts';
 import { noLeader, retryUntilDone } from './retry-request.ts';
 
 export interface RequestsDeps {

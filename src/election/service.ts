@@ -27,8 +27,8 @@ import type {
   Trigger,
 } from './machine/types.ts';
 import { createElectionCrypto, rosterFacts } from './machine-adapters.ts';
-import { PendingRequests } from './open-requests.ts';
 import { Outgoing } from './outgoing.ts';
+import { PendingRequests } from './pending-requests.ts';
 import { ElectionReporter, type Emit, type LeadershipHooks } from './reporter.ts';
 import { serveLeaderRequests } from './serve-requests.ts';
 import {

@@ -9,7 +9,7 @@ import type { BzzzError } from '../base/errors.ts';
 import type { Clock, KeyValue, Logger, Random, Signer } from '../base/ports.ts';
 import type { Backend } from '../base/switch.ts';
 import type { Invitation } from '../roster/invitation.ts';
-import type { InvitationStore } from '../roster/invitation-book.ts';
+import type { InvitationStore } from '../roster/invitation-store.ts';
 import type { JoinDeps } from '../roster/join.ts';
 import type { RosterService } from '../roster/service.ts';
 import type { SelfState } from './announcer.ts';

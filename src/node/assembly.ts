@@ -25,7 +25,7 @@ import { Party } from '../mpc/service/party.ts';
 import { SessionStore } from '../mpc/sessions/store.ts';
 import { SUITE_TABLE } from '../mpc/suites/index.ts';
 import { Network } from '../net/network.ts';
-import { InvitationStore } from '../roster/invitation-book.ts';
+import { InvitationStore } from '../roster/invitation-store.ts';
 import { RosterService } from '../roster/service.ts';
 import { dropInvitation, type NodeFiles } from '../storage/cluster.ts';
 import { beginRun, formatFile } from '../storage/format.ts';

@@ -9,8 +9,8 @@ import type { ReachPort } from '../mpc/runtime/ports.ts';
 import { SUITE_TABLE } from '../mpc/suites/index.ts';
 import type { Network } from '../net/network.ts';
 import type { RosterService } from '../roster/service.ts';
-import type { ReadinessMonitor } from './readiness/fitness.ts';
-import { isSoftFailure } from './readiness/troubles.ts';
+import { isSoftFailure } from './readiness/checks.ts';
+import type { ReadinessMonitor } from './readiness/monitor.ts';
 
 /**
  * A connected host pings every second. After this much silence it may be unplugged, which takes 5 s

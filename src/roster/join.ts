@@ -10,7 +10,7 @@ import { BzzzError, type ErrorCode, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Signer } from '../base/ports.ts';
 import { decodeQuery, encodeReply } from './invitation-wire.ts';
-import { type DeciderDeps, MembershipDecider } from './join-judge.ts';
+import { type DeciderDeps, MembershipDecider } from './join-decider.ts';
 import {
   decodeMembershipRequest,
   decodeMembershipResponse,

@@ -21,9 +21,9 @@ import {
   type EntryBody,
   signBody,
 } from './entry.ts';
-import { type ChangeRequest, mayCertifyAlone, soleVoterBody } from './lone-voter.ts';
 import { checkRecover } from './membership.ts';
 import { type Consent, isConsented, recoveryBody } from './recovery-rules.ts';
+import { type ChangeRequest, mayCertifyAlone, soleVoterBody } from './sole-voter.ts';
 import { type LoadedRoster, loadRoster, type RosterSource, saveRoster } from './store.ts';
 import type { MemberStatus, Role, RosterView } from './types.ts';
 

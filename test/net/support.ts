@@ -19,7 +19,7 @@ import type { NetworkOptions } from '../../src/net/network-ports.ts';
 import { entriesFrom } from '../../src/roster/chain.ts';
 import { createGenesis, type Genesis } from '../../src/roster/genesis.ts';
 import { type Invitation, parseInvitation } from '../../src/roster/invitation.ts';
-import { InvitationStore } from '../../src/roster/invitation-book.ts';
+import { InvitationStore } from '../../src/roster/invitation-store.ts';
 import { RosterService } from '../../src/roster/service.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { steadyClock, steadySleep } from '../support/steady-clock.ts';

@@ -6,8 +6,8 @@ import { BzzzError } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { Signer } from '../../src/base/ports.ts';
 import { type Chain, createChain, extendChain } from '../../src/roster/chain.ts';
-import { type ExchangeOutcome, runExchange } from '../../src/roster/exchange-driver.ts';
 import { decodeMessage, helloOf } from '../../src/roster/exchange-wire.ts';
+import { type ExchangeOutcome, runExchange } from '../../src/roster/run-exchange.ts';
 import {
   ada,
   admit,

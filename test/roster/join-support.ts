@@ -3,7 +3,7 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Signer } from '../../src/base/ports.ts';
 import { type Invitation, parseInvitation } from '../../src/roster/invitation.ts';
-import { InvitationStore } from '../../src/roster/invitation-book.ts';
+import { InvitationStore } from '../../src/roster/invitation-store.ts';
 import { type JoinDeps, MembershipRequests } from '../../src/roster/join.ts';
 import { decodeMembershipResponse, encodeJoin } from '../../src/roster/join-wire.ts';
 import { type TestClock, testRandom } from '../support/world.ts';

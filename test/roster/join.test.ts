@@ -5,7 +5,7 @@ import { toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { parseInvitation } from '../../src/roster/invitation.ts';
-import { InvitationStore } from '../../src/roster/invitation-book.ts';
+import { InvitationStore } from '../../src/roster/invitation-store.ts';
 import { signerOfSecret, signToken } from '../../src/roster/invitation-token.ts';
 import { acceptJoinResponse, isFinalRefusal } from '../../src/roster/join.ts';
 import { decodeMembershipResponse, encodeLeave } from '../../src/roster/join-wire.ts';

@@ -8,10 +8,10 @@ import {
   extendWithRollback,
 } from '../../src/roster/chain.ts';
 import { type Change, decodeEntry } from '../../src/roster/entry.ts';
-import { type ExchangeOutcome, runExchange } from '../../src/roster/exchange-driver.ts';
 import { checkChange } from '../../src/roster/membership.ts';
 import { RecoveryService } from '../../src/roster/recovery.ts';
 import { encodeAsk, RECOVER_TOPIC } from '../../src/roster/recovery-wire.ts';
+import { type ExchangeOutcome, runExchange } from '../../src/roster/run-exchange.ts';
 import { MemoryNet } from '../support/memory-net.ts';
 import {
   ada,

@@ -4,7 +4,7 @@ import { BzzzError } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
 import { decodeEntry } from '../../src/roster/entry.ts';
-import { assertMaySign } from '../../src/roster/lone-voter.ts';
+import { assertMaySign } from '../../src/roster/sole-voter.ts';
 import { PaperElection } from './certifier.ts';
 import {
   ada,

@@ -12,7 +12,7 @@ import { equalBytes } from '../../src/base/bytes.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { wakeAt } from '../../src/election/machine/machine.ts';
 import { knownTerm } from '../../src/election/machine/rules.ts';
-import { STUCK_AFTER_FAILURES } from '../../src/election/machine/turn.ts';
+import { STUCK_AFTER_FAILURES } from '../../src/election/machine/step-context.ts';
 import type {
   Accepted,
   ElectionEffect,

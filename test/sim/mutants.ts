@@ -26,7 +26,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'nothing is durable',
     edits: [
       {
-        file: 'src/election/machine/turn.ts',
+        file: 'src/election/machine/step-context.ts',
         snippet: "  step.effects.push({ type: 'persist', hard });\n",
         replacement: '',
       },
@@ -39,7 +39,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'the vote alone is not durable',
     edits: [
       {
-        file: 'src/election/machine/turn.ts',
+        file: 'src/election/machine/step-context.ts',
         snippet: "step.effects.push({ type: 'persist', hard });",
         replacement: "step.effects.push({ type: 'persist', hard: { ...hard, votedFor: null } });",
       },

@@ -50,7 +50,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/audit/archive.ts',
     'src/audit/audit-log.ts',
     'src/net/peering/discovery.ts',
-    'src/roster/invitation-book.ts',
+    'src/roster/invitation-store.ts',
     'src/roster/store.ts',
     'src/ucxl/versions/admission.ts',
     'src/ucxl/versions/content-store.ts',

@@ -9,7 +9,7 @@ import { type Millis, millis, type PeerId, type Term } from '../../base/brands.t
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
-import { type Progress, sleepInTask } from '../duty.ts';
+import { type Progress, sleepInTask } from '../leader-task.ts';
 import { type Call, callsUntil, WakeableTimer } from './calls.ts';
 import { emitJobEvent } from './job-events.ts';
 import type { PlanFacts } from './plan.ts';

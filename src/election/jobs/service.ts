@@ -15,7 +15,7 @@ import {
   type Progress,
   WATCHDOG_LIMITS,
   type WatchdogLimits,
-} from '../duty.ts';
+} from '../leader-task.ts';
 import { JobCalls } from './calls.ts';
 import { JobLeader } from './leader.ts';
 import { JOB_DEFAULTS, type JobDeps, type JobOptions } from './ports.ts';

@@ -37,7 +37,7 @@ import {
   type StepContext,
   sendVoters,
   timeAfter,
-} from './turn.ts';
+} from './step-context.ts';
 import type {
   Accepted,
   Candidate,

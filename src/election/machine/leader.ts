@@ -32,7 +32,7 @@ import {
   send,
   setLeader,
   timeAfter,
-} from './turn.ts';
+} from './step-context.ts';
 import type { Ack, Candidate, ElectionInput, Leader, Message } from './types.ts';
 
 type Reply<T extends Message['type']> = Extract<Message, { type: T }>;

@@ -46,7 +46,6 @@ import {
   proposeNext,
 } from './roster-entries.ts';
 import { isBehind, isStale } from './rules.ts';
-import { admitMessage, admitTerm, isInLeaderlessTerm, onProven } from './terms.ts';
 import {
   adoptTerm,
   asFollower,
@@ -64,7 +63,8 @@ import {
   type StepContext,
   send,
   timeAfter,
-} from './turn.ts';
+} from './step-context.ts';
+import { admitMessage, admitTerm, isInLeaderlessTerm, onProven } from './terms.ts';
 import type {
   ElectionContext,
   ElectionInput,

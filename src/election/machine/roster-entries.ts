@@ -36,7 +36,7 @@ import {
   refuse,
   type StepContext,
   send,
-} from './turn.ts';
+} from './step-context.ts';
 import type { ElectionInput, Leader, Message, PendingChange, PendingProposal } from './types.ts';
 
 type MessageOf<T extends Message['type']> = Extract<Message, { type: T }>;

@@ -39,7 +39,7 @@ import {
   persist,
   STUCK_AFTER_FAILURES,
   type StepContext,
-} from './turn.ts';
+} from './step-context.ts';
 import type { Message } from './types.ts';
 
 /** Returns the message with its term adjusted as above, or undefined if it must be ignored. */

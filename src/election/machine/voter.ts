@@ -30,7 +30,7 @@ import {
   type StepContext,
   send,
   timeAfter,
-} from './turn.ts';
+} from './step-context.ts';
 import type { Message, Refusal, RosterPosition } from './types.ts';
 
 type Request<T extends Message['type']> = Extract<Message, { type: T }>;

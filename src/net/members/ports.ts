@@ -6,10 +6,10 @@
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock, Signer } from '../../base/ports.ts';
-import { runExchange } from '../../roster/exchange-driver.ts';
 import type { Invitation } from '../../roster/invitation.ts';
 import { acceptJoinResponse, type MembershipRequests } from '../../roster/join.ts';
 import { encodeJoin } from '../../roster/join-wire.ts';
+import { runExchange } from '../../roster/run-exchange.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { firstTicketIndex } from '../../roster/tickets.ts';
 import type { FrameStream, MemberStatus, RosterView } from '../../roster/types.ts';

@@ -10,8 +10,8 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
 import type { Config } from '../../config/config.ts';
-import { type LeaderTaskHealth, LeaderTaskRunner } from '../../election/duty.ts';
 import { JobService } from '../../election/jobs/service.ts';
+import { type LeaderTaskHealth, LeaderTaskRunner } from '../../election/leader-task.ts';
 import { LeaderPublisher } from '../../election/record/publisher.ts';
 import { ElectionService } from '../../election/service.ts';
 import { warmUp } from '../../election/warm-up.ts';
@@ -27,7 +27,7 @@ import { executorsOf } from './executors.ts';
 import { checkSubmission, refreshTask } from './refreshes.ts';
 import { Repairs } from './repairs.ts';
 import { VoterRanking } from './voter-ranking.ts';
-import { votersTask } from './voters-duty.ts';
+import { votersTask } from './voters.ts';
 
 export interface LeadershipDeps {
   readonly config: Config;

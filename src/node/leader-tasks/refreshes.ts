@@ -15,9 +15,9 @@
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
-import { type LeaderTask, sleepInTask } from '../../election/duty.ts';
 import { LONGEST_SUBMIT_MS } from '../../election/jobs/ports.ts';
 import type { Submission } from '../../election/jobs/table.ts';
+import { type LeaderTask, sleepInTask } from '../../election/leader-task.ts';
 import type { KeyView } from '../../mpc/api/documents.ts';
 import { dueKeys, type KeyAge } from '../../mpc/keys/key-age.ts';
 import type { Party } from '../../mpc/service/party.ts';

@@ -5,14 +5,14 @@ import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { pause } from '../../../src/base/pause.ts';
 import type { Clock } from '../../../src/base/ports.ts';
-import { type LeaderTask, LeaderTaskRunner } from '../../../src/election/duty.ts';
 import type { Call } from '../../../src/election/jobs/calls.ts';
 import { JobLeader } from '../../../src/election/jobs/leader.ts';
 import { JOB_DEFAULTS } from '../../../src/election/jobs/ports.ts';
 import { TOPICS, wire } from '../../../src/election/jobs/wire.ts';
+import { type LeaderTask, LeaderTaskRunner } from '../../../src/election/leader-task.ts';
 import type { KeyAge } from '../../../src/mpc/keys/key-age.ts';
 import { refreshTask } from '../../../src/node/leader-tasks/refreshes.ts';
-import { type VotersTaskDeps, votersTask } from '../../../src/node/leader-tasks/voters-duty.ts';
+import { type VotersTaskDeps, votersTask } from '../../../src/node/leader-tasks/voters.ts';
 import { quietLogger, type TestClock, testClock, testSigner } from '../../support/world.ts';
 
 const MINUTE = 60_000;

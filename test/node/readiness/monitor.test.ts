@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
-import { type ReadinessDeps, ReadinessMonitor } from '../../../src/node/readiness/fitness.ts';
+import { type ReadinessDeps, ReadinessMonitor } from '../../../src/node/readiness/monitor.ts';
 import { memoryKeyValue, quietLogger, testClock } from '../../support/world.ts';
 
 /** One of three persistent members. */

@@ -9,7 +9,7 @@ import type { Network } from '../../net/network.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { DiskProbe } from '../../storage/disk-probe.ts';
 import type { Store } from '../../storage/store.ts';
-import { type FailedCheck, failedChecks, isIsolated, isSlow, type Links } from './troubles.ts';
+import { type FailedCheck, failedChecks, isIsolated, isSlow, type Links } from './checks.ts';
 
 const TICK_MS = 1_000;
 /** If the process was suspended for longer than this, its connections get time to reopen. */

@@ -8,7 +8,7 @@ import type { Epoch, PeerId } from '../base/brands.ts';
 import { BzzzError, type ErrorCode, toBzzzError } from '../base/errors.ts';
 import type { Clock, Logger } from '../base/ports.ts';
 import { entriesFrom } from './chain.ts';
-import type { InvitationStore } from './invitation-book.ts';
+import type { InvitationStore } from './invitation-store.ts';
 import { decodeReply, encodeQuery, type TokenStatus } from './invitation-wire.ts';
 import { type Decision, decideJoin, decideLeave } from './join-rules.ts';
 import type { JoinRequest, MembershipRequest, MembershipResponse } from './join-wire.ts';

@@ -1,6 +1,6 @@
 /** What keeps a host from doing its part, and what does not. */
 import { describe, expect, it } from 'vitest';
-import { failedChecks, type Measurements } from '../../../src/node/readiness/troubles.ts';
+import { failedChecks, type Measurements } from '../../../src/node/readiness/checks.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { toHex } from '../../src/base/bytes.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { parseInvitation } from '../../src/roster/invitation.ts';
-import { InvitationStore, type IssueOptions } from '../../src/roster/invitation-book.ts';
+import { InvitationStore, type IssueOptions } from '../../src/roster/invitation-store.ts';
 import { openToken, publicKeyOf } from '../../src/roster/invitation-token.ts';
 import { testRandom } from '../support/world.ts';
 import {

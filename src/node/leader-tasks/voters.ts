@@ -7,7 +7,7 @@
 import { millis, type Term } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
-import { type LeaderTask, type Progress, sleepInTask } from '../../election/duty.ts';
+import { type LeaderTask, type Progress, sleepInTask } from '../../election/leader-task.ts';
 import { type TransferWatch, transferTarget } from '../../election/machine/score.ts';
 import { planVoters } from '../../election/machine/voters.ts';
 import type { ElectionService } from '../../election/service.ts';

@@ -10,7 +10,7 @@ import {
   type TaskState,
   taskFault,
   type WatchdogLimits,
-} from '../../src/election/duty.ts';
+} from '../../src/election/leader-task.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
 const bounds: WatchdogLimits = { startMs: 100, stallMs: 200, stopMs: 50, pauseMs: 40 };
