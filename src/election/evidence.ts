@@ -26,17 +26,17 @@ const schema = z.strictObject({ voter: field.peerId, votes: z.tuple([vote, vote]
 /** Keeps the first proof against each voter. */
 export class EvidenceStore {
   readonly #store: KeyValue;
-  readonly #logger: Logger;
+  readonly #log: Logger;
   readonly #known: Map<PeerId, Evidence>;
 
-  private constructor(store: KeyValue, logger: Logger, known: Map<PeerId, Evidence>) {
+  private constructor(store: KeyValue, log: Logger, known: Map<PeerId, Evidence>) {
     this.#store = store;
-    this.#logger = logger;
+    this.#log = log;
     this.#known = known;
   }
 
   /** Loads the stored evidence. Corrupted records are logged and skipped. */
-  static async open(store: KeyValue, logger: Logger): Promise<EvidenceStore> {
+  static async open(store: KeyValue, log: Logger): Promise<EvidenceStore> {
     const known = new Map<PeerId, Evidence>();
     for await (const [key, bytes] of store.entries()) {
       try {
@@ -44,13 +44,13 @@ export class EvidenceStore {
         known.set(found.voter, found);
       } catch (thrown) {
         const { message } = toBzzzError(thrown);
-        logger.warn(
+        log.warn(
           { key, reason: message, hint: CHECK_DISK },
           'the proof that a voter broke the rules was damaged on the disk, and is left out',
         );
       }
     }
-    return new EvidenceStore(store, logger, known);
+    return new EvidenceStore(store, log, known);
   }
 
   get all(): readonly Evidence[] {
@@ -64,7 +64,7 @@ export class EvidenceStore {
     this.#known.set(voter, evidence);
     this.#store.put(voter, encode({ voter, votes })).catch((error: unknown) => {
       const shape = toBzzzError(error).toShape();
-      this.#logger.warn(
+      this.#log.warn(
         { voter, error: shape, hint: `${CHECK_DISK}; about the voter see the line before` },
         'the proof that a voter broke the rules could not be stored',
       );

@@ -62,7 +62,7 @@ export interface HistoryDeps {
    */
   readonly reported: KeyValue;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 /** Records are kept oldest first, in memory and on disk. */
@@ -93,7 +93,7 @@ export class TermHistory {
         records.push(reason === undefined ? record : { ...record, reported: reason });
       } catch (thrown) {
         const { message } = toBzzzError(thrown);
-        deps.logger.warn(
+        deps.log.warn(
           { key, reason: message, hint: CHECK_DISK },
           'a line of `bzzz leader --history` was damaged on the disk, and is left out',
         );
@@ -163,8 +163,8 @@ export class TermHistory {
 
   #write(work: () => Promise<void>): void {
     this.#tail = this.#tail.then(work).catch((error: unknown) => {
-      const { logger } = this.#deps;
-      logger.warn(
+      const { log } = this.#deps;
+      log.warn(
         { error: toBzzzError(error).toShape(), hint: CHECK_DISK },
         '`bzzz leader --history` could not be stored',
       );

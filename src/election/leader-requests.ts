@@ -23,7 +23,7 @@ export interface RequestsDeps {
   readonly roster: Pick<RosterService, 'view' | 'chain' | 'extend' | 'onChange'>;
   readonly direct: Pick<Direct, 'request' | 'connected'>;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
   readonly watch: LeaderWatch;
   /** Requests to the local machine, used while this node is the leader. */
   readonly requests: PendingRequests;
@@ -154,7 +154,7 @@ export class LeaderRequests {
    * Retries a transfer until another node leads, no other voter is left, or the timeout expires.
    */
   async handOver(timeoutMs: number): Promise<void> {
-    const { self, clock, roster, watch, requests, logger } = this.#deps;
+    const { self, clock, roster, watch, requests, log } = this.#deps;
     const deadline = clock.now() + timeoutMs;
     const isOther = (now: Leadership | undefined) => now !== undefined && now.leader !== self;
     while (watch.current?.leader === self && roster.view.voters.length > 1) {
@@ -165,7 +165,7 @@ export class LeaderRequests {
         await watch.until(isOther, deadline - clock.now());
       } catch (thrown) {
         const { code, message } = toBzzzError(thrown);
-        logger.debug({ code, message }, 'nobody took the lead over yet');
+        log.debug({ code, message }, 'nobody took the lead over yet');
         // The machine has stopped and will refuse every request.
         if (code === 'DRAINING') return;
         await watch.until(isOther, Math.min(RETRY_DELAY_MS, left));
@@ -225,13 +225,13 @@ export class LeaderRequests {
   }
 
   async #catchUp(peer: PeerId): Promise<void> {
-    const { self, exchange, logger } = this.#deps;
+    const { self, exchange, log } = this.#deps;
     if (peer === self) return;
     try {
       await exchange(peer);
     } catch (thrown) {
       const { code, message } = toBzzzError(thrown);
-      logger.debug({ peer, code, message }, 'no roster from the leader');
+      log.debug({ peer, code, message }, 'no roster from the leader');
     }
   }
 

@@ -234,7 +234,7 @@ export interface LeaderTask {
 
 export interface LeaderTaskDeps {
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 export interface LeaderTaskHealth {
@@ -340,7 +340,7 @@ export class LeaderTaskRunner {
       (thrown: unknown) => {
         const error = toBzzzError(thrown);
         this.#failure = error;
-        this.#deps.logger.warn(
+        this.#deps.log.warn(
           { duty: this.#task.name, term, err: error },
           'a task of the leader failed; it is tried again',
         );
@@ -351,7 +351,7 @@ export class LeaderTaskRunner {
 
   #report(fault: TaskFault, term: Term): void {
     this.#errors++;
-    this.#deps.logger.warn(
+    this.#deps.log.warn(
       {
         duty: this.#task.name,
         term,

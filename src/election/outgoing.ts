@@ -17,7 +17,7 @@ export interface OutgoingDeps {
   readonly chain: () => Chain;
   /** Syncs the roster with a peer. */
   readonly exchange: (peer: PeerId) => Promise<void>;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 /** No method blocks or throws. The machine resends anything that is lost. */
@@ -58,7 +58,7 @@ export class Outgoing {
     work()
       .catch((error: unknown) => {
         const { code, message } = toBzzzError(error);
-        this.#deps.logger.debug({ what, code, message }, 'a roster did not get across');
+        this.#deps.log.debug({ what, code, message }, 'a roster did not get across');
       })
       .finally(() => this.#inFlight.delete(what));
   }

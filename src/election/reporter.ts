@@ -43,7 +43,7 @@ export interface ReporterDeps {
   readonly chain: () => Chain;
   readonly direct: Pick<Direct, 'request'>;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
   readonly watch: LeaderWatch;
   readonly history: TermHistory;
   readonly evidence: EvidenceStore;
@@ -122,35 +122,35 @@ export class ElectionReporter {
   }
 
   elected({ term, epoch, votes, trigger }: Effect<'elected'>): void {
-    const { self, logger, emit } = this.#deps;
+    const { self, log, emit } = this.#deps;
     this.#election = { term, epoch, votes };
     this.#proof = this.#prove(this.#election);
     const from = this.#proof?.voters ?? [];
-    logger.info({ term, epoch, trigger, votes: from }, 'elected');
+    log.info({ term, epoch, trigger, votes: from }, 'elected');
     emit('leader.elected', { leader: self, term, epoch, trigger, votes: from });
   }
 
   deposed({ term, trigger }: Effect<'deposed'>): void {
-    this.#deps.logger.info({ term, trigger }, 'leads no longer');
+    this.#deps.log.info({ term, trigger }, 'leads no longer');
     this.#deps.emit('leader.deposed', { term, trigger });
     this.#endElection();
   }
 
   leader({ leadership, trigger }: Effect<'leader'>): void {
-    const { self, watch, history, clock, logger, emit } = this.#deps;
+    const { self, watch, history, clock, log, emit } = this.#deps;
     const before = watch.current;
     this.#retry?.();
     if (leadership === null) {
       if (before !== undefined) this.#lostAt = clock.now();
       history.end();
-      logger.info({ ...before, trigger }, 'the leader is gone');
+      log.info({ ...before, trigger }, 'the leader is gone');
       emit('leader.lost', { ...before, trigger });
     } else {
       history.begin(leadership, trigger);
       const failed = this.#failedElections === 0 ? {} : { failed: this.#failedElections };
       this.#failedElections = 0;
       this.#failureLoggedAt = Number.NEGATIVE_INFINITY;
-      logger.info({ ...leadership, trigger, ...failed }, 'a leader');
+      log.info({ ...leadership, trigger, ...failed }, 'a leader');
       emit('leader.changed', { ...leadership, trigger });
       if (leadership.leader !== self) this.#fetchWithRetry(leadership, FETCH_ATTEMPTS);
     }
@@ -162,7 +162,7 @@ export class ElectionReporter {
 
   evidence({ voter, votes }: Effect<'evidence'>): void {
     if (!this.#deps.evidence.add({ voter, votes })) return;
-    this.#deps.logger.error(
+    this.#deps.log.error(
       { voter, hint: 'see whether its data directory was copied: only one of the two may run' },
       'a voter voted twice in one election',
     );
@@ -171,12 +171,12 @@ export class ElectionReporter {
 
   /** Counts a failed campaign. Logs at most once per `REPORT_INTERVAL_MS`. */
   failed(): void {
-    const { clock, logger, failureCause } = this.#deps;
+    const { clock, log, failureCause } = this.#deps;
     this.#failedElections++;
     const now = clock.now();
     if (now - this.#failureLoggedAt < REPORT_INTERVAL_MS) return;
     this.#failureLoggedAt = now;
-    logger.info({ failed: this.#failedElections, why: failureCause() }, 'no leader was elected');
+    log.info({ failed: this.#failedElections, why: failureCause() }, 'no leader was elected');
   }
 
   messageRefused({ from, what, reason }: Effect<'ignored'>): void {
@@ -186,7 +186,7 @@ export class ElectionReporter {
     if (at !== undefined && now - at < REPORT_INTERVAL_MS) return;
     if (this.#reported.size >= MAX_REPORTED) this.#reported.clear();
     this.#reported.set(`${from} ${what}`, now);
-    this.#deps.logger.debug({ from, what, reason }, 'refused an act');
+    this.#deps.log.debug({ from, what, reason }, 'refused an act');
     this.#deps.emit('election.refused', { from, what, reason });
   }
 
@@ -205,7 +205,7 @@ export class ElectionReporter {
     try {
       work();
     } catch (thrown) {
-      this.#deps.logger.error(
+      this.#deps.log.error(
         { error: toBzzzError(thrown).toShape() },
         'a task of the leader failed; it is tried again',
       );
@@ -213,13 +213,13 @@ export class ElectionReporter {
   }
 
   #prove({ term, epoch, votes }: Election): Proof | undefined {
-    const { self, chain, logger } = this.#deps;
+    const { self, chain, log } = this.#deps;
     try {
       const bytes = certifyElection(chain(), { term, epoch, leader: self, votes });
       return { term, bytes, voters: verifyLeaderCertificate(bytes, chain()).voters };
     } catch (thrown) {
       // The votes were already verified, so this is a bug. The leader can work without the proof.
-      logger.error(
+      log.error(
         { term, error: toBzzzError(thrown).toShape(), hint: REPORT_IT },
         'this host leads, but cannot prove it to others',
       );
@@ -229,13 +229,13 @@ export class ElectionReporter {
 
   /** Fetches the leader's certificate, with which this node can prove to others who leads. */
   #fetchWithRetry(leadership: Leadership, tries: number): void {
-    const { clock, logger } = this.#deps;
+    const { clock, log } = this.#deps;
     if (this.#stopped || this.proofOf(leadership.term) !== undefined) return;
     this.#fetch(leadership).then(
       ({ votes }) => this.#deps.onVotes(votes),
       (error: unknown) => {
         const { code, message } = toBzzzError(error);
-        logger.debug({ ...leadership, code, message }, "no leader's certificate yet");
+        log.debug({ ...leadership, code, message }, "no leader's certificate yet");
         if (this.#stopped || tries <= 1 || !this.#isCurrent(leadership)) return;
         this.#retry = clock.after(FETCH_RETRY_MS, () =>
           this.#fetchWithRetry(leadership, tries - 1),

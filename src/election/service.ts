@@ -52,7 +52,7 @@ export interface ElectionDeps {
   readonly store: KeyValue;
   readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
+  readonly log: Logger;
   /** Resolves after one event loop iteration. actor.ts explains why ticks wait for it. */
   readonly nextTurn: () => Promise<void>;
   readonly timing: Timing;
@@ -123,14 +123,14 @@ export class ElectionService {
   #machineTerm: Term;
 
   private constructor(persisted: PersistedState, deps: ElectionDeps) {
-    const { roster, direct, signer, clock, logger, exchange, emit } = deps;
+    const { roster, direct, signer, clock, log, exchange, emit } = deps;
     const chain = () => roster.chain;
-    const shared = { self: signer.peerId, chain, direct, clock, logger };
+    const shared = { self: signer.peerId, chain, direct, clock, log };
     this.#deps = deps;
     this.#persisted = persisted;
     this.#machineTerm = persisted.hard.term;
     this.#leaderWatch = new LeaderWatch(clock, (error) =>
-      this.#log(error, 'a leader listener failed'),
+      this.#logError(error, 'a leader listener failed'),
     );
     this.#reporter = new ElectionReporter({
       ...shared,
@@ -174,12 +174,12 @@ export class ElectionService {
    * SCHEMA_TOO_NEW.
    */
   static async open(deps: ElectionDeps): Promise<ElectionService> {
-    const { store, clock, logger, roster, signer } = deps;
+    const { store, clock, log, roster, signer } = deps;
     const history = await TermHistory.open({
       store: store.sub('history'),
       reported: store.sub('triggers'),
       clock,
-      logger,
+      log,
     });
     const stored = await loadHardState(store);
     const hard = withoutImpossibleTerm(stored, {
@@ -188,13 +188,13 @@ export class ElectionService {
       isVoter: roster.view.voters.includes(signer.peerId),
     });
     if (hard !== stored) {
-      logger.warn(
+      log.warn(
         { stored: stored.term, term: hard.term, hint: 'nothing to do' },
         'another host had named an election that never was; this host goes on from the last one',
       );
     }
     const fence = await TermFence.open(store, hard.term);
-    const evidence = await EvidenceStore.open(store.sub('evidence'), logger);
+    const evidence = await EvidenceStore.open(store.sub('evidence'), log);
     return new ElectionService({ hard, fence, history, evidence }, deps);
   }
 
@@ -489,7 +489,7 @@ export class ElectionService {
       return undefined;
     } catch (thrown) {
       const error = toBzzzError(thrown);
-      this.#deps.logger.debug({ error: error.toShape() }, 'an entry was not appended');
+      this.#deps.log.debug({ error: error.toShape() }, 'an entry was not appended');
       return { type: 'append-failed', error };
     }
   }
@@ -499,7 +499,7 @@ export class ElectionService {
    */
   #crashed(error: unknown): void {
     this.#crash = toBzzzError(error).message;
-    this.#log(error, 'the election stopped on this host');
+    this.#logError(error, 'the election stopped on this host');
     this.#reporter.leader({ type: 'leader', leadership: null, trigger: 'manual' });
     this.#reporter.stop();
     const { code } = toBzzzError(error);
@@ -512,7 +512,7 @@ export class ElectionService {
     this.#leaderWatch.end(reason);
   }
 
-  #log(error: unknown, message: string): void {
-    this.#deps.logger.error({ error: toBzzzError(error).toShape() }, message);
+  #logError(error: unknown, message: string): void {
+    this.#deps.log.error({ error: toBzzzError(error).toShape() }, message);
   }
 }

@@ -44,7 +44,7 @@ export async function fetchCertificate(
 
 export interface TermProofsDeps extends CertificateSource {
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
   readonly proven: (term: Term) => void;
 }
 
@@ -77,7 +77,7 @@ export class TermProofs {
 
   /** Asks `peer` for proof that a leader was elected in `term`. */
   request(peer: PeerId, term: Term): void {
-    const { clock, logger, proven } = this.#deps;
+    const { clock, log, proven } = this.#deps;
     const now = clock.now();
     const known = this.#claims.get(peer);
     if (known !== undefined && now - known.at < RETRY_MS) return;
@@ -90,7 +90,7 @@ export class TermProofs {
       },
       (error: unknown) => {
         const { code, message } = toBzzzError(error);
-        logger.debug({ peer, term, code, message }, 'no proof of a term');
+        log.debug({ peer, term, code, message }, 'no proof of a term');
       },
     );
   }

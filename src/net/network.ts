@@ -140,7 +140,7 @@ export class Network implements Service {
     });
     this.petitions = new MembershipRequests({
       ...deps,
-      logger: log,
+      log,
       ...deps.election,
       forward: (to, petition) => this.#request(to, MEMBERSHIP_REQUEST_TOPIC, petition),
       askIssuer: (issuer, query) => this.#request(issuer, INVITATION_TOPIC, query),

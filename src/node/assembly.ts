@@ -323,7 +323,7 @@ async function openRoster(store: Store, files: NodeFiles, deps: NodeDeps): Promi
     store: store.root.sub('roster'),
     signer: createSigner(key),
     clock: deps.clock,
-    logger: deps.log.child({ component: 'roster' }),
+    log: deps.log.child({ component: 'roster' }),
   });
   if (roster.status === 'stranger' && invitation === undefined) {
     throw new BzzzError('NOT_INITIALISED', 'this host is no member and has no invitation', {

@@ -200,7 +200,7 @@ export class Node {
         keys: () => party.keysWithRivalShares(),
         refresh: (key, signal) => party.changeKey({ key }, signal),
         clock: deps.clock,
-        logger: deps.log.child({ component: 'mpc' }),
+        log: deps.log.child({ component: 'mpc' }),
       },
       stopped.signal,
     );

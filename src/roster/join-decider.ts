@@ -18,7 +18,7 @@ export interface DeciderDeps {
   readonly roster: RosterService;
   readonly invitations: InvitationStore;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
   /**
    * Sends a status query to an invitation's issuer, and rejects if it is unreachable. Absent when
    * elections are disabled, in which case this node accepts only its own invitations.
@@ -76,12 +76,12 @@ export class MembershipDecider {
    * the request may have been granted in the meantime.
    */
   async #propose(decide: () => Decision): Promise<Epoch> {
-    const { roster, logger } = this.#deps;
+    const { roster, log } = this.#deps;
     const decision = decide();
     if (decision.kind === 'already') return decision.epoch;
     try {
       const { body } = await roster.propose(decision.change, decision.invitationId);
-      logger.info({ epoch: body.epoch, ...body.change }, 'roster changed on request');
+      log.info({ epoch: body.epoch, ...body.change }, 'roster changed on request');
       return body.epoch;
     } catch (thrown) {
       if (!(thrown instanceof BzzzError && MAYBE_GRANTED.has(thrown.code))) throw thrown;
@@ -92,13 +92,13 @@ export class MembershipDecider {
   }
 
   async #askIssuer({ issuer, token }: JoinRequest): Promise<TokenStatus | 'silent'> {
-    const { askIssuer, logger } = this.#deps;
+    const { askIssuer, log } = this.#deps;
     if (askIssuer === undefined) return 'silent';
     try {
       return decodeReply(await askIssuer(issuer, encodeQuery(token.id)));
     } catch (thrown) {
       const error = toBzzzError(thrown, 'PEER_UNREACHABLE').toShape();
-      logger.warn(
+      log.warn(
         { issuer, error, hint: 'start the daemon of that host' },
         'the host that gave an invitation did not answer, and only it knows whether it holds',
       );

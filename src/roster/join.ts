@@ -181,7 +181,7 @@ export class MembershipRequests {
     bytes: Uint8Array,
     request: MembershipRequest | undefined,
   ): Promise<MembershipResponse> {
-    const { roster, clock, logger } = this.#deps;
+    const { roster, clock, log } = this.#deps;
     const until = clock.now() + LEADER_WAIT_MS;
     for (;;) {
       if (request !== undefined && roster.canCertify) return this.#decider.decide(request);
@@ -195,7 +195,7 @@ export class MembershipRequests {
       const { voters } = roster.view;
       const why = `the voters are ${voters.join(', ')}`;
       if (response === 'silence') {
-        logger.warn(
+        log.warn(
           { voters, hint: 'start the voters that are away; `bzzz roster` lists them' },
           'no voter could decide about a request to join or to leave',
         );
@@ -241,7 +241,7 @@ export class MembershipRequests {
       return decodeMembershipResponse(await forward(voter, request));
     } catch (thrown) {
       const error = toBzzzError(thrown, 'PEER_UNREACHABLE').toShape();
-      this.#deps.logger.warn(
+      this.#deps.log.warn(
         { voter, error },
         'a voter did not answer a request to join or to leave; the others are asked',
       );
@@ -258,7 +258,7 @@ export class MembershipRequests {
       await this.#deps.roster.extend(entries);
     } catch (thrown) {
       const error = toBzzzError(thrown).toShape();
-      this.#deps.logger.debug({ error }, 'entries of an answer left to the roster exchange');
+      this.#deps.log.debug({ error }, 'entries of an answer left to the roster exchange');
     }
   }
 
@@ -268,21 +268,15 @@ export class MembershipRequests {
     bytes: Uint8Array,
     serve: (request: MembershipRequest) => Promise<MembershipResponse>,
   ): Promise<Uint8Array> {
-    const { roster, logger } = this.#deps;
+    const { roster, log } = this.#deps;
     try {
       const response = await serve(decodeMembershipRequest(roster.view.clusterId, bytes));
       if (!response.ok)
-        logger.warn(
-          { peer, error: response.error },
-          'a voter refused a request to join or to leave',
-        );
+        log.warn({ peer, error: response.error }, 'a voter refused a request to join or to leave');
       return encodeMembershipResponse(response);
     } catch (thrown) {
       const error = toBzzzError(thrown);
-      logger.warn(
-        { peer, via, error: error.toShape() },
-        'a request to join or to leave was refused',
-      );
+      log.warn({ peer, via, error: error.toShape() }, 'a request to join or to leave was refused');
       return encodeMembershipResponse({ ok: false, error: error.toShape() });
     }
   }

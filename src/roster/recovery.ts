@@ -31,7 +31,7 @@ export interface RecoveryDeps {
   readonly signer: Signer;
   readonly direct: Pick<Direct, 'request' | 'handle' | 'connected' | 'onPeer'>;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 /** The progress of a recovery. */
@@ -97,7 +97,7 @@ export class RecoveryService {
    * @throws NOT_A_MEMBER, DISK_FAILED, or the errors of `checkRecover`.
    */
   async recover(voters: readonly PeerId[], reason?: string): Promise<RecoveryResult> {
-    const { roster, logger } = this.#deps;
+    const { roster, log } = this.#deps;
     const { view } = roster;
     const needless = this.#hasQuorum();
     const wanted = recoveryBody(view, 0, voters).change.voters;
@@ -106,7 +106,7 @@ export class RecoveryService {
       return { state: 'done', voters: wanted, epoch: view.epoch, waitingFor: [], needless: false };
     }
     const fields = { epoch: view.epoch, oldVoters: view.voters, newVoters: wanted, reason };
-    logger.warn(
+    log.warn(
       { ...fields, needless, hint: 'type the same line on each host that is left' },
       'somebody typed `bzzz roster recover` on this host, to replace the voters',
     );
@@ -158,7 +158,7 @@ export class RecoveryService {
         await this.#requestAll();
       } catch (thrown) {
         const error = toBzzzError(thrown).toShape();
-        this.#deps.logger.error(
+        this.#deps.log.error(
           { error },
           'the change to other voters could not go on; it is tried again',
         );
@@ -178,7 +178,7 @@ export class RecoveryService {
   }
 
   async #request(voter: PeerId, consent: Consent): Promise<void> {
-    const { direct, logger } = this.#deps;
+    const { direct, log } = this.#deps;
     try {
       const question = encodeAsk({
         ...consent,
@@ -188,7 +188,7 @@ export class RecoveryService {
       this.#addSignatures(consent, decodeSignatures(response));
     } catch (thrown) {
       const error = toBzzzError(thrown).toShape();
-      logger.info({ voter, error }, 'a new voter does not sign the recovery yet');
+      log.info({ voter, error }, 'a new voter does not sign the recovery yet');
     }
   }
 
@@ -242,7 +242,7 @@ export class RecoveryService {
 
   /** @throws RECOVERY_UNCONFIRMED unless the local operator gave the same consent; CONFLICT. */
   async #serve(from: PeerId, bytes: Uint8Array): Promise<Uint8Array> {
-    const { roster, logger } = this.#deps;
+    const { roster, log } = this.#deps;
     const request = decodeAsk(bytes);
     const done = recoveryAfter(roster.chain, request);
     if (done !== undefined) return encodeSignatures(done);
@@ -256,7 +256,7 @@ export class RecoveryService {
     if (consent === undefined || consent.voters.join() !== request.voters.join()) {
       const voterList = request.voters.join(',');
       const hint = `to follow: \`bzzz roster recover --voters ${voterList}\` on this host`;
-      logger.warn({ from, voters: request.voters, hint }, 'another host wants other voters');
+      log.warn({ from, voters: request.voters, hint }, 'another host wants other voters');
       throw new BzzzError('RECOVERY_UNCONFIRMED', `${roster.self} has not confirmed the recovery`, {
         why: consent === undefined ? 'nothing was confirmed' : `other voters: ${consent.voters}`,
         hint: `run \`bzzz roster recover --voters ${voterList}\` there`,
@@ -264,7 +264,7 @@ export class RecoveryService {
     }
     this.#addSignatures(consent, request.signatures);
     const known = [...this.#signaturesFor(consent).values()];
-    if (await this.#finish()) logger.info({ from }, 'the last signature of a recovery arrived');
+    if (await this.#finish()) log.info({ from }, 'the last signature of a recovery arrived');
     return encodeSignatures(known);
   }
 

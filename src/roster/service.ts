@@ -33,7 +33,7 @@ export interface RosterDeps {
   /** The identity of this node. */
   readonly signer: Signer;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 /** Called once a change is on disk. `added` holds the new entries, oldest first. */
@@ -278,7 +278,7 @@ export class RosterService {
     if (this.#refused?.details.epoch === epoch) return;
     this.#refused = refusal;
     const { message, why, hint } = refusal;
-    this.#deps.logger.warn({ epoch, why, hint }, `not followed: ${message}`);
+    this.#deps.log.warn({ epoch, why, hint }, `not followed: ${message}`);
   }
 
   async #append(entries: readonly Entry[], signed?: Entry): Promise<readonly Entry[]> {
@@ -302,7 +302,7 @@ export class RosterService {
       try {
         listener(chain.view, added);
       } catch (thrown) {
-        this.#deps.logger.error(
+        this.#deps.log.error(
           { error: toBzzzError(thrown).toShape(), hint: REPORT_IT },
           'the daemon could not take note of a change of the roster',
         );
@@ -318,9 +318,9 @@ export class RosterService {
     dropped: readonly Epoch[],
     consent: Consent | undefined,
   ): void {
-    const { logger } = this.#deps;
+    const { log } = this.#deps;
     if (dropped.length > 0) {
-      logger.warn(
+      log.warn(
         { dropped, hint: 'nothing to do: another list takes its place' },
         'a list of members was given up: it is not that of the host that gave the invitation',
       );
@@ -329,10 +329,10 @@ export class RosterService {
       if (body.change.kind !== 'recover') continue;
       const oldVoters = this.#chain.links[body.epoch - 1]?.voters;
       const fields = { epoch: body.epoch, oldVoters, newVoters: body.change.voters };
-      logger.warn(fields, 'the roster was recovered: an operator replaced the voters');
+      log.warn(fields, 'the roster was recovered: an operator replaced the voters');
     }
     if (consent === undefined || added.some(({ body }) => isConsented(consent, body))) return;
-    logger.warn(
+    log.warn(
       { epoch: before.view.epoch, voters: consent.voters },
       'the roster grew without the recovery that was wanted; if it is still needed, run it again',
     );
@@ -356,7 +356,7 @@ export class RosterService {
     if (signed === undefined || signed.body.epoch !== this.view.epoch + 1) return;
     if (!this.canCertify || !equalBytes(signed.body.prev, this.view.head)) return;
     await this.#enqueue(() => this.#append([signed]));
-    this.#deps.logger.warn(
+    this.#deps.log.warn(
       { epoch: signed.body.epoch },
       'a change of the roster was completed that a crash had interrupted',
     );

@@ -171,7 +171,7 @@ function setup(heed = true) {
         }
       },
     },
-    { clock, logger: quietLogger },
+    { clock, log: quietLogger },
     bounds,
   );
   return {

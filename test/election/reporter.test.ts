@@ -74,13 +74,13 @@ beforeEach(async () => {
     store: store.sub('history'),
     reported: store.sub('triggers'),
     clock,
-    logger: quietLogger,
+    log: quietLogger,
   });
   news = new ElectionReporter({
     self: ben.peerId,
     chain: () => chain,
     clock,
-    logger,
+    log: logger,
     watch,
     direct: {
       request: async (to) => {

@@ -84,7 +84,7 @@ export class ElectionLab {
     const disk = this.#disks.get(peerId) ?? new Map<string, Uint8Array>();
     this.#disks.set(peerId, disk);
     const root = memoryKeyValue(disk);
-    const rosterDeps = { store: root.sub('roster'), clock: steadyClock, logger: quietLogger };
+    const rosterDeps = { store: root.sub('roster'), clock: steadyClock, log: quietLogger };
     const { bytes: genesis } = paper.genesisOf();
     const roster = await RosterService.open({ genesis }, { ...rosterDeps, signer });
     await roster.extend(this.#entries);
@@ -98,7 +98,7 @@ export class ElectionLab {
       tags: { supports: () => true },
       clock: steadyClock,
       random: systemRandom,
-      logger: quietLogger,
+      log: quietLogger,
       store: (settings.store ?? ((store) => store))(root.sub('election')),
       nextTurn: settings.nextTurn ?? (() => new Promise((resolve) => setImmediate(resolve))),
       timing: { ...TIMING, ...settings.timing },

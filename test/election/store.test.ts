@@ -201,7 +201,7 @@ describe('the history of terms', () => {
       store: memoryKeyValue(map),
       reported: memoryKeyValue(told),
       clock,
-      logger: quietLogger,
+      log: quietLogger,
     });
 
   it('keeps what leaders told of their elections apart, for earlier versions', async () => {
@@ -284,7 +284,7 @@ describe('the history of terms', () => {
       store: failing,
       reported: memoryKeyValue(),
       clock: testClock(),
-      logger,
+      log: logger,
     });
     history.begin({ leader: ada, term: term(1) }, 'start');
     await history.flush();

@@ -104,7 +104,7 @@ export class Lab {
         genesis: this.#genesis.bytes,
         ...(invitation === undefined ? {} : { checkpoint: invitation.checkpoint }),
       },
-      { store, signer, clock: steadyClock, logger: quietLogger },
+      { store, signer, clock: steadyClock, log: quietLogger },
     );
   }
 

@@ -58,7 +58,7 @@ class Hosts {
     const options = disk === undefined ? { entries: bytesOf(chain) } : { disk, genesis: null };
     const node = await openNode(signer, { ...options, logger });
     const { direct } = this.net.join(signer.peerId);
-    const recovery = new RecoveryService({ ...node, direct, logger });
+    const recovery = new RecoveryService({ ...node, direct, log: logger });
     await recovery.start();
     return { ...node, recovery, lines };
   }

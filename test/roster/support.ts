@@ -160,7 +160,7 @@ export async function openNode(
       ...(genesis === null ? {} : { genesis: genesis.bytes }),
       ...(checkpoint === undefined ? {} : { checkpoint }),
     },
-    { store: store.sub('roster'), signer, clock, logger: options.logger ?? quietLogger },
+    { store: store.sub('roster'), signer, clock, log: options.logger ?? quietLogger },
   );
   if (options.entries !== undefined) await roster.extend(options.entries);
   return { signer, disk, store, clock, roster };

@@ -78,10 +78,10 @@ export class JobLeader {
     // Pending requests fail when the term ends, so that they do not delay `run`.
     const call = callsUntil(signal, deps.call);
     this.#deps = { ...deps, call };
-    const { clock, logger } = deps;
+    const { clock, log } = deps;
     const voters = (): readonly PeerId[] => deps.voters();
     const { retryMs } = options;
-    this.#replicator = new Replicator({ voters, call, clock, logger, retryMs, signal });
+    this.#replicator = new Replicator({ voters, call, clock, log, retryMs, signal });
   }
 
   /** The committed job table, or undefined until it has been recovered. */
@@ -180,12 +180,12 @@ export class JobLeader {
   // -- takeover
 
   async #takeOver(): Promise<void> {
-    const { call, clusterId, signer, logger, clock, emit } = this.#deps;
+    const { call, clusterId, signer, log, clock, emit } = this.#deps;
     while (!this.#signal.aborted) {
       const reachable = [...this.#present()];
       const voters = this.#deps.voters();
       try {
-        const found = await takeOver({ call, clusterId, voters, reachable, logger }, this.term);
+        const found = await takeOver({ call, clusterId, voters, reachable, log }, this.term);
         await this.#replicator.commit(signSnapshot(found.table, this.term, signer, clusterId));
         this.#table = found.table;
         this.#ready = true;
@@ -202,7 +202,7 @@ export class JobLeader {
       } catch (thrown) {
         const error = toBzzzError(thrown);
         if (error.code !== 'NO_QUORUM') throw error;
-        logger.debug({ err: error }, 'the jobs are not taken over yet');
+        log.debug({ err: error }, 'the jobs are not taken over yet');
         await pause(clock, this.#options.retryMs, this.#signal);
       }
     }
@@ -326,7 +326,7 @@ export class JobLeader {
       for (const { kind } of refused) this.#unsupported.add(unsupportedKey(owner, kind));
       for (const { id, attempt } of refused) await this.#change({ type: 'release', id, attempt });
     } catch (thrown) {
-      this.#deps.logger.debug({ owner, err: toBzzzError(thrown) }, 'jobs were not handed over');
+      this.#deps.log.debug({ owner, err: toBzzzError(thrown) }, 'jobs were not handed over');
     }
   }
 
@@ -362,7 +362,7 @@ export class JobLeader {
       }
       if (resend.length > 0) await this.#assign(owner, resend);
     } catch (thrown) {
-      this.#deps.logger.debug({ owner, err: toBzzzError(thrown) }, 'an owner did not answer');
+      this.#deps.log.debug({ owner, err: toBzzzError(thrown) }, 'an owner did not answer');
     }
   }
 

@@ -50,7 +50,7 @@ export interface JobDeps {
   readonly signer: Signer;
   readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
+  readonly log: Logger;
   readonly executors: Executors;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
 }

@@ -32,7 +32,7 @@ const RECORD_BYTES = LIMITS.jobResultBytes + 256;
 export interface RecordsDeps {
   readonly kv: KeyValue;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 /** The caller must not call methods for one job concurrently. */
@@ -52,7 +52,7 @@ export class JobRecords {
         found.push([id, decode('job record', recordSchema, bytes, RECORD_BYTES)]);
       } catch (err) {
         // The leader will find that this node does not know the job, and will reassign it.
-        deps.logger.error(
+        deps.log.error(
           { id, err, hint: CHECK_DISK },
           'a job was damaged on the disk, and is left out',
         );

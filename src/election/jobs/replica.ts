@@ -28,7 +28,7 @@ import { wire } from './wire.ts';
 
 export type ReplicaDeps = Pick<
   JobDeps,
-  'clusterId' | 'voters' | 'leader' | 'fence' | 'store' | 'logger'
+  'clusterId' | 'voters' | 'leader' | 'fence' | 'store' | 'log'
 >;
 
 const chunkKey = (hash: Uint8Array): string => toHex(hash);
@@ -180,7 +180,7 @@ export class Replica {
       const error = toBzzzError(thrown);
       // If the manifest is intact, a new leader can fetch the chunks from other voters.
       if (this.#manifest === undefined) this.#loadError = loadErrorOf(error);
-      this.#deps.logger.error(
+      this.#deps.log.error(
         { err: error, hint: CHECK_DISK },
         'the list of jobs was damaged on the disk; it comes again from the leader',
       );

@@ -18,7 +18,7 @@ export interface ReplicatorDeps {
   readonly voters: () => readonly PeerId[];
   readonly call: Call;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
   /** Delay between attempts to reach a voter, in ms. */
   readonly retryMs: number;
   /** Aborts at the end of the term. */
@@ -117,7 +117,7 @@ export class Replicator {
     const progress = this.#progressOf(peer);
     if (progress.busy) return;
     progress.busy = true;
-    const { signal, clock, retryMs, voters, logger } = this.#deps;
+    const { signal, clock, retryMs, voters, log } = this.#deps;
     while (!signal.aborted && this.#failure === undefined && voters().includes(peer)) {
       const snapshot = this.#latest;
       if (snapshot === undefined || progress.version >= versionOf(snapshot)) break;
@@ -130,7 +130,7 @@ export class Replicator {
           this.#fail(error);
           break;
         }
-        logger.debug({ peer, err: error }, 'a voter did not take the jobs');
+        log.debug({ peer, err: error }, 'a voter did not take the jobs');
         await pause(clock, retryMs, signal);
       }
     }

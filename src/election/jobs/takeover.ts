@@ -35,7 +35,7 @@ export interface TakeoverDeps {
    * All connected members. Former voters may have a replica, but do not count toward the majority.
    */
   readonly reachable: readonly PeerId[];
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 /** The job table at the beginning of the term. */
@@ -61,9 +61,9 @@ const EXPECTED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 const endsTerm = ({ code }: BzzzError): boolean =>
   code === 'STALE_TERM' || code === 'LEADERSHIP_LOST';
 
-function logFailure(logger: Logger, peer: PeerId, err: BzzzError): void {
-  if (EXPECTED.has(err.code)) logger.debug({ peer, err }, 'a member has no list of jobs to give');
-  else logger.warn({ peer, err }, 'a voter did not give its list of jobs; another one is asked');
+function logFailure(log: Logger, peer: PeerId, err: BzzzError): void {
+  if (EXPECTED.has(err.code)) log.debug({ peer, err }, 'a member has no list of jobs to give');
+  else log.warn({ peer, err }, 'a voter did not give its list of jobs; another one is asked');
 }
 
 interface Holder {
@@ -101,7 +101,7 @@ export async function takeOver(deps: TakeoverDeps, term: Term): Promise<Takeover
     } catch (thrown) {
       const error = toBzzzError(thrown);
       if (endsTerm(error)) throw error;
-      deps.logger.warn(
+      deps.log.warn(
         { peer: best.peer, err: error },
         'a voter gave an incomplete list of jobs; another one is asked',
       );
@@ -126,7 +126,7 @@ function requireMajority(voters: readonly PeerId[], responded: ReadonlySet<PeerI
 }
 
 async function fetchManifest(
-  { call, clusterId, logger }: TakeoverDeps,
+  { call, clusterId, log }: TakeoverDeps,
   peer: PeerId,
   term: Term,
   damaged: Map<PeerId, number>,
@@ -139,7 +139,7 @@ async function fetchManifest(
     const error = toBzzzError(thrown);
     if (endsTerm(error)) throw error;
     if (error.code === 'BAD_MESSAGE') count(damaged, peer);
-    logFailure(logger, peer, error);
+    logFailure(log, peer, error);
     return undefined;
   }
 }
@@ -168,7 +168,7 @@ async function fetchTable(
 
 /** Returns the number of valid chunks received. */
 async function fetchChunks(
-  { call, logger }: TakeoverDeps,
+  { call, log }: TakeoverDeps,
   term: Term,
   peer: PeerId,
   hashes: readonly Uint8Array[],
@@ -188,7 +188,7 @@ async function fetchChunks(
   } catch (thrown) {
     const error = toBzzzError(thrown);
     if (endsTerm(error)) throw error;
-    logFailure(logger, peer, error);
+    logFailure(log, peer, error);
   }
   return valid;
 }

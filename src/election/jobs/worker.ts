@@ -19,10 +19,7 @@ import { JobRecords } from './records.ts';
 import { type AssignedJob, type AttemptRef, type AttemptStatus, TOPICS, wire } from './wire.ts';
 
 export interface WorkerDeps
-  extends Pick<
-    JobDeps,
-    'voters' | 'leader' | 'fence' | 'store' | 'clock' | 'logger' | 'executors'
-  > {
+  extends Pick<JobDeps, 'voters' | 'leader' | 'fence' | 'store' | 'clock' | 'log' | 'executors'> {
   readonly call: Call;
 }
 
@@ -56,7 +53,7 @@ export class JobWorker {
     this.#options = options;
     this.#deps = deps;
     this.#records = records;
-    this.#log = deps.logger;
+    this.#log = deps.log;
     this.#call = callsUntil(this.#stop.signal, deps.call, 'DRAINING');
     this.#beginTimer = new WakeableTimer(deps.clock);
     this.#reportTimer = new WakeableTimer(deps.clock);
@@ -64,8 +61,8 @@ export class JobWorker {
 
   /** Loads the stored results. Attempts that were running when the process ended count as lost. */
   static async open(options: JobOptions, deps: WorkerDeps): Promise<JobWorker> {
-    const { store, clock, logger } = deps;
-    const records = await JobRecords.open({ kv: store.sub('done'), clock, logger });
+    const { store, clock, log } = deps;
+    const records = await JobRecords.open({ kv: store.sub('done'), clock, log });
     return new JobWorker(options, deps, records);
   }
 

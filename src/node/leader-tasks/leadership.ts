@@ -102,7 +102,7 @@ export class Leadership {
       signer,
       clock,
       direct: network.direct,
-      logger: logOf('roster'),
+      log: logOf('roster'),
     });
     const log = logOf('election');
     const chain = () => roster.chain;
@@ -123,18 +123,18 @@ export class Leadership {
         election,
         ranking,
         clock,
-        logger: log,
+        log,
         jobsReplicated: () => jobs.isReplicated,
       },
     );
-    this.#voters = new LeaderTaskRunner(task, { clock, logger: log });
+    this.#voters = new LeaderTaskRunner(task, { clock, log });
     const refreshes = refreshTask(() => settings().keyRefresh, {
       keys: () => deps.party().keyAges(),
       submit: (subject, id) => jobs.submit('refresh', subject, id),
       clock,
-      logger: log,
+      log,
     });
-    this.#keys = new LeaderTaskRunner(refreshes, { clock, logger: log });
+    this.#keys = new LeaderTaskRunner(refreshes, { clock, log });
   }
 
   /** @throws DISK_FAILED or SCHEMA_TOO_NEW if the election's stored state cannot be loaded. */
@@ -155,7 +155,7 @@ export class Leadership {
       store: store.sub('election'),
       clock,
       random,
-      logger: logOf('election'),
+      log: logOf('election'),
       nextTurn,
       emit,
       timing: {
@@ -311,7 +311,7 @@ function jobsOf(election: ElectionService, deps: LeadershipDeps): JobService {
     random,
     emit,
     store: store.sub('jobs'),
-    logger: logOf('jobs'),
+    log: logOf('jobs'),
     voters: () => roster.view.voters,
     members: () => [...roster.view.members.keys()] as readonly PeerId[],
     isReady: (peer) => network.announcer.isReady(peer),

@@ -27,7 +27,7 @@ export interface RefreshDeps {
   /** Submits a `refresh` job. Resubmitting an id has no effect. */
   readonly submit: (subject: string, id: string) => Promise<unknown>;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 /** Maximum interval between checks of the keys' ages. */
@@ -86,7 +86,7 @@ async function submitRefresh(key: KeyAge, everyMs: number, deps: RefreshDeps): P
   } catch (thrown) {
     // The next check submits it again.
     const { code, message } = toBzzzError(thrown);
-    deps.logger.info({ name, code }, `a refresh could not be ordered: ${message}`);
+    deps.log.info({ name, code }, `a refresh could not be ordered: ${message}`);
   }
 }
 

@@ -22,7 +22,7 @@ export interface RivalShareDeps {
   readonly keys: () => readonly KeyAge[];
   readonly refresh: (keyId: string, signal: AbortSignal) => Promise<unknown>;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 /**
@@ -41,7 +41,7 @@ export async function refreshRivalShares(deps: RivalShareDeps, signal: AbortSign
       if (!Number.isInteger(Math.log2(rounds.get(keyId) ?? 1))) continue;
       await deps.refresh(keyId, signal).catch((thrown: unknown) => {
         const { code, message, hint } = toBzzzError(thrown);
-        deps.logger.warn(
+        deps.log.warn(
           { keyId, name, code, hint },
           `could not refresh a key to erase the share of an unfinished session: ${message}`,
         );

@@ -28,7 +28,7 @@ export interface VotersTaskDeps {
   /** Whether a majority of the current voters has the job table. Voters may change only then. */
   readonly jobsReplicated: () => boolean;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 /** Interval between checks. */
@@ -64,7 +64,7 @@ export function votersTask(options: VotersTaskOptions, deps: VotersTaskDeps): Le
 
 /** Proposes the next voter change, if one is needed. Returns whether the voters changed. */
 async function adjustVoters(deps: VotersTaskDeps, progress: Progress): Promise<boolean> {
-  const { roster, network, election, logger } = deps;
+  const { roster, network, election, log } = deps;
   const { view, chain } = roster;
   const peers = new Map(network.peers().map((peer) => [peer.peerId, peer]));
   const connected = [...peers.values()].filter((peer) => peer.connected && peer.fresh);
@@ -82,12 +82,12 @@ async function adjustVoters(deps: VotersTaskDeps, progress: Progress): Promise<b
   progress(election.longestRequestMs);
   try {
     await roster.propose(change);
-    logger.info({ ...change }, 'changed the voters');
+    log.info({ ...change }, 'changed the voters');
     return true;
   } catch (thrown) {
     // The next check plans the change again if it is still needed.
     const { code, message } = toBzzzError(thrown);
-    logger.info({ ...change, code, message }, 'could not change the voters now');
+    log.info({ ...change, code, message }, 'could not change the voters now');
     return false;
   }
 }
@@ -99,7 +99,7 @@ async function considerTransfer(
   deps: VotersTaskDeps,
   progress: Progress,
 ): Promise<TransferWatch> {
-  const { roster, clock, ranking, election, logger } = deps;
+  const { roster, clock, ranking, election, log } = deps;
   const scores = ranking.scores();
   const input = { self: roster.self, scores, term, now: clock.now(), minTermMs };
   const advice = transferTarget(watch, input);
@@ -107,10 +107,10 @@ async function considerTransfer(
   progress(election.longestRequestMs);
   try {
     await election.transfer(advice.target);
-    logger.info({ to: advice.target }, 'handed over to a better host');
+    log.info({ to: advice.target }, 'handed over to a better host');
   } catch (thrown) {
     const { code, message } = toBzzzError(thrown);
-    logger.info({ to: advice.target, code, message }, 'could not hand over now');
+    log.info({ to: advice.target, code, message }, 'could not hand over now');
   }
   return new Map();
 }

@@ -127,7 +127,7 @@ export class JobCluster {
         },
         admit: this.#setup.admit ?? (() => undefined),
         store: mortal(memoryKeyValue(node.disk), alive),
-        logger: quietLogger,
+        log: quietLogger,
         random: testRandom(`${node.peerId} ${Math.random()}`),
         executors: Object.fromEntries(kinds.map((kind) => [kind, this.#executor(node, alive)])),
         emit: (kind, data) => {

@@ -189,7 +189,7 @@ describe('a voter that stores the jobs', () => {
         fenced.term = t;
       },
       store: memoryKeyValue(disk),
-      logger: quietLogger,
+      log: quietLogger,
     });
     const store = async (
       snapshot: Snapshot,
@@ -259,7 +259,7 @@ describe('a voter that stores the jobs', () => {
       fence: async () => {},
       leader: () => ({ peerId: other.peerId, term: term(4) }),
       store: memoryKeyValue(),
-      logger: quietLogger,
+      log: quietLogger,
     });
     const asks = (t: number) =>
       replica.onState(leader.peerId, wire.state.encode({ v: 1, term: term(t) }));

@@ -75,8 +75,8 @@ async function run(
     return wire.chunks.encode({ v: 1, chunks: fake.chunks === 'none' ? [] : chunks });
   };
   const warnings: string[] = [];
-  const logger = { ...quietLogger, warn: (_: object, text: string) => void warnings.push(text) };
-  const deps = { clusterId, call, voters, reachable, logger };
+  const log = { ...quietLogger, warn: (_: object, text: string) => void warnings.push(text) };
+  const deps = { clusterId, call, voters, reachable, log };
   return { found: await takeOver(deps, 9 as Term), asked, warnings };
 }
 

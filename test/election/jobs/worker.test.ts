@@ -44,7 +44,7 @@ class Host {
       },
       store: memoryKeyValue(host.disk),
       clock: steadyClock,
-      logger: quietLogger,
+      log: quietLogger,
       executors: {
         repair: async (_, signal, { id, attempt }) => {
           host.runs.push(`${id}/${attempt}`);

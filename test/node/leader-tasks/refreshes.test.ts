@@ -30,7 +30,7 @@ function world(failing = false) {
   const subjects = new Set<string>();
   const deps = {
     clock,
-    logger: quietLogger,
+    log: quietLogger,
     keys: (): readonly KeyAge[] => [
       {
         repairable: true,

@@ -25,7 +25,7 @@ it('a key with the share of a rival link is refreshed after ten minutes, with ba
         if (attempts.push(keyId) < 3) throw new BzzzError('INSUFFICIENT_PARTIES', 'one is down');
       },
       clock,
-      logger: quietLogger,
+      log: quietLogger,
     },
     stopped.signal,
   );

@@ -30,7 +30,7 @@ async function faultsOf(
   clock: TestClock = testClock(),
   eachStep: (ms: number, runner: LeaderTaskRunner) => void = () => {},
 ): Promise<readonly string[]> {
-  const runner = new LeaderTaskRunner(dutyOn(clock), { clock, logger: quietLogger });
+  const runner = new LeaderTaskRunner(dutyOn(clock), { clock, log: quietLogger });
   const faults = new Set<string>();
   runner.promote(1 as Term);
   for (let ms = 0; ms < 3 * MINUTE; ms += 250) {
@@ -61,7 +61,7 @@ describe('the duty that refreshes keys', () => {
   const keys = () => ['a', 'b', 'c'].map(due);
   const duty = (everyMs: number | undefined, submit: (clock: Clock) => Promise<unknown>) => {
     return (clock: Clock) =>
-      refreshTask(() => everyMs, { keys, submit: () => submit(clock), clock, logger: quietLogger });
+      refreshTask(() => everyMs, { keys, submit: () => submit(clock), clock, log: quietLogger });
   };
 
   it('is healthy while it sleeps between two checks', async () => {
@@ -96,7 +96,7 @@ describe('the duty that arranges voters', () => {
     const announcement = { rosterEpoch: 2 };
     const deps = {
       clock,
-      logger: quietLogger,
+      log: quietLogger,
       jobsReplicated: () => true,
       ranking: { scores: () => new Map() },
       election: { longestRequestMs: 15_000 },
@@ -151,7 +151,7 @@ describe('the duty that hands out jobs', async () => {
         signer,
         clock,
         call,
-        logger: quietLogger,
+        log: quietLogger,
         emit: () => {},
         direct: { connected: () => [B, C] },
         voters: () => [A, B, C],
