@@ -7,8 +7,10 @@
  * handled after all messages received by then. Otherwise a busy node would suspect a live leader.
  * @module
  */
+
 import { MachineRunner, type RunnerDeps } from '../base/machine-runner.ts';
-import type { Cancel, Clock } from '../base/ports.ts';
+import type { Clock } from '../base/ports.ts';
+import { Timer } from '../base/task.ts';
 import { beginElection, stepElection, wakeAt } from './machine/machine.ts';
 import type {
   ElectionContext,
@@ -45,7 +47,7 @@ export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, E
   readonly #deps: ActorDeps;
   readonly #first: ElectionStep;
   #facts: RosterFacts;
-  #timer: Cancel | undefined;
+  readonly #timer: Timer;
   #timerAt = 0;
   /** True from the moment the timer fires until its tick is queued. */
   #waking = false;
@@ -59,6 +61,7 @@ export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, E
       stepElection(state, input, context(facts()));
     super(first.state, { step, perform, onCrash }, true);
     this.#deps = deps;
+    this.#timer = new Timer(deps.clock);
     this.#first = first;
     this.#facts = facts();
   }
@@ -79,8 +82,7 @@ export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, E
   }
 
   override close(): Promise<void> {
-    this.#timer?.();
-    this.#timer = undefined;
+    this.#timer.clear();
     return super.close();
   }
 
@@ -95,11 +97,11 @@ export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, E
   protected override paused(): void {
     const at = wakeAt(this.state);
     if (this.#waking || this.#tickDue || at === Number.POSITIVE_INFINITY) return;
-    if (this.#timer !== undefined && this.#timerAt <= at) return;
-    this.#timer?.();
+    if (this.#timer.isPending && this.#timerAt <= at) return;
+
     this.#timerAt = at;
     const ms = Math.max(0, Math.ceil(at - this.#deps.clock.now()));
-    this.#timer = this.#deps.clock.after(ms, () => this.#fired());
+    this.#timer.set(ms, () => this.#fired());
   }
 
   #rosterChange(): ElectionInput | undefined {
@@ -120,7 +122,6 @@ export class ElectionActor extends MachineRunner<ElectionState, ElectionInput, E
   }
 
   #fired(): void {
-    this.#timer = undefined;
     if (!this.#isDue()) {
       this.paused();
       return;

@@ -11,7 +11,8 @@ import { decode, encode, field } from '../base/codec.ts';
 import { toBzzzError } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Clock, KeyValue, Logger } from '../base/ports.ts';
+import type { Env, KeyValue } from '../base/ports.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
 import type { Leadership, Trigger } from './machine/types.ts';
 
 /** One term's leadership. Times are wall-clock ms. */
@@ -53,7 +54,7 @@ const schema = z.strictObject({
 /** Pads to ten digits so that keys sort by term. */
 const keyOf = ({ term }: Pick<TermRecord, 'term'>): string => String(term).padStart(10, '0');
 
-export interface HistoryDeps {
+export interface HistoryDeps extends Pick<Env, 'clock' | 'log'> {
   /** A dedicated namespace for the records. */
   readonly store: KeyValue;
   /**
@@ -61,15 +62,13 @@ export interface HistoryDeps {
    * records with an extra field.
    */
   readonly reported: KeyValue;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /** Records are kept oldest first, in memory and on disk. */
 export class TermHistory {
   readonly #deps: HistoryDeps;
   #records: TermRecord[];
-  #tail: Promise<unknown> = Promise.resolve();
+  readonly #writes = new SerialQueue();
 
   private constructor(records: TermRecord[], deps: HistoryDeps) {
     this.#records = records;
@@ -145,7 +144,7 @@ export class TermHistory {
 
   /** Resolves once all pending writes have finished. */
   async flush(): Promise<void> {
-    await this.#tail;
+    await this.#writes.idle();
   }
 
   #put(record: TermRecord): void {
@@ -162,7 +161,7 @@ export class TermHistory {
   }
 
   #write(work: () => Promise<void>): void {
-    this.#tail = this.#tail.then(work).catch((error: unknown) => {
+    this.#writes.run(work).catch((error: unknown) => {
       const { log } = this.#deps;
       log.warn(
         { error: toBzzzError(error).toShape(), hint: CHECK_DISK },

@@ -4,26 +4,27 @@
  * serve-requests.ts is the server side.
  * @module
  */
+
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { pause } from '../base/pause.ts';
-import type { Clock, Direct, Logger } from '../base/ports.ts';
+import type { Direct, Env } from '../base/ports.ts';
+import type { Chain } from '../roster/chain.ts';
 import type { Change } from '../roster/entry.ts';
+import { majority } from '../roster/entry.ts';
 import type { RosterService } from '../roster/service.ts';
-import { epochOfChange, quorumLossError } from './changes.ts';
+
 import type { LeaderWatch } from './leader-watch.ts';
 import { LEADER_TOPICS, leaderWire, MAX_WAIT_MS } from './leader-wire.ts';
 import type { Leadership } from './machine/types.ts';
 import type { PendingRequests } from './pending-requests.ts';
 import { noLeader, retryUntilDone } from './retry-request.ts';
 
-export interface RequestsDeps {
+export interface RequestsDeps extends Pick<Env, 'clock' | 'log'> {
   readonly self: PeerId;
   readonly roster: Pick<RosterService, 'view' | 'chain' | 'extend' | 'onChange'>;
   readonly direct: Pick<Direct, 'request' | 'connected'>;
-  readonly clock: Clock;
-  readonly log: Logger;
   readonly watch: LeaderWatch;
   /** Requests to the local machine, used while this node is the leader. */
   readonly requests: PendingRequests;
@@ -262,4 +263,45 @@ export class LeaderRequests {
       why: `the voters are ${voters.join(', ')}`,
     });
   }
+}
+
+/**
+ * Returns an error if removing or demoting a voter would leave no connected majority. The roster
+ * could not be changed again after that.
+ * @param missing the voters that are not connected.
+ */
+function quorumLossError(
+  voters: readonly PeerId[],
+  change: Change,
+  missing: readonly PeerId[],
+): BzzzError | undefined {
+  const removesVoter = change.kind === 'remove' || change.kind === 'demote';
+  if (!removesVoter || !voters.includes(change.peer)) return undefined;
+  const remaining = voters.filter((voter) => voter !== change.peer);
+  const disconnected = remaining.filter((voter) => missing.includes(voter));
+  const [first] = disconnected;
+  if (first === undefined || remaining.length - disconnected.length >= majority(remaining.length))
+    return undefined;
+  return new BzzzError('REFUSED_BY_POLICY', `without ${change.peer} the roster has no majority`, {
+    why: `voters that are away: ${disconnected.join(', ')}`,
+    hint: `start them, or take the vote from one first: \`bzzz roster demote ${first}\``,
+  });
+}
+
+/** Returns the epoch of the entry that applied this change, or undefined if it is not in effect. */
+function epochOfChange({ view, links }: Chain, change: Change): Epoch | undefined {
+  if (change.kind === 'recover') return undefined;
+  const member = view.members.get(change.peer);
+  const isApplied = {
+    admit: () => member !== undefined && change.kind === 'admit' && member.role === change.role,
+    remove: () => member === undefined,
+    promote: () => member?.voter === true,
+    demote: () => member?.voter === false,
+  };
+  if (!isApplied[change.kind]()) return undefined;
+  const link = links.findLast(({ entry: { body } }) => {
+    if (body.change.kind === 'recover') return false;
+    return body.change.kind === change.kind && body.change.peer === change.peer;
+  });
+  return link?.entry.body.epoch;
 }

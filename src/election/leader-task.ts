@@ -26,10 +26,12 @@
  * A promotion is ignored if a promotion or demotion of the same or a higher term came before it.
  * @module
  */
+
 import { type Millis, millis, type Term } from '../base/brands.ts';
 import { type BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
-import type { Cancel, Clock, Logger } from '../base/ports.ts';
+import type { Clock, Env } from '../base/ports.ts';
+import { Timer } from '../base/task.ts';
 
 /** The watchdog's time limits, in ms. */
 export interface WatchdogLimits {
@@ -232,11 +234,6 @@ export interface LeaderTask {
   run(term: Term, signal: AbortSignal, progress: Progress): Promise<void>;
 }
 
-export interface LeaderTaskDeps {
-  readonly clock: Clock;
-  readonly log: Logger;
-}
-
 export interface LeaderTaskHealth {
   readonly name: string;
   readonly status: 'healthy' | 'degraded';
@@ -250,11 +247,11 @@ export interface LeaderTaskHealth {
 /** Runs one leader task under the state machine above. */
 export class LeaderTaskRunner {
   readonly #limits: WatchdogLimits;
-  readonly #deps: LeaderTaskDeps;
+  readonly #deps: Pick<Env, 'clock' | 'log'>;
   readonly #task: LeaderTask;
   #state: TaskState = TASK_IDLE;
   #controller = new AbortController();
-  #cancel: Cancel | undefined;
+  readonly #timer: Timer;
   /** The last clock reading, and the corresponding value of `#now()`. */
   #readAt = 0;
   #time = 0;
@@ -262,10 +259,15 @@ export class LeaderTaskRunner {
   #failure: BzzzError | undefined;
   #waiters: (() => void)[] = [];
 
-  constructor(task: LeaderTask, deps: LeaderTaskDeps, limits: WatchdogLimits = WATCHDOG_LIMITS) {
+  constructor(
+    task: LeaderTask,
+    deps: Pick<Env, 'clock' | 'log'>,
+    limits: WatchdogLimits = WATCHDOG_LIMITS,
+  ) {
     this.#task = task;
     this.#deps = deps;
     this.#limits = limits;
+    this.#timer = new Timer(deps.clock);
   }
 
   /** Starts a run for `term` as soon as any earlier run has ended. */
@@ -364,16 +366,9 @@ export class LeaderTaskRunner {
 
   /** Keeps the watchdog's timer running unless the task is idle. */
   #watch(): void {
-    if (this.#state.phase === 'idle') {
-      this.#cancel?.();
-      this.#cancel = undefined;
-      return;
+    if (this.#state.phase === 'idle') this.#timer.clear();
+    else if (!this.#timer.isPending) {
+      this.#timer.set(Math.max(1, this.#shortestMs / 4), () => this.#feed({ type: 'tick' }));
     }
-    if (this.#cancel !== undefined) return;
-    const every = Math.max(1, this.#shortestMs / 4);
-    this.#cancel = this.#deps.clock.after(every, () => {
-      this.#cancel = undefined;
-      this.#feed({ type: 'tick' });
-    });
   }
 }

@@ -3,10 +3,12 @@
  * the requester lacks, which saves a separate roster sync.
  * @module
  */
+
 import { z } from 'zod';
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
-import { decode, encode, field, wireObject } from '../base/codec.ts';
+import { field, wireObject } from '../base/codec.ts';
 import { LIMITS } from '../base/limits.ts';
+import { messageCodec } from '../base/rpc.ts';
 import { type Change, changeSchema } from '../roster/entry.ts';
 
 export const LEADER_TOPICS = {
@@ -70,25 +72,14 @@ export interface TransferRequest {
   readonly force: boolean;
 }
 
-interface Codec<T> {
-  encode(value: T): Uint8Array;
-  /** @throws BAD_MESSAGE. */
-  decode(bytes: Uint8Array): T;
-}
-
-const codec = <T>(what: string, schema: z.ZodType<T>, maxBytes: number): Codec<T> => ({
-  encode: (value) => encode(value),
-  decode: (bytes) => decode(what, schema, bytes, maxBytes),
-});
-
 /** Encoders and decoders of the message bodies. */
 export const leaderWire = {
-  propose: codec<ProposeRequest>('change request', proposeSchema, LIMITS.rosterEntryBytes),
-  proposed: codec<ProposeResponse>('change answer', proposedSchema, LIMITS.rosterFrameBytes),
-  transfer: codec<TransferRequest>('transfer request', transferSchema, 256),
+  propose: messageCodec<ProposeRequest>('change request', proposeSchema, LIMITS.rosterEntryBytes),
+  proposed: messageCodec<ProposeResponse>('change answer', proposedSchema, LIMITS.rosterFrameBytes),
+  transfer: messageCodec<TransferRequest>('transfer request', transferSchema, 256),
   /** The term of a requested certificate, or the term that a transfer or step-down ended. */
-  term: codec<{ readonly term: Term }>('term', termSchema, 64),
-  certificate: codec<CertificateResponse>(
+  term: messageCodec<{ readonly term: Term }>('term', termSchema, 64),
+  certificate: messageCodec<CertificateResponse>(
     'certificate answer',
     certificateSchema,
     LIMITS.leaderCertificateBytes + 128,

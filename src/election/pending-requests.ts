@@ -28,10 +28,6 @@ export class PendingRequests {
     this.#feed = feed;
   }
 
-  get size(): number {
-    return this.#pending.size;
-  }
-
   /**
    * Submits a request and resolves to the roster epoch at which it completed.
    * @throws the machine's refusal; BUSY if the input queue is full; TIMEOUT after `waitMs`, in

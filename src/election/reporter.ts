@@ -5,11 +5,11 @@
  * @module
  */
 
-import type { Epoch, PeerId, Term } from '../base/brands.ts';
+import type { PeerId, Term } from '../base/brands.ts';
 import { toHex } from '../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { REPORT_IT } from '../base/hints.ts';
-import type { Cancel, Clock, Direct, Logger } from '../base/ports.ts';
+import type { Cancel, Direct, Env } from '../base/ports.ts';
 import type { Chain } from '../roster/chain.ts';
 import type { EvidenceStore } from './evidence.ts';
 import { knownTrigger, type TermHistory } from './history.ts';
@@ -20,14 +20,8 @@ import {
   type VerifiedCertificate,
   verifyLeaderCertificate,
 } from './record/certificate.ts';
+import type { Election } from './record/publisher.ts';
 import { fetchCertificate } from './term-proofs.ts';
-
-/** An election that this node won, with the signed votes. */
-export interface Election {
-  readonly term: Term;
-  readonly epoch: Epoch;
-  readonly votes: readonly Uint8Array[];
-}
 
 /** Callbacks for the start and end of this node's leadership. They must not throw or block. */
 export interface LeadershipHooks {
@@ -38,12 +32,10 @@ export interface LeadershipHooks {
 /** Writes to the event log of the node. */
 export type Emit = (kind: string, data: Readonly<Record<string, unknown>>) => void;
 
-export interface ReporterDeps {
+export interface ReporterDeps extends Pick<Env, 'clock' | 'log'> {
   readonly self: PeerId;
   readonly chain: () => Chain;
   readonly direct: Pick<Direct, 'request'>;
-  readonly clock: Clock;
-  readonly log: Logger;
   readonly watch: LeaderWatch;
   readonly history: TermHistory;
   readonly evidence: EvidenceStore;

@@ -7,7 +7,7 @@
  */
 import type { Epoch, PeerId, Term } from '../base/brands.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
-import type { Cancel, Clock, Direct, KeyValue, Logger, Random, Signer } from '../base/ports.ts';
+import type { Cancel, Direct, Env, KeyValue, Signer } from '../base/ports.ts';
 import type { TagSupport } from '../base/tags.ts';
 import type { Change } from '../roster/entry.ts';
 import type { RosterService } from '../roster/service.ts';
@@ -43,16 +43,13 @@ import { TermFence } from './term-fence.ts';
 import { TermProofs } from './term-proofs.ts';
 import { decodeMessage, ELECTION_TOPIC } from './wire.ts';
 
-export interface ElectionDeps {
+export interface ElectionDeps extends Env {
   readonly roster: RosterService;
   readonly direct: Direct;
   readonly signer: Signer;
   readonly tags: Pick<TagSupport, 'supports'>;
   /** A namespace dedicated to the election. */
   readonly store: KeyValue;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
   /** Resolves after one event loop iteration. actor.ts explains why ticks wait for it. */
   readonly nextTurn: () => Promise<void>;
   readonly timing: Timing;

@@ -4,12 +4,14 @@
  * machine, and rejects lower terms even after a restart.
  * @module
  */
+
 import { z } from 'zod';
 import type { Term } from '../base/brands.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { RESTORE_OR_JOIN } from '../base/hints.ts';
 import type { KeyValue } from '../base/ports.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
 import { isImpossibleTerm, isNearTerm } from './machine/rules.ts';
 
 const KEY = 'fence';
@@ -20,7 +22,7 @@ const schema = z.strictObject({ v: z.literal(1), term: field.term });
 export class TermFence {
   readonly #store: KeyValue;
   #term: Term;
-  #tail: Promise<unknown> = Promise.resolve();
+  readonly #writes = new SerialQueue();
 
   private constructor(store: KeyValue, term: Term) {
     this.#store = store;
@@ -71,10 +73,7 @@ export class TermFence {
    */
   async check(term: Term): Promise<void> {
     if (term === this.#term) return;
-    const run = this.#tail.then(() => this.#raise(term));
-    // The caller gets the error. It must not fail the next call as well.
-    this.#tail = run.catch(() => undefined);
-    await run;
+    await this.#writes.run(() => this.#raise(term));
   }
 
   async #raise(term: Term): Promise<void> {

@@ -5,7 +5,7 @@
  */
 import type { PeerId, Term } from '../base/brands.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
-import type { Clock, Direct, Logger } from '../base/ports.ts';
+import type { Direct, Env } from '../base/ports.ts';
 import type { Chain } from '../roster/chain.ts';
 import { LEADER_TOPICS, leaderWire } from './leader-wire.ts';
 import { type VerifiedCertificate, verifyLeaderCertificate } from './record/certificate.ts';
@@ -42,9 +42,7 @@ export async function fetchCertificate(
   return { ...verified, bytes, ...reason };
 }
 
-export interface TermProofsDeps extends CertificateSource {
-  readonly clock: Clock;
-  readonly log: Logger;
+export interface TermProofsDeps extends CertificateSource, Pick<Env, 'clock' | 'log'> {
   readonly proven: (term: Term) => void;
 }
 

@@ -6,7 +6,7 @@
  */
 import type { Epoch, PeerId } from '../base/brands.ts';
 import { BzzzError, type ErrorCode, toBzzzError } from '../base/errors.ts';
-import type { Clock, Logger } from '../base/ports.ts';
+import type { Env } from '../base/ports.ts';
 import { entriesFrom } from './chain.ts';
 import type { InvitationStore } from './invitation-store.ts';
 import { decodeReply, encodeQuery, type TokenStatus } from './invitation-wire.ts';
@@ -14,11 +14,9 @@ import { type Decision, decideJoin, decideLeave } from './join-rules.ts';
 import type { JoinRequest, MembershipRequest, MembershipResponse } from './join-wire.ts';
 import type { RosterService } from './service.ts';
 
-export interface DeciderDeps {
+export interface DeciderDeps extends Pick<Env, 'clock' | 'log'> {
   readonly roster: RosterService;
   readonly invitations: InvitationStore;
-  readonly clock: Clock;
-  readonly log: Logger;
   /**
    * Sends a status query to an invitation's issuer, and rejects if it is unreachable. Absent when
    * elections are disabled, in which case this node accepts only its own invitations.

@@ -12,26 +12,18 @@
 import type { Epoch, PeerId } from '../base/brands.ts';
 import { equalBytes, toHex } from '../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
-import type { Cancel, Clock, Direct, Logger, Signer } from '../base/ports.ts';
+import type { Cancel, Direct, Env, Signer } from '../base/ports.ts';
 import { type Chain, hashAt } from './chain.ts';
 import { assembleEntry, type EntryBody, majority, openSignature, signBody } from './entry.ts';
 import { type Consent, isConsented, recoveryBody } from './recovery-rules.ts';
-import {
-  decodeAsk,
-  decodeSignatures,
-  encodeAsk,
-  encodeSignatures,
-  RECOVER_TOPIC,
-} from './recovery-wire.ts';
+import { recoverRpc } from './recovery-wire.ts';
 import type { RosterService } from './service.ts';
 
-export interface RecoveryDeps {
+export interface RecoveryDeps extends Pick<Env, 'clock' | 'log'> {
   readonly roster: RosterService;
   /** The identity of this node. */
   readonly signer: Signer;
   readonly direct: Pick<Direct, 'request' | 'handle' | 'connected' | 'onPeer'>;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /** The progress of a recovery. */
@@ -72,7 +64,9 @@ export class RecoveryService {
 
   constructor(deps: RecoveryDeps) {
     this.#deps = deps;
-    deps.direct.handle(RECOVER_TOPIC, (from, bytes) => this.#serve(from, bytes));
+    recoverRpc.handle(deps.direct, async (from, { voters, prev, signatures }) => {
+      return { v: 1 as const, signatures: await this.#serve(from, { voters, prev }, signatures) };
+    });
   }
 
   /** Resumes any recovery that was pending when the process ended. */
@@ -180,12 +174,10 @@ export class RecoveryService {
   async #request(voter: PeerId, consent: Consent): Promise<void> {
     const { direct, log } = this.#deps;
     try {
-      const question = encodeAsk({
-        ...consent,
-        signatures: [...this.#signaturesFor(consent).values()],
-      });
-      const response = await direct.request(voter, RECOVER_TOPIC, question, REQUEST_TIMEOUT_MS);
-      this.#addSignatures(consent, decodeSignatures(response));
+      const signatures = [...this.#signaturesFor(consent).values()];
+      const request = { v: 1, voters: consent.voters, prev: consent.prev, signatures } as const;
+      const response = await recoverRpc.call(direct, voter, request, REQUEST_TIMEOUT_MS);
+      this.#addSignatures(consent, response.signatures);
     } catch (thrown) {
       const error = toBzzzError(thrown).toShape();
       log.info({ voter, error }, 'a new voter does not sign the recovery yet');
@@ -241,11 +233,15 @@ export class RecoveryService {
   // -- serving other hosts
 
   /** @throws RECOVERY_UNCONFIRMED unless the local operator gave the same consent; CONFLICT. */
-  async #serve(from: PeerId, bytes: Uint8Array): Promise<Uint8Array> {
+  async #serve(
+    from: PeerId,
+    request: Consent,
+    signatures: readonly Uint8Array[],
+  ): Promise<readonly Uint8Array[]> {
     const { roster, log } = this.#deps;
-    const request = decodeAsk(bytes);
+
     const done = recoveryAfter(roster.chain, request);
-    if (done !== undefined) return encodeSignatures(done);
+    if (done !== undefined) return done;
     const { consent, view } = roster;
     if (!equalBytes(request.prev, view.head)) {
       throw new BzzzError('CONFLICT', `${roster.self} has another roster`, {
@@ -262,10 +258,10 @@ export class RecoveryService {
         hint: `run \`bzzz roster recover --voters ${voterList}\` there`,
       });
     }
-    this.#addSignatures(consent, request.signatures);
+    this.#addSignatures(consent, signatures);
     const known = [...this.#signaturesFor(consent).values()];
     if (await this.#finish()) log.info({ from }, 'the last signature of a recovery arrived');
-    return encodeSignatures(known);
+    return known;
   }
 
   #resume(): void {

@@ -11,7 +11,8 @@ import { equalBytes } from '../base/bytes.ts';
 import { assert, BzzzError, toBzzzError } from '../base/errors.ts';
 import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Clock, KeyValue, Logger, Signer } from '../base/ports.ts';
+import type { Env, KeyValue, Signer } from '../base/ports.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
 import { type Chain, extendWithRollback, isCheckpointReached } from './chain.ts';
 import {
   assembleEntry,
@@ -27,13 +28,11 @@ import { type ChangeRequest, mayCertifyAlone, soleVoterBody } from './sole-voter
 import { type LoadedRoster, loadRoster, type RosterSource, saveRoster } from './store.ts';
 import type { MemberStatus, Role, RosterView } from './types.ts';
 
-export interface RosterDeps {
+export interface RosterDeps extends Pick<Env, 'clock' | 'log'> {
   /** A namespace dedicated to the roster. */
   readonly store: KeyValue;
   /** The identity of this node. */
   readonly signer: Signer;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /** Called once a change is on disk. `added` holds the new entries, oldest first. */
@@ -59,7 +58,7 @@ export class RosterService {
   #consent: Consent | undefined;
   #certifier: Certifier | undefined;
   #refusal: (() => BzzzError) | undefined;
-  #tail: Promise<unknown> = Promise.resolve();
+  readonly #writes = new SerialQueue();
   #refused: BzzzError | undefined;
   #waiting = 0;
   #closed = false;
@@ -246,7 +245,7 @@ export class RosterService {
   /** Rejects further writes and waits for pending ones. The store may then be closed. */
   async close(): Promise<void> {
     this.#closed = true;
-    await this.#tail;
+    await this.#writes.idle();
   }
 
   #enqueue<T>(work: () => Promise<T>): Promise<T> {
@@ -265,12 +264,11 @@ export class RosterService {
       );
     }
     this.#waiting++;
-    const run = this.#tail.then(work).finally(() => {
-      this.#waiting--;
-    });
-    // A failure is reported to its caller, and must not stop the next write.
-    this.#tail = run.catch(() => {});
-    return run;
+    return this.#writes.run(() =>
+      work().finally(() => {
+        this.#waiting--;
+      }),
+    );
   }
 
   /** Logs only once per recovery, because peers offer it again in every exchange. */

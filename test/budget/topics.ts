@@ -11,7 +11,7 @@ import { contentPin, encode } from '../../src/base/codec.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { encodeBlockList } from '../../src/dht/blocks/list.ts';
 import { signSnapshot } from '../../src/election/jobs/snapshot.ts';
-import { wire as jobs } from '../../src/election/jobs/wire.ts';
+import { jobRpc } from '../../src/election/jobs/wire.ts';
 import { leaderWire } from '../../src/election/leader-wire.ts';
 import { encodeMessage } from '../../src/election/wire.ts';
 import { keyStateWire } from '../../src/mpc/changes/key-state-wire.ts';
@@ -25,7 +25,7 @@ import { signEvent } from '../../src/mpc/sessions/events.ts';
 import { type Announcement, signAnnouncement } from '../../src/net/announcement.ts';
 import { encodeQuery, encodeReply } from '../../src/roster/invitation-wire.ts';
 import { encodeLeave } from '../../src/roster/join-wire.ts';
-import { encodeAsk, encodeSignatures } from '../../src/roster/recovery-wire.ts';
+import { recoverRpc } from '../../src/roster/recovery-wire.ts';
 import { systemRandom as random } from '../../src/system/system.ts';
 import { signVersion } from '../../src/ucxl/versions/version.ts';
 import * as versions from '../../src/ucxl/versions/wire.ts';
@@ -161,8 +161,9 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     () => encodeReply('issued'),
   ),
   'roster/recover': ask(
-    (n, { mallory }) => encodeAsk({ voters: [mallory.peerId], prev: hash(n), signatures: [] }),
-    () => encodeSignatures(junk(16, 512)),
+    (n, { mallory }) =>
+      recoverRpc.request.encode({ v: 1, voters: [mallory.peerId], prev: hash(n), signatures: [] }),
+    () => recoverRpc.response.encode({ v: 1, signatures: junk(16, 512) }),
   ),
   election: {
     via: 'note',
@@ -198,9 +199,9 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     () => leaderWire.certificate.encode({ certificate: random.bytes(3_000) }),
   ),
   'jobs/submit': ask(
-    (n, world) => jobs.submit.encode({ ...termed(world), ...job(n) }),
+    (n, world) => jobRpc.submit.request.encode({ ...termed(world), ...job(n) }),
     (n) =>
-      jobs.submitted.encode({
+      jobRpc.submit.response.encode({
         v: 1,
         job: {
           ...job(n),
@@ -217,36 +218,39 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     { storedBytes: 32_768 },
   ),
   'jobs/begin': ask(
-    (n, world) => jobs.begin.encode({ ...termed(world), jobs: attempts(n) }),
-    (n) => jobs.granted.encode({ v: 1, granted: jobIds(n) }),
+    (n, world) => jobRpc.begin.request.encode({ ...termed(world), jobs: attempts(n) }),
+    (n) => jobRpc.begin.response.encode({ v: 1, granted: jobIds(n) }),
   ),
   'jobs/ended': ask(
-    (n, world) => jobs.ended.encode({ ...termed(world), reports: attempts(n).map(lostReport) }),
-    (n) => jobs.settled.encode({ v: 1, settled: jobIds(n) }),
+    (n, world) =>
+      jobRpc.ended.request.encode({ ...termed(world), reports: attempts(n).map(lostReport) }),
+    (n) => jobRpc.ended.response.encode({ v: 1, settled: jobIds(n) }),
   ),
   'jobs/owner': ask(
-    (n, world) => jobs.owner.encode({ ...termed(world), ...job(n), owner: world.honest.peerId }),
-    () => jobs.owned.encode({ v: 1, owned: true }),
+    (n, world) =>
+      jobRpc.owner.request.encode({ ...termed(world), ...job(n), owner: world.honest.peerId }),
+    () => jobRpc.owner.response.encode({ v: 1, owned: true }),
   ),
   'jobs/assign': ask(
-    (n, world) => jobs.assign.encode({ ...termed(world), jobs: [{ ...job(n), attempt: 1 }] }),
-    (n) => jobs.unfit.encode({ v: 1, unfit: jobIds(n) }),
+    (n, world) =>
+      jobRpc.assign.request.encode({ ...termed(world), jobs: [{ ...job(n), attempt: 1 }] }),
+    (n) => jobRpc.assign.response.encode({ v: 1, unfit: jobIds(n) }),
   ),
   'jobs/ask': ask(
-    (n, world) => jobs.ask.encode({ ...termed(world), jobs: attempts(n) }),
+    (n, world) => jobRpc.ask.request.encode({ ...termed(world), jobs: attempts(n) }),
     (n) =>
-      jobs.held.encode({
+      jobRpc.ask.response.encode({
         v: 1,
         jobs: attempts(n).map((one) => ({ id: one.id, state: 'ended', report: lostReport(one) })),
       }),
   ),
   'jobs/state': ask(
     (n, world) => encode({ ...termed(world), n }),
-    () => jobs.manifest.encode({ v: 1, manifest: random.bytes(100_000) }),
+    () => jobRpc.state.response.encode({ v: 1, manifest: random.bytes(100_000) }),
   ),
   'jobs/chunk': ask(
-    (n, world) => jobs.chunk.encode({ ...termed(world), hashes: [hash(n)] }),
-    () => jobs.chunks.encode({ v: 1, chunks: junk(16, 32_768) }),
+    (n, world) => jobRpc.chunk.request.encode({ ...termed(world), hashes: [hash(n)] }),
+    () => jobRpc.chunk.response.encode({ v: 1, chunks: junk(16, 32_768) }),
   ),
   'jobs/store': ask(
     (n, world) => {
@@ -256,13 +260,13 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
         world.mallory.signer,
         clusterOf(world),
       );
-      return jobs.store.encode({
+      return jobRpc.store.request.encode({
         ...termed(world),
         manifest: signed.bytes,
         chunks: [...chunks.values(), ...junk(1, 32_768)],
       });
     },
-    () => jobs.missing.encode({ v: 1, missing: junk(4_096, 32) }),
+    () => jobRpc.store.response.encode({ v: 1, missing: junk(4_096, 32) }),
   ),
   'records/repair': ask(
     (n, { honest }) => encode({ v: 1, changed: [honest.peerId], n }),

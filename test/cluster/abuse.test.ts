@@ -20,7 +20,7 @@ import type { Epoch, Term } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import { ControlClient } from '../../src/cli/terminal/client.ts';
 import type { JobKind } from '../../src/election/jobs/types.ts';
-import { TOPICS, wire } from '../../src/election/jobs/wire.ts';
+import { jobRpc } from '../../src/election/jobs/wire.ts';
 import { ELECTION_TOPIC, encodeMessage } from '../../src/election/wire.ts';
 import { decodeGenesis } from '../../src/roster/genesis.ts';
 import { BAD_STREAMS } from '../support/bad-streams.ts';
@@ -210,7 +210,7 @@ describe('an observer that has gone wrong', () => {
     await cluster.meshed();
     const submit = (kind: JobKind, id: string): void => {
       const job = { v: 1, term: 0 as Term, kind, id, subject: 'main' } as const;
-      begin('send', TOPICS.submit, wire.submit.encode(job), 1);
+      begin('send', jobRpc.submit.topic, jobRpc.submit.request.encode(job), 1);
     };
     submit('refresh', 'not-its-own');
     await sleep(1_000);

@@ -48,7 +48,7 @@ export class Net {
       ...(clock === undefined ? {} : { clock }),
       ...(entries === undefined ? {} : { entries }),
     });
-    const deps = { roster: node.roster, signer, clock: node.clock, logger };
+    const deps = { roster: node.roster, signer, clock: node.clock, log: logger };
     const book = new InvitationStore({
       ...deps,
       store: node.store.sub('invitations'),

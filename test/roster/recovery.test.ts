@@ -10,7 +10,7 @@ import {
 import { type Change, decodeEntry } from '../../src/roster/entry.ts';
 import { checkChange } from '../../src/roster/membership.ts';
 import { RecoveryService } from '../../src/roster/recovery.ts';
-import { encodeAsk, RECOVER_TOPIC } from '../../src/roster/recovery-wire.ts';
+import { recoverRpc } from '../../src/roster/recovery-wire.ts';
 import { type ExchangeOutcome, runExchange } from '../../src/roster/run-exchange.ts';
 import { MemoryNet } from '../support/memory-net.ts';
 import {
@@ -398,7 +398,11 @@ describe('making a recovery', () => {
     const { direct } = hosts.net.join(dov.peerId);
     const ask = (voters: PeerId[], prev: Uint8Array) =>
       refusalOf(
-        direct.request(ben.peerId, RECOVER_TOPIC, encodeAsk({ voters, prev, signatures: [] })),
+        direct.request(
+          ben.peerId,
+          recoverRpc.topic,
+          recoverRpc.request.encode({ v: 1, voters, prev, signatures: [] }),
+        ),
       );
     const unsaid = await ask(ids(ben, cyd), four.view.head);
     expect([unsaid.code, unsaid.hint]).toEqual([
@@ -423,8 +427,13 @@ describe('making a recovery', () => {
       [new Uint8Array(8)],
     ];
     for (const signatures of offers) {
-      const question = encodeAsk({ voters, prev: four.view.head, signatures });
-      await direct.request(ben.peerId, RECOVER_TOPIC, question).catch(() => undefined);
+      const question = recoverRpc.request.encode({
+        v: 1,
+        voters,
+        prev: four.view.head,
+        signatures,
+      });
+      await direct.request(ben.peerId, recoverRpc.topic, question).catch(() => undefined);
     }
     expect(b.recovery.pending()?.waitingFor).toEqual([cyd.peerId]);
     expect(b.roster.view.epoch).toBe(7);

@@ -10,25 +10,21 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import { type Progress, sleepInTask } from '../leader-task.ts';
-import { type Call, callsUntil, WakeableTimer } from './calls.ts';
-import { emitJobEvent } from './job-events.ts';
+import { abortable, type Requester } from './calls.ts';
+
 import type { PlanFacts } from './plan.ts';
 import { planJobs } from './plan.ts';
 import type { JobDeps, JobOptions } from './ports.ts';
-import { Replicator } from './replicate.ts';
+import { leadershipLost, Replicator } from './replicate.ts';
 import { signSnapshot } from './snapshot.ts';
 import { Submitters } from './submitters.ts';
 import { type JobChange, type Submission, TableBatch, type TableStep } from './table.ts';
 import { takeOver } from './takeover.ts';
 import { EMPTY_TABLE, type Job, type JobKind, type JobTable } from './types.ts';
-import { type AttemptRef, type AttemptStatus, type Report, TOPICS, wire } from './wire.ts';
+import { type AttemptRef, type AttemptStatus, jobRpc, type Report } from './wire.ts';
 
 /** How long to wait for the election to depose this node after a voter reports a newer term. */
 const DEMOTION_MS = 3_000;
-
-export interface LeaderDeps extends JobDeps {
-  readonly call: Call;
-}
 
 interface Pending {
   readonly change: JobChange;
@@ -48,10 +44,12 @@ export interface AppliedChange {
 export class JobLeader {
   readonly term: Term;
   readonly #options: JobOptions;
-  readonly #deps: LeaderDeps;
+  readonly #deps: JobDeps;
   readonly #signal: AbortSignal;
   readonly #replicator: Replicator;
-  readonly #timer: WakeableTimer;
+  readonly #direct: Requester;
+  /** Aborted to end the sleep between two batches early. */
+  #wake = new AbortController();
   #table: JobTable = EMPTY_TABLE;
   #ready = false;
   #stopped = false;
@@ -69,19 +67,20 @@ export class JobLeader {
   /** Jobs that were taken from lost owners and have not been reassigned yet. */
   readonly #orphans = new Set<string>();
 
-  constructor(options: JobOptions, deps: LeaderDeps, term: Term, signal: AbortSignal) {
+  constructor(options: JobOptions, deps: JobDeps, term: Term, signal: AbortSignal) {
     this.term = term;
     this.#options = options;
     this.#signal = signal;
-    this.#timer = new WakeableTimer(deps.clock);
+    this.#deps = deps;
+    signal.addEventListener('abort', () => this.#wake.abort(), { once: true });
     this.#submitters = new Submitters(deps.self);
     // Pending requests fail when the term ends, so that they do not delay `run`.
-    const call = callsUntil(signal, deps.call);
-    this.#deps = { ...deps, call };
+    const direct = abortable(deps.direct, signal, 'LEADERSHIP_LOST');
+    this.#direct = direct;
     const { clock, log } = deps;
     const voters = (): readonly PeerId[] => deps.voters();
     const { retryMs } = options;
-    this.#replicator = new Replicator({ voters, call, clock, log, retryMs, signal });
+    this.#replicator = new Replicator({ voters, direct, clock, log, retryMs, signal });
   }
 
   /** The committed job table, or undefined until it has been recovered. */
@@ -120,7 +119,9 @@ export class JobLeader {
       while (!this.#signal.aborted) {
         progress(this.#options.tickMs);
         await this.#runBatch();
-        if (this.#pending.length === 0) await this.#timer.sleep(this.#options.tickMs, this.#signal);
+        if (this.#pending.length > 0) continue;
+        await pause(this.#deps.clock, this.#options.tickMs, this.#wake.signal);
+        if (this.#wake.signal.aborted) this.#wake = new AbortController();
       }
     } finally {
       this.#stopped = true;
@@ -173,19 +174,20 @@ export class JobLeader {
     const applied = new Promise<TableStep>((resolve, reject) => {
       this.#pending.push({ change, from, resolve, reject });
     });
-    this.#timer.ring();
+    this.#wake.abort();
     return applied;
   }
 
   // -- takeover
 
   async #takeOver(): Promise<void> {
-    const { call, clusterId, signer, log, clock, emit } = this.#deps;
+    const direct = this.#direct;
+    const { clusterId, signer, log, clock, emit } = this.#deps;
     while (!this.#signal.aborted) {
       const reachable = [...this.#present()];
       const voters = this.#deps.voters();
       try {
-        const found = await takeOver({ call, clusterId, voters, reachable, log }, this.term);
+        const found = await takeOver({ direct, clusterId, voters, reachable, log }, this.term);
         await this.#replicator.commit(signSnapshot(found.table, this.term, signer, clusterId));
         this.#table = found.table;
         this.#ready = true;
@@ -320,8 +322,8 @@ export class JobLeader {
   async #assign(owner: PeerId, jobs: readonly Job[]): Promise<void> {
     const assigned = jobs.map(({ id, kind, subject, attempt }) => ({ id, kind, subject, attempt }));
     try {
-      const body = wire.assign.encode({ v: 1, term: this.term, jobs: assigned });
-      const { unfit } = wire.unfit.decode(await this.#deps.call(owner, TOPICS.assign, body));
+      const request = { v: 1, term: this.term, jobs: assigned } as const;
+      const { unfit } = await jobRpc.assign.call(this.#direct, owner, request);
       const refused = jobs.filter(({ id }) => unfit.includes(id));
       for (const { kind } of refused) this.#unsupported.add(unsupportedKey(owner, kind));
       for (const { id, attempt } of refused) await this.#change({ type: 'release', id, attempt });
@@ -353,8 +355,11 @@ export class JobLeader {
   async #poll(owner: PeerId, jobs: readonly Job[]): Promise<void> {
     const refs = jobs.map(({ id, attempt }) => ({ id, attempt }));
     try {
-      const body = wire.ask.encode({ v: 1, term: this.term, jobs: refs });
-      const status = wire.held.decode(await this.#deps.call(owner, TOPICS.ask, body));
+      const status = await jobRpc.ask.call(this.#direct, owner, {
+        v: 1,
+        term: this.term,
+        jobs: refs,
+      });
       const byId = new Map(status.jobs.map((item) => [item.id, item]));
       const resend: Job[] = [];
       for (const job of jobs) {
@@ -404,7 +409,26 @@ const unsupportedKey = (peer: PeerId, kind: JobKind): string => `${peer} ${kind}
 
 const later = (a: Millis, b: Millis | undefined): Millis => (b === undefined || b < a ? a : b);
 
-const leadershipLost = (): BzzzError =>
-  new BzzzError('LEADERSHIP_LOST', 'this node leads no more', {
-    hint: 'the job may have been taken; submit it again under the same id',
-  });
+/**
+ * Emits the event for a committed change: `job.assigned`, `job.adopted` (reassigned from a lost
+ * owner), `job.done` or `job.failed`. Other changes have no event.
+ */
+function emitJobEvent(
+  emit: JobDeps['emit'],
+  term: Term,
+  change: JobChange,
+  job: Job,
+  orphaned: boolean,
+): void {
+  const { id, kind, attempt } = job;
+  const facts = { id, kind, attempt, term };
+  if (change.type === 'assign') {
+    const from = job.past.at(-1)?.peer ?? null;
+    if (orphaned) emit('job.adopted', { ...facts, owner: job.owner, from });
+    else emit('job.assigned', { ...facts, owner: job.owner });
+  } else if (job.state === 'done') {
+    emit('job.done', { ...facts, by: job.doneBy });
+  } else if (job.state === 'failed') {
+    emit('job.failed', { ...facts, reason: job.result });
+  }
+}

@@ -5,7 +5,7 @@
  */
 import type { ClusterId, PeerId, Term } from '../../base/brands.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock, Direct, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
+import type { Direct, Env, KeyValue, Signer } from '../../base/ports.ts';
 import type { Submission } from './table.ts';
 import type { JobKind } from './types.ts';
 
@@ -27,7 +27,7 @@ export type Executor = (subject: string, signal: AbortSignal, job: JobContext) =
 export type Executors = Readonly<Partial<Record<JobKind, Executor>>>;
 
 /** Must be a plain object, because parts of the service copy it with a spread. */
-export interface JobDeps {
+export interface JobDeps extends Env {
   readonly self: PeerId;
   readonly clusterId: ClusterId;
   /** Voters and members of the certified roster. */
@@ -44,13 +44,11 @@ export interface JobDeps {
   fence(from: PeerId, term: Term): Promise<void>;
   /** Authorizes a job that another member submits. Called on the leader, and throws to refuse. */
   admit(from: PeerId, job: Submission): void;
-  readonly direct: Direct;
+  readonly direct: Pick<Direct, 'request' | 'handle' | 'connected'>;
   /** A namespace dedicated to jobs. */
   readonly store: KeyValue;
   readonly signer: Signer;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
+
   readonly executors: Executors;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
 }

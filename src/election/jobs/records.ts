@@ -9,7 +9,7 @@ import { z } from 'zod';
 import { decode, encode } from '../../base/codec.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock, KeyValue, Logger } from '../../base/ports.ts';
+import type { Env, KeyValue } from '../../base/ports.ts';
 import { jobField, truncateResult } from './types.ts';
 import type { Report } from './wire.ts';
 
@@ -29,10 +29,8 @@ type JobRecord = z.infer<typeof recordSchema>;
 
 const RECORD_BYTES = LIMITS.jobResultBytes + 256;
 
-export interface RecordsDeps {
+export interface RecordsDeps extends Pick<Env, 'clock' | 'log'> {
   readonly kv: KeyValue;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /** The caller must not call methods for one job concurrently. */

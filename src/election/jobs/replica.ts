@@ -11,8 +11,9 @@ import type { PeerId, Term } from '../../base/brands.ts';
 import { fromHex, toHex } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
-import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
-import { admitLeader, SerialQueue } from './calls.ts';
+import type { Direct, KeyValue, KeyValueOp } from '../../base/ports.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
+import { admitLeader } from './calls.ts';
 import type { JobDeps } from './ports.ts';
 import {
   isChunk,
@@ -24,14 +25,12 @@ import {
   type SignedManifest,
 } from './snapshot.ts';
 import type { JobTable } from './types.ts';
-import { wire } from './wire.ts';
+import { jobRpc } from './wire.ts';
 
 export type ReplicaDeps = Pick<
   JobDeps,
   'clusterId' | 'voters' | 'leader' | 'fence' | 'store' | 'log'
 >;
-
-const chunkKey = (hash: Uint8Array): string => toHex(hash);
 
 /** The chunks received so far of an incomplete snapshot. */
 interface Staged {
@@ -69,52 +68,48 @@ export class Replica {
     return this.#table;
   }
 
-  /** Handles `jobs/state`: returns this voter's manifest, and rejects lower terms from then on. */
-  async onState(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
-    const { term } = wire.state.decode(body);
-    return this.#fenced(from, term, async () => {
-      // A voter that lost its replica must not respond like one that never had any.
-      if (this.#loadError !== undefined) throw this.#loadError;
-      return wire.manifest.encode({ v: 1, manifest: this.#manifest?.bytes ?? null });
-    });
-  }
-
-  /** Handles `jobs/chunk`: returns those of the requested chunks that this voter has. */
-  async onChunk(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
-    const { term, hashes } = wire.chunk.decode(body);
-    return this.#fenced(from, term, async () => {
-      const chunks = hashes.flatMap((hash) => this.#chunks.get(chunkKey(hash)) ?? []);
-      return wire.chunks.encode({ v: 1, chunks });
-    });
-  }
-
-  /**
-   * Handles `jobs/store`: returns the missing chunks. If there are none, the table is on disk.
-   * @throws STALE_TERM, SCHEMA_TOO_NEW or BAD_MESSAGE, and then keeps the old replica.
-   */
-  async onStore(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
-    const { term, manifest, chunks } = wire.store.decode(body);
-    return this.#fenced(from, term, async () => {
-      const signed = openManifest(manifest, this.#deps.clusterId);
-      if (signed.leader !== from || signed.manifest.term !== term) {
-        throw new BzzzError(
-          'BAD_MESSAGE',
-          `${from} did not sign its list of jobs as the leader of term ${term}`,
-        );
-      }
-      const missing = await this.#receive(signed, chunks);
-      return wire.missing.encode({ v: 1, missing });
-    });
+  /** Registers the handlers for the leader's requests. Each one fences off lower terms. */
+  serve(direct: Pick<Direct, 'handle'>): void {
+    jobRpc.state.handle(direct, (from, { term }) =>
+      this.#fenced(from, term, async () => {
+        // A voter that lost its replica must not respond like one that never had any.
+        if (this.#loadError !== undefined) throw this.#loadError;
+        return { v: 1 as const, manifest: this.#manifest?.bytes ?? null };
+      }),
+    );
+    jobRpc.chunk.handle(direct, (from, { term, hashes }) =>
+      this.#fenced(from, term, async () => {
+        const chunks = hashes.flatMap((hash) => this.#chunks.get(toHex(hash)) ?? []);
+        return { v: 1 as const, chunks };
+      }),
+    );
+    jobRpc.store.handle(direct, (from, { term, manifest, chunks }) =>
+      this.#fenced(from, term, async () => {
+        const signed = openManifest(manifest, this.#deps.clusterId);
+        if (signed.leader !== from || signed.manifest.term !== term) {
+          throw new BzzzError(
+            'BAD_MESSAGE',
+            `${from} did not sign its list of jobs as the leader of term ${term}`,
+          );
+        }
+        return { v: 1 as const, missing: await this.#receive(signed, chunks) };
+      }),
+    );
   }
 
   /** Checks the leader and runs the handler atomically, so that no newer leader can intervene. */
-  #fenced(from: PeerId, term: Term, handler: () => Promise<Uint8Array>): Promise<Uint8Array> {
+  #fenced<T>(from: PeerId, term: Term, handler: () => Promise<T>): Promise<T> {
     return this.#serial.run(async () => {
       await admitLeader(this.#deps, from, term);
       return handler();
     });
   }
 
+  /**
+   * Stages the chunks and returns the hashes of those still missing. If none is missing, the new
+   * table is on disk.
+   * @throws STALE_TERM or BAD_MESSAGE, and then keeps the old replica.
+   */
   async #receive(signed: SignedManifest, bodies: readonly Uint8Array[]): Promise<Uint8Array[]> {
     const { manifest } = signed;
     if (!isNewer(manifest, this.#manifest?.manifest) && this.#table !== undefined) return [];
@@ -125,7 +120,7 @@ export class Replica {
       const hash = wanted.find((candidate) => isChunk(candidate, bytes));
       if (hash === undefined) continue;
       openChunk(hash, bytes);
-      staged.chunks.set(chunkKey(hash), bytes);
+      staged.chunks.set(toHex(hash), bytes);
     }
     const missing = missingChunks(manifest, this.#chunks, staged.chunks);
     if (missing.length === 0) await this.#swap(signed, staged);
@@ -143,7 +138,7 @@ export class Replica {
     const { manifest, bytes } = signed;
     const chunks = new Map<string, Uint8Array>();
     for (const hash of manifest.chunks) {
-      const name = chunkKey(hash);
+      const name = toHex(hash);
       const chunk = staged.chunks.get(name) ?? this.#chunks.get(name);
       if (chunk !== undefined) chunks.set(name, chunk);
     }

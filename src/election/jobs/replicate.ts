@@ -8,17 +8,16 @@ import type { PeerId } from '../../base/brands.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
-import type { Clock, Logger } from '../../base/ports.ts';
+import type { Env } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
-import type { Call } from './calls.ts';
+import type { Requester } from './calls.ts';
 import type { Snapshot } from './snapshot.ts';
-import { CHUNKS_PER_FRAME, TOPICS, wire } from './wire.ts';
+import { CHUNKS_PER_FRAME, jobRpc } from './wire.ts';
 
-export interface ReplicatorDeps {
+export interface ReplicatorDeps extends Pick<Env, 'clock' | 'log'> {
   readonly voters: () => readonly PeerId[];
-  readonly call: Call;
-  readonly clock: Clock;
-  readonly log: Logger;
+  readonly direct: Requester;
+
   /** Delay between attempts to reach a voter, in ms. */
   readonly retryMs: number;
   /** Aborts at the end of the term. */
@@ -142,13 +141,8 @@ export class Replicator {
     let missing = manifest.chunks.map(toHex).filter((name) => !progress.chunks.has(name));
     for (let round = 0; round < MAX_ROUNDS; round++) {
       const bodies = missing.slice(0, CHUNKS_PER_FRAME).flatMap((name) => chunks.get(name) ?? []);
-      const body = wire.store.encode({
-        v: 1,
-        term: manifest.term,
-        manifest: bytes,
-        chunks: bodies,
-      });
-      const response = wire.missing.decode(await this.#deps.call(peer, TOPICS.store, body));
+      const request = { v: 1, term: manifest.term, manifest: bytes, chunks: bodies } as const;
+      const response = await jobRpc.store.call(this.#deps.direct, peer, request);
       missing = response.missing.map(toHex);
       if (missing.length === 0) {
         progress.version = manifest.stateVersion;
@@ -165,7 +159,7 @@ export class Replicator {
 
 const versionOf = ({ signed }: Snapshot): number => signed.manifest.stateVersion;
 
-const leadershipLost = (): BzzzError =>
+export const leadershipLost = (): BzzzError =>
   new BzzzError('LEADERSHIP_LOST', 'this node leads no more', {
     hint: 'the job may have been taken; submit it again under the same id',
   });

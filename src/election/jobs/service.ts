@@ -16,12 +16,12 @@ import {
   WATCHDOG_LIMITS,
   type WatchdogLimits,
 } from '../leader-task.ts';
-import { JobCalls } from './calls.ts';
+import { withLoopback } from './calls.ts';
 import { JobLeader } from './leader.ts';
 import { JOB_DEFAULTS, type JobDeps, type JobOptions } from './ports.ts';
 import { Replica } from './replica.ts';
 import { type JobKind, type JobView, jobField, jobView } from './types.ts';
-import { TOPICS, wire } from './wire.ts';
+import { jobRpc } from './wire.ts';
 import { JobWorker } from './worker.ts';
 
 /** Errors after which a submission is retried, possibly with another leader. */
@@ -40,7 +40,7 @@ export class JobService implements Service {
   readonly name = 'jobs';
   readonly #options: JobOptions;
   readonly #deps: JobDeps;
-  readonly #calls: JobCalls;
+
   readonly #runner: LeaderTaskRunner;
   readonly #stop = new AbortController();
   #replica: Replica | undefined;
@@ -53,9 +53,9 @@ export class JobService implements Service {
     options: Partial<JobOptions> = {},
     limits: WatchdogLimits = WATCHDOG_LIMITS,
   ) {
-    this.#deps = deps;
+    this.#deps = { ...deps, direct: withLoopback(deps.self, deps.direct) };
     this.#options = { ...JOB_DEFAULTS, ...options };
-    this.#calls = new JobCalls(deps);
+
     const run = (term: Term, signal: AbortSignal, progress: Progress): Promise<void> =>
       this.#lead(term, signal, progress);
     this.#runner = new LeaderTaskRunner({ name: 'jobs', run }, deps, limits);
@@ -66,21 +66,13 @@ export class JobService implements Service {
    * @throws DISK_FAILED.
    */
   async start(): Promise<void> {
-    const { call } = this.#calls;
     const replica = await Replica.open(this.#deps);
-    const worker = await JobWorker.open(this.#options, { ...this.#deps, call });
+    const worker = await JobWorker.open(this.#options, this.#deps);
     this.#replica = replica;
     this.#worker = worker;
-    const on = this.#calls.handle.bind(this.#calls);
-    on(TOPICS.state, (from, body) => replica.onState(from, body));
-    on(TOPICS.chunk, (from, body) => replica.onChunk(from, body));
-    on(TOPICS.store, (from, body) => replica.onStore(from, body));
-    on(TOPICS.assign, (from, body) => worker.onAssign(from, body));
-    on(TOPICS.ask, (from, body) => worker.onAsk(from, body));
-    on(TOPICS.submit, (from, body) => this.#onSubmit(from, body));
-    on(TOPICS.begin, (from, body) => this.#onBegin(from, body));
-    on(TOPICS.ended, (from, body) => this.#onEnded(from, body));
-    on(TOPICS.owner, async (_from, body) => this.#onOwner(body));
+    replica.serve(this.#deps.direct);
+    worker.serve(this.#deps.direct);
+    this.#serveLeaderRequests();
     worker.start();
   }
 
@@ -131,7 +123,7 @@ export class JobService implements Service {
    * have been accepted.
    */
   async submit(kind: JobKind, subject: string, id?: string): Promise<JobView> {
-    const { clock, random } = this.#deps;
+    const { clock, random, direct } = this.#deps;
     const submission = { kind, subject, id: id ?? toHex(random.bytes(16)) };
     try {
       check('kind', jobField.kind, submission.kind);
@@ -143,7 +135,8 @@ export class JobService implements Service {
     const deadline = clock.now() + this.#options.submitMs;
     for (;;) {
       try {
-        return await this.#submitOnce(submission);
+        const { peerId, term } = this.#currentLeader();
+        return (await jobRpc.submit.call(direct, peerId, { v: 1, term, ...submission })).job;
       } catch (thrown) {
         const error = toBzzzError(thrown);
         const expired = clock.now() + this.#options.retryMs >= deadline;
@@ -159,19 +152,8 @@ export class JobService implements Service {
    */
   async isOwner(owner: PeerId, kind: JobKind, subject: string): Promise<boolean> {
     const { peerId, term } = this.#currentLeader();
-    const body = wire.owner.encode({ v: 1, term, kind, subject, owner });
-    return wire.owned.decode(await this.#calls.call(peerId, TOPICS.owner, body)).owned;
-  }
-
-  async #submitOnce(submission: {
-    readonly kind: JobKind;
-    readonly subject: string;
-    readonly id: string;
-  }): Promise<JobView> {
-    const { peerId, term } = this.#currentLeader();
-    const body = wire.submit.encode({ v: 1, term, ...submission });
-    const response = await this.#calls.call(peerId, TOPICS.submit, body);
-    return wire.submitted.decode(response).job;
+    const request = { v: 1, term, kind, subject, owner } as const;
+    return (await jobRpc.owner.call(this.#deps.direct, peerId, request)).owned;
   }
 
   /** @throws NO_LEADER. */
@@ -182,12 +164,7 @@ export class JobService implements Service {
   }
 
   async #lead(term: Term, signal: AbortSignal, progress: Progress): Promise<void> {
-    const leader = new JobLeader(
-      this.#options,
-      { ...this.#deps, call: this.#calls.call },
-      term,
-      signal,
-    );
+    const leader = new JobLeader(this.#options, this.#deps, term, signal);
     this.#leader = leader;
     try {
       await leader.run(progress);
@@ -205,33 +182,26 @@ export class JobService implements Service {
     return leader;
   }
 
-  async #onSubmit(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
-    const { term, id, kind, subject } = wire.submit.decode(body);
-    const leader = this.#requireLeading(term);
-    // The leader's own jobs need no authorization.
-    if (from !== this.#deps.self) this.#deps.admit(from, { id, kind, subject });
-    const job = await leader.submit(from, { id, kind, subject });
-    return wire.submitted.encode({ v: 1, job: jobView(job) });
-  }
-
-  #onOwner(body: Uint8Array): Uint8Array {
-    const { term, owner, kind, subject } = wire.owner.decode(body);
-    const jobs = [...(this.#requireLeading(term).table?.jobs.values() ?? [])];
-    const owned = jobs.some(
-      (job) => job.owner === owner && job.began && job.kind === kind && job.subject === subject,
-    );
-    return wire.owned.encode({ v: 1, owned });
-  }
-
-  async #onBegin(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
-    const { term, jobs } = wire.begin.decode(body);
-    const granted = await this.#requireLeading(term).begin(from, jobs);
-    return wire.granted.encode({ v: 1, granted });
-  }
-
-  async #onEnded(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
-    const { term, reports } = wire.ended.decode(body);
-    const settled = await this.#requireLeading(term).ended(from, reports);
-    return wire.settled.encode({ v: 1, settled });
+  #serveLeaderRequests(): void {
+    const { self, direct } = this.#deps;
+    jobRpc.submit.handle(direct, async (from, { term, id, kind, subject }) => {
+      const leader = this.#requireLeading(term);
+      // The leader's own jobs need no authorization.
+      if (from !== self) this.#deps.admit(from, { id, kind, subject });
+      return { v: 1 as const, job: jobView(await leader.submit(from, { id, kind, subject })) };
+    });
+    jobRpc.begin.handle(direct, async (from, { term, jobs }) => {
+      return { v: 1 as const, granted: await this.#requireLeading(term).begin(from, jobs) };
+    });
+    jobRpc.ended.handle(direct, async (from, { term, reports }) => {
+      return { v: 1 as const, settled: await this.#requireLeading(term).ended(from, reports) };
+    });
+    jobRpc.owner.handle(direct, (_from, { term, owner, kind, subject }) => {
+      const jobs = [...(this.#requireLeading(term).table?.jobs.values() ?? [])];
+      const owned = jobs.some(
+        (job) => job.owner === owner && job.began && job.kind === kind && job.subject === subject,
+      );
+      return { v: 1 as const, owned };
+    });
   }
 }

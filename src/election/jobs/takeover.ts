@@ -13,7 +13,7 @@ import { toHex } from '../../base/bytes.ts';
 import { BzzzError, type ErrorCode, toBzzzError } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
-import type { Call } from './calls.ts';
+import type { Requester } from './calls.ts';
 import {
   compareVersions,
   isChunk,
@@ -25,11 +25,11 @@ import {
   type SignedManifest,
 } from './snapshot.ts';
 import { EMPTY_TABLE, type JobTable } from './types.ts';
-import { CHUNKS_PER_FRAME, TOPICS, wire } from './wire.ts';
+import { CHUNKS_PER_FRAME, jobRpc } from './wire.ts';
 
 export interface TakeoverDeps {
   readonly clusterId: ClusterId;
-  readonly call: Call;
+  readonly direct: Requester;
   readonly voters: readonly PeerId[];
   /**
    * All connected members. Former voters may have a replica, but do not count toward the majority.
@@ -126,14 +126,13 @@ function requireMajority(voters: readonly PeerId[], responded: ReadonlySet<PeerI
 }
 
 async function fetchManifest(
-  { call, clusterId, log }: TakeoverDeps,
+  { direct, clusterId, log }: TakeoverDeps,
   peer: PeerId,
   term: Term,
   damaged: Map<PeerId, number>,
 ): Promise<{ readonly peer: PeerId; readonly signed: SignedManifest | null } | undefined> {
   try {
-    const response = await call(peer, TOPICS.state, wire.state.encode({ v: 1, term }));
-    const { manifest } = wire.manifest.decode(response);
+    const { manifest } = await jobRpc.state.call(direct, peer, { v: 1, term });
     return { peer, signed: manifest === null ? null : openManifest(manifest, clusterId) };
   } catch (thrown) {
     const error = toBzzzError(thrown);
@@ -168,7 +167,7 @@ async function fetchTable(
 
 /** Returns the number of valid chunks received. */
 async function fetchChunks(
-  { call, log }: TakeoverDeps,
+  { direct, log }: TakeoverDeps,
   term: Term,
   peer: PeerId,
   hashes: readonly Uint8Array[],
@@ -176,8 +175,8 @@ async function fetchChunks(
 ): Promise<number> {
   let valid = 0;
   try {
-    const response = await call(peer, TOPICS.chunk, wire.chunk.encode({ v: 1, term, hashes }));
-    for (const bytes of wire.chunks.decode(response).chunks) {
+    const { chunks } = await jobRpc.chunk.call(direct, peer, { v: 1, term, hashes });
+    for (const bytes of chunks) {
       const hash = hashes.find((candidate) => isChunk(candidate, bytes));
       if (hash === undefined || into.has(toHex(hash))) continue;
       // Verify each chunk on arrival, so that the event loop is not blocked at the end.

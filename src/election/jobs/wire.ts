@@ -15,23 +15,13 @@
  * | `jobs/store`  | leader to voter  | manifest and chunks -> hashes of chunks still missing    |
  * @module
  */
+
 import { z } from 'zod';
-import { decode, encode, field, wireObject } from '../../base/codec.ts';
+import { field, wireObject } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { messageCodec, rpc } from '../../base/rpc.ts';
 import { MANIFEST_BYTES } from './snapshot.ts';
 import { JOB_STATES, type JobView, jobField } from './types.ts';
-
-export const TOPICS = {
-  submit: 'jobs/submit',
-  begin: 'jobs/begin',
-  ended: 'jobs/ended',
-  owner: 'jobs/owner',
-  assign: 'jobs/assign',
-  ask: 'jobs/ask',
-  state: 'jobs/state',
-  chunk: 'jobs/chunk',
-  store: 'jobs/store',
-} as const;
 
 const JOBS_PER_MESSAGE = LIMITS.jobsPerOwner;
 /** Size limits for messages without and with snapshot data. */
@@ -41,7 +31,8 @@ const LARGE_BYTES = LIMITS.directFrameBytes;
 export const CHUNKS_PER_FRAME = LIMITS.snapshotFrameBytes / LIMITS.snapshotChunkBytes;
 
 const attempt = wireObject({ id: jobField.id, attempt: jobField.attempt }).readonly();
-const ids = z.array(jobField.id).max(JOBS_PER_MESSAGE).readonly();
+const listOf = <T>(item: z.ZodType<T>) => z.array(item).max(JOBS_PER_MESSAGE).readonly();
+const ids = listOf(jobField.id);
 const hash: z.ZodType<Uint8Array> = field.bytes(32);
 const hashes = (max: number) => z.array(hash).max(max).readonly();
 const chunk: z.ZodType<Uint8Array> = field.bytesUpTo(LIMITS.snapshotChunkBytes);
@@ -92,97 +83,57 @@ const jobView: z.ZodType<JobView> = wireObject({
   result: jobField.result.nullable(),
 });
 
-/** Encoder and decoder of a message body. */
-const message = <T>(what: string, schema: z.ZodType<T>, maxBytes: number) => ({
-  encode: (body: T): Uint8Array => encode(body),
-  decode: (bytes: Uint8Array): T => decode(what, schema, bytes, maxBytes),
-});
+const message = <Shape extends z.ZodRawShape>(name: string, shape: Shape, maxBytes = SMALL_BYTES) =>
+  messageCodec(name, wireObject({ v: z.literal(1), ...shape }), maxBytes);
 
-const withTerm = { v: z.literal(1), term: field.term };
+const { term, peerId } = field;
+const { id, kind, subject } = jobField;
 
-/** The message bodies. Each `decode` throws BAD_MESSAGE for anything else. */
-export const wire = {
-  submit: message(
-    'job submission',
-    wireObject({
-      ...withTerm,
-      id: jobField.id,
-      kind: jobField.kind,
-      subject: jobField.subject,
-    }),
-    SMALL_BYTES,
+export const jobRpc = {
+  submit: rpc(
+    'jobs/submit',
+    message('job submission', { term, id, kind, subject }),
+    message('job', { job: jobView }),
   ),
-  submitted: message('job', wireObject({ v: z.literal(1), job: jobView }), SMALL_BYTES),
-
-  begin: message(
-    'begin request',
-    wireObject({ ...withTerm, jobs: z.array(attempt).max(JOBS_PER_MESSAGE).readonly() }),
-    SMALL_BYTES,
+  begin: rpc(
+    'jobs/begin',
+    message('begin request', { term, jobs: listOf(attempt) }),
+    message('begin answer', { granted: ids }),
   ),
-  granted: message('begin answer', wireObject({ v: z.literal(1), granted: ids }), SMALL_BYTES),
-
-  ended: message(
-    'job report',
-    wireObject({ ...withTerm, reports: z.array(report).max(JOBS_PER_MESSAGE).readonly() }),
-    SMALL_BYTES,
+  ended: rpc(
+    'jobs/ended',
+    message('job report', { term, reports: listOf(report) }),
+    message('report answer', { settled: ids }),
   ),
-  settled: message('report answer', wireObject({ v: z.literal(1), settled: ids }), SMALL_BYTES),
-
-  owner: message(
-    'job owner question',
-    wireObject({
-      ...withTerm,
-      kind: jobField.kind,
-      subject: jobField.subject,
-      owner: field.peerId,
-    }),
-    SMALL_BYTES,
+  owner: rpc(
+    'jobs/owner',
+    message('job owner question', { term, kind, subject, owner: peerId }),
+    message('job owner answer', { owned: z.boolean() }),
   ),
-  owned: message(
-    'job owner answer',
-    wireObject({ v: z.literal(1), owned: z.boolean() }),
-    SMALL_BYTES,
+  assign: rpc(
+    'jobs/assign',
+    message('job assignment', { term, jobs: listOf(assignedJob) }),
+    // `unfit` is the wire name for the jobs that the owner has no executor for.
+    message('assignment answer', { unfit: ids }),
   ),
-
-  assign: message(
-    'job assignment',
-    wireObject({ ...withTerm, jobs: z.array(assignedJob).max(JOBS_PER_MESSAGE).readonly() }),
-    SMALL_BYTES,
+  ask: rpc(
+    'jobs/ask',
+    message('job question', { term, jobs: listOf(attempt) }),
+    message('job answer', { jobs: listOf(attemptStatus) }),
   ),
-  unfit: message('assignment answer', wireObject({ v: z.literal(1), unfit: ids }), SMALL_BYTES),
-
-  ask: message(
-    'job question',
-    wireObject({ ...withTerm, jobs: z.array(attempt).max(JOBS_PER_MESSAGE).readonly() }),
-    SMALL_BYTES,
+  state: rpc(
+    'jobs/state',
+    message('state question', { term }),
+    message('state answer', { manifest: manifest.nullable() }, LARGE_BYTES),
   ),
-  held: message(
-    'job answer',
-    wireObject({ v: z.literal(1), jobs: z.array(attemptStatus).max(JOBS_PER_MESSAGE).readonly() }),
-    SMALL_BYTES,
+  chunk: rpc(
+    'jobs/chunk',
+    message('chunk request', { term, hashes: hashes(CHUNKS_PER_FRAME) }),
+    message('chunks', { chunks }, LARGE_BYTES),
   ),
-
-  state: message('state question', wireObject(withTerm), SMALL_BYTES),
-  manifest: message(
-    'state answer',
-    wireObject({
-      v: z.literal(1),
-      manifest: manifest.nullable(),
-    }),
-    LARGE_BYTES,
-  ),
-
-  chunk: message(
-    'chunk request',
-    wireObject({ ...withTerm, hashes: hashes(CHUNKS_PER_FRAME) }),
-    SMALL_BYTES,
-  ),
-  chunks: message('chunks', wireObject({ v: z.literal(1), chunks }), LARGE_BYTES),
-
-  store: message('snapshot', wireObject({ ...withTerm, manifest, chunks }), LARGE_BYTES),
-  missing: message(
-    'snapshot answer',
-    wireObject({ v: z.literal(1), missing: hashes(LIMITS.snapshotChunks) }),
-    SMALL_BYTES,
+  store: rpc(
+    'jobs/store',
+    message('snapshot', { term, manifest, chunks }, LARGE_BYTES),
+    message('snapshot answer', { missing: hashes(LIMITS.snapshotChunks) }),
   ),
 } as const;

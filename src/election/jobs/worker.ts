@@ -12,16 +12,17 @@ import { toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
-import type { Logger } from '../../base/ports.ts';
-import { admitLeader, type Call, callsUntil, WakeableTimer } from './calls.ts';
+import type { Direct } from '../../base/ports.ts';
+import { Task, type TaskContext } from '../../base/task.ts';
+import { abortable, admitLeader, type Requester } from './calls.ts';
 import type { Executor, JobDeps, JobOptions } from './ports.ts';
 import { JobRecords } from './records.ts';
-import { type AssignedJob, type AttemptRef, type AttemptStatus, TOPICS, wire } from './wire.ts';
+import { type AssignedJob, type AttemptRef, type AttemptStatus, jobRpc } from './wire.ts';
 
-export interface WorkerDeps
-  extends Pick<JobDeps, 'voters' | 'leader' | 'fence' | 'store' | 'clock' | 'log' | 'executors'> {
-  readonly call: Call;
-}
+export type WorkerDeps = Pick<
+  JobDeps,
+  'voters' | 'leader' | 'fence' | 'store' | 'clock' | 'log' | 'executors'
+> & { readonly direct: Requester };
 
 interface Run {
   /** Updated if the job is reassigned to this node while it is running. */
@@ -40,23 +41,22 @@ export class JobWorker {
   readonly #options: JobOptions;
   readonly #deps: WorkerDeps;
   readonly #records: JobRecords;
-  readonly #log: Logger;
+
   readonly #waiting = new Map<string, AssignedJob>();
   readonly #running = new Map<string, Run>();
   readonly #stop = new AbortController();
-  readonly #call: Call;
-  readonly #beginTimer: WakeableTimer;
-  readonly #reportTimer: WakeableTimer;
-  #loops: Promise<unknown> = Promise.resolve();
+  readonly #direct: Requester;
+  readonly #beginTask: Task;
+  readonly #reportTask: Task;
 
   private constructor(options: JobOptions, deps: WorkerDeps, records: JobRecords) {
     this.#options = options;
     this.#deps = deps;
     this.#records = records;
-    this.#log = deps.log;
-    this.#call = callsUntil(this.#stop.signal, deps.call, 'DRAINING');
-    this.#beginTimer = new WakeableTimer(deps.clock);
-    this.#reportTimer = new WakeableTimer(deps.clock);
+
+    this.#direct = abortable(deps.direct, this.#stop.signal, 'DRAINING');
+    this.#beginTask = new Task(deps.clock, (task) => this.#beginLoop(task));
+    this.#reportTask = new Task(deps.clock, (task) => this.#reportLoop(task));
   }
 
   /** Loads the stored results. Attempts that were running when the process ended count as lost. */
@@ -67,13 +67,14 @@ export class JobWorker {
   }
 
   start(): void {
-    this.#loops = Promise.all([this.#beginLoop(), this.#reportLoop()]);
+    this.#beginTask.start();
+    this.#reportTask.start();
   }
 
   /** Aborts running jobs. Any that do not end in time count as lost at the next start. */
   async stop(): Promise<void> {
     this.#stop.abort();
-    await this.#loops;
+    await Promise.all([this.#beginTask.stop(), this.#reportTask.stop()]);
     const grace = new AbortController();
     const finished = Promise.all([...this.#running.values()].map((run) => run.finished));
     await Promise.race([finished, pause(this.#deps.clock, STOP_MS, grace.signal)]);
@@ -85,30 +86,22 @@ export class JobWorker {
     return { running: this.#running.size, waiting: this.#waiting.size };
   }
 
-  /**
-   * Handles `jobs/assign`.
-   * @throws STALE_TERM, NOT_LEADER or NOT_A_VOTER.
-   */
-  async onAssign(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
-    const { term, jobs } = wire.assign.decode(body);
-    await admitLeader(this.#deps, from, term);
-    const unfit: string[] = [];
-    for (const job of jobs) {
-      if (this.#deps.executors[job.kind] === undefined) unfit.push(job.id);
-      else await this.#enqueue(job);
-    }
-    this.#beginTimer.ring();
-    return wire.unfit.encode({ v: 1, unfit });
-  }
-
-  /**
-   * Handles `jobs/ask`.
-   * @throws STALE_TERM, NOT_LEADER or NOT_A_VOTER.
-   */
-  async onAsk(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
-    const { term, jobs } = wire.ask.decode(body);
-    await admitLeader(this.#deps, from, term);
-    return wire.held.encode({ v: 1, jobs: jobs.map((ref) => this.#statusOf(ref)) });
+  /** Registers the handlers for the leader's requests. Each one fences off lower terms. */
+  serve(direct: Pick<Direct, 'handle'>): void {
+    jobRpc.assign.handle(direct, async (from, { term, jobs }) => {
+      await admitLeader(this.#deps, from, term);
+      const unsupported: string[] = [];
+      for (const job of jobs) {
+        if (this.#deps.executors[job.kind] === undefined) unsupported.push(job.id);
+        else await this.#enqueue(job);
+      }
+      this.#beginTask.wake();
+      return { v: 1 as const, unfit: unsupported };
+    });
+    jobRpc.ask.handle(direct, async (from, { term, jobs }) => {
+      await admitLeader(this.#deps, from, term);
+      return { v: 1 as const, jobs: jobs.map((ref) => this.#statusOf(ref)) };
+    });
   }
 
   async #enqueue(job: AssignedJob): Promise<void> {
@@ -116,7 +109,7 @@ export class JobWorker {
     if (this.#records.resultOf(id) !== undefined) {
       // A job that has succeeded here is not run again. Report its stored result instead.
       await this.#records.reuseResult(id, attempt);
-      this.#reportTimer.ring();
+      this.#reportTask.wake();
       return;
     }
     const last = this.#running.get(id)?.attempt ?? this.#records.ended(id)?.attempt ?? 0;
@@ -133,19 +126,18 @@ export class JobWorker {
     return { id, state: 'none', report: null };
   }
 
-  async #beginLoop(): Promise<void> {
-    const { signal } = this.#stop;
+  async #beginLoop({ signal, sleep, wait }: TaskContext): Promise<void> {
     while (!signal.aborted) {
       const next = this.#next();
       if (next.length === 0) {
-        await this.#beginTimer.sleep(this.#options.leaseMs, signal);
+        await wait(this.#options.leaseMs);
         continue;
       }
       try {
         await this.#requestBegin(next);
       } catch (thrown) {
-        this.#log.debug({ err: toBzzzError(thrown) }, 'no leader lets a job begin');
-        await pause(this.#deps.clock, this.#options.retryMs, signal);
+        this.#deps.log.debug({ err: toBzzzError(thrown) }, 'no leader lets a job begin');
+        await sleep(this.#options.retryMs);
       }
     }
   }
@@ -165,12 +157,8 @@ export class JobWorker {
   async #requestBegin(next: readonly AssignedJob[]): Promise<void> {
     const { peerId, term } = this.#leader();
     const jobs = next.map(({ id, attempt }) => ({ id, attempt }));
-    const response = await this.#call(
-      peerId,
-      TOPICS.begin,
-      wire.begin.encode({ v: 1, term, jobs }),
-    );
-    const granted = new Set(wire.granted.decode(response).granted);
+    const response = await jobRpc.begin.call(this.#direct, peerId, { v: 1, term, jobs });
+    const granted = new Set(response.granted);
     for (const job of next) {
       // If the job was reassigned in the meantime, the permission is for an outdated attempt.
       if (this.#waiting.get(job.id) !== job) continue;
@@ -210,7 +198,7 @@ export class JobWorker {
       outcome = { state: 'done', text: await this.#execute(job, executor, run) };
     } catch (thrown) {
       const error = toBzzzError(thrown);
-      this.#log.warn(
+      this.#deps.log.warn(
         { id, kind: job.kind, err: error, hint: '`bzzz job ls` shows what becomes of it' },
         'a job failed',
       );
@@ -221,8 +209,8 @@ export class JobWorker {
       await this.#record(id, run, outcome.state, outcome.text);
     }
     this.#running.delete(id);
-    this.#beginTimer.ring();
-    this.#reportTimer.ring();
+    this.#beginTask.wake();
+    this.#reportTask.wake();
   }
 
   async #record(id: string, run: Run, state: 'done' | 'failed', text: string): Promise<void> {
@@ -233,7 +221,7 @@ export class JobWorker {
       await this.#records.end(id, state, later ?? run.attempt, text);
     } catch (thrown) {
       // The outcome is still reported from memory, and the leader then commits it.
-      this.#log.error(
+      this.#deps.log.error(
         { id, err: toBzzzError(thrown), hint: CHECK_DISK },
         'the end of a job could not be stored; it may be done again',
       );
@@ -258,27 +246,25 @@ export class JobWorker {
   }
 
   /** Reports finished jobs to the current leader, and retries until they are acknowledged. */
-  async #reportLoop(): Promise<void> {
-    const { signal } = this.#stop;
+  async #reportLoop({ signal, sleep, wait }: TaskContext): Promise<void> {
     while (!signal.aborted) {
       const reports = this.#records.unsettled(LIMITS.jobsPerOwner);
       if (reports.length === 0) {
-        await this.#reportTimer.sleep(this.#options.leaseMs, signal);
+        await wait(this.#options.leaseMs);
         continue;
       }
       try {
         const { peerId, term } = this.#leader();
-        const body = wire.ended.encode({ v: 1, term, reports });
-        const response = await this.#call(peerId, TOPICS.ended, body);
-        const settled = new Set(wire.settled.decode(response).settled);
+        const response = await jobRpc.ended.call(this.#direct, peerId, { v: 1, term, reports });
+        const settled = new Set(response.settled);
         for (const { id, attempt } of reports) {
           if (settled.has(id)) await this.#records.settle(id, attempt);
         }
         if (settled.size > 0) continue;
       } catch (thrown) {
-        this.#log.debug({ err: toBzzzError(thrown) }, 'no leader hears of the ended jobs');
+        this.#deps.log.debug({ err: toBzzzError(thrown) }, 'no leader hears of the ended jobs');
       }
-      await pause(this.#deps.clock, this.#options.retryMs, signal);
+      await sleep(this.#options.retryMs);
     }
   }
 }

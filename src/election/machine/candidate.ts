@@ -15,6 +15,7 @@
  * | any           | a higher term                  | follower      | persist                      |
  * @module
  */
+import { backoff } from '../../base/backoff.ts';
 import type { PeerId, Term } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -259,7 +260,7 @@ function usableProposal(
 /** Schedules a retry with exponential back-off, because a voter may still be following a leader. */
 function retrySoon(step: StepContext, attempts: number): void {
   const { retryMs, timeoutMs } = step.context.timing;
-  const pause = Math.min(retryMs * 2 ** attempts, timeoutMs / 2);
+  const pause = backoff(attempts, retryMs, timeoutMs / 2);
   const campaignAt = timeAfter(step, pause + step.context.random() * retryMs * (1 + rankOf(step)));
   if (!isVoter(step) || campaignAt >= step.state.campaignAt) return;
   step.state = { ...step.state, campaignAt };

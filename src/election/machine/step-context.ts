@@ -4,6 +4,7 @@
  * pure function to its caller.
  * @module
  */
+import { backoff } from '../../base/backoff.ts';
 import type { Millis, PeerId, Term } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { majority } from '../../roster/entry.ts';
@@ -102,16 +103,13 @@ export function rankDelay(step: StepContext): number {
   return staggerMs * (rankOf(step) + step.context.random() / 2);
 }
 
-/** The reply timeout doubles with each consecutive failed election, at most this many times. */
-const MAX_DOUBLINGS = 3;
-
 /**
  * Returns how long to wait for replies to a vote request, in ms. It is at least twice the measured
  * round-trip time and doubles after each failure, so that elections succeed on slow networks.
  */
 export function replyTimeout({ context, state }: StepContext): number {
   const { timing, roundTripMs } = context;
-  const backedOff = (timing.timeoutMs / 4) * 2 ** Math.min(state.failures, MAX_DOUBLINGS);
+  const backedOff = backoff(state.failures, timing.timeoutMs / 4, 2 * timing.timeoutMs);
   return Math.max(backedOff, 2 * roundTripMs);
 }
 

@@ -8,7 +8,8 @@ import type { Epoch, Term } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
 import { REPORT_IT } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Cancel, Clock, Logger, Signer } from '../../base/ports.ts';
+import type { Env, Signer } from '../../base/ports.ts';
+import { Task } from '../../base/task.ts';
 import type { Chain } from '../../roster/chain.ts';
 import { leaderAddress } from '../../ucxl/protocol-addresses.ts';
 import type { Resolver } from '../../ucxl/resolver.ts';
@@ -30,26 +31,17 @@ export interface LeaderPublisherOptions {
   readonly retryMs?: number;
 }
 
-export interface LeaderPublisherDeps {
+export interface LeaderPublisherDeps extends Pick<Env, 'clock' | 'log'> {
   readonly resolver: Pick<Resolver, 'publish'>;
   readonly chain: () => Chain;
   readonly signer: Signer;
-  readonly clock: Clock;
-  readonly log: Logger;
-}
-
-/** The leadership that is being published. */
-interface Tenure extends Election {
-  readonly certificate: Uint8Array;
-  seq: number;
 }
 
 /** `elected` and `deposed` never block or throw. */
 export class LeaderPublisher {
   readonly #options: Required<LeaderPublisherOptions>;
   readonly #deps: LeaderPublisherDeps;
-  #tenure: Tenure | undefined;
-  #timer: Cancel | undefined;
+  #task: Task | undefined;
 
   constructor(options: LeaderPublisherOptions, deps: LeaderPublisherDeps) {
     const { renewMs = LIMITS.leaderRecordTtlMs / 4, retryMs = 10_000 } = options;
@@ -60,11 +52,11 @@ export class LeaderPublisher {
   /** Starts publishing after this node has won an election. */
   elected(election: Election): void {
     this.deposed();
+    const { term, epoch, votes } = election;
+    const { chain, signer, clock } = this.#deps;
+    let certificate: Uint8Array;
     try {
-      const { term, epoch, votes } = election;
-      const { chain, signer } = this.#deps;
-      const certificate = certifyElection(chain(), { term, epoch, leader: signer.peerId, votes });
-      this.#tenure = { ...election, certificate, seq: 0 };
+      certificate = certifyElection(chain(), { term, epoch, leader: signer.peerId, votes });
     } catch (thrown) {
       // The votes were already verified, so this is a bug. The leader can work without the record.
       const error = String(thrown);
@@ -74,36 +66,35 @@ export class LeaderPublisher {
       );
       return;
     }
-    void this.#publish(this.#tenure);
+    this.#task = new Task(clock, async ({ sleep }) => {
+      // A failed attempt may have reached some replicas, so every attempt gets a new number.
+      let seq = 1;
+      while (await sleep(await this.#publish(term, certificate, seq))) seq++;
+    });
+    this.#task.start();
   }
 
   /** Stops publishing. The last record remains until a new leader replaces it. */
   deposed(): void {
-    this.#timer?.();
-    this.#timer = undefined;
-    this.#tenure = undefined;
+    void this.#task?.stop();
   }
 
-  async #publish(tenure: Tenure): Promise<void> {
+  /** Publishes one head, and returns the delay until the next attempt. */
+  async #publish(term: Term, certificate: Uint8Array, seq: number): Promise<number> {
     const { resolver, chain, signer, clock, log } = this.#deps;
     const { clusterId, name } = chain().genesis;
-    const { term, certificate } = tenure;
-    // A failed attempt may have reached some replicas, so every attempt gets a new number.
-    tenure.seq++;
-    const head = { certificate, seq: tenure.seq, time: clock.wallMs() };
-    let nextMs = this.#options.renewMs;
+    const head = { certificate, seq, time: clock.wallMs() };
     try {
       const bytes = signLeaderHead(clusterId, signer, head);
       const { ack } = await resolver.publish(leaderAddress(name), bytes);
-      log.debug({ term, seq: tenure.seq, ack }, 'published the leader');
+      log.debug({ term, seq, ack }, 'published the leader');
+      return this.#options.renewMs;
     } catch (thrown) {
-      nextMs = this.#options.retryMs;
       log.warn(
         { term, error: errorText(thrown) },
         'the record of who leads could not be renewed; it is tried again',
       );
+      return this.#options.retryMs;
     }
-    if (this.#tenure !== tenure) return;
-    this.#timer = clock.after(nextMs, () => void this.#publish(tenure));
   }
 }

@@ -5,10 +5,12 @@
  * this.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
+import { every } from '../../base/task.ts';
 import type { Config } from '../../config/config.ts';
 import { JobService } from '../../election/jobs/service.ts';
 import { type LeaderTaskHealth, LeaderTaskRunner } from '../../election/leader-task.ts';
@@ -226,7 +228,7 @@ export class Leadership {
       },
     });
     await election.start();
-    this.#checkLeader(election);
+    this.#leaderCheck = every(clock, LEADER_LOST_MS, () => this.#checkLeader(election));
     this.#warmUp();
   }
 
@@ -243,16 +245,13 @@ export class Leadership {
     });
   }
 
-  /**
-   * Periodically checks the connection to the leader, and campaigns if it has been down too long.
-   */
+  /** Campaigns if the connection to the leader has been down for too long. */
   #checkLeader(election: ElectionService): void {
-    const { clock, network, roster } = this.#deps;
+    const { network, roster } = this.#deps;
     const leader = election.leader()?.peerId;
     const known = leader !== undefined && leader !== roster.self;
     const lost = known && network.presence.absentMs(leader) > LEADER_LOST_MS;
     if (lost) election.campaign('discovery');
-    this.#leaderCheck = clock.after(LEADER_LOST_MS, () => this.#checkLeader(election));
   }
 
   /** Calls `listener` whenever the leader changes or is lost. */

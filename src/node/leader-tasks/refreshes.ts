@@ -14,7 +14,7 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { Clock, Logger } from '../../base/ports.ts';
+import type { Env } from '../../base/ports.ts';
 import { LONGEST_SUBMIT_MS } from '../../election/jobs/ports.ts';
 import type { Submission } from '../../election/jobs/table.ts';
 import { type LeaderTask, sleepInTask } from '../../election/leader-task.ts';
@@ -22,12 +22,10 @@ import type { KeyView } from '../../mpc/api/documents.ts';
 import { dueKeys, type KeyAge } from '../../mpc/keys/key-age.ts';
 import type { Party } from '../../mpc/service/party.ts';
 
-export interface RefreshDeps {
+export interface RefreshDeps extends Pick<Env, 'clock' | 'log'> {
   readonly keys: () => readonly KeyAge[];
   /** Submits a `refresh` job. Resubmitting an id has no effect. */
   readonly submit: (subject: string, id: string) => Promise<unknown>;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /** Maximum interval between checks of the keys' ages. */

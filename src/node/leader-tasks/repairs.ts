@@ -7,12 +7,14 @@
  * leader, each member starts the repair on its own.
  * @module
  */
+
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
-import { check, decode, encode, field, wireObject } from '../../base/codec.ts';
+import { check, field, wireObject } from '../../base/codec.ts';
 import { BzzzError, type ErrorCode, errorText, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
+import type { Cancel, Direct, Env } from '../../base/ports.ts';
+import { messageCodec, rpc } from '../../base/rpc.ts';
 import { REPAIR_TOPIC, type Repairer, type RepairReport } from '../../dht/anti-entropy/repair.ts';
 
 /** Prefix of a job subject that lists hosts rather than naming an address. */
@@ -38,16 +40,20 @@ export const reportSchema = wireObject({
   whole: field.uint,
 }).readonly();
 
-export interface RepairsDeps {
+const repairRpc = rpc(
+  REPAIR_TOPIC,
+  messageCodec('repair order', orderSchema, FRAME_BYTES),
+  messageCodec('repair report', reportSchema, FRAME_BYTES),
+);
+
+export interface RepairsDeps extends Pick<Env, 'clock' | 'log'> {
   readonly self: PeerId;
   readonly direct: Direct;
   readonly repairer: Pick<Repairer, 'ordered' | 'useOrders'>;
-  readonly clock: Clock;
   /** Returns the current leader, if one is known. */
   readonly leader: () => PeerId | undefined;
   /** Submits a `repair` job. */
   readonly submit: (subject: string) => Promise<unknown>;
-  readonly log: Logger;
   /**
    * Asks the leader whether `from` owns this job.
    * @throws if the leader cannot be reached.
@@ -63,15 +69,14 @@ export class Repairs {
   constructor(deps: RepairsDeps) {
     this.#deps = deps;
     const { self, direct, repairer, leader } = deps;
-    direct.handle(REPAIR_TOPIC, async (from, body) => {
-      const { changed } = decode('repair order', orderSchema, body, FRAME_BYTES);
+    repairRpc.handle(direct, async (from, { changed }) => {
       if (!(await deps.ownsJob(from, subjectOf(changed)))) {
         throw new BzzzError('REFUSED_BY_POLICY', `${from} wants copies of records repaired`, {
           why: 'the leader did not order that',
           hint: 'nothing to do: the leader has them repaired',
         });
       }
-      return encode({ v: 1, ...(await repairer.ordered(changed)) });
+      return { v: 1 as const, ...(await repairer.ordered(changed)) };
     });
     repairer.useOrders({
       leader() {
@@ -96,8 +101,8 @@ export class Repairs {
     const { direct, repairer } = this.#deps;
     const named = subject.slice(SUBJECT.length).split(',');
     const changed = check('repair subject', changedSchema, named);
-    const body = encode({ v: 1, changed });
-    const asked = direct.connected().map((peer) => this.#sendOrder(peer, body));
+
+    const asked = direct.connected().map((peer) => this.#sendOrder(peer, changed));
     const done = await Promise.allSettled<RepairReport>([repairer.ordered(changed), ...asked]);
     const reports = done.flatMap((d) => (d.status === 'fulfilled' ? [d.value] : []));
     const sum = (of: (report: RepairReport) => number): number =>
@@ -107,7 +112,7 @@ export class Repairs {
   }
 
   /** @throws PEER_UNREACHABLE if the peer stays disconnected; TIMEOUT; or the peer's own error. */
-  async #sendOrder(peer: PeerId, body: Uint8Array): Promise<RepairReport> {
+  async #sendOrder(peer: PeerId, changed: readonly PeerId[]): Promise<RepairReport> {
     const { direct, clock } = this.#deps;
     let cancelTimeout: Cancel | undefined;
     let stop: Cancel | undefined;
@@ -121,11 +126,8 @@ export class Repairs {
       });
     });
     try {
-      const response = await Promise.race([
-        direct.request(peer, REPAIR_TOPIC, body, PASS_MS),
-        disconnected,
-      ]);
-      return decode('repair report', reportSchema, response, FRAME_BYTES);
+      const report = repairRpc.call(direct, peer, { v: 1, changed }, PASS_MS);
+      return await Promise.race([report, disconnected]);
     } finally {
       stop?.();
       cancelTimeout?.();

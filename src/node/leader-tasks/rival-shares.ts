@@ -10,7 +10,7 @@
  */
 import { toBzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
-import type { Clock, Logger } from '../../base/ports.ts';
+import type { Env } from '../../base/ports.ts';
 import { dueKeys, type KeyAge } from '../../mpc/keys/key-age.ts';
 
 /**
@@ -18,11 +18,9 @@ import { dueKeys, type KeyAge } from '../../mpc/keys/key-age.ts';
  */
 const INTERVAL_MS = 600_000;
 
-export interface RivalShareDeps {
+export interface RivalShareDeps extends Pick<Env, 'clock' | 'log'> {
   readonly keys: () => readonly KeyAge[];
   readonly refresh: (keyId: string, signal: AbortSignal) => Promise<unknown>;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /**

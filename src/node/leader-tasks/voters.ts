@@ -6,7 +6,7 @@
  */
 import { millis, type Term } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
-import type { Clock, Logger } from '../../base/ports.ts';
+import type { Env } from '../../base/ports.ts';
 import { type LeaderTask, type Progress, sleepInTask } from '../../election/leader-task.ts';
 import { type TransferWatch, transferTarget } from '../../election/machine/score.ts';
 import { planVoters } from '../../election/machine/voters.ts';
@@ -20,15 +20,13 @@ export interface VotersTaskOptions {
   readonly minTermMs: number;
 }
 
-export interface VotersTaskDeps {
+export interface VotersTaskDeps extends Pick<Env, 'clock' | 'log'> {
   readonly roster: RosterService;
   readonly network: Network;
   readonly election: ElectionService;
   readonly ranking: VoterRanking;
   /** Whether a majority of the current voters has the job table. Voters may change only then. */
   readonly jobsReplicated: () => boolean;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /** Interval between checks. */

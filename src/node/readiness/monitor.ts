@@ -4,7 +4,7 @@
  * it to the other members.
  * @module
  */
-import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import type { Cancel, Env } from '../../base/ports.ts';
 import type { Network } from '../../net/network.ts';
 import type { RosterService } from '../../roster/service.ts';
 import { DiskProbe } from '../../storage/disk-probe.ts';
@@ -15,12 +15,10 @@ const TICK_MS = 1_000;
 /** If the process was suspended for longer than this, its connections get time to reopen. */
 const SUSPENDED_MS = 5_000;
 
-export interface ReadinessDeps {
+export interface ReadinessDeps extends Pick<Env, 'clock' | 'log'> {
   readonly store: Pick<Store, 'root' | 'writeError' | 'freeBytes'>;
   readonly network: Pick<Network, 'peers' | 'clockSkew'>;
   readonly roster: Pick<RosterService, 'view'>;
-  readonly clock: Clock;
-  readonly log: Logger;
   /** Called when a check starts or stops failing. */
   readonly changed: () => void;
 }

@@ -1,7 +1,7 @@
 /** Samples of leader election and of the leader's jobs. */
 import { openChunk, openManifest, signSnapshot } from '../../../src/election/jobs/snapshot.ts';
 import type { Job } from '../../../src/election/jobs/types.ts';
-import { wire as jobs } from '../../../src/election/jobs/wire.ts';
+import { jobRpc } from '../../../src/election/jobs/wire.ts';
 import { leaderWire } from '../../../src/election/leader-wire.ts';
 import { openVote, signVote } from '../../../src/election/machine/vote.ts';
 import {
@@ -77,8 +77,8 @@ export const topics: Record<string, Samples> = {
     response: coded(leaderWire.certificate, { certificate: bytes(9), trigger: 'transfer' }),
   },
   'jobs/submit': {
-    request: coded(jobs.submit, { v, term, id, ...work }),
-    response: coded(jobs.submitted, {
+    request: coded(jobRpc.submit.request, { v, term, id, ...work }),
+    response: coded(jobRpc.submit.response, {
       v,
       job: {
         ...attempt,
@@ -93,36 +93,36 @@ export const topics: Record<string, Samples> = {
     }),
   },
   'jobs/begin': {
-    request: coded(jobs.begin, { v, term, jobs: [attempt] }),
-    response: coded(jobs.granted, { v, granted: [id] }),
+    request: coded(jobRpc.begin.request, { v, term, jobs: [attempt] }),
+    response: coded(jobRpc.begin.response, { v, granted: [id] }),
   },
   'jobs/ended': {
-    request: coded(jobs.ended, { v, term, reports: [report] }),
-    response: coded(jobs.settled, { v, settled: [id] }),
+    request: coded(jobRpc.ended.request, { v, term, reports: [report] }),
+    response: coded(jobRpc.ended.response, { v, settled: [id] }),
   },
   'jobs/owner': {
-    request: coded(jobs.owner, { v, term, ...work, owner: peer }),
-    response: coded(jobs.owned, { v, owned: true }),
+    request: coded(jobRpc.owner.request, { v, term, ...work, owner: peer }),
+    response: coded(jobRpc.owner.response, { v, owned: true }),
   },
   'jobs/assign': {
-    request: coded(jobs.assign, { v, term, jobs: [{ ...attempt, ...work }] }),
-    response: coded(jobs.unfit, { v, unfit: [id] }),
+    request: coded(jobRpc.assign.request, { v, term, jobs: [{ ...attempt, ...work }] }),
+    response: coded(jobRpc.assign.response, { v, unfit: [id] }),
   },
   'jobs/ask': {
-    request: coded(jobs.ask, { v, term, jobs: [attempt] }),
-    response: coded(jobs.held, { v, jobs: [{ id, state: 'ended', report }] }),
+    request: coded(jobRpc.ask.request, { v, term, jobs: [attempt] }),
+    response: coded(jobRpc.ask.response, { v, jobs: [{ id, state: 'ended', report }] }),
   },
   'jobs/state': {
-    request: coded(jobs.state, { v, term }),
-    response: coded(jobs.manifest, { v, manifest: bytes(9) }),
+    request: coded(jobRpc.state.request, { v, term }),
+    response: coded(jobRpc.state.response, { v, manifest: bytes(9) }),
   },
   'jobs/chunk': {
-    request: coded(jobs.chunk, { v, term, hashes: [bytes(32)] }),
-    response: coded(jobs.chunks, { v, chunks: [bytes(9)] }),
+    request: coded(jobRpc.chunk.request, { v, term, hashes: [bytes(32)] }),
+    response: coded(jobRpc.chunk.response, { v, chunks: [bytes(9)] }),
   },
   'jobs/store': {
-    request: coded(jobs.store, { v, term, manifest: bytes(9), chunks: [bytes(8)] }),
-    response: coded(jobs.missing, { v, missing: [bytes(32)] }),
+    request: coded(jobRpc.store.request, { v, term, manifest: bytes(9), chunks: [bytes(8)] }),
+    response: coded(jobRpc.store.response, { v, missing: [bytes(32)] }),
   },
 };
 

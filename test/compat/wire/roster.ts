@@ -1,4 +1,5 @@
 /** Samples of membership: roster entries, invitations, joining and recovery. */
+
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import {
   assembleEntry,
@@ -23,17 +24,13 @@ import {
   encodeLeave,
   encodeMembershipResponse,
 } from '../../../src/roster/join-wire.ts';
-import {
-  decodeAsk,
-  decodeSignatures,
-  encodeAsk,
-  encodeSignatures,
-} from '../../../src/roster/recovery-wire.ts';
+import { recoverRpc } from '../../../src/roster/recovery-wire.ts';
 import { ada, ben } from '../../roster/support.ts';
 import {
   bytes,
   chain,
   clusterId,
+  coded,
   epoch,
   peer,
   type Samples,
@@ -94,12 +91,13 @@ export const topics: Record<string, Samples> = {
     response: sample('revoked', encodeReply, decodeReply),
   },
   'roster/recover': {
-    request: sample(
-      { voters: [peer], prev: bytes(32), signatures: [bytes(9)] },
-      encodeAsk,
-      decodeAsk,
-    ),
-    response: sample([bytes(9)], encodeSignatures, decodeSignatures),
+    request: coded(recoverRpc.request, {
+      v: 1,
+      voters: [peer],
+      prev: bytes(32),
+      signatures: [bytes(9)],
+    }),
+    response: coded(recoverRpc.response, { v: 1, signatures: [bytes(9)] }),
   },
 };
 

@@ -1,4 +1,5 @@
 /** Snapshots of the job table: encoding, verification, and the copy on a voter. */
+
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId, PeerId, Term } from '../../../src/base/brands.ts';
 import { fromHex, toHex } from '../../../src/base/bytes.ts';
@@ -18,8 +19,9 @@ import {
 } from '../../../src/election/jobs/snapshot.ts';
 import { TableBatch } from '../../../src/election/jobs/table.ts';
 import { EMPTY_TABLE, type JobTable } from '../../../src/election/jobs/types.ts';
-import { wire } from '../../../src/election/jobs/wire.ts';
+import { jobRpc } from '../../../src/election/jobs/wire.ts';
 import { memoryKeyValue, quietLogger, testSigner } from '../../support/world.ts';
+import { connect } from './connect.ts';
 
 const clusterId = 'ab'.repeat(32) as ClusterId;
 const term = (n: number) => n as Term;
@@ -198,8 +200,7 @@ describe('a voter that stores the jobs', () => {
       t: Term = snapshot.signed.manifest.term,
     ) => {
       const body = { v: 1, term: t, manifest: snapshot.signed.bytes, chunks } as const;
-      const answer = await replica.onStore(from, wire.store.encode(body));
-      return wire.missing.decode(answer).missing;
+      return (await connect(replica)(jobRpc.store, from, body)).missing;
     };
     return { replica, store };
   }
@@ -262,20 +263,20 @@ describe('a voter that stores the jobs', () => {
       log: quietLogger,
     });
     const asks = (t: number) =>
-      replica.onState(leader.peerId, wire.state.encode({ v: 1, term: term(t) }));
+      connect(replica)(jobRpc.state, leader.peerId, { v: 1, term: term(t) });
     await expect(asks(4)).rejects.toMatchObject({ code: 'NOT_LEADER' });
-    expect(wire.manifest.decode(await asks(5)).manifest).toBeNull();
+    expect((await asks(5)).manifest).toBeNull();
   });
 
   it('refuses an earlier leader after it has answered a later one', async () => {
     const { replica, store } = await voter(disks());
     await store(seal(tableOf(2), 3));
-    await replica.onState(other.peerId, wire.state.encode({ v: 1, term: term(5) }));
+    await connect(replica)(jobRpc.state, other.peerId, { v: 1, term: term(5) });
     await expect(store(seal(tableOf(4), 4))).rejects.toMatchObject({ code: 'STALE_TERM' });
     await expect(store(seal(tableOf(4), 3))).rejects.toMatchObject({ code: 'STALE_TERM' });
     expect(replica.table?.jobs.size).toBe(2);
-    const chunk = wire.chunk.encode({ v: 1, term: term(4), hashes: [] });
-    await expect(replica.onChunk(leader.peerId, chunk)).rejects.toMatchObject({
+    const chunk = { v: 1, term: term(4), hashes: [] } as const;
+    await expect(connect(replica)(jobRpc.chunk, leader.peerId, chunk)).rejects.toMatchObject({
       code: 'STALE_TERM',
     });
     expect(await store(seal(tableOf(4), 6))).toEqual([]);
@@ -287,12 +288,12 @@ describe('a voter that stores the jobs', () => {
     const [key = ''] = [...disk.keys()].filter((k) => k.endsWith('manifest'));
     disk.get(key)![40]! ^= 1;
     const { replica, store } = await voter(disk);
-    const body = wire.state.encode({ v: 1, term: term(4) });
-    await expect(replica.onState(leader.peerId, body)).rejects.toMatchObject({
+    const body = { v: 1, term: term(4) } as const;
+    await expect(connect(replica)(jobRpc.state, leader.peerId, body)).rejects.toMatchObject({
       code: 'DISK_FAILED',
     });
     await store(seal(tableOf(5), 4));
-    const { manifest } = wire.manifest.decode(await replica.onState(leader.peerId, body));
+    const { manifest } = await connect(replica)(jobRpc.state, leader.peerId, body);
     expect(manifest).not.toBeNull();
   });
 

@@ -8,7 +8,7 @@ import { type Snapshot, signSnapshot } from '../../../src/election/jobs/snapshot
 import { TableBatch } from '../../../src/election/jobs/table.ts';
 import { takeOver } from '../../../src/election/jobs/takeover.ts';
 import { EMPTY_TABLE, type JobTable } from '../../../src/election/jobs/types.ts';
-import { TOPICS, wire } from '../../../src/election/jobs/wire.ts';
+import { jobRpc } from '../../../src/election/jobs/wire.ts';
 import { quietLogger, testSigner } from '../../support/world.ts';
 
 const clusterId = 'ab'.repeat(32) as ClusterId;
@@ -55,15 +55,15 @@ async function run(
   const call = async (to: PeerId, topic: string, body: Uint8Array): Promise<Uint8Array> => {
     const fake = fakes.get(to) ?? {};
     if (fake.fails !== undefined) throw new BzzzError(fake.fails, `${to} fails`);
-    if (topic === TOPICS.state) {
+    if (topic === jobRpc.state.topic) {
       const manifest = fake.manifest ?? fake.snapshot?.signed.bytes ?? null;
-      return wire.manifest.encode({ v: 1, manifest });
+      return jobRpc.state.response.encode({ v: 1, manifest });
     }
     asked.push(to);
     if (fake.chunks === 'down') throw new BzzzError('PEER_UNREACHABLE', `${to} fails`);
     if (fake.chunks === 'stale') throw new BzzzError('STALE_TERM', `${to} knows better`);
     if (fake.chunks === 'aborted') throw new BzzzError('LEADERSHIP_LOST', 'the term ended');
-    const { hashes } = wire.chunk.decode(body);
+    const { hashes } = jobRpc.chunk.request.decode(body);
     const all = fake.snapshot?.chunks ?? new Map<string, Uint8Array>();
     const chunks = hashes
       .flatMap((hash) => all.get(Buffer.from(hash).toString('hex')) ?? [])
@@ -72,11 +72,11 @@ async function run(
         if (fake.chunks === 'bent' && i === 0) copy[10]! ^= 1;
         return copy;
       });
-    return wire.chunks.encode({ v: 1, chunks: fake.chunks === 'none' ? [] : chunks });
+    return jobRpc.chunk.response.encode({ v: 1, chunks: fake.chunks === 'none' ? [] : chunks });
   };
   const warnings: string[] = [];
   const log = { ...quietLogger, warn: (_: object, text: string) => void warnings.push(text) };
-  const deps = { clusterId, call, voters, reachable, log };
+  const deps = { clusterId, direct: { request: call }, voters, reachable, log };
   return { found: await takeOver(deps, 9 as Term), asked, warnings };
 }
 

@@ -1,13 +1,15 @@
 /** The worker: which jobs it runs, and which results it stores. */
+
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../../src/base/brands.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { JOB_DEFAULTS } from '../../../src/election/jobs/ports.ts';
-import { type AttemptRef, type Report, TOPICS, wire } from '../../../src/election/jobs/wire.ts';
+import { type AttemptRef, jobRpc, type Report } from '../../../src/election/jobs/wire.ts';
 import { JobWorker } from '../../../src/election/jobs/worker.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
 import { memoryKeyValue, quietLogger, testSigner } from '../../support/world.ts';
 import { sleep, until } from './cluster.ts';
+import { connect } from './connect.ts';
 
 let L: PeerId;
 beforeAll(async () => {
@@ -51,7 +53,7 @@ class Host {
           return host.work(id, signal);
         },
       },
-      call: async (_, topic, body) => host.#answer(topic, body),
+      direct: { request: async (_, topic, body) => host.#answer(topic, body) },
     });
     host.worker.start();
     return host;
@@ -59,27 +61,26 @@ class Host {
 
   #answer(topic: string, body: Uint8Array): Uint8Array {
     if (!this.reachable) throw new BzzzError('PEER_UNREACHABLE', 'gone');
-    if (topic === TOPICS.begin) {
-      const jobs = wire.begin.decode(body).jobs;
+    if (topic === jobRpc.begin.topic) {
+      const jobs = jobRpc.begin.request.decode(body).jobs;
       this.asked.push([...jobs]);
       const granted = jobs.filter((ref) => this.grants(ref)).map(({ id }) => id);
-      return wire.granted.encode({ v: 1, granted });
+      return jobRpc.begin.response.encode({ v: 1, granted });
     }
-    const { reports } = wire.ended.decode(body);
+    const { reports } = jobRpc.ended.request.decode(body);
     this.reports.push(...reports);
     const settled = this.settles ? reports.map(({ id }) => id) : [];
-    return wire.settled.encode({ v: 1, settled });
+    return jobRpc.ended.response.encode({ v: 1, settled });
   }
 
   async assign(id: string, attempt: number, term = 5, kind: 'repair' | 'index' = 'repair') {
     const jobs = [{ id, kind, subject: '', attempt }];
-    const body = wire.assign.encode({ v: 1, term: term as Term, jobs });
-    return wire.unfit.decode(await this.worker.onAssign(L, body)).unfit;
+    return (await connect(this.worker)(jobRpc.assign, L, { v: 1, term: term as Term, jobs })).unfit;
   }
 
   async held(id: string, attempt: number) {
-    const body = wire.ask.encode({ v: 1, term: 5 as Term, jobs: [{ id, attempt }] });
-    return wire.held.decode(await this.worker.onAsk(L, body)).jobs[0];
+    const request = { v: 1, term: 5 as Term, jobs: [{ id, attempt }] } as const;
+    return (await connect(this.worker)(jobRpc.ask, L, request)).jobs[0];
   }
 }
 
@@ -118,12 +119,13 @@ describe('a node that does jobs', () => {
     const host = await Host.open();
     await host.assign('a', 1, 7);
     await expect(host.assign('b', 1, 6)).rejects.toMatchObject({ code: 'STALE_TERM' });
-    const body = wire.assign.encode({ v: 1, term: 9 as Term, jobs: [] });
-    await expect(host.worker.onAssign('x' as PeerId, body)).rejects.toMatchObject({
+    const call = connect(host.worker);
+    const request = { v: 1, term: 9 as Term, jobs: [] } as const;
+    await expect(call(jobRpc.assign, 'x' as PeerId, request)).rejects.toMatchObject({
       code: 'NOT_A_VOTER',
     });
     const other = await testSigner('other');
-    await expect(host.worker.onAsk(other.peerId, body)).rejects.toMatchObject({
+    await expect(call(jobRpc.ask, other.peerId, request)).rejects.toMatchObject({
       code: 'NOT_A_VOTER',
     });
     await until('a ran', () => host.reports.length > 0);

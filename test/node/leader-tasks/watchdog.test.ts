@@ -5,10 +5,10 @@ import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
 import { pause } from '../../../src/base/pause.ts';
 import type { Clock } from '../../../src/base/ports.ts';
-import type { Call } from '../../../src/election/jobs/calls.ts';
+import type { Requester } from '../../../src/election/jobs/calls.ts';
 import { JobLeader } from '../../../src/election/jobs/leader.ts';
 import { JOB_DEFAULTS } from '../../../src/election/jobs/ports.ts';
-import { TOPICS, wire } from '../../../src/election/jobs/wire.ts';
+import { jobRpc } from '../../../src/election/jobs/wire.ts';
 import { type LeaderTask, LeaderTaskRunner } from '../../../src/election/leader-task.ts';
 import type { KeyAge } from '../../../src/mpc/keys/key-age.ts';
 import { refreshTask } from '../../../src/node/leader-tasks/refreshes.ts';
@@ -139,21 +139,20 @@ describe('the duty that hands out jobs', async () => {
   /** @param failing members whose requests fail after `afterMs`. */
   const duty =
     (failing: readonly PeerId[], afterMs: number, code?: ErrorCode) => (clock: Clock) => {
-      const call: Call = async (to, topic) => {
+      const request: Requester['request'] = async (to, topic) => {
         if (failing.includes(to)) return failAfter(clock, afterMs, code);
-        return topic === TOPICS.state
-          ? wire.manifest.encode({ v: 1, manifest: null })
-          : wire.missing.encode({ v: 1, missing: [] });
+        return topic === jobRpc.state.topic
+          ? jobRpc.state.response.encode({ v: 1, manifest: null })
+          : jobRpc.store.response.encode({ v: 1, missing: [] });
       };
       const deps = {
         self: A,
         clusterId: 'ab'.repeat(32) as ClusterId,
         signer,
         clock,
-        call,
         log: quietLogger,
         emit: () => {},
-        direct: { connected: () => [B, C] },
+        direct: { request, connected: () => [B, C] },
         voters: () => [A, B, C],
         members: () => [A, B, C],
         isReady: () => true,
