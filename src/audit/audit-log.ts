@@ -14,7 +14,9 @@ import type { ClusterId } from '../base/brands.ts';
 import { decode, encode, field } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
-import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../base/ports.ts';
+import type { Env, KeyValue, KeyValueOp, Signer } from '../base/ports.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
+import { Timer } from '../base/task.ts';
 import { openCheckpoint, signCheckpoint } from './checkpoint.ts';
 import { checkpointKey, entriesFrom, FLOOR_KEY, floorOf, rowKey } from './layout.ts';
 import { type AuditEvent, encodeRow, type Head, hash, hashOf } from './row.ts';
@@ -26,15 +28,13 @@ export interface AuditLogOptions {
   readonly checkpointMs?: number;
 }
 
-export interface AuditLogDeps {
+export interface AuditLogDeps extends Pick<Env, 'clock' | 'log'> {
   /** The `audit` namespace. */
   readonly kv: KeyValue;
   /** The `node` namespace, which holds a second copy of the last checkpointed head. */
   readonly node: KeyValue;
   readonly clusterId: ClusterId;
   readonly signer: Signer;
-  readonly clock: Clock;
-  readonly log: Logger;
   /** Called with each new signed checkpoint, to send it to the other members. Must not throw. */
   readonly onCheckpoint: (checkpoint: Uint8Array) => void;
 }
@@ -144,16 +144,20 @@ export class AuditLog {
   #writing: Promise<void> | undefined;
   /** Whether urgent rows arrived during a write, so that another write must follow at once. */
   #isUrgent = false;
-  #retryTimer: Cancel | undefined;
-  #batchTimer: Cancel | undefined;
-  #checkpointTimer: Cancel | undefined;
+  readonly #retryTimer: Timer;
+  readonly #batchTimer: Timer;
+  readonly #checkpointTimer: Timer;
   #isClosed = false;
-  #upkeep: Promise<unknown> = Promise.resolve();
+  /** Serializes checkpoints and deletions. */
+  readonly #maintenance = new SerialQueue();
 
   private constructor(options: AuditLogOptions, deps: AuditLogDeps, head: Head, floor: number) {
     this.#deps = deps;
     this.#maxBytes = options.maxBytes ?? DEFAULT_MAX_BYTES;
     this.#checkpointMs = options.checkpointMs ?? DEFAULT_CHECKPOINT_MS;
+    this.#retryTimer = new Timer(deps.clock);
+    this.#batchTimer = new Timer(deps.clock);
+    this.#checkpointTimer = new Timer(deps.clock);
     this.#head = head;
     this.#checkpointed = head;
     this.#floor = this.#cleared = floor;
@@ -222,7 +226,7 @@ export class AuditLog {
       last: this.#written,
       floor: this.#floor,
       used: this.#bytes / this.#maxBytes,
-      waiting: this.#retryTimer === undefined ? 0 : this.#queued.length,
+      waiting: this.#retryTimer.isPending ? this.#queued.length : 0,
       lost: this.#lost,
       dropped: this.#dropped,
     };
@@ -233,9 +237,8 @@ export class AuditLog {
    * @throws DISK_FAILED.
    */
   checkpoint(): Promise<void> {
-    return this.#inTurn(async () => {
-      this.#checkpointTimer?.();
-      this.#checkpointTimer = undefined;
+    return this.#maintenance.run(async () => {
+      this.#checkpointTimer.clear();
       await this.#enforceCapacity();
       const [head, bytes] = [this.#head, this.#bytes];
       const isWritten = await this.#writeUpTo(head.seq);
@@ -256,7 +259,7 @@ export class AuditLog {
    * @returns the number of rows deleted.
    */
   moveFloor(through: Head): Promise<number> {
-    return this.#inTurn(async () => {
+    return this.#maintenance.run(async () => {
       const deleted = await this.#moveFloor(through);
       this.#dropped = 0;
       return deleted;
@@ -275,10 +278,9 @@ export class AuditLog {
   }
 
   #stopTimers(): void {
-    this.#checkpointTimer?.();
-    this.#retryTimer?.();
-    this.#batchTimer?.();
-    this.#checkpointTimer = this.#retryTimer = this.#batchTimer = undefined;
+    this.#checkpointTimer.clear();
+    this.#retryTimer.clear();
+    this.#batchTimer.clear();
   }
 
   async #has({ seq, hash }: Head): Promise<boolean> {
@@ -297,8 +299,8 @@ export class AuditLog {
   }
 
   #scheduleCheckpoint(): void {
-    if (this.#isClosed) return;
-    this.#checkpointTimer ??= this.#deps.clock.after(this.#checkpointMs, () => {
+    if (this.#isClosed || this.#checkpointTimer.isPending) return;
+    this.#checkpointTimer.set(this.#checkpointMs, () => {
       this.checkpoint().catch((thrown: unknown) => this.#retryCheckpoint(thrown));
     });
   }
@@ -308,23 +310,12 @@ export class AuditLog {
     this.#scheduleCheckpoint();
   }
 
-  /** Serializes checkpoints and deletions. */
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const run = this.#upkeep.then(work);
-    // The caller receives the error through `run`.
-    this.#upkeep = run.catch(() => {});
-    return run;
-  }
-
   #writeSoon(): void {
-    this.#batchTimer ??= this.#deps.clock.after(BATCH_DELAY_MS, () => {
-      this.#batchTimer = undefined;
-      this.#writeNow();
-    });
+    if (!this.#batchTimer.isPending) this.#batchTimer.set(BATCH_DELAY_MS, () => this.#writeNow());
   }
 
   #writeNow(): void {
-    if (this.#retryTimer !== undefined || this.#queued.length === 0) return;
+    if (this.#retryTimer.isPending || this.#queued.length === 0) return;
     if (this.#writing === undefined) this.#writing = this.#write();
     else this.#isUrgent = true;
   }
@@ -360,10 +351,7 @@ export class AuditLog {
       }
     } catch (thrown) {
       this.#logFailure(thrown);
-      this.#retryTimer = this.#deps.clock.after(RETRY_MS, () => {
-        this.#retryTimer = undefined;
-        this.#writeNow();
-      });
+      this.#retryTimer.set(RETRY_MS, () => this.#writeNow());
       return;
     } finally {
       this.#writing = undefined;

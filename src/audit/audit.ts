@@ -4,20 +4,18 @@
  * @module
  */
 import type { ClusterId } from '../base/brands.ts';
-import type { Clock, Direct, KeyValue, Logger, Signer } from '../base/ports.ts';
+import type { Direct, Env, KeyValue, Signer } from '../base/ports.ts';
 import type { TagSupport } from '../base/tags.ts';
 import { AuditLog } from './audit-log.ts';
 import type { KeyDirectory } from './key-references.ts';
 import { AuditReader } from './reader.ts';
 import { Witness } from './witness.ts';
 
-export interface AuditDeps {
+export interface AuditDeps extends Pick<Env, 'clock' | 'log'> {
   /** The root of the node's store. */
   readonly store: KeyValue;
   readonly clusterId: ClusterId;
   readonly signer: Signer;
-  readonly clock: Clock;
-  readonly log: Logger;
   readonly direct: Pick<Direct, 'handle' | 'request' | 'connected'>;
   readonly tags: Pick<TagSupport, 'supports'>;
   readonly keys: KeyDirectory;

@@ -16,7 +16,8 @@ import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import { CHECK_DISK } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Clock, Direct, KeyValue, Logger } from '../base/ports.ts';
+import type { Direct, Env, KeyValue } from '../base/ports.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
 import type { TagSupport } from '../base/tags.ts';
 import type { Proof } from './chain.ts';
 import { CHECKPOINT_BYTES, openCheckpoint } from './checkpoint.ts';
@@ -31,13 +32,11 @@ export const checkpointsSchema = wireObject({
   seals: z.array(field.bytesUpTo(CHECKPOINT_BYTES)).max(2 * MAX_KEPT),
 });
 
-export interface WitnessDeps {
+export interface WitnessDeps extends Pick<Env, 'clock' | 'log'> {
   /** The `audit` namespace. Keys are `w/<peer>/<time received>`. */
   readonly kv: KeyValue;
   readonly clusterId: ClusterId;
   readonly self: PeerId;
-  readonly clock: Clock;
-  readonly log: Logger;
   readonly direct: Pick<Direct, 'handle' | 'request' | 'connected'>;
   readonly tags: Pick<TagSupport, 'supports'>;
 }
@@ -61,7 +60,7 @@ export class Witness {
   readonly #last = new BoundedMap<PeerId, { readonly checkpoint: Uint8Array; readonly at: number }>(
     LIMITS.rosterMembers,
   );
-  #turns: Promise<void> = Promise.resolve();
+  readonly #writes = new SerialQueue();
   #own: Uint8Array | undefined;
   /** The last checkpoint sent to each peer. */
   readonly #sent = new BoundedMap<PeerId, Uint8Array | undefined>(LIMITS.rosterMembers);
@@ -118,8 +117,8 @@ export class Witness {
       throw new BzzzError('BAD_MESSAGE', `${peer} sent a seal that it did not sign`);
     }
     this.#last.set(peer, { checkpoint, at: now });
-    this.#turns = this.#turns
-      .then(() => this.#store(peer, checkpoint))
+    this.#writes
+      .run(() => this.#store(peer, checkpoint))
       .catch((thrown: unknown) => {
         log.warn(
           { peer, error: errorText(thrown), hint: CHECK_DISK },
@@ -130,7 +129,7 @@ export class Witness {
 
   /** Resolves when all pending writes have finished. */
   idle(): Promise<void> {
-    return this.#turns;
+    return this.#writes.idle();
   }
 
   /** Asks all connected members for their stored checkpoints of this host's log. */

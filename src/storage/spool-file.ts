@@ -5,7 +5,7 @@
  */
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { toBzzzError } from '../base/errors.ts';
-import { KeyQueue } from '../base/key-queue.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
 import type { SpoolFile } from '../dht/blocks/spool.ts';
 
 /**
@@ -14,8 +14,8 @@ import type { SpoolFile } from '../dht/blocks/spool.ts';
  * @returns a function that opens a new file, or throws DISK_FAILED.
  */
 export function spoolFiles(path: string): () => Promise<SpoolFile> {
-  const turns = new KeyQueue();
-  return () => turns.run('', () => openUnnamed(path));
+  const queue = new SerialQueue();
+  return () => queue.run(() => openUnnamed(path));
 }
 
 async function openUnnamed(path: string): Promise<SpoolFile> {

@@ -14,7 +14,9 @@
  * sweep cannot erase external copies, or disk blocks that have not been overwritten yet.
  * @module
  */
+
 import { toBzzzError } from '../base/errors.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
 import type { Database } from './reopen-after-failure.ts';
 
 /** The database has this method, but its type does not declare it. */
@@ -48,18 +50,14 @@ export function sweeper(db: Database, settled: () => Promise<void>): Sweeper {
     );
     await compact();
   };
-  let running: Promise<void> = Promise.resolve();
+  const queue = new SerialQueue();
   return {
-    async run(namespace) {
-      const mine = running.then(() => sweep(namespace));
-      // The next sweep runs even if this one fails.
-      running = mine.catch(() => {});
-      try {
-        await mine;
-      } catch (thrown) {
-        throw toBzzzError(thrown, 'DISK_FAILED');
-      }
-    },
-    idle: () => running,
+    run: (namespace) =>
+      queue
+        .run(() => sweep(namespace))
+        .catch((thrown: unknown) => {
+          throw toBzzzError(thrown, 'DISK_FAILED');
+        }),
+    idle: () => queue.idle(),
   };
 }

@@ -7,7 +7,7 @@
  * @module
  */
 import { type BzzzError, toBzzzError } from '../base/errors.ts';
-import type { Clock, Logger } from '../base/ports.ts';
+import type { Env } from '../base/ports.ts';
 import type { Found, GetOptions, PutOptions, PutOutcome, RecordStore } from '../dht/store.ts';
 import { ByteCache } from './cache.ts';
 import { locationKey, type RecordLocation } from './locations.ts';
@@ -20,10 +20,8 @@ export interface ReaderOptions {
   readonly cacheTtlMs: number;
 }
 
-export interface ReaderDependencies {
+export interface ReaderDependencies extends Pick<Env, 'clock' | 'log'> {
   readonly store: RecordStore;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 export interface ReadOptions {

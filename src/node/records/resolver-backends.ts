@@ -16,7 +16,7 @@ import { type ConcreteAddress, format, series } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import type { ReadOptions } from '../../ucxl/reader.ts';
 import type { Opened, Resolver } from '../../ucxl/resolver.ts';
-import type { Exchange } from '../../ucxl/versions/exchange.ts';
+import type { CatchUp } from '../../ucxl/versions/catch-up.ts';
 import type { Navigation } from '../../ucxl/versions/navigate.ts';
 import type { HistoryEntry, Versions } from '../../ucxl/versions/versions.ts';
 import type { Announcements } from './announcements.ts';
@@ -28,7 +28,7 @@ export interface ResolverBackendsDeps extends MemberBackendsDeps {
   readonly resolver: Resolver;
   readonly versions: Pick<Versions, 'history' | 'navigate'>;
   readonly announcements: Announcements;
-  readonly exchange: Pick<Exchange, 'bringNewest'>;
+  readonly exchange: { readonly catchUp: Pick<CatchUp, 'forRead'> };
 }
 
 const READ_OPTIONS: Readonly<Record<Backend, ReadOptions>> = {
@@ -65,7 +65,7 @@ export class ResolverBackends {
         if (backend !== 'real' || !resolver.hasVersions(target)) {
           return resolver.open(target, { ...options, ...READ_OPTIONS[backend] });
         }
-        await exchange.bringNewest(series(target));
+        await exchange.catchUp.forRead(series(target));
         // A version's content is verified by its hash, so it can come from any host.
         return resolver.open(target, options);
       },
@@ -89,7 +89,7 @@ export class ResolverBackends {
     return this.#read(
       address,
       async (target, backend) => {
-        if (backend === 'real') await this.#deps.exchange.bringNewest(series(target));
+        if (backend === 'real') await this.#deps.exchange.catchUp.forRead(series(target));
         return work(target);
       },
       () => true,

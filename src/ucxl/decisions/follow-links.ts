@@ -6,6 +6,7 @@
  * or on another host, the search is replayed up to the start of the page.
  * @module
  */
+import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { DecisionSummary, Link, LinkIndex } from './link-index.ts';
@@ -54,7 +55,7 @@ export class LinkWalks {
   readonly #links: Links;
   readonly #clock: Pick<Clock, 'after'>;
   /** Paused searches, keyed by the query for their next page. */
-  readonly #paused = new Map<string, AsyncGenerator<Reached, void>>();
+  readonly #paused = new BoundedMap<string, AsyncGenerator<Reached, void>>(MAX_PAUSED);
 
   constructor(links: Links, clock: Pick<Clock, 'after'>) {
     this.#links = links;
@@ -102,8 +103,6 @@ export class LinkWalks {
   }
 
   #pause(key: string, walk: AsyncGenerator<Reached, void>): void {
-    const [oldest] = this.#paused.keys();
-    if (this.#paused.size >= MAX_PAUSED && oldest !== undefined) this.#paused.delete(oldest);
     this.#paused.set(key, walk);
     this.#clock.after(PAUSED_MS, () => {
       if (this.#paused.get(key) === walk) this.#paused.delete(key);

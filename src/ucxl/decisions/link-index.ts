@@ -16,9 +16,9 @@
 import { z } from 'zod';
 import type { VersionId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import { WriteBatch } from '../../base/write-batch.ts';
 import { type ConcreteAddress, format, series, seriesId } from '../address.ts';
 import { expandSelf, selfAgent } from '../agents.ts';
@@ -89,7 +89,7 @@ const MAX_FETCH_BATCHES = 16;
 
 export class LinkIndex {
   readonly #deps: LinkIndexDeps;
-  readonly #queue = new KeyQueue();
+  readonly #queue = new SerialQueue();
   /**
    * The last address whose content was requested. Missing contents are tried in round-robin order.
    */
@@ -105,7 +105,7 @@ export class LinkIndex {
    * @throws DISK_FAILED.
    */
   update(): Promise<boolean> {
-    return this.#queue.run('', async () => {
+    return this.#queue.run(async () => {
       await this.#readFeed();
       return this.#fetchMissing();
     });

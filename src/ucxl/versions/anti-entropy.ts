@@ -10,19 +10,13 @@
  * Syncs run one at a time and are limited to a minute, so that no peer can starve the others.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
-import { KeyQueue } from '../../base/key-queue.ts';
-import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
+import type { Cancel } from '../../base/ports.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
+import { every } from '../../base/task.ts';
 import { PullReplicator, type PullReplicatorDeps } from './pull-replicator.ts';
-
-export interface AntiEntropyDeps extends PullReplicatorDeps {
-  readonly direct: Pick<Direct, 'request' | 'connected' | 'onPeer'>;
-  readonly clock: Clock;
-  readonly log: Logger;
-  /** Connected members that support version sync. */
-  readonly syncPeers: () => readonly PeerId[];
-}
 
 /** The interval of the round-robin sync. */
 const INTERVAL_MS = 60_000;
@@ -41,11 +35,10 @@ const TAGS_TIMEOUT_MS = 5_000;
 const disconnected = (peer: PeerId): BzzzError =>
   new BzzzError('PEER_UNREACHABLE', `${peer} was disconnected while it was followed`);
 
-/** Decides who is followed when. */
 export class AntiEntropy {
-  readonly #deps: AntiEntropyDeps;
+  readonly #deps: PullReplicatorDeps;
   readonly #replicator: PullReplicator;
-  readonly #queue = new KeyQueue();
+  readonly #queue = new SerialQueue();
   /** Syncs that are queued but have not started. */
   readonly #queued = new Map<PeerId, Promise<void>>();
   readonly #scheduled = new Map<PeerId, Cancel>();
@@ -59,11 +52,11 @@ export class AntiEntropy {
   readonly #connectedAt = new Map<PeerId, number>();
   #current: { readonly peer: PeerId; readonly end: AbortController } | undefined;
   #unsubscribe: Cancel | undefined;
-  #turn: Cancel | undefined;
+  #stopInterval: Cancel | undefined;
   #next = 0;
   #isStopped = false;
 
-  constructor(deps: AntiEntropyDeps) {
+  constructor(deps: PullReplicatorDeps) {
     this.#deps = deps;
     this.#replicator = new PullReplicator(deps);
   }
@@ -81,22 +74,17 @@ export class AntiEntropy {
       else if (this.#current?.peer === peer) this.#current.end.abort(disconnected(peer));
     });
     for (const peer of direct.connected()) onConnect(peer);
-    const turn = (): Cancel =>
-      clock.after(INTERVAL_MS, () => {
-        this.#syncNext();
-        this.#turn = turn();
-      });
-    this.#turn = turn();
+    this.#stopInterval = every(clock, INTERVAL_MS, () => this.#syncNext());
   }
 
   /** Aborts the current sync and waits for its writes to finish. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#unsubscribe?.();
-    this.#turn?.();
+    this.#stopInterval?.();
     for (const cancel of this.#scheduled.values()) cancel();
     this.#current?.end.abort(new BzzzError('DRAINING', 'this host is stopping'));
-    await this.#queue.settled('');
+    await this.#queue.idle();
   }
 
   /** Call this when `isEnabled` may have changed. */
@@ -149,12 +137,12 @@ export class AntiEntropy {
   sync(peer: PeerId): Promise<void> {
     const queued = this.#queued.get(peer);
     if (queued !== undefined) return queued;
-    const turn = this.#queue.run('', () => {
+    const result = this.#queue.run(() => {
       this.#queued.delete(peer);
       return this.#sync(peer);
     });
-    this.#queued.set(peer, turn);
-    return turn;
+    this.#queued.set(peer, result);
+    return result;
   }
 
   async #sync(peer: PeerId): Promise<void> {
@@ -199,24 +187,14 @@ export class AntiEntropy {
 
   #schedule(peer: PeerId, ms: number): void {
     if (this.#isStopped || this.#scheduled.has(peer)) return;
+    const { clock, log } = this.#deps;
     const begin = (): void => {
       this.#scheduled.delete(peer);
-      void this.trySync(peer);
+      // A later sync retries. Operations that need the missing versions report their own errors.
+      this.sync(peer).catch((thrown: unknown) => {
+        log.debug({ peer, error: errorText(thrown) }, 'a member was not followed to its end');
+      });
     };
-    this.#scheduled.set(peer, this.#deps.clock.after(ms, begin));
-  }
-
-  /** Like `sync`, but logs errors instead of throwing them. */
-  async trySync(peer: PeerId): Promise<void> {
-    try {
-      await this.sync(peer);
-    } catch (thrown) {
-      // A later sync retries, and operations that need the missing versions report their own
-      // errors.
-      this.#deps.log.debug(
-        { peer, error: errorText(thrown) },
-        'a member was not followed to its end',
-      );
-    }
+    this.#scheduled.set(peer, clock.after(ms, begin));
   }
 }

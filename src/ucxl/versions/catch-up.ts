@@ -11,6 +11,10 @@
  *
  * One peer is not enough, because that peer may be just as far behind.
  *
+ * A *backfill* fetches the heads of one address (its versions without children) and their missing
+ * ancestors, ahead of regular replication. A host that is still syncing 100,000 versions can then
+ * vote and write at that address within a second or two.
+ *
  * One faulty member must not block writes. A member that lists versions but does not deliver them
  * is skipped, unless a second member fails too, or a version signed by another member proves that
  * the history exists. A member with an endless feed delays catch-up by at most `GRACE_MS`.
@@ -18,30 +22,21 @@
  */
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
-import type { Clock, Logger } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
 import { parseSeries } from '../parse.ts';
 import type { AntiEntropy } from './anti-entropy.ts';
-import { type BackfillDeps, backfill } from './backfill.ts';
-import type { ReceiveBuffers } from './receive-buffers.ts';
-import type { VersionStore } from './store.ts';
-import { SyncClient, type SyncClientDeps, syncDisabled } from './sync-client.ts';
+import type { PullReplicatorDeps } from './pull-replicator.ts';
+import type { ReceiveBuffer } from './receive-buffers.ts';
+import { SyncClient, syncDisabled } from './sync-client.ts';
 import type { Version } from './version.ts';
+import { MAX_WANTS } from './wire.ts';
 
-export interface CatchUpDeps extends SyncClientDeps {
+export interface CatchUpDeps extends Omit<PullReplicatorDeps, 'fetcher' | 'tags'> {
   readonly self: PeerId;
   readonly members: () => readonly PeerId[];
   /** The members that arbitrate conditional writes. */
   readonly voters: () => readonly PeerId[];
-  /** Connected members that support version sync. */
-  readonly syncPeers: () => readonly PeerId[];
   readonly antiEntropy: Pick<AntiEntropy, 'syncedCount' | 'isLegacy' | 'hasSynced' | 'untried'>;
-  readonly store: Pick<VersionStore, 'has' | 'latest'>;
-  readonly buffers: ReceiveBuffers;
-  readonly verify: BackfillDeps['verify'];
-  readonly add: (versions: readonly Version[], from: PeerId) => Promise<unknown>;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /** Time allowed after a start for the other members to connect. */
@@ -52,6 +47,8 @@ const CLIENT_TIMEOUT_MS = 5_000;
 const VOTER_TIMEOUT_MS = 2_000;
 /** Timeout for one member to deliver the versions of one address. */
 const BACKFILL_TIMEOUT_MS = 2_000;
+/** Longer histories are left to regular replication. */
+const MAX_BACKFILL_VERSIONS = 16_384;
 const POLL_MS = 100;
 /** How long after a start to wait for a single member that claims to have more versions. */
 const GRACE_MS = 300_000;
@@ -311,24 +308,57 @@ export class CatchUp {
     ms = BACKFILL_TIMEOUT_MS,
     received?: (version: Version, from: PeerId) => void,
   ): Promise<void> {
-    const { clock, store, buffers, log } = this.#deps;
+    const { clock, buffers, log } = this.#deps;
     const controller = new AbortController();
     const cancel = clock.after(Math.max(0, ms), () => controller.abort(syncDisabled()));
     try {
       const client = new SyncClient(this.#deps, peer, controller.signal);
-      const verify: BackfillDeps['verify'] = async (envelopes) => {
-        const versions = await this.#deps.verify(envelopes);
-        for (const version of versions) received?.(version, peer);
-        return versions;
-      };
-      const add: BackfillDeps['add'] = (versions) => this.#deps.add(versions, peer);
-      await buffers.use(peer, (buffer) => backfill(client, ids, { store, buffer, verify, add }));
+      await buffers.use(peer, (buffer) => this.#backfill(client, ids, buffer, received));
     } catch (thrown) {
       // Regular replication delivers the versions later.
       log.debug({ peer, error: errorText(thrown) }, 'versions of an address were not fetched');
     } finally {
       cancel();
     }
+  }
+
+  /** Stores the versions and their ancestors, or nothing if they exceed the limits. */
+  async #backfill(
+    client: SyncClient,
+    heads: readonly VersionId[],
+    buffer: ReceiveBuffer,
+    received?: (version: Version, from: PeerId) => void,
+  ): Promise<void> {
+    const { store, verify, add } = this.#deps;
+    const seen = new Set<VersionId>();
+    let wanted: VersionId[] = [];
+    const want = async (ids: readonly VersionId[]): Promise<void> => {
+      for (const id of ids) {
+        if (seen.has(id) || (await store.has(id))) continue;
+        seen.add(id);
+        wanted.push(id);
+      }
+    };
+    await want(heads);
+    for (let request = 1; wanted.length > 0; request++) {
+      const ids = wanted.slice(0, MAX_WANTS);
+      // If a parent is missing too, older ancestors probably are, so request them in bulk.
+      const past = request > 1 ? { past: true } : {};
+      const response = await client.get({ ids, pins: [], ...past });
+      const versions = await verify(response.versions);
+      for (const version of versions) {
+        received?.(version, client.peer);
+        seen.add(version.id);
+      }
+      const covered = new Set([...ids.slice(0, response.done), ...versions.map(({ id }) => id)]);
+      wanted = wanted.filter((id) => !covered.has(id));
+      if (!versions.every((version) => buffer.add(version))) return;
+      for (const { parents } of versions) {
+        await want(parents);
+        if (seen.size > MAX_BACKFILL_VERSIONS) return;
+      }
+    }
+    await add(buffer.versions(), client.peer);
   }
 }
 

@@ -9,21 +9,16 @@ import { contentPin } from '../../base/codec.ts';
 import { deadline } from '../../base/deadline.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
-import type { Cancel, Clock, Direct, Logger } from '../../base/ports.ts';
+import type { Cancel } from '../../base/ports.ts';
 import { fanOut } from '../../dht/kad/fan-out.ts';
 import type { ContentStore } from './content-store.ts';
-import { SyncClient, type SyncClientDeps } from './sync-client.ts';
+import { SyncClient, type SyncDeps } from './sync-client.ts';
 import type { Want, WantList } from './want-list.ts';
 import { MAX_WANTS } from './wire.ts';
 
-export interface ContentFetcherDeps extends SyncClientDeps {
+export interface ContentFetcherDeps extends SyncDeps {
   readonly contents: ContentStore;
   readonly wantList: WantList;
-  readonly direct: Pick<Direct, 'request' | 'onPeer'>;
-  readonly clock: Clock;
-  readonly log: Logger;
-  /** Connected members that support version sync. */
-  readonly syncPeers: () => readonly PeerId[];
 }
 
 /** Pause between background batches, which lets other work go first. */
@@ -173,9 +168,9 @@ export class ContentFetcher {
     const found = new Set<string>();
     for (let at = 0; at < pins.length; ) {
       const response = await client.get({ ids: [], pins: pins.slice(at, at + MAX_WANTS) });
-      const { overQuota: remaining } = await contents.put(response.contents, authors);
+      const { overQuota } = await contents.put(response.contents, authors);
       for (const bytes of response.contents) found.add(contentPin(bytes));
-      for (const pin of remaining) found.delete(pin);
+      for (const pin of overQuota) found.delete(pin);
       at += response.done;
     }
     return wants.filter(({ pin }) => !found.has(pin));

@@ -16,9 +16,9 @@ import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { contentPin, decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import { authorsToEvict, fits, type QuotaUsage, quotaUsage } from './quota.ts';
 import { readNumber, readUsage } from './rows.ts';
 
@@ -64,7 +64,7 @@ const keys = {
 export class ContentStore {
   readonly #kv: KeyValue;
   readonly #maxBytes: number;
-  readonly #queue = new KeyQueue();
+  readonly #queue = new SerialQueue();
   /** Bytes used per author. */
   #used: Map<PeerId, number>;
   /** Contents whose versions are being added, by pin. */
@@ -202,7 +202,7 @@ export class ContentStore {
     authors: ReadonlyMap<string, PeerId>,
   ): Promise<PutResult> {
     if (contents.length === 0) return { added: [], overQuota: [] };
-    return this.#queue.run('', async () => {
+    return this.#queue.run(async () => {
       await this.#reloadUsage();
       const ops: KeyValueOp[] = [];
       const used = new Map(this.#used);
@@ -253,7 +253,7 @@ export class ContentStore {
   ): Promise<void> {
     for (let at = 0; at < pins.length; at += BATCH_SIZE) {
       const group = pins.slice(at, at + BATCH_SIZE);
-      await this.#queue.run('', async () => {
+      await this.#queue.run(async () => {
         await this.#reloadUsage();
         const rows = await Promise.all(group.map((pin) => this.#kv.get(keys.metadata(pin))));
         await this.#drop(group, rows, tombstones, isReferenced);

@@ -65,12 +65,12 @@ interface PushAck {
 export class Exchange {
   /** Obtains reservations for this host's conditional writes. */
   readonly reservations: ReservationClient;
-  readonly #fetcher: ContentFetcher;
+  readonly fetcher: ContentFetcher;
+  readonly antiEntropy: AntiEntropy;
+  readonly catchUp: CatchUp;
   readonly #ingester: Ingester;
   readonly #deps: ExchangeDeps;
   readonly #voter: ReservationVoter;
-  readonly #antiEntropy: AntiEntropy;
-  readonly #catchUp: CatchUp;
   /** Rate limits for pushed versions, per sender. */
   readonly #rates = new TokenBuckets(LIMITS.rosterMembers);
   #pushed = 0;
@@ -81,6 +81,9 @@ export class Exchange {
     const { clusterId, signer, store, contents, wantList, clock, direct, tags, voters, log } = deps;
     const self = signer.peerId;
     const peering = {
+      direct,
+      clock,
+      log,
       isEnabled: () => deps.isEnabled(),
       syncPeers: () => this.syncPeers(),
       onRollback: deps.onRollback,
@@ -88,29 +91,26 @@ export class Exchange {
     const ingester = new Ingester({
       ...deps,
       confirms: (version) => this.#voter.confirms(version),
-      requestSync: (member) => this.#antiEntropy.requestSync(member),
+      requestSync: (member) => this.antiEntropy.requestSync(member),
     });
     this.#ingester = ingester;
-    this.#fetcher = new ContentFetcher({ ...peering, contents, wantList, direct, clock, log });
+    this.fetcher = new ContentFetcher({ ...peering, contents, wantList });
     const transfer = {
       ...peering,
       store,
-      direct,
-      clock,
-      log,
       buffers: new ReceiveBuffers(deps.bufferBytes),
       verify: (envelopes: readonly Uint8Array[]) => ingester.verify(envelopes),
       add: (versions: readonly Version[], from: PeerId) => ingester.add(versions, from),
     };
-    this.#antiEntropy = new AntiEntropy({ ...transfer, fetcher: this.#fetcher, tags });
+    this.antiEntropy = new AntiEntropy({ ...transfer, fetcher: this.fetcher, tags });
     const catchUp = new CatchUp({
       ...transfer,
       self,
       voters,
       members: deps.members,
-      antiEntropy: this.#antiEntropy,
+      antiEntropy: this.antiEntropy,
     });
-    this.#catchUp = catchUp;
+    this.catchUp = catchUp;
     this.#voter = new ReservationVoter({
       store,
       clock,
@@ -159,19 +159,14 @@ export class Exchange {
   }
 
   start(): void {
-    this.#fetcher.start();
-    this.#antiEntropy.start();
-    this.#catchUp.start();
+    this.fetcher.start();
+    this.antiEntropy.start();
+    this.catchUp.start();
   }
 
   /** Aborts background work and waits for it to end. */
   async stop(): Promise<void> {
-    await Promise.all([this.#antiEntropy.stop(), this.#fetcher.stop()]);
-  }
-
-  /** Fetches a small content from any peer. Returns the peer and the bytes. */
-  fetchContent(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined> {
-    return this.#fetcher.find(pin);
+    await Promise.all([this.antiEntropy.stop(), this.fetcher.stop()]);
   }
 
   /** False while the operator has turned replication off. */
@@ -185,7 +180,7 @@ export class Exchange {
    */
   resume(): void {
     const { direct, log } = this.#deps;
-    this.#antiEntropy.resume();
+    this.antiEntropy.resume();
     const pullRequest = encodePush({ versions: [], contents: [] });
     for (const peer of this.syncPeers()) {
       direct.request(peer, TOPICS.push, pullRequest).catch((thrown: unknown) => {
@@ -201,31 +196,6 @@ export class Exchange {
     return direct.connected().filter((peer) => tags.supports(peer, 'versions/1'));
   }
 
-  /** The number of connected members that this host is in sync with. */
-  get syncedCount(): number {
-    return this.#antiEntropy.syncedCount;
-  }
-
-  /** As `CatchingUp.isDone`. */
-  get hasCaughtUp(): boolean {
-    return this.#catchUp.isDone;
-  }
-
-  /** As `CatchingUp.forWrite`. */
-  caughtUp(at: string): Promise<void> {
-    return this.#catchUp.forWrite(at);
-  }
-
-  /** As `CatchingUp.forRead`. */
-  bringNewest(at: string): Promise<void> {
-    return this.#catchUp.forRead(at);
-  }
-
-  /** As `CatchingUp.reach`. */
-  reach(at: string, seq: number): Promise<void> {
-    return this.#catchUp.backfillUpTo(at, seq);
-  }
-
   /**
    * A voter whose disk was rolled back may have lost a version that it confirmed. A majority stored
    * that version, so the voter abstains until it has synced with enough voters to intersect every
@@ -233,12 +203,7 @@ export class Exchange {
    */
   #mustAbstain(): boolean {
     const { voters, mustAbstain } = this.#deps;
-    return mustAbstain() || (this.#wasRolledBack && !this.#catchUp.hasSyncedQuorum(voters()));
-  }
-
-  /** As `Rounds.follow`. */
-  sync(peer: PeerId): Promise<void> {
-    return this.#antiEntropy.sync(peer);
+    return mustAbstain() || (this.#wasRolledBack && !this.catchUp.hasSyncedQuorum(voters()));
   }
 
   /**
@@ -249,7 +214,7 @@ export class Exchange {
   async push(
     version: Version,
     content: Uint8Array | undefined,
-    onAck: (peer: PeerId, how: PushAck) => void,
+    onAck: (peer: PeerId, ack: PushAck) => void,
   ): Promise<void> {
     if (!this.#deps.isEnabled(version.at)) return;
     const contents = content === undefined ? [] : [content];

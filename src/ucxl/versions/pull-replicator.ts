@@ -24,11 +24,11 @@ import type { ContentFetcher } from './content-fetcher.ts';
 import { differingRanges } from './range-digests.ts';
 import type { ReceiveBuffers } from './receive-buffers.ts';
 import type { VersionStore } from './store.ts';
-import { SyncClient, type SyncClientDeps } from './sync-client.ts';
+import { SyncClient, type SyncDeps } from './sync-client.ts';
 import type { Version } from './version.ts';
 import { MAX_IDS, MAX_WANTS } from './wire.ts';
 
-export interface PullReplicatorDeps extends SyncClientDeps {
+export interface PullReplicatorDeps extends SyncDeps {
   readonly store: VersionStore;
   readonly tags: Pick<TagSupport, 'supports'>;
   readonly fetcher: Pick<ContentFetcher, 'afterSync'>;

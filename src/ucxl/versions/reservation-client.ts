@@ -10,7 +10,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
-import type { Clock, Direct, Logger } from '../../base/ports.ts';
+import type { Direct, Env } from '../../base/ports.ts';
 import { majority } from '../../roster/entry.ts';
 import { hashOfVoters, type ReservationVoter } from './reservation-voter.ts';
 import type { Version } from './version.ts';
@@ -22,13 +22,11 @@ import {
   TOPICS,
 } from './wire.ts';
 
-export interface ReservationClientDeps {
+export interface ReservationClientDeps extends Pick<Env, 'clock' | 'log'> {
   readonly self: PeerId;
   /** This host's own voter. */
   readonly voter: Pick<ReservationVoter, 'vote' | 'confirms'>;
   readonly direct: Pick<Direct, 'request'>;
-  readonly clock: Clock;
-  readonly log: Logger;
   readonly voters: () => readonly PeerId[];
   /** Connected members that support reservations. */
   readonly syncPeers: () => readonly PeerId[];

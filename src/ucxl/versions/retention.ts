@@ -18,13 +18,15 @@
  * | `x` | the first offset not yet scanned, and the `versions` setting used so far |
  * @module
  */
+
 import { z } from 'zod';
 import type { PeerId, VersionId } from '../../base/brands.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Cancel, Clock, KeyValue, KeyValueOp, Logger } from '../../base/ports.ts';
+import type { Env, KeyValue, KeyValueOp } from '../../base/ports.ts';
+import { Task } from '../../base/task.ts';
 import { parseSeries } from '../parse.ts';
 import type { ContentStore } from './content-store.ts';
 import { padded, readNumber } from './rows.ts';
@@ -48,7 +50,7 @@ interface LargeContents {
   readonly isStoring: () => boolean;
 }
 
-export interface RetentionDeps {
+export interface RetentionDeps extends Pick<Env, 'clock' | 'log'> {
   /** Shared with the version store. */
   readonly kv: KeyValue;
   readonly store: Pick<
@@ -56,8 +58,6 @@ export interface RetentionDeps {
     'at' | 'end' | 'feed' | 'latest' | 'onAdded' | 'heads' | 'version' | 'withNumber'
   >;
   readonly contents: ContentStore;
-  readonly clock: Clock;
-  readonly log: Logger;
   /** Called on each run, so that changed settings apply. */
   readonly rule: () => RetentionRule;
   readonly wantList: Pick<WantList, 'scan'>;
@@ -89,38 +89,33 @@ interface AgeLimit {
 /** Prunes contents periodically between `start` and `stop`. */
 export class Retention {
   readonly #deps: RetentionDeps;
+  readonly #task: Task;
   #run: Promise<void> | undefined;
-  #next: Cancel | undefined;
   #isStopped = false;
   /** Pins referenced by versions that arrived during the current batch. */
   #referenced = new Set<string>();
 
   constructor(deps: RetentionDeps) {
     this.#deps = deps;
+    this.#task = new Task(deps.clock, async ({ sleep }) => {
+      for (let ms = FIRST_RUN_MS; await sleep(ms); ms = INTERVAL_MS) {
+        await this.run().catch((thrown: unknown) => {
+          deps.log.warn({ error: errorText(thrown) }, 'old contents stay');
+        });
+      }
+    });
   }
 
   start(): void {
-    const { store, clock, log } = this.#deps;
-    store.onAdded(({ pin }) => {
+    this.#deps.store.onAdded(({ pin }) => {
       if (this.#run !== undefined && pin !== null) this.#referenced.add(pin);
     });
-    const after = (ms: number): Cancel =>
-      clock.after(ms, () => {
-        this.run()
-          .catch((thrown: unknown) => log.warn({ error: errorText(thrown) }, 'old contents stay'))
-          .finally(() => {
-            if (!this.#isStopped) this.#next = after(INTERVAL_MS);
-          });
-      });
-    this.#next = after(FIRST_RUN_MS);
+    this.#task.start();
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#next?.();
-    await this.#run?.catch(() => {
-      // The run has already logged the error.
-    });
+    await Promise.allSettled([this.#task.stop(), this.#run]);
   }
 
   /**

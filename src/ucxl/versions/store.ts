@@ -7,6 +7,7 @@
  * version is the one with the highest sequence number, with ties broken by id.
  * @module
  */
+
 import { z } from 'zod';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ClusterId, PeerId, VersionId } from '../../base/brands.ts';
@@ -14,6 +15,7 @@ import { toHex } from '../../base/bytes.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { Listeners } from '../../base/listeners.ts';
 import type { KeyValue, KeyValueOp, Random } from '../../base/ports.ts';
 import { WriteBatch } from '../../base/write-batch.ts';
 import { type Address, seriesId } from '../address.ts';
@@ -105,7 +107,7 @@ export class VersionStore {
   #used: Map<PeerId, number>;
   #total: Totals;
   #recent = new BoundedMap<VersionId, Version>(RECENT_CACHE_SIZE);
-  readonly #listeners = new Set<(version: Version, n: number) => void>();
+  readonly #listeners = new Listeners<Version, [n: number]>();
   #pending: PendingWrite[] = [];
   #isWriting = false;
   /** Versions whose rows are corrupt. They count as missing until a peer sends them again. */
@@ -199,8 +201,7 @@ export class VersionStore {
 
   /** Subscribes to new versions. They are reported in feed order, once they are on disk. */
   onAdded(listener: (version: Version, n: number) => void): () => void {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    return this.#listeners.add(listener);
   }
 
   /**
@@ -299,7 +300,7 @@ export class VersionStore {
     this.#total = readTotals(await batch.get(TOTALS_KEY));
     for (const [i, version] of added.entries()) {
       this.#recent.set(version.id, version);
-      for (const listener of this.#listeners) listener(version, first + i);
+      this.#listeners.emit(version, first + i);
     }
     return admissions;
   }

@@ -9,7 +9,7 @@ import type { PeerId, VersionId } from '../../base/brands.ts';
 import type { Topic } from '../../base/budgets.ts';
 import { fromHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { Direct } from '../../base/ports.ts';
+import type { Direct, Env } from '../../base/ports.ts';
 import type { Cursor } from './incarnations.ts';
 import type { RangeDigests } from './range-digests.ts';
 import {
@@ -27,8 +27,11 @@ import {
   TOPICS,
 } from './wire.ts';
 
-export interface SyncClientDeps {
-  readonly direct: Pick<Direct, 'request'>;
+/** The dependencies that the client shares with the classes that use it. */
+export interface SyncDeps extends Pick<Env, 'clock' | 'log'> {
+  readonly direct: Pick<Direct, 'request' | 'connected' | 'onPeer'>;
+  /** Connected members that support version sync. */
+  readonly syncPeers: () => readonly PeerId[];
   /** False while replication is turned off. */
   readonly isEnabled: () => boolean;
   /** Called when the peer's disk turns out to be an older copy or empty. */
@@ -47,12 +50,12 @@ export const syncDisabled = (): BzzzError =>
  */
 export class SyncClient {
   readonly peer: PeerId;
-  readonly #deps: SyncClientDeps;
+  readonly #deps: SyncDeps;
   readonly #signal: AbortSignal;
   #hasStarted = false;
   #incarnation = '';
 
-  constructor(deps: SyncClientDeps, peer: PeerId, signal: AbortSignal) {
+  constructor(deps: SyncDeps, peer: PeerId, signal: AbortSignal) {
     this.#deps = deps;
     this.peer = peer;
     this.#signal = signal;

@@ -103,7 +103,11 @@ export class Versions implements VersionReader {
     const { members, exchange } = this.#deps;
     const all = members().length;
     if (all < 2) return false;
-    return !exchange.isEnabled || !exchange.hasCaughtUp || exchange.syncedCount + 1 < majority(all);
+    return (
+      !exchange.isEnabled ||
+      !exchange.catchUp.isDone ||
+      exchange.antiEntropy.syncedCount + 1 < majority(all)
+    );
   }
 
   /** The members that are not connected. */
@@ -136,7 +140,7 @@ export class Versions implements VersionReader {
   }
 
   fetchContent(pin: string): Promise<readonly [PeerId, Uint8Array] | undefined> {
-    return this.#deps.exchange.fetchContent(pin);
+    return this.#deps.exchange.fetcher.find(pin);
   }
 
   /** Returns the newest version of an address that has this content, including siblings. */
@@ -169,7 +173,7 @@ export class Versions implements VersionReader {
       ...store.total,
       exchanged: exchange.counts,
       usage: { records: store.usage, contents: contents.usage },
-      behind: connected().length - exchange.syncedCount,
+      behind: connected().length - exchange.antiEntropy.syncedCount,
     };
   }
 
@@ -277,8 +281,8 @@ export class Versions implements VersionReader {
    */
   async #catchUp(at: string, { seen = 0 }: WriteOptions): Promise<void> {
     const { exchange } = this.#deps;
-    await exchange.caughtUp(at);
-    if (seen > 0) await exchange.reach(at, seen);
+    await exchange.catchUp.forWrite(at);
+    if (seen > 0) await exchange.catchUp.backfillUpTo(at, seen);
   }
 
   /**

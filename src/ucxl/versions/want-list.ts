@@ -14,9 +14,9 @@
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
-import { KeyQueue } from '../../base/key-queue.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyValue, KeyValueOp } from '../../base/ports.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import { parseSeries } from '../parse.ts';
 import { type ContentStore, tombstoneKey } from './content-store.ts';
 import { descending } from './rows.ts';
@@ -49,7 +49,7 @@ const BATCH_SIZE = 512;
 /** An index on the disk. */
 export class WantList {
   readonly #deps: WantListDeps;
-  readonly #queue = new KeyQueue();
+  readonly #queue = new SerialQueue();
   /** The offset of the first version not yet scanned, in memory and as last persisted. */
   #next: number;
   #stored: number;
@@ -81,7 +81,7 @@ export class WantList {
    */
   async scan(): Promise<void> {
     const { store } = this.#deps;
-    await this.#queue.run('', async () => {
+    await this.#queue.run(async () => {
       while (this.#next < store.end) await this.#addWants(await this.#nextBatch());
     });
   }

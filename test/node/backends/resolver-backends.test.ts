@@ -30,9 +30,11 @@ function world(backend: Backend, isHeard = true) {
     direct: { connected: () => [], onPeer: () => () => {} },
     roster: { view: { members: { size: 5 } }, onChange: () => () => {} } as never,
     exchange: {
-      async bringNewest(at) {
-        asked.push(at);
-        if (!isHeard) throw new BzzzError('NO_QUORUM', 'too few members answered');
+      catchUp: {
+        async forRead(at) {
+          asked.push(at);
+          if (!isHeard) throw new BzzzError('NO_QUORUM', 'too few members answered');
+        },
       },
     },
   });

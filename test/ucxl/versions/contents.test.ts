@@ -42,7 +42,7 @@ describe('a host that joins late', () => {
     }
     const asked = wishes(lan, first);
     const late = await lan.add('late');
-    await late.exchange.sync(first.signer.peerId);
+    await late.exchange.antiEntropy.sync(first.signer.peerId);
     expect(asked).toEqual([['b3', 'a3', 'b2', 'a2', 'b1', 'a1'].map(pinOf)]);
     for (const text of ['a1', 'a2', 'a3', 'b1', 'b2', 'b3']) {
       expect(await late.contents.get(pinOf(text))).toEqual(utf8Bytes(text));
@@ -55,7 +55,7 @@ describe('a host that joins late', () => {
     for (const n of [1, 2, 3]) await putText(first, `text ${n}`);
     const late = await lan.add('late');
     lan.cut = (_from, _to, topic) => topic === TOPICS.get && late.store.end === 3;
-    await late.exchange.sync(first.signer.peerId);
+    await late.exchange.antiEntropy.sync(first.signer.peerId);
     expect([late.store.end, await late.contents.has(pinOf('text 1'))]).toEqual([3, false]);
     const again = await lan.restart(late);
     lan.cut = () => false;
@@ -74,9 +74,9 @@ describe('a host that joins late', () => {
     lan.cut = (_from, to) => to === late.signer.peerId;
     await putText(first, 'text');
     lan.cut = () => false;
-    const [holder, bytes] = (await late.exchange.fetchContent(pinOf('text'))) ?? [];
+    const [holder, bytes] = (await late.exchange.fetcher.find(pinOf('text'))) ?? [];
     expect([holder !== undefined, bytes]).toEqual([true, utf8Bytes('text')]);
-    expect(await late.exchange.fetchContent(pinOf('never written'))).toBeUndefined();
+    expect(await late.exchange.fetcher.find(pinOf('never written'))).toBeUndefined();
   });
 });
 
@@ -192,7 +192,7 @@ describe('a retried request', () => {
     await putText(a, 'text', { request });
     const b = await lan.add('b');
     lan.cut = (_from, _to, topic) => topic === TOPICS.get && b.store.end === 1;
-    await b.exchange.sync(a.signer.peerId);
+    await b.exchange.antiEntropy.sync(a.signer.peerId);
     lan.cut = () => true;
     expect([b.store.end, await b.contents.has(pinOf('text'))]).toEqual([1, false]);
     await putText(b, 'text', { request });
@@ -253,7 +253,7 @@ describe('the quota for small contents', () => {
     const { holders } = await putText(other, 'text');
     expect([full.store.end, await full.contents.has(pinOf('text'))]).toEqual([1, false]);
     expect(holders, 'who lacks the content is none').toEqual([other.signer.peerId]);
-    expect((await full.exchange.fetchContent(pinOf('text')))?.[1]).toEqual(utf8Bytes('text'));
+    expect((await full.exchange.fetcher.find(pinOf('text')))?.[1]).toEqual(utf8Bytes('text'));
   });
 
   it("is released if the content's version is refused", async () => {

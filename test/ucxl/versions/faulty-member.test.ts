@@ -60,7 +60,7 @@ async function cluster(limits: Parameters<TestLan['add']>[1] = {}) {
   return { lan, ann, ben, mallory, push, respond, offline };
 }
 
-const sync = (host: TestHost, from: TestHost) => host.exchange.sync(from.signer.peerId);
+const sync = (host: TestHost, from: TestHost) => host.exchange.antiEntropy.sync(from.signer.peerId);
 const feedOf = (ids: readonly VersionId[], life = UNKNOWN_RUN) =>
   wire.encodeFeedPage({ life, from: 0, end: ids.length, hash: UNKNOWN_HASH, ids });
 const listOf = (ids: readonly VersionId[]) => wire.encodeListResponse({ sums: new Map(), ids });
@@ -108,7 +108,7 @@ describe('P3: responses during replication', () => {
         if (sentBytes > 4 * bufferBytes) throw new Error('enough');
         return givenOf([version]);
       });
-      await (kind === 'one address' ? ann.exchange.caughtUp(PAGE) : sync(ann, mallory));
+      await (kind === 'one address' ? ann.exchange.catchUp.forWrite(PAGE) : sync(ann, mallory));
       expect(sentBytes).toBeGreaterThan(bufferBytes);
       expect(sentBytes).toBeLessThan(bufferBytes + 1_024);
     },
@@ -172,14 +172,14 @@ describe('a member that lists versions but does not deliver them', () => {
       const orphan = signed(mallory.signer, { seq: 9, parents: [inventedId(2)] });
       if (how === 'hangs') lan.lie(mallory, TOPICS.get, hang);
       if (how === 'sends an orphan') respond(TOPICS.get, givenOf([orphan]));
-      await lan.pass(ann.exchange.caughtUp(PAGE));
+      await lan.pass(ann.exchange.catchUp.forWrite(PAGE));
       expect((await lan.pass(putText(ann, 'second'))).version.seq).toBe(2);
     },
   );
 
   it('is skipped for a quorum read, which waits for an honest member', async () => {
     const { lan, ann, ben } = await listing();
-    await lan.pass(ann.exchange.bringNewest(PAGE));
+    await lan.pass(ann.exchange.catchUp.forRead(PAGE));
     expect(ann.store.hash).toEqual(ben.store.hash);
   });
 
@@ -194,7 +194,7 @@ describe('a member that lists versions but does not deliver them', () => {
         TOPICS.get,
         givenOf([signed(await testSigner(name), { seq: 9, parents: [inventedId(2)] })]),
       );
-      const error = await lan.pass(ann.exchange.caughtUp(PAGE)).catch((thrown) => thrown);
+      const error = await lan.pass(ann.exchange.catchUp.forWrite(PAGE)).catch((thrown) => thrown);
       expect(error?.code).toBe(code);
     },
   );
@@ -202,9 +202,11 @@ describe('a member that lists versions but does not deliver them', () => {
   it('blocks writes only for the first five minutes if no other member is online', async () => {
     const { lan, ann, ben } = await listing();
     lan.cut = (from, to) => [from, to].includes(ben.signer.peerId);
-    await expect(lan.pass(ann.exchange.caughtUp(PAGE))).rejects.toMatchObject({ code: 'BUSY' });
+    await expect(lan.pass(ann.exchange.catchUp.forWrite(PAGE))).rejects.toMatchObject({
+      code: 'BUSY',
+    });
     lan.clock.advance(300_000);
-    await lan.pass(ann.exchange.caughtUp(PAGE));
+    await lan.pass(ann.exchange.catchUp.forWrite(PAGE));
   });
 
   it('delays catch-up by at most five minutes', async () => {
@@ -216,10 +218,10 @@ describe('a member that lists versions but does not deliver them', () => {
     lan.lie(mallory, TOPICS.feed, hang);
     lan.clock.advance(10_000);
     lan.meet(ann, mallory.signer.peerId);
-    expect(ann.exchange.hasCaughtUp).toBe(false);
+    expect(ann.exchange.catchUp.isDone).toBe(false);
     lan.clock.advance(300_000);
     lan.meet(ann, mallory.signer.peerId);
-    expect(ann.exchange.hasCaughtUp).toBe(true);
+    expect(ann.exchange.catchUp.isDone).toBe(true);
   });
 });
 

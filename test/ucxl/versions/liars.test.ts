@@ -26,7 +26,7 @@ async function apart(isEnabled?: () => boolean) {
   lan.cut = () => true;
   for (const one of lan.hosts) await putText(one, one.name, { at: `${PAGE}/${one.name}` });
   lan.cut = () => false;
-  const follow = (other: TestHost) => host.exchange.sync(other.signer.peerId);
+  const follow = (other: TestHost) => host.exchange.antiEntropy.sync(other.signer.peerId);
   return { lan, host, liar, honest, follow };
 }
 

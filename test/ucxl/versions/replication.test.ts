@@ -21,7 +21,7 @@ async function putAlone(lan: TestLan, host: TestHost, text: string, at = PAGE) {
 }
 
 const follow = (host: TestHost, other: TestHost): Promise<void> =>
-  host.exchange.sync(other.signer.peerId);
+  host.exchange.antiEntropy.sync(other.signer.peerId);
 
 describe('a corrupt version', () => {
   /** Flips a byte of the first stored version, at an offset from its end. */
@@ -52,7 +52,7 @@ describe('a corrupt version', () => {
     expect(b.store.end).toBe(2);
     expect(asked).toHaveLength(4);
     expect(b.refused).toEqual([]);
-    expect(b.exchange.syncedCount).toBe(1);
+    expect(b.exchange.antiEntropy.syncedCount).toBe(1);
   });
 
   it('is requested again after its host restarts with a repaired disk', async () => {
@@ -202,11 +202,11 @@ describe('before its first write, a host', () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     await putAlone(lan, a, 'text');
-    await b.exchange.caughtUp(PAGE);
+    await b.exchange.catchUp.forWrite(PAGE);
     expect(b.store.end).toBe(1);
     await follow(b, a);
     await putAlone(lan, a, 'more');
-    await b.exchange.caughtUp(PAGE);
+    await b.exchange.catchUp.forWrite(PAGE);
     expect(b.store.end).toBe(1);
   });
 
@@ -217,10 +217,10 @@ describe('before its first write, a host', () => {
       for (const topic of [TOPICS.feed, TOPICS.ids]) lan.lie(a, topic, () => lie);
     };
     answer(() => Promise.reject(new Error('broken')));
-    await b.exchange.caughtUp(PAGE);
+    await b.exchange.catchUp.forWrite(PAGE);
     answer(() => new Promise(() => {}));
     let isOver = false;
-    const waits = b.exchange.caughtUp(PAGE).then(() => {
+    const waits = b.exchange.catchUp.forWrite(PAGE).then(() => {
       isOver = true;
     });
     await new Promise(setImmediate);
@@ -238,7 +238,7 @@ describe('before its first write, a host', () => {
     await putAlone(lan, a, 'text');
     lan.cut = () => true;
     b.exchange.start();
-    const first = b.exchange.caughtUp(PAGE);
+    const first = b.exchange.catchUp.forWrite(PAGE);
     lan.clock.advance(1_000);
     lan.cut = () => false;
     lan.meet(b, a.signer.peerId);
@@ -250,7 +250,7 @@ describe('before its first write, a host', () => {
     lan.cut = () => true;
     c.exchange.start();
     lan.clock.advance(5_000);
-    await c.exchange.caughtUp(PAGE);
+    await c.exchange.catchUp.forWrite(PAGE);
     for (const { exchange } of [b, c]) await exchange.stop();
   });
 });
@@ -278,13 +278,13 @@ describe('a quorum read', () => {
   ])('fetches the missed version with %j offline and %j hanging', async (off, hanging) => {
     const { lan, b } = await five(off, hanging);
     const before = lan.clock.now();
-    await lan.pass(b.exchange.bringNewest(PAGE));
+    await lan.pass(b.exchange.catchUp.forRead(PAGE));
     expect([b.store.end, lan.clock.now() - before < 1_000]).toEqual([1, true]);
   });
 
   it('fails if too few members respond', async () => {
     const { lan, b } = await five('ac', 'd');
-    await expect(lan.pass(b.exchange.bringNewest(PAGE))).rejects.toMatchObject({
+    await expect(lan.pass(b.exchange.catchUp.forRead(PAGE))).rejects.toMatchObject({
       code: 'NO_QUORUM',
     });
   });
@@ -295,7 +295,7 @@ describe('a write by a client that has seen a version', () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     await putAlone(lan, a, 'one');
-    await b.exchange.reach(PAGE, 1);
+    await b.exchange.catchUp.backfillUpTo(PAGE, 1);
     expect((await putText(b, 'two')).version.seq).toBe(2);
   });
 
@@ -304,12 +304,12 @@ describe('a write by a client that has seen a version', () => {
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     await putAlone(lan, a, 'one');
     lan.cut = () => true;
-    const first = b.exchange.reach(PAGE, 1);
+    const first = b.exchange.catchUp.backfillUpTo(PAGE, 1);
     for (let ms = 0; ms < 500; ms += 100) lan.clock.advance(100);
     lan.cut = () => false;
     await lan.pass(first);
     expect(lan.clock.now()).toBeLessThan(700);
-    await lan.pass(b.exchange.reach(PAGE, 2));
+    await lan.pass(b.exchange.catchUp.backfillUpTo(PAGE, 2));
     expect(lan.clock.now()).toBeLessThan(6_000);
   });
 });

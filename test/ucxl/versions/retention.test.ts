@@ -210,7 +210,7 @@ it('a pruned content is restored when it is written again', async () => {
   lan.cut = () => true;
   await write(b, ['old']);
   lan.cut = () => false;
-  await a.exchange.sync(b.signer.peerId);
+  await a.exchange.antiEntropy.sync(b.signer.peerId);
   await retention.run();
   expect(await texts(a, ['old', 'new'])).toEqual(['old']);
 });

@@ -248,7 +248,7 @@ export class TestLan {
       for (const host of this.hosts) {
         for (const { signer } of this.hosts) {
           if (signer === host.signer || this.cut(host.signer.peerId, signer.peerId)) continue;
-          await host.exchange.sync(signer.peerId);
+          await host.exchange.antiEntropy.sync(signer.peerId);
         }
       }
     }

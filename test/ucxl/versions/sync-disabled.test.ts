@@ -12,8 +12,8 @@ it('sends and receives nothing while disabled, and converges promptly when enabl
     expect([ack, holders]).toEqual(['local', [closed.signer.peerId]]);
   }
   expect((await putText(others[0]!, 'there')).ack).toBe('quorum');
-  await closed.exchange.sync(others[0]!.signer.peerId);
-  const followed = others[0]!.exchange.sync(closed.signer.peerId);
+  await closed.exchange.antiEntropy.sync(others[0]!.signer.peerId);
+  const followed = others[0]!.exchange.antiEntropy.sync(closed.signer.peerId);
   await expect(followed).rejects.toMatchObject({ code: 'BUSY' });
   const ends = () => [closed, ...others].map(({ store }) => store.end);
   expect(ends()).toEqual([3, 1, 1]);

@@ -24,7 +24,7 @@ describe('a voter that is still syncing', () => {
     }
     lan.cut = () => false;
     lan.lie(writer, TOPICS.feed, () => () => new Promise(() => {}));
-    voter.exchange.sync(writer.signer.peerId).catch(() => {});
+    voter.exchange.antiEntropy.sync(writer.signer.peerId).catch(() => {});
     return { lan, writer, voter };
   }
 
@@ -48,7 +48,7 @@ describe('a voter that is still syncing', () => {
 
   it("backfills before its own first write, which then follows the others' versions", async () => {
     const { writer, voter } = await filling();
-    await voter.exchange.caughtUp(OTHER);
+    await voter.exchange.catchUp.forWrite(OTHER);
     expect((await putText(voter, 'mine', { at: OTHER })).version.seq).toBe(31);
     expect(writer.forks).toEqual([]);
   });
@@ -68,7 +68,7 @@ describe('a new host', () => {
     const { lan, hosts } = await late(1_500);
     lan.way = () => pause(lan.clock, 40);
     const before = lan.clock.now();
-    await lan.pass(hosts[0].exchange.caughtUp(PAGE));
+    await lan.pass(hosts[0].exchange.catchUp.forWrite(PAGE));
     expect(lan.clock.now() - before).toBeLessThan(2_000);
     expect(hosts[0].store.end).toBe(1_500);
   });
@@ -76,7 +76,7 @@ describe('a new host', () => {
   it("does not rely on another new host's empty response", async () => {
     const { lan, old, hosts } = await late(3);
     lan.way = (to) => pause(lan.clock, to === old.signer.peerId ? 400 : 1);
-    await lan.pass(hosts[0].exchange.caughtUp(PAGE));
+    await lan.pass(hosts[0].exchange.catchUp.forWrite(PAGE));
     expect((await lan.pass(putText(hosts[0], 'mine'))).version.seq).toBe(4);
   });
 
@@ -88,18 +88,18 @@ describe('a new host', () => {
     for (let n = 2; n <= 20; n++) await putText(old, `${n}`);
     lan.cut = () => false;
     const again = await lan.restart(one);
-    await again.exchange.sync(other.signer.peerId);
+    await again.exchange.antiEntropy.sync(other.signer.peerId);
     lan.way = (to) => pause(lan.clock, to === old.signer.peerId ? 400 : 1);
-    await lan.pass(again.exchange.caughtUp(PAGE));
+    await lan.pass(again.exchange.catchUp.forWrite(PAGE));
     expect((await lan.pass(putText(again, 'mine'))).version.seq).toBe(21);
   });
 
   it('refuses to write if two members list a history and fail to deliver it', async () => {
     const { lan, old, hosts } = await late(3);
-    await hosts[1].exchange.sync(old.signer.peerId);
+    await hosts[1].exchange.antiEntropy.sync(old.signer.peerId);
     for (const slow of [old, hosts[1]])
       lan.lie(slow, TOPICS.get, () => () => new Promise(() => {}));
-    await expect(lan.pass(hosts[0].exchange.caughtUp(PAGE))).rejects.toMatchObject({
+    await expect(lan.pass(hosts[0].exchange.catchUp.forWrite(PAGE))).rejects.toMatchObject({
       code: 'BUSY',
     });
   });
@@ -190,7 +190,7 @@ describe('a host whose disk is rolled back', () => {
     await lan.settle();
     const older = await back(old);
     lan.cut = (from, to) => [from, to].includes(b.signer.peerId);
-    await older.exchange.sync(c.signer.peerId);
+    await older.exchange.antiEntropy.sync(c.signer.peerId);
     // Send only the first request that b makes when it connects.
     const cursor = await b.store.cursorFor(older.signer.peerId);
     const question = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash: b.store.hash };
@@ -246,7 +246,7 @@ describe('a host whose disk is rolled back', () => {
     for (let n = 0; n < 9; n++) await putText(older, `${n}`, { at: OTHER });
     lan.cut = () => false;
     expect(b.older).toEqual([]);
-    await b.exchange.sync(older.signer.peerId);
+    await b.exchange.antiEntropy.sync(older.signer.peerId);
     expect(b.older).toEqual([older.signer.peerId]);
     expect(b.store.end).toBe(15);
     await lan.settle();
