@@ -225,7 +225,7 @@ export class Recorder {
   }
 
   /** Counts a protocol violation by a peer, and audits it at a bounded rate. */
-  violated(peer: PeerId, kind: ViolationKind, reason: string): void {
+  recordViolation(peer: PeerId, kind: ViolationKind, reason: string): void {
     const count = this.violations.add(peer, kind, this.#clock.now());
     if (count === 0) return;
     const details = { kind, count, reason };
@@ -233,7 +233,7 @@ export class Recorder {
   }
 
   /** Audits new roster entries. */
-  rosterGrew(entries: readonly Entry[]): void {
+  rosterChanged(entries: readonly Entry[]): void {
     for (const { body } of entries) {
       const { kind, ...change } = body.change;
       const peer = 'peer' in change ? { peer: change.peer } : {};
@@ -250,13 +250,13 @@ export class Recorder {
     const event = toAuditEvent(kind, data, lookup);
     if (event !== undefined) this.record(event);
     if (kind === 'election.equivocation') {
-      this.violated(data.voter as PeerId, 'votes', 'voted twice in one term');
+      this.recordViolation(data.voter as PeerId, 'votes', 'voted twice in one term');
     } else if (kind === 'session.progress' && data.event === 'culprit') {
       const peer = data.peerId ?? data.party;
       const reason = String(data.fault ?? data.crime ?? 'a false share');
-      if (typeof peer === 'string') this.violated(peer as PeerId, 'shares', reason);
+      if (typeof peer === 'string') this.recordViolation(peer as PeerId, 'shares', reason);
     } else if (kind === 'session.refused' && event !== undefined && isForbidden(event, data)) {
-      this.violated(event.actor as PeerId, 'requests', String(data.message));
+      this.recordViolation(event.actor as PeerId, 'requests', String(data.message));
     }
   }
 }

@@ -47,7 +47,7 @@ interface StoredCheckpoint extends Received {
 }
 
 /** The checkpoints of this host's log that other members have stored. */
-export interface Testimony {
+export interface WitnessedCheckpoints {
   /** The members that responded. */
   readonly witnesses: readonly PeerId[];
   readonly proofs: readonly Proof[];
@@ -133,7 +133,7 @@ export class Witness {
   }
 
   /** Asks all connected members for their stored checkpoints of this host's log. */
-  async collect(): Promise<Testimony> {
+  async collect(): Promise<WitnessedCheckpoints> {
     const { direct, tags } = this.#deps;
     const peers = direct.connected().filter((peer) => tags.supports(peer, 'audit/1'));
     const responses = await Promise.all(peers.map((peer) => this.#collectFrom(peer)));

@@ -31,7 +31,7 @@ import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Logger } from '../base/ports.ts';
 import { systemReason } from '../base/system-reason.ts';
-import { chanceOf, systemClock, systemRandom } from '../system/system.ts';
+import { jitterSource, systemClock, systemRandom } from '../system/system.ts';
 import { MdnsService, type MemberConnectivity } from './mdns/mdns.ts';
 import { ConnectionLimit, hostOf } from './members/connection-limit.ts';
 import type { MemberGate } from './members/gate.ts';
@@ -221,7 +221,7 @@ function mdns(service: string, components: Components, deps: HostDeps): MdnsServ
       clock: systemClock,
       log: deps.log,
       members: deps.connectivity,
-      jitter: chanceOf(systemRandom),
+      jitter: jitterSource(systemRandom),
       addrs: () => addressManager.getAddresses().flatMap((addr) => normalise(String(addr)) ?? []),
       onPeerFound: (peer, addrs) => deps.onPeerFound('mdns', peer, addrs),
     },

@@ -14,7 +14,7 @@ import type { Cancel, Service } from '../base/ports.ts';
 import { type TagSupport, tagSupport } from '../base/tags.ts';
 import { INVITATION_TOPIC, MEMBERSHIP_REQUEST_TOPIC, MembershipRequests } from '../roster/join.ts';
 import { PeerDispatcher } from '../system/limits/peer-dispatcher.ts';
-import { chanceOf } from '../system/system.ts';
+import { jitterSource } from '../system/system.ts';
 import type { Announcement } from './announcement.ts';
 import { AnnouncementLookup } from './announcement-lookup.ts';
 import { Announcer } from './announcer.ts';
@@ -83,7 +83,7 @@ export class Network implements Service {
     const { roster, signer, clock, random, log } = deps;
     const names = protocolNames(roster.view.tag);
     const self = signer.peerId;
-    const jitter = chanceOf(random);
+    const jitter = jitterSource(random);
     this.#options = options;
     this.#deps = deps;
     this.violations = new ProtocolViolations({

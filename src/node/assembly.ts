@@ -128,7 +128,7 @@ export async function assemble<N extends Assembled>(
     keepVersions: () => keepRule(liveSettings.current),
     acceptedCertificate: (found) => keyring.accepted(found),
     unpublished: (address) => outbox.at(address),
-    refused: (peer, why) => recorder.violated(peer, 'records', why),
+    refused: (peer, why) => recorder.recordViolation(peer, 'records', why),
     isRestored: abstention !== undefined,
     openSpoolFile: spoolFiles(files.paths.spool),
   });
@@ -168,7 +168,7 @@ export async function assemble<N extends Assembled>(
       ...(isElecting ? { election: lateElection(() => node) } : {}),
     },
   );
-  network.violations.watch((peer, what, reason) => recorder.violated(peer, what, reason));
+  network.violations.watch((peer, what, reason) => recorder.recordViolation(peer, what, reason));
   const records = plan.open(network.host.services.dht, network);
   const { clusterId } = roster.view;
   const self = signer.peerId;
@@ -213,7 +213,7 @@ export async function assemble<N extends Assembled>(
   const facts = sessionMetadata({ sessions, keyring, self });
   recorder.attach({ log: audit.log, sessionMetadata: facts, keys: auditedKeys });
   // Subscribe before the network starts, because it may deliver roster entries at once.
-  roster.onChange((_view, added) => recorder.rosterGrew(added));
+  roster.onChange((_view, added) => recorder.rosterChanged(added));
   const party = new Party(
     partyOptions(liveSettings, {
       boot,

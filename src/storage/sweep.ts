@@ -10,7 +10,7 @@
  * 2. Write a tombstone at each end of the namespace, so that a newer table overlaps all its tables.
  * 3. Compact again, which rewrites all of those tables.
  *
- * Rows visible to an open iterator survive, which is why pages.ts keeps iterators short-lived. A
+ * Rows visible to an open iterator survive, which is why scans keep iterators short-lived. A
  * sweep cannot erase external copies, or disk blocks that have not been overwritten yet.
  * @module
  */

@@ -27,7 +27,7 @@ export const systemRandom: Random = {
 };
 
 /** Returns a generator of random numbers in [0, 1), for jitter. */
-export const chanceOf = (random: Random) => (): number => (random.bytes(1)[0] ?? 0) / 256;
+export const jitterSource = (random: Random) => (): number => (random.bytes(1)[0] ?? 0) / 256;
 
 /** Yields to the event loop. By the time it resolves, pending writes have reached the kernel. */
 export const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

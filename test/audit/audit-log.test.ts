@@ -8,7 +8,7 @@ import type { AuditRow } from '../../src/audit/row.ts';
 import type { Signer } from '../../src/base/ports.ts';
 import { MemoryNet } from '../support/memory-net.ts';
 import { testSigner } from '../support/world.ts';
-import { AuditHost, act, delivered, peerOf, settle } from './world.ts';
+import { AuditHost, delivered, event, peerOf, settle } from './world.ts';
 
 let ann: Signer;
 let bob: Signer;
@@ -23,7 +23,7 @@ describe('the audit log', () => {
   it('survives a killed process, and records how many rows were unsigned', async () => {
     const host = new AuditHost(ann);
     const first = await host.open();
-    for (const name of ['key.create', 'key.sign', 'key.stop']) first.append(act(name));
+    for (const name of ['key.create', 'key.sign', 'key.stop']) first.append(event(name));
     await settle(host);
     const second = await host.open();
     const { rows } = await host.reader(second).page({});
@@ -42,11 +42,11 @@ describe('the audit log', () => {
   it('continues if its head or floor is corrupt, and verification reports it', async () => {
     const host = new AuditHost(ann);
     const first = await host.open();
-    for (let i = 0; i < 9; i++) first.append(act('key.sign'));
+    for (let i = 0; i < 9; i++) first.append(event('key.sign'));
     await settle(host);
     await first.checkpoint();
     await first.moveFloor((await host.reader(first).part(host.clock.wallMs() + 1)).end);
-    first.append(act('key.stop'));
+    first.append(event('key.stop'));
     await settle(host);
     host.map.set('node!audit', Uint8Array.of(1));
     const second = await host.open();
@@ -62,13 +62,13 @@ describe('the audit log', () => {
     const log = await host.open();
     const rows = (): number => [...host.map.keys()].filter((key) => key.includes('!r/')).length;
     const turn = () => new Promise((done) => setImmediate(done));
-    log.append(act('key.sign'));
+    log.append(event('key.sign'));
     await turn();
     expect(rows()).toBe(1);
     host.clock.advance(20);
     await turn();
     expect(rows()).toBe(2);
-    log.append(act('key.stop'));
+    log.append(event('key.stop'));
     await turn();
     expect(rows()).toBe(3);
   });
@@ -76,25 +76,25 @@ describe('the audit log', () => {
   it('signs a checkpoint once a minute, not for each event', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
-    expect(host.seals).toHaveLength(1);
-    for (let i = 0; i < 1_000; i++) log.append(act('key.sign'));
+    expect(host.checkpoints).toHaveLength(1);
+    for (let i = 0; i < 1_000; i++) log.append(event('key.sign'));
     await settle(host);
     host.clock.advance(59_000);
     await settle(host);
-    expect(host.seals).toHaveLength(1);
+    expect(host.checkpoints).toHaveLength(1);
     host.clock.advance(2_000);
     await settle(host);
-    expect(host.seals).toHaveLength(2);
+    expect(host.checkpoints).toHaveLength(2);
     host.clock.advance(600_000);
     await settle(host);
-    expect(host.seals).toHaveLength(2);
+    expect(host.checkpoints).toHaveLength(2);
   });
 
   it('queues events while the disk is full, and reports those that it had to discard', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     host.isFull = true;
-    for (let i = 0; i < 5_000; i++) log.append(act('key.sign'));
+    for (let i = 0; i < 5_000; i++) log.append(event('key.sign'));
     await settle(host);
     expect(log.state).toMatchObject({ waiting: 4_096, lost: 904 });
     host.isFull = false;
@@ -109,12 +109,12 @@ describe('the audit log', () => {
   it('detects deleted rows even if an ordinary checkpoint is passed off as the floor', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
-    for (let i = 0; i < 5; i++) log.append(act('key.sign'));
+    for (let i = 0; i < 5; i++) log.append(event('key.sign'));
     await log.close();
-    for (const seal of [...host.map].flatMap(([key, value]) =>
+    for (const checkpoint of [...host.map].flatMap(([key, value]) =>
       key.includes('!s/') ? [value] : [],
     )) {
-      host.map.set('audit!floor', seal);
+      host.map.set('audit!floor', checkpoint);
       const again = await host.open();
       expect(await host.reader(again).verify()).toMatchObject({ valid: true, first: 1 });
     }
@@ -126,7 +126,7 @@ describe('the audit log', () => {
   it('reports the number of unsigned rows even if their checkpoints were removed', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
-    for (let i = 0; i < 5; i++) log.append(act('key.sign'));
+    for (let i = 0; i < 5; i++) log.append(event('key.sign'));
     await log.close();
     for (const key of [...host.map.keys()]) if (key.includes('!s/')) host.map.delete(key);
     const { rows } = await host.reader(await host.open()).page({ limit: 1 });
@@ -136,7 +136,7 @@ describe('the audit log', () => {
   it('recovers its size after a crash during a deletion', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
-    for (let i = 0; i < 400; i++) log.append(act('key.sign'));
+    for (let i = 0; i < 400; i++) log.append(event('key.sign'));
     await settle(host);
     await log.checkpoint();
     const before = host.map.get('node!audit')!;
@@ -153,9 +153,9 @@ describe('the audit log', () => {
     const log = await host.open();
     let left = 3_000;
     host.busy = () => {
-      for (let i = 0; i < 20 && left > 0; i++, left--) log.append(act('key.stop'));
+      for (let i = 0; i < 20 && left > 0; i++, left--) log.append(event('key.stop'));
     };
-    log.append(act('key.stop'));
+    log.append(event('key.stop'));
     await log.checkpoint();
     expect(left).toBeGreaterThan(2_000);
     expect(await host.reader(log).verify()).toMatchObject({ valid: true, faults: [] });
@@ -166,7 +166,7 @@ describe('the audit log', () => {
     const host = new AuditHost(ann);
     const log = await host.open({ maxBytes: 64_000 });
     for (let i = 0; i < 20; i++) {
-      for (let n = 0; n < 20; n++) log.append(act('key.sign'));
+      for (let n = 0; n < 20; n++) log.append(event('key.sign'));
       await settle(host);
       await log.checkpoint();
     }
@@ -190,7 +190,7 @@ describe('a query', () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     for (let i = 0; i < 700; i++) {
-      log.append(act(i % 100 === 0 ? 'key.create' : 'key.sign', { details: { i } }));
+      log.append(event(i % 100 === 0 ? 'key.create' : 'key.sign', { details: { i } }));
       host.clock.advance(1);
     }
     await settle(host);
@@ -212,7 +212,7 @@ describe('a query', () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     const reader = host.reader(log);
-    log.append(act('key.sign'));
+    log.append(event('key.sign'));
     const { rows, next } = await reader.page({});
     await settle(host);
     const later = await reader.page({ after: next });
@@ -223,10 +223,10 @@ describe('a query', () => {
     const host = new AuditHost(ann);
     const log = await host.open();
     const peer = bob.peerId;
-    log.append(act('roster.remove', { peer, actor: 'group', outcome: 'refused' }));
+    log.append(event('roster.remove', { peer, actor: 'group', outcome: 'refused' }));
     host.clock.advance(3_600_000);
-    log.append(act('record.put', { address: 'ucxl://a:b@c:d/x' }));
-    log.append(act('key.signed', { actor: peer, key: 'spare' }));
+    log.append(event('record.put', { address: 'ucxl://a:b@c:d/x' }));
+    log.append(event('key.signed', { actor: peer, key: 'spare' }));
     await settle(host);
     const found = async (query: object) => actionsOf((await host.reader(log).page(query)).rows);
     expect(await found({ since: '2026-01-01T00:30:00Z' })).toEqual(['record.put', 'key.signed']);
@@ -254,7 +254,7 @@ describe('a query', () => {
       'ucxl://a:b@c:de/payroll',
       'no address May.md',
     ];
-    for (const address of [...reads, ...others]) log.append(act('record.get', { address }));
+    for (const address of [...reads, ...others]) log.append(event('record.get', { address }));
     await settle(host);
     const found = async (address: string) =>
       (await host.reader(log).page({ address })).rows.map((row) => row.address);
@@ -273,11 +273,11 @@ describe('witnesses', () => {
     const other = new AuditHost(bob, net);
     const log = await host.open();
     for (const name of ['key.create', 'key.export-share', 'key.sign']) {
-      log.append(act(name));
+      log.append(event(name));
       await settle(host);
       await log.checkpoint();
     }
-    await host.tell(other);
+    await host.sendCheckpoints(other);
     return { net, host, other, log };
   }
 
@@ -291,7 +291,7 @@ describe('witnesses', () => {
     const { host } = await hosts();
     host.map.clear();
     const log = await host.open();
-    for (const name of ['key.create', 'key.sign', 'key.sign', 'key.sign']) log.append(act(name));
+    for (const name of ['key.create', 'key.sign', 'key.sign', 'key.sign']) log.append(event(name));
     const found = await host.reader(log).verify();
     expect(found.valid).toBe(false);
     expect(found.faults).toContainEqual(
@@ -314,7 +314,7 @@ describe('witnesses', () => {
 
   it('reject checkpoints that the sender did not sign, and return to each host only its own', async () => {
     const { host, other } = await hosts();
-    other.witness.broadcast(host.seals[0]!);
+    other.witness.broadcast(host.checkpoints[0]!);
     await delivered();
     await host.witness.idle();
     expect([...host.map.keys()].filter((key) => key.includes(peerOf(other)))).toEqual([]);
@@ -325,9 +325,9 @@ describe('witnesses', () => {
     const { net, host, other, log } = await hosts();
     const known = async () => (await host.witness.collect()).proofs.map(({ seq }) => seq);
     const next = async (): Promise<void> => {
-      log.append(act('key.stop'));
+      log.append(event('key.stop'));
       await log.checkpoint();
-      host.witness.broadcast(host.seals.at(-1)!);
+      host.witness.broadcast(host.checkpoints.at(-1)!);
       await delivered();
     };
     await next();
@@ -352,9 +352,9 @@ describe('an archive', () => {
   async function archived() {
     const host = new AuditHost(ann);
     const log = await host.open();
-    for (let i = 0; i < 6; i++) log.append(act('key.sign', { key: `k\u0007${i}` }));
+    for (let i = 0; i < 6; i++) log.append(event('key.sign', { key: `k\u0007${i}` }));
     host.clock.advance(86_400_000);
-    log.append(act('key.stop'));
+    log.append(event('key.stop'));
     await settle(host);
     const reader = host.reader(log);
     const part = await reader.part(Date.UTC(2026, 0, 1, 12));
@@ -393,10 +393,10 @@ describe('an archive', () => {
   it('includes old rows even if the clock was temporarily ahead', async () => {
     const host = new AuditHost(ann);
     const log = await host.open();
-    log.append(act('key.sign'), Date.parse('2040-01-01'));
-    log.append(act('key.stop'));
+    log.append(event('key.sign'), Date.parse('2040-01-01'));
+    log.append(event('key.stop'));
     host.clock.advance(86_400_000);
-    log.append(act('key.start'));
+    log.append(event('key.start'));
     await settle(host);
     const { end } = await host.reader(log).part(host.clock.wallMs() - 3_600_000);
     expect(end.seq).toBe(3);
@@ -404,14 +404,14 @@ describe('an archive', () => {
 
   it('reports a row that was changed, removed or moved', async () => {
     const { text } = await archived();
-    const lines = text.split('\n');
+    const rows = text.split('\n');
     const changed = text.replace('k\\u00073', 'k\\u00079');
     expect((await check(changed)).faults).toEqual([{ line: 5, what: 'changed' }]);
-    const removed = lines.toSpliced(5, 1).join('\n');
+    const removed = rows.toSpliced(5, 1).join('\n');
     expect((await check(removed)).faults).toEqual([{ line: 5, to: 5, what: 'missing' }]);
-    const moved = lines.toSpliced(5, 2, lines[6]!, lines[5]!).join('\n');
+    const moved = rows.toSpliced(5, 2, rows[6]!, rows[5]!).join('\n');
     expect((await check(moved)).faults).toContainEqual({ line: 5, what: 'moved' });
-    await expect(check(lines.slice(0, -2).join('\n'))).rejects.toThrow(/cut/);
+    await expect(check(rows.slice(0, -2).join('\n'))).rejects.toThrow(/cut/);
     await expect(check('hello\n')).rejects.toThrow(/no audit archive/);
   });
 });

@@ -5,19 +5,24 @@ import { checkpointsToPrune, MAX_KEPT } from '../../src/audit/checkpoint-retenti
 const MINUTE = 60_000;
 
 /** Receives one checkpoint per step, and prunes after each. */
-function hear(minutes: number, kept: { receivedAtMs: number }[] = [], from = 0, stepMs = MINUTE) {
+function receive(
+  minutes: number,
+  kept: { receivedAtMs: number }[] = [],
+  from = 0,
+  stepMs = MINUTE,
+) {
   for (let i = 0; i < minutes; i++) {
     const receivedAtMs = from + i * stepMs;
     kept.push({ receivedAtMs });
     const old = new Set(checkpointsToPrune(kept, receivedAtMs));
-    kept = kept.filter((seal) => !old.has(seal));
+    kept = kept.filter((checkpoint) => !old.has(checkpoint));
   }
   return kept;
 }
 
 it('keeps a bounded set that covers every hour of a day and every day of three months', () => {
   const days = 120;
-  const kept = hear(days * 24 * 3, [], 0, 20 * MINUTE);
+  const kept = receive(days * 24 * 3, [], 0, 20 * MINUTE);
   expect(kept.length).toBeLessThanOrEqual(MAX_KEPT);
   const agesInDays = kept.map(({ receivedAtMs }) => days - receivedAtMs / (24 * 60 * MINUTE));
   for (let day = 1; day < 89; day++) {
@@ -29,8 +34,8 @@ it('keeps a bounded set that covers every hour of a day and every day of three m
 });
 
 it('keeps the first of the hour, however many an attacker with the key sends afterwards', () => {
-  const before = hear(30);
+  const before = receive(30);
   const [first] = before;
-  const after = hear(2_000, [...before], 30 * MINUTE, 10);
+  const after = receive(2_000, [...before], 30 * MINUTE, 10);
   expect(after).toContain(first);
 });

@@ -11,8 +11,8 @@ it("an operator's denial does not lower the score, but other refusals do", async
   const rows = ['approval', 'requester', undefined].map((rule) => {
     const details = rule === undefined ? {} : { rule };
     const error = new BzzzError('REFUSED_BY_POLICY', 'refused', { details });
-    const made = { granted: 'owner', params: {}, call: undefined, result: undefined } as const;
-    return actOfCall(route, { ...made, unchecked: [], error }) as AuditRow;
+    const created = { granted: 'owner', params: {}, call: undefined, result: undefined } as const;
+    return actOfCall(route, { ...created, unchecked: [], error }) as AuditRow;
   });
   const page = async ({ actor }: { actor?: string | undefined }) => ({
     rows: rows.filter((row) => row.actor === actor),

@@ -41,9 +41,9 @@ describe('node events', () => {
   });
 
   it("record once per holder what was signed and for whom, and ignore other hosts' reports", () => {
-    const facts = (id: string) => (id === 'aa' ? SIGNING : undefined);
+    const lookup = (id: string) => (id === 'aa' ? SIGNING : undefined);
     const what = { form: 'raw', text: '5 bytes', fields: {} };
-    expect(toAuditEvent('session.completed', { sessionId: 'aa', what }, facts)).toEqual({
+    expect(toAuditEvent('session.completed', { sessionId: 'aa', what }, lookup)).toEqual({
       actor: BOB,
       action: 'key.signed',
       key: 'release',
@@ -55,16 +55,16 @@ describe('node events', () => {
         what: '5 bytes',
       },
     });
-    expect(toAuditEvent('session.refused', { sessionId: 'aa', code: 'BUSY' }, facts)).toMatchObject(
-      {
-        action: 'key.signed',
-        outcome: 'refused',
-        details: { code: 'BUSY' },
-      },
-    );
-    const told = { sessionId: 'aa', author: BOB };
-    expect(toAuditEvent('session.completed', told, facts)).toBeUndefined();
-    expect(toAuditEvent('session.joined', { sessionId: 'aa' }, facts)).toBeUndefined();
+    expect(
+      toAuditEvent('session.refused', { sessionId: 'aa', code: 'BUSY' }, lookup),
+    ).toMatchObject({
+      action: 'key.signed',
+      outcome: 'refused',
+      details: { code: 'BUSY' },
+    });
+    const reported = { sessionId: 'aa', author: BOB };
+    expect(toAuditEvent('session.completed', reported, lookup)).toBeUndefined();
+    expect(toAuditEvent('session.joined', { sessionId: 'aa' }, lookup)).toBeUndefined();
   });
 
   it('that contain a secret are not audited', () => {
@@ -78,67 +78,67 @@ describe('the recorder', () => {
     const clock = testClock();
     const events = new EventLog(clock);
     const recorder = new Recorder(events, clock, quietLogger);
-    const acts: { act: AuditEvent; wallMs: number }[] = [];
-    const log = { append: (act: AuditEvent, wallMs = 0) => void acts.push({ act, wallMs }) };
+    const audited: { event: AuditEvent; wallMs: number }[] = [];
+    const log = { append: (event: AuditEvent, wallMs = 0) => void audited.push({ event, wallMs }) };
     const attach = () =>
       recorder.attach({ log, sessionMetadata: () => SIGNING, keys: directoryOf() });
-    return { clock, events, recorder, acts, attach };
+    return { clock, events, recorder, audited, attach };
   }
 
   it('audits an event before any subscriber sees it', () => {
-    const { events, acts, attach } = world();
+    const { events, audited, attach } = world();
     attach();
     const queue = events.subscribe();
     events.emit('key.created', { name: 'release', keyId: 'ab' });
-    expect(acts.map(({ act }) => act.action)).toEqual(['key.created']);
+    expect(audited.map(({ event }) => event.action)).toEqual(['key.created']);
     events.release(queue);
   });
 
   it("limits the rows for a token's refused calls, which are free to cause", () => {
-    const { recorder, acts, attach } = world();
+    const { recorder, audited, attach } = world();
     attach();
-    const act = { actor: 'token ci', action: 'roster.leave' } as const;
-    for (let i = 0; i < 500; i++) recorder.record({ ...act, outcome: 'refused' });
-    expect(acts).toHaveLength(100);
-    recorder.record({ ...act, outcome: 'ok' });
+    const event = { actor: 'token ci', action: 'roster.leave' } as const;
+    for (let i = 0; i < 500; i++) recorder.record({ ...event, outcome: 'refused' });
+    expect(audited).toHaveLength(100);
+    recorder.record({ ...event, outcome: 'ok' });
     recorder.record({ actor: 'owner', action: 'roster.leave', outcome: 'refused' });
-    expect(acts).toHaveLength(102);
+    expect(audited).toHaveLength(102);
   });
 
   it('buffers events, with their times, until the log exists', () => {
-    const { clock, recorder, acts, attach } = world();
+    const { clock, recorder, audited, attach } = world();
     recorder.record({ actor: 'group', action: 'setup.init', outcome: 'ok' });
     clock.advance(5_000);
     attach();
-    expect(acts).toEqual([
+    expect(audited).toEqual([
       {
-        act: { actor: 'group', action: 'setup.init', outcome: 'ok' },
+        event: { actor: 'group', action: 'setup.init', outcome: 'ok' },
         wallMs: clock.wallMs() - 5e3,
       },
     ]);
   });
 
   it('keeps the earliest events when its buffer overflows, and counts the rest', () => {
-    const { recorder, acts, attach } = world();
+    const { recorder, audited, attach } = world();
     recorder.record({ actor: 'group', action: 'setup.join', outcome: 'failed' });
     for (let i = 0; i < 2_000; i++) {
       recorder.record({ actor: 'owner', action: 'setup.init', outcome: 'failed' });
     }
     attach();
-    expect(acts[0]?.act.action).toBe('setup.join');
-    expect(acts).toHaveLength(1_025);
-    expect(acts.at(-1)?.act).toMatchObject({ action: 'audit.lost', details: { count: 977 } });
+    expect(audited[0]?.event.action).toBe('setup.join');
+    expect(audited).toHaveLength(1_025);
+    expect(audited.at(-1)?.event).toMatchObject({ action: 'audit.lost', details: { count: 977 } });
   });
 
   it('counts every violation by a peer, but writes few rows during a flood', () => {
-    const { clock, recorder, acts, attach } = world();
+    const { clock, recorder, audited, attach } = world();
     attach();
-    for (let i = 0; i < 10_000; i++) recorder.violated(BOB, 'messages', 'forged');
+    for (let i = 0; i < 10_000; i++) recorder.recordViolation(BOB, 'messages', 'forged');
     expect(recorder.violations.of(BOB).messages).toBe(10_000);
-    expect(acts.map(({ act }) => act.details?.count)).toEqual([1]);
+    expect(audited.map(({ event }) => event.details?.count)).toEqual([1]);
     clock.advance(REPORT_INTERVAL_MS);
-    recorder.violated(BOB, 'messages', 'forged');
-    expect(acts.map(({ act }) => act.details?.count)).toEqual([1, 10_000]);
+    recorder.recordViolation(BOB, 'messages', 'forged');
+    expect(audited.map(({ event }) => event.details?.count)).toEqual([1, 10_000]);
   });
 
   it('counts invalid shares, double votes and refused requests as violations', () => {
@@ -154,19 +154,19 @@ describe('the recorder', () => {
   });
 
   it('keeps a member from filling the log with refused requests or reports', () => {
-    const { clock, events, acts, attach } = world();
+    const { clock, events, audited, attach } = world();
     attach();
     for (let i = 0; i < 1_000; i++) {
       events.emit('session.refused', { sessionId: 'aa', code: 'BUSY', message: 'later' });
     }
-    expect(acts).toHaveLength(100);
+    expect(audited).toHaveLength(100);
     clock.advance(REPORT_INTERVAL_MS);
-    expect(acts).toHaveLength(101);
-    expect(acts.at(-1)?.act.details).toMatchObject({ code: 'BUSY', omitted: 899 });
+    expect(audited).toHaveLength(101);
+    expect(audited.at(-1)?.event.details).toMatchObject({ code: 'BUSY', omitted: 899 });
     for (let i = 0; i < 1_000; i++) events.emit('party.reported', { sessionId: 'aa', by: BOB });
-    expect(acts).toHaveLength(201);
+    expect(audited).toHaveLength(201);
     for (let i = 0; i < 1_000; i++) events.emit('session.completed', { sessionId: 'aa' });
-    expect(acts).toHaveLength(1_201);
+    expect(audited).toHaveLength(1_201);
   });
 
   it.each([
@@ -175,29 +175,29 @@ describe('the recorder', () => {
     ['key.change', { state: 'open' }],
     ['disk.older', {}],
   ])('limits the rows for %s, both in a request and in the background', (kind, data) => {
-    const { events, acts, attach } = world();
+    const { events, audited, attach } = world();
     attach();
     for (let i = 0; i < 1_000; i++) runAs('mallory', () => events.emit(kind, data));
-    expect(acts).toHaveLength(AUDIT_ROWS.other);
+    expect(audited).toHaveLength(AUDIT_ROWS.other);
     for (let i = 0; i < 1_000; i++) events.emit(kind, data);
-    expect(acts).toHaveLength(2 * AUDIT_ROWS.other);
+    expect(audited).toHaveLength(2 * AUDIT_ROWS.other);
   });
 
   it('does not let a flood hide other senders, other actions or agreed changes', () => {
-    const { events, acts, attach } = world();
+    const { events, audited, attach } = world();
     attach();
     runAs('mallory', () => {
       for (let i = 0; i < 1_000; i++) events.emit('author.forked', { peerId: BOB });
-      acts.length = 0;
+      audited.length = 0;
       events.emit('identity.copied', {});
       for (let i = 0; i < 200; i++) events.emit('key.change', { state: 'done' });
     });
     runAs('carol', () => events.emit('author.forked', { peerId: BOB }));
-    expect(acts).toHaveLength(202);
+    expect(audited).toHaveLength(202);
   });
 
   it("exempts the owner's requests, but not work that outlives them or the owner's ssh-agent", async () => {
-    const { events, recorder, acts, attach } = world();
+    const { events, recorder, audited, attach } = world();
     attach();
     const flood = () => {
       for (let i = 0; i < 300; i++) events.emit('party.faulty', {});
@@ -208,13 +208,13 @@ describe('the recorder', () => {
       flood();
       background = later.promise.then(flood);
     });
-    expect(acts).toHaveLength(300);
+    expect(audited).toHaveLength(300);
     later.resolve();
     await background;
-    expect(acts).toHaveLength(400);
+    expect(audited).toHaveLength(400);
     const refusal = { actor: 'owner', action: 'key.sign', outcome: 'refused' } as const;
     for (let i = 0; i < 300; i++) runAs('ssh-agent of owner', () => recorder.record(refusal));
-    expect(acts).toHaveLength(500);
+    expect(audited).toHaveLength(500);
   });
 
   it.each([
@@ -222,7 +222,7 @@ describe('the recorder', () => {
     ['group', 'group'],
     ['page of owner', 'owner'],
   ])('records every administrative action by %s, even after a flood', (sender, actor) => {
-    const { events, recorder, acts, attach } = world();
+    const { events, recorder, audited, attach } = world();
     attach();
     runAs(sender, () => {
       for (let i = 0; i < 11_000; i++) {
@@ -230,23 +230,23 @@ describe('the recorder', () => {
         events.emit('backend.switched', {});
       }
     });
-    expect(acts.length).toBe(22_000);
+    expect(audited.length).toBe(22_000);
   });
 
   it('records more writes than a host accepts in ten minutes, then summarises only those', () => {
-    const { recorder, acts, attach } = world();
+    const { recorder, audited, attach } = world();
     attach();
-    const act = { actor: 'token ci', outcome: 'ok' } as const;
-    for (let i = 0; i < 250_000; i++) recorder.record({ ...act, action: 'record.put' });
-    expect(acts.length).toBe(200_000);
-    for (let i = 0; i < 50; i++) recorder.record({ ...act, action: 'record.remove' });
-    expect(acts.length).toBe(200_050);
+    const event = { actor: 'token ci', outcome: 'ok' } as const;
+    for (let i = 0; i < 250_000; i++) recorder.record({ ...event, action: 'record.put' });
+    expect(audited.length).toBe(200_000);
+    for (let i = 0; i < 50; i++) recorder.record({ ...event, action: 'record.remove' });
+    expect(audited.length).toBe(200_050);
   });
 
   it.each([OWNER, 'token ci'])(
     'limits the reads of %s separately from its other rows',
     (sender) => {
-      const { clock, recorder, acts, attach } = world();
+      const { clock, recorder, audited, attach } = world();
       attach();
       const read = { actor: sender, action: 'record.get' };
       runAs(sender, () => {
@@ -254,50 +254,50 @@ describe('the recorder', () => {
           recorder.record({ ...read, action: 'record.history', outcome: 'ok' });
           recorder.record({ ...read, outcome: 'ok' });
         }
-        expect(acts.length).toBe(AUDIT_ROWS.reads);
+        expect(audited.length).toBe(AUDIT_ROWS.reads);
         for (let i = 0; i < 50; i++) {
           recorder.record({ actor: sender, action: 'key.sign', outcome: 'refused' });
         }
       });
-      expect(acts.length).toBe(AUDIT_ROWS.reads + 50);
+      expect(audited.length).toBe(AUDIT_ROWS.reads + 50);
       clock.advance(REPORT_INTERVAL_MS);
-      expect(acts.slice(-2).map(({ act }) => act.details?.omitted)).toEqual([999, 999]);
+      expect(audited.slice(-2).map(({ event }) => event.details?.omitted)).toEqual([999, 999]);
     },
   );
 
   it.each(['refused', 'failed'] as const)(
     'does not let %s reads flood the log or hide other rows',
     (outcome) => {
-      const { recorder, acts, attach } = world();
+      const { recorder, audited, attach } = world();
       attach();
       const read = { actor: 'token ci', action: 'record.get' };
       for (let i = 0; i < AUDIT_ROWS.reads; i++) recorder.record({ ...read, outcome });
-      expect(acts.length).toBe(100);
+      expect(audited.length).toBe(100);
       for (let i = 0; i < 50; i++) {
         recorder.record({ ...read, outcome: 'ok' });
         recorder.record({ ...read, action: 'key.sign', outcome: 'refused' });
       }
-      expect(acts.length).toBe(200);
+      expect(audited.length).toBe(200);
     },
   );
 
   it('limits cached signatures, and records every new one', () => {
-    const { recorder, acts, attach } = world();
+    const { recorder, audited, attach } = world();
     attach();
-    const act = { actor: 'owner', action: 'key.sign', outcome: 'ok' } as const;
+    const event = { actor: 'owner', action: 'key.sign', outcome: 'ok' } as const;
     runAs('ssh-agent of owner', () => {
-      for (let i = 0; i < 2_000; i++) recorder.record({ ...act, details: { cached: true } });
-      expect(acts.length).toBe(1_000);
-      for (let i = 0; i < 2_000; i++) recorder.record(act);
+      for (let i = 0; i < 2_000; i++) recorder.record({ ...event, details: { cached: true } });
+      expect(audited.length).toBe(1_000);
+      for (let i = 0; i < 2_000; i++) recorder.record(event);
     });
-    expect(acts.length).toBe(3_000);
+    expect(audited.length).toBe(3_000);
   });
 
   it.each(['key.stale', 'key.lost', 'key.share-expired'])('records %s for every key', (kind) => {
-    const { events, acts, attach } = world();
+    const { events, audited, attach } = world();
     attach();
     for (let i = 0; i < 300; i++) events.emit(kind, { name: `key-${i}` });
-    expect(acts.length).toBe(300);
+    expect(audited.length).toBe(300);
   });
 
   it.each([
@@ -305,7 +305,7 @@ describe('the recorder', () => {
     ['resolved', async (start: () => void) => start()],
     ['rejected', (start: () => void) => Promise.reject(start())],
   ])('does not let a peer mute a loop that started in a handler that %s', async (_how, handler) => {
-    const { events, acts, attach } = world();
+    const { events, audited, attach } = world();
     attach();
     const flood = () => {
       for (let i = 0; i < 300; i++) events.emit('leader.deposed', {});
@@ -319,15 +319,18 @@ describe('the recorder', () => {
     await Promise.allSettled([runAs('mallory', () => handler(start))]);
     later.resolve();
     await loop;
-    expect(acts.length).toBe(2 * AUDIT_ROWS.other);
+    expect(audited.length).toBe(2 * AUDIT_ROWS.other);
   });
 
   it('reports suppressed rows before the log closes', () => {
-    const { events, recorder, acts, attach } = world();
+    const { events, recorder, audited, attach } = world();
     attach();
     for (let i = 0; i < 150; i++) events.emit('author.forked', { peerId: BOB });
     recorder.attach(undefined);
-    expect(acts.at(-1)?.act).toMatchObject({ action: 'author.forked', details: { omitted: 49 } });
+    expect(audited.at(-1)?.event).toMatchObject({
+      action: 'author.forked',
+      details: { omitted: 49 },
+    });
   });
 });
 

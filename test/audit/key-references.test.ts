@@ -46,17 +46,17 @@ const OTHERS: readonly AuditEvent[] = [
   row('token.revoke', { details: { id: SESSION.slice(0, 16) } }),
 ];
 
-async function readerOf(acts: readonly AuditEvent[]): Promise<AuditReader> {
+async function readerOf(events: readonly AuditEvent[]): Promise<AuditReader> {
   const host = new AuditHost(await testSigner('auditor'));
   const log = await host.open();
-  for (const act of acts) log.append(act);
+  for (const event of events) log.append(event);
   await settle(host);
   return host.reader(log, keys);
 }
 
 describe.each([
-  ['written by an earlier release', (act: AuditEvent) => act],
-  ['written by this release', (act: AuditEvent) => withKeyIdentity(act, keys)],
+  ['written by an earlier release', (event: AuditEvent) => event],
+  ['written by this release', (event: AuditEvent) => withKeyIdentity(event, keys)],
 ])('rows %s', (_, written) => {
   let reader: AuditReader;
   beforeAll(async () => {
@@ -94,8 +94,11 @@ describe.each([
 });
 
 it('a new row has the name and the id of its key', () => {
-  for (const act of OF_ADA) {
-    expect(withKeyIdentity(act, keys)).toMatchObject({ key: 'ada', details: { keyId: ADA.keyId } });
+  for (const event of OF_ADA) {
+    expect(withKeyIdentity(event, keys)).toMatchObject({
+      key: 'ada',
+      details: { keyId: ADA.keyId },
+    });
   }
 });
 

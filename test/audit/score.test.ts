@@ -24,9 +24,9 @@ describe('the security score', () => {
       for (const name of NAMES) {
         const worse = scoreOf({ ...posture, [name]: posture[name] + 1 });
         expect(worse.score).toBeLessThanOrEqual(score);
-        const mended = scoreOf({ ...posture, [name]: 0 });
+        const repaired = scoreOf({ ...posture, [name]: 0 });
         const points = findings.find(({ what }) => what === name)?.points ?? 0;
-        expect(mended.score).toBe(score + points);
+        expect(repaired.score).toBe(score + points);
       }
     }
   });

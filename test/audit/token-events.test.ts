@@ -67,9 +67,9 @@ describe('the row for a refused request names its key', () => {
       'Content-Length: 100',
     ];
     socket.write(`${head.join('\r\n')}\r\n\r\n{`);
-    const answer = await new Promise((done) => socket.once('data', done));
+    const response = await new Promise((done) => socket.once('data', done));
     socket.destroy();
-    expect(String(answer)).toMatch(/^HTTP\/1.1 403/);
+    expect(String(response)).toMatch(/^HTTP\/1.1 403/);
     expect(h.acts).toMatchObject([{ action: 'key.sign', outcome: 'refused' }]);
   });
 });

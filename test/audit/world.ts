@@ -13,7 +13,7 @@ import { memoryKeyValue, quietLogger, type TestClock, testClock } from '../suppo
 
 export const CLUSTER = 'ab'.repeat(32) as ClusterId;
 
-export const act = (action: string, more: Partial<AuditEvent> = {}): AuditEvent => ({
+export const event = (action: string, more: Partial<AuditEvent> = {}): AuditEvent => ({
   actor: 'owner',
   action,
   outcome: 'ok',
@@ -36,7 +36,7 @@ export class AuditHost {
   readonly map = new Map<string, Uint8Array>();
   readonly clock: TestClock;
   readonly signer: Signer;
-  readonly seals: Uint8Array[] = [];
+  readonly checkpoints: Uint8Array[] = [];
   readonly witness: Witness;
   isFull = false;
   /** Called before each write and each scan. */
@@ -65,7 +65,7 @@ export class AuditHost {
       signer: this.signer,
       clock: this.clock,
       log: quietLogger,
-      onCheckpoint: (seal) => void this.seals.push(seal),
+      onCheckpoint: (checkpoint) => void this.checkpoints.push(checkpoint),
     });
   }
 
@@ -76,9 +76,9 @@ export class AuditHost {
   }
 
   /** Sends all checkpoints to another member, one minute apart. */
-  async tell(other: AuditHost): Promise<void> {
-    for (const seal of this.seals) {
-      this.witness.broadcast(seal);
+  async sendCheckpoints(other: AuditHost): Promise<void> {
+    for (const checkpoint of this.checkpoints) {
+      this.witness.broadcast(checkpoint);
       await delivered();
       other.clock.advance(60_000);
     }

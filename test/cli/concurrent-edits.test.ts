@@ -56,7 +56,7 @@ async function duringPartition(writes: () => Promise<unknown>): Promise<void> {
   node.lan.cut = () => true;
   await writes();
   node.lan.cut = () => false;
-  await node.lan.settle();
+  await node.lan.syncAll();
 }
 
 const remove = ({ writer }: TestHost) =>
@@ -80,7 +80,7 @@ describe('a page with a conflict', () => {
     node.lan.cut = () => true;
     await Promise.all([a, b, c].map((host, i) => putText(host, page(['mon', 'tue', 'wed'][i]!))));
     node.lan.cut = (...peers) => peers.includes(c.signer.peerId);
-    await node.lan.settle();
+    await node.lan.syncAll();
     node.beforePuts.push(() => duringPartition(async () => undefined));
     expect((await edit(FRIDAY)).code).toBe(0);
     expect(await current()).toBe(page('mon', 'tue', 'wed', 'fri'));

@@ -10,7 +10,14 @@ import type { KeyUnwrapper } from '../../src/ucxl/encrypted/keys.ts';
 import { readPreamble } from '../../src/ucxl/encrypted/preamble.ts';
 import { ENCRYPTED_TYPE } from '../../src/ucxl/encrypted/type.ts';
 import { Harness } from '../api/harness.ts';
-import { CLUSTER, gathered, member, opened, PAGE, sealedFor } from '../ucxl/encrypted/support.ts';
+import {
+  CLUSTER,
+  concatenated,
+  decrypted,
+  encryptedFor,
+  member,
+  PAGE,
+} from '../ucxl/encrypted/support.ts';
 import { inProcess, type Ran } from './harness.ts';
 
 interface Stored {
@@ -41,7 +48,7 @@ const keep = (type: string, bytes: Uint8Array): Stored => {
 const forSome = async (text: string, ...readers: (KeyUnwrapper | undefined)[]): Promise<Stored> =>
   keep(
     ENCRYPTED_TYPE,
-    await sealedFor(
+    await encryptedFor(
       [ann, ...readers].map((one) => on(one).self),
       utf8Bytes(text),
     ),
@@ -113,7 +120,7 @@ beforeAll(async () => {
   h.node.set('put', async (address, source: Source, options) => {
     beforePut();
     const parts = source instanceof Uint8Array ? streamOf(source) : source;
-    const bytes = await gathered(parts);
+    const bytes = await concatenated(parts);
     puts.push({ readers: options.readers, type: options.type, bytes });
     const outcome = { ack: 'quorum', holders: [self, on(ben).self], pending: 0 } as const;
     return { address, version: 2, pin: contentPin(bytes), ...outcome };
@@ -132,7 +139,7 @@ const canRead = async (): Promise<string[]> => {
   if (readers !== 'some') return [`${readers}: ${toHex(bytes)}`];
   const names: string[] = [];
   for (const [name, one] of Object.entries({ ann, ben, eve })) {
-    if ((await opened(on(one), bytes)) !== undefined) names.push(name);
+    if ((await decrypted(on(one), bytes)) !== undefined) names.push(name);
   }
   return names;
 };
@@ -252,7 +259,7 @@ describe('a request that is typed again with --for', () => {
 
   it('sends what it stored before, as encrypting gives other bytes each time', async () => {
     const readers = [ann, ben].sort((a, b) => (on(a).self < on(b).self ? -1 : 1));
-    const bytes = await sealedFor(
+    const bytes = await encryptedFor(
       readers.map((one) => on(one).self),
       utf8Bytes('text'),
     );

@@ -52,6 +52,6 @@ export async function serveVersions({ node }: Harness): Promise<VersionedNode> {
     await beforePuts.shift()?.();
     return services.put(...args);
   });
-  await lan.settle();
+  await lan.syncAll();
   return { lan, hosts, beforePuts };
 }

@@ -118,8 +118,8 @@ describe('init and join', () => {
       initNode(dir, 'den', 'host1'),
       joinNode(dir, text),
     ];
-    const made = (await Promise.allSettled(both)).filter(({ status }) => status === 'fulfilled');
-    expect(made).toHaveLength(1);
+    const created = (await Promise.allSettled(both)).filter(({ status }) => status === 'fulfilled');
+    expect(created).toHaveLength(1);
     const { key, genesis, invitation } = await files();
     if (invitation === undefined) expect(genesis.founder).toBe(peerIdOf(key));
     else expect(genesis.name).toBe('home');

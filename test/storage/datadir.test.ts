@@ -177,13 +177,13 @@ describe('the cluster of a data directory', () => {
   it('is created once: the same name again is a no-op, and another name is refused', async () => {
     const paths = await prepareDataDir(join(root, 'n'));
     const founder = peerIdOf(await newIdentity());
-    const founding = { cluster: 'lab', founder, founderName: 'host1' };
-    const first = await createCluster(paths, founding);
-    const second = await createCluster(paths, founding);
+    const cluster = { cluster: 'lab', founder, founderName: 'host1' };
+    const first = await createCluster(paths, cluster);
+    const second = await createCluster(paths, cluster);
     expect([first.created, second.created]).toEqual([true, false]);
     expect(second.genesis.clusterId).toBe(first.genesis.clusterId);
     expect(first.genesis).toMatchObject({ name: 'lab', founder, founderName: 'host1' });
-    const other = await refusal(createCluster(paths, { ...founding, cluster: 'home' }));
+    const other = await refusal(createCluster(paths, { ...cluster, cluster: 'home' }));
     expect(other).toMatchObject({ code: 'ALREADY_INITIALISED', exit: 8 });
     expect((await loadGenesis(paths))?.clusterId).toBe(first.genesis.clusterId);
   });

@@ -24,10 +24,10 @@ const create = async () => {
 describe('the identity', () => {
   it('is an Ed25519 key with mode 0600, and is the same on every load', async () => {
     expect(await loadIdentity(paths)).toBeUndefined();
-    const made = await create();
+    const created = await create();
     const loaded = await loadIdentity(paths);
-    expect(peerIdOf(made)).toMatch(/^12D3KooW/);
-    expect(loaded?.raw).toEqual(made.raw);
+    expect(peerIdOf(created)).toMatch(/^12D3KooW/);
+    expect(loaded?.raw).toEqual(created.raw);
     expect((await stat(paths.identityKey)).mode & 0o777).toBe(0o600);
   });
 

@@ -130,9 +130,9 @@ describe('a stopped key', () => {
   async function move(from: string, to: string, file?: string): Promise<void> {
     await using node = await start(file);
     const shares = node.store.root.sub('shares');
-    const sealed = await shares.get(`${from}/${keyId}`);
-    if (sealed === undefined) throw new Error(`no share in ${from}/`);
-    await shares.put(`${to}/${keyId}`, sealed);
+    const encrypted = await shares.get(`${from}/${keyId}`);
+    if (encrypted === undefined) throw new Error(`no share in ${from}/`);
+    await shares.put(`${to}/${keyId}`, encrypted);
     await shares.del(`${from}/${keyId}`);
   }
 

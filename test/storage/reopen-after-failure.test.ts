@@ -22,13 +22,13 @@ class TornDatabase {
   opened = 1;
   closed = false;
   /** The outcomes of the next writes, in order. All later writes succeed. */
-  readonly fates: (() => Promise<void>)[] = [];
+  readonly outcomes: (() => Promise<void>)[] = [];
   #torn = Number.POSITIVE_INFINITY;
 
   async put(key: string): Promise<void> {
     if (this.closed) throw Object.assign(new Error('closed'), { code: 'LEVEL_DATABASE_NOT_OPEN' });
     try {
-      await this.fates.shift()?.();
+      await this.outcomes.shift()?.();
     } catch (thrown) {
       this.#torn = Math.min(this.#torn, this.log.length);
       throw thrown;
@@ -66,7 +66,7 @@ const put = (key: string) => db.put(key, Uint8Array.of(1));
 describe('after a failed write', () => {
   it('the next write goes to a new log', async () => {
     await put('a');
-    raw.fates.push(full);
+    raw.outcomes.push(full);
     await expect(put('b')).rejects.toMatchObject({ code: 'LEVEL_IO_ERROR' });
     await put('c');
     expect(raw.opened).toBe(2);
@@ -79,7 +79,7 @@ describe('after a failed write', () => {
     const slow = new Promise<void>((resolve) => {
       release = resolve;
     });
-    raw.fates.push(() => slow, full);
+    raw.outcomes.push(() => slow, full);
     const first = put('slow');
     await expect(put('torn')).rejects.toMatchObject({ code: 'LEVEL_IO_ERROR' });
     release();
@@ -89,7 +89,7 @@ describe('after a failed write', () => {
   });
 
   it('many concurrent writes reopen the database once, and none is lost', async () => {
-    raw.fates.push(full);
+    raw.outcomes.push(full);
     await expect(put('b')).rejects.toThrow('no space left');
     await Promise.all(['c', 'd', 'e', 'f'].map(put));
     expect(raw.opened).toBe(2);
@@ -98,19 +98,19 @@ describe('after a failed write', () => {
   });
 
   it('reopening is attempted at most once a second, and only if there is free space', async () => {
-    raw.fates.push(full, full);
+    raw.outcomes.push(full, full);
     await expect(put('b')).rejects.toThrow('no space left');
     await expect(put('c')).rejects.toThrow('no space left');
     expect(raw.opened).toBe(2);
-    const soon = put('d');
-    await expect(soon).rejects.toMatchObject({ code: 'DISK_FAILED', why: 'no space left' });
+    const pending = put('d');
+    await expect(pending).rejects.toMatchObject({ code: 'DISK_FAILED', why: 'no space left' });
     clock.advance(1_000);
     await put('e');
     expect(raw.opened).toBe(3);
     const nowhere = new TornDatabase();
     const other = nowhere as unknown as Database;
     reopenAfterFailure(other, '/proc', clock);
-    nowhere.fates.push(full);
+    nowhere.outcomes.push(full);
     await expect(other.put('a', Uint8Array.of(1))).rejects.toThrow('no space left');
     await expect(other.put('b', Uint8Array.of(1))).rejects.toMatchObject({ code: 'DISK_FAILED' });
     expect(nowhere.opened).toBe(1);
@@ -120,7 +120,7 @@ describe('after a failed write', () => {
 
   it('the error is reported until a write succeeds again', async () => {
     expect(guard.writeError()).toBeUndefined();
-    raw.fates.push(full);
+    raw.outcomes.push(full);
     await expect(put('b')).rejects.toThrow('no space left');
     expect(guard.writeError()).toContain('no space left');
     await put('c');

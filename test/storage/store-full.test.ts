@@ -23,10 +23,10 @@ const reason = whyNoDisk();
 describe.skipIf(reason !== undefined)('a store on a full disk', () => {
   let folder: string;
   let store: Store;
-  const ballast = () => join(folder, 'ballast');
+  const filler = () => join(folder, 'ballast');
   const fill = (leave: number): void => {
     const { bavail, bsize } = statfsSync(folder);
-    writeFileSync(ballast(), Buffer.alloc(Math.max(0, bavail * bsize - leave)));
+    writeFileSync(filler(), Buffer.alloc(Math.max(0, bavail * bsize - leave)));
   };
   beforeEach(async () => {
     folder = mkdtempSync(join(tmpdir(), 'bzzz-full-'));
@@ -94,7 +94,7 @@ describe.skipIf(reason !== undefined)('a store on a full disk', () => {
       expect(await write(records, acknowledged, 200)).toBeGreaterThan(100);
       expect(await records.probe()).toMatchObject({ status: 'failed', error_count: 1 });
       await readAll(records, acknowledged);
-      unlinkSync(ballast());
+      unlinkSync(filler());
       await new Promise((resolve) => setTimeout(resolve, 1_100));
       expect(await write(records, acknowledged, 100)).toBe(0);
       expect(await records.probe()).toMatchObject({ status: 'healthy' });
@@ -114,7 +114,7 @@ describe.skipIf(reason !== undefined)('a store on a full disk', () => {
     let refused = 0;
     for (let i = 0; i < 30 && refused === 0; i++) refused = await write(records, acknowledged, 100);
     expect(refused).toBeGreaterThan(0);
-    unlinkSync(ballast());
+    unlinkSync(filler());
     await new Promise((resolve) => setTimeout(resolve, 1_100));
     expect(await write(records, acknowledged, 20)).toBe(0);
     await readAll(records, acknowledged);

@@ -63,7 +63,7 @@ const note = async (row: string): Promise<void> => {
 };
 
 /** Stores the share for an epoch, as a session does. */
-async function make(epoch: number): Promise<void> {
+async function storeShare(epoch: number): Promise<void> {
   const share = { index: 1, signingShare: systemRandom.bytes(32) };
   await keystore.putPending(
     session(epoch),
@@ -96,8 +96,8 @@ async function left(ciphertexts: readonly Uint8Array[] = written): Promise<numbe
   let found = 0;
   for (const text of ciphertexts) {
     for (let at = 0; at + WINDOW <= text.length; at += WINDOW / 2) {
-      const piece = Buffer.from(text.subarray(at, at + WINDOW));
-      if (files.some((file) => file.includes(piece))) found++;
+      const window = Buffer.from(text.subarray(at, at + WINDOW));
+      if (files.some((file) => file.includes(window))) found++;
     }
   }
   return found;
@@ -110,14 +110,14 @@ const wipe = async (): Promise<void> => {
 
 describe('a wiped share', () => {
   it('that was written in this run is erased, including its pending copy', async () => {
-    await make(0);
+    await storeShare(0);
     expect(await left()).toBeGreaterThan(10);
     await wipe();
     expect(await left()).toBe(0);
   });
 
   it('that was written in an earlier run is erased, and other shares remain', async () => {
-    await make(0);
+    await storeShare(0);
     const other = { share: { index: 1, signingShare: new Uint8Array(32).fill(7) }, epoch: 0 };
     const stays = { ...other, attached: new Uint8Array(0) };
     await keystore.putPending(session(99), stays, () => true);
@@ -132,7 +132,7 @@ describe('a wiped share', () => {
   });
 
   it('is erased even while a full scan is in progress', async () => {
-    await make(0);
+    await storeShare(0);
     await fill(0);
     const reader = store.root.entries()[Symbol.asyncIterator]();
     await reader.next();
@@ -142,17 +142,17 @@ describe('a wiped share', () => {
   });
 
   it('of the previous epoch is erased when a new share replaces it', async () => {
-    await make(0);
+    await storeShare(0);
     const old = [...written];
     await restart();
-    await make(1);
+    await storeShare(1);
     await keystore.erasure.swept();
     expect(await left(old)).toBe(0);
     expect((await keystore.share(keyId))?.epoch).toBe(1);
   });
 
   it('is erased at the next start if the daemon was killed first', async () => {
-    await make(0);
+    await storeShare(0);
     // Simulate the state on disk between the deletion and the compaction.
     await store.root.sub('shares').batch(
       [
@@ -171,7 +171,7 @@ describe('a wiped share', () => {
   });
 
   it('that an earlier release left in the files is erased on upgrade', async () => {
-    await make(0);
+    await storeShare(0);
     await store.root.sub('shares').del(activeRow, { sync: true });
     await restart();
     expect(await left()).toBeGreaterThan(10);

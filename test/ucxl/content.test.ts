@@ -37,12 +37,12 @@ class MemoryBlocks implements BlockStorage {
   async add(source: Parameters<BlockStorage['add']>[0], accept?: (root: string) => void) {
     const chunks: string[] = [];
     let size = 0;
-    for await (const piece of splitIntoBlocks(source)) {
-      const cid = contentCid(piece).toString();
-      this.chunks.set(cid, piece);
+    for await (const chunk of splitIntoBlocks(source)) {
+      const cid = contentCid(chunk).toString();
+      this.chunks.set(cid, chunk);
       chunks.push(cid);
-      size += piece.length;
-      this.largest = Math.max(this.largest, piece.length);
+      size += chunk.length;
+      this.largest = Math.max(this.largest, chunk.length);
     }
     const list = encodeBlockList({ size, chunks });
     const root = contentCid(list).toString();
@@ -161,11 +161,11 @@ describe('content stored through the resolver', () => {
     const error = await errorOf(() => resolver.putContent(ADDRESS, bytesOf(40_000)));
     expect(error.code).toBe('TOO_LARGE');
     const blocks = new MemoryBlocks();
-    const whole = world(blocks).resolver;
-    const { address, pin } = await whole.putContent(ADDRESS, bytesOf(40_000));
+    const complete = world(blocks).resolver;
+    const { address, pin } = await complete.putContent(ADDRESS, bytesOf(40_000));
     blocks.roots.delete(pin);
-    expect((await whole.open(address)).source).toBe('dht');
-    const away = await errorOf(() => whole.open(address, { localOnly: true }));
+    expect((await complete.open(address)).source).toBe('dht');
+    const away = await errorOf(() => complete.open(address, { localOnly: true }));
     expect(away.code).toBe('NOT_FOUND');
   });
 

@@ -50,7 +50,8 @@ const validate = (body: Uint8Array) => heads.validate(suffix, stored(body));
 /** A head signed by ada that contains the given certificate. */
 const around = (certificate: Uint8Array) =>
   signLeaderHead(CLUSTER_ID, ada, { certificate, seq: 1, time: NOON });
-const sealed = (payload: unknown) => ada.seal(`bzzz/${CLUSTER_ID}/leader-head/1`, encode(payload));
+const encrypted = (payload: unknown) =>
+  ada.seal(`bzzz/${CLUSTER_ID}/leader-head/1`, encode(payload));
 
 beforeEach(() => void ahead.splice(0));
 
@@ -75,8 +76,8 @@ describe("the store's validator", () => {
     const value = encodeOne(elsewhere, headOf());
     expect((await errorOf(() => heads.validate(at, value))).message).toMatch(/wrong form/);
     expect((await errorOf(() => heads.validate(at, stored(headOf())))).message).toMatch(/series/);
-    const selfProving = namespaceOf('i', rules);
-    const wrong = await errorOf(() => selfProving.validate(suffix, stored(headOf())));
+    const immutable = namespaceOf('i', rules);
+    const wrong = await errorOf(() => immutable.validate(suffix, stored(headOf())));
     expect(wrong.message).toMatch(/has the wrong form/);
   });
 
@@ -103,12 +104,12 @@ describe("the store's validator", () => {
     ],
     ['a bare certificate and no envelope', certificate, /envelope/],
     ['no certificate', around(utf8Bytes('x')), /not DAG-CBOR/],
-    ['seq 0', sealed({ v: 1, certificate, seq: 0, time: NOON }), /seq/],
-    ['an out-of-range time', sealed({ v: 1, certificate, seq: 1, time: 8.64e15 }), /time/],
-    ['another version', sealed({ v: 2, certificate, seq: 1, time: NOON }), /v:/],
+    ['seq 0', encrypted({ v: 1, certificate, seq: 0, time: NOON }), /seq/],
+    ['an out-of-range time', encrypted({ v: 1, certificate, seq: 1, time: 8.64e15 }), /time/],
+    ['another version', encrypted({ v: 2, certificate, seq: 1, time: NOON }), /v:/],
     [
       'an unknown critical field',
-      sealed({ v: 1, certificate, seq: 1, time: NOON, x: 1, must: ['x'] }),
+      encrypted({ v: 1, certificate, seq: 1, time: NOON, x: 1, must: ['x'] }),
       /x/,
     ],
     ['too many bytes', new Uint8Array(LIMITS.headBytes + 1), /at most 4096/],
@@ -228,15 +229,15 @@ describe('the validating datastore', () => {
 });
 
 describe("resolving the leader's address", () => {
-  interface Reading extends ReturnType<typeof world> {
+  interface Reader extends ReturnType<typeof world> {
     readonly clock: TestClock;
   }
-  const at = (body: Uint8Array, options = {}): Reading => {
+  const at = (body: Uint8Array, options = {}): Reader => {
     const store = new MemoryStore(rules);
     store.values.set(`h/${suffix}`, stored(body));
-    const made = world(options, store, rules);
-    made.clock.advance(NOON - made.clock.wallMs());
-    return made;
+    const created = world(options, store, rules);
+    created.clock.advance(NOON - created.clock.wallMs());
+    return created;
   };
 
   test('returns the leader and the signed proof', async () => {

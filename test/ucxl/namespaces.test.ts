@@ -26,12 +26,12 @@ import {
   crowd,
   hashOf,
   namespaceOf,
+  nonMember,
   proposalKind,
   rules,
-  sealBody,
   sessionOf,
+  signBody,
   signers,
-  stranger,
 } from './support.ts';
 
 const one = namespaceOf('i');
@@ -40,19 +40,19 @@ const content = namespaceOf('m');
 const suffixOf = (address: Address): string => seriesId(series(address));
 const [ada, bea] = [signers[0]!, signers[1]!];
 
-const proposal = sealBody(ada, 'sign this');
+const proposal = signBody(ada, 'sign this');
 const proposalAt = proposalAddress(CLUSTER, sessionOf(proposal));
 const request = hashOf('request');
 const resultAt = resultAddress(CLUSTER, request);
 const resultOf = (author = ada, text = ''): Candidate => ({
   author: author.peerId,
-  body: sealBody(author, request + text),
+  body: signBody(author, request + text),
 });
 const candidates = (...list: Candidate[]): Uint8Array => encodeCandidates(series(resultAt), list);
 
 describe('the validator rejects immutable records that do not match their key (A3)', () => {
   const good = encodeOne(series(proposalAt), proposal);
-  const other = sealBody(bea, 'another');
+  const other = signBody(bea, 'another');
   const otherAt = proposalAddress(CLUSTER, sessionOf(other));
 
   test('but accepts valid values', () => {
@@ -153,10 +153,10 @@ describe('a candidate set', () => {
       raw([{ ...resultOf(ada), author: bea.peerId }]),
       /signed by another/,
     ],
-    ['from a non-member', candidates(resultOf(stranger)), /never a member/],
+    ['from a non-member', candidates(resultOf(nonMember)), /never a member/],
     [
       'for another request',
-      raw([{ author: ada.peerId, body: sealBody(ada, 'x') }]),
+      raw([{ author: ada.peerId, body: signBody(ada, 'x') }]),
       /another request/,
     ],
     [
@@ -236,7 +236,7 @@ describe('a content value', () => {
 
 describe('merge is commutative, associative and idempotent (A5)', () => {
   const keyAt = certificateAddress(CLUSTER, hashOf('key'));
-  const bodies = Array.from({ length: 12 }, (_, i) => sealBody(ada, `certificate ${i}`));
+  const bodies = Array.from({ length: 12 }, (_, i) => signBody(ada, `certificate ${i}`));
   const aCertificate = fc.constantFrom(...bodies).map((body) => encodeOne(series(keyAt), body));
   const twoEach = crowd.flatMap((who) => [resultOf(who), resultOf(who, 'again')]);
   const aSet = fc
@@ -326,11 +326,11 @@ function indefinite(value: Uint8Array): Uint8Array {
 
 test('a signer that was never a member gets no quota of its own', () => {
   const writersOf = (signer: typeof ada) => {
-    const body = sealBody(signer, 'sign this');
+    const body = signBody(signer, 'sign this');
     const at = proposalAddress(CLUSTER, sessionOf(body));
     const value = encodeOne(series(at), body);
     one.validate(suffixOf(at), value);
     return one.writers?.(suffixOf(at), value);
   };
-  expect([writersOf(ada), writersOf(stranger)]).toEqual([[ada.peerId], []]);
+  expect([writersOf(ada), writersOf(nonMember)]).toEqual([[ada.peerId], []]);
 });

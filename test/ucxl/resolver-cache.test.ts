@@ -3,10 +3,10 @@ import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { proposalAddress, resultAddress } from '../../src/ucxl/protocol-addresses.ts';
-import { CLUSTER, errorOf, hashOf, sealBody, sessionOf, signers, world } from './support.ts';
+import { CLUSTER, errorOf, hashOf, sessionOf, signBody, signers, world } from './support.ts';
 
 const [ada, bea] = [signers[0]!, signers[1]!];
-const proposal = sealBody(ada, 'sign this');
+const proposal = signBody(ada, 'sign this');
 const proposalAt = proposalAddress(CLUSTER, sessionOf(proposal));
 const request = hashOf('request');
 const resultAt = resultAddress(CLUSTER, request);
@@ -48,9 +48,9 @@ describe("the resolver's cache", () => {
 
   test('a candidate set expires after its TTL, because it may grow', async () => {
     const { resolver, store, clock } = world({ cacheTtlMs: 1_000 });
-    await resolver.publish(resultAt, sealBody(ada, request));
+    await resolver.publish(resultAt, signBody(ada, request));
     expect(await resolver.candidates(resultAt)).toHaveLength(1);
-    await world({}, store).resolver.publish(resultAt, sealBody(bea, request));
+    await world({}, store).resolver.publish(resultAt, signBody(bea, request));
     clock.advance(999);
     expect(await resolver.candidates(resultAt)).toHaveLength(1);
     clock.advance(1);
@@ -59,9 +59,9 @@ describe("the resolver's cache", () => {
 
   test('the option `fresh` reads the store and updates the cache', async () => {
     const { resolver, store } = world();
-    await resolver.publish(resultAt, sealBody(ada, request));
+    await resolver.publish(resultAt, signBody(ada, request));
     await resolver.candidates(resultAt);
-    await world({}, store).resolver.publish(resultAt, sealBody(bea, request));
+    await world({}, store).resolver.publish(resultAt, signBody(bea, request));
     expect(await resolver.candidates(resultAt, { fresh: true })).toHaveLength(2);
     expect((await resolver.resolve(resultAt)).source).toBe('cache');
     expect(await resolver.candidates(resultAt)).toHaveLength(2);
@@ -69,7 +69,7 @@ describe("the resolver's cache", () => {
 
   test('a set read from a single replica is not cached, because it may be incomplete', async () => {
     const { resolver, store } = world();
-    await resolver.publish(resultAt, sealBody(ada, request));
+    await resolver.publish(resultAt, signBody(ada, request));
     await resolver.candidates(resultAt, { merge: false });
     await resolver.candidates(resultAt);
     expect(store.gets).toHaveLength(2);
@@ -89,8 +89,8 @@ describe("the resolver's cache", () => {
   test('"not found" is marked uncertain and not cached if too few replicas respond', async () => {
     const { resolver, store } = world();
     store.certain = false;
-    const unheard = await errorOf(() => resolver.resolve(proposalAt));
-    expect(unheard).toMatchObject({ code: 'NOT_FOUND', details: { certain: false } });
+    const uncertain = await errorOf(() => resolver.resolve(proposalAt));
+    expect(uncertain).toMatchObject({ code: 'NOT_FOUND', details: { certain: false } });
     await world({}, store).resolver.publish(proposalAt, proposal);
     expect((await resolver.resolve(proposalAt)).pin).toBeTruthy();
   });
@@ -100,9 +100,9 @@ describe("the resolver's cache", () => {
     await errorOf(() => resolver.resolve(proposalAt));
     await resolver.publish(proposalAt, proposal);
     expect((await resolver.resolve(proposalAt)).bytes).toEqual(proposal);
-    await resolver.publish(resultAt, sealBody(ada, request));
+    await resolver.publish(resultAt, signBody(ada, request));
     expect(await resolver.candidates(resultAt)).toHaveLength(1);
-    await resolver.publish(resultAt, sealBody(bea, request));
+    await resolver.publish(resultAt, signBody(bea, request));
     expect(await resolver.candidates(resultAt)).toHaveLength(2);
   });
 
@@ -123,10 +123,10 @@ describe('concurrent reads', () => {
     const release = hold(store);
     const reads = Array.from({ length: 20 }, () => resolver.resolve(proposalAt));
     release();
-    const answers = await Promise.all(reads);
+    const responses = await Promise.all(reads);
     expect(store.gets).toHaveLength(1);
-    answers[0]!.bytes.fill(0);
-    expect(answers[19]!.bytes).toEqual(proposal);
+    responses[0]!.bytes.fill(0);
+    expect(responses[19]!.bytes).toEqual(proposal);
   });
 
   test('share a failure, and the next read sends a new request', async () => {

@@ -10,21 +10,21 @@ import {
   crowd,
   errorOf,
   hashOf,
-  sealBody,
+  nonMember,
   sessionOf,
+  signBody,
   signers,
-  stranger,
   world,
 } from './support.ts';
 
 const [ada, bea] = [signers[0]!, signers[1]!];
-const proposal = sealBody(ada, 'sign this');
+const proposal = signBody(ada, 'sign this');
 const proposalAt = proposalAddress(CLUSTER, sessionOf(proposal));
-const other = sealBody(ada, 'sign that');
+const other = signBody(ada, 'sign that');
 const otherAt = proposalAddress(CLUSTER, sessionOf(other));
 const request = hashOf('request');
 const resultAt = resultAddress(CLUSTER, request);
-const good = sealBody(ada, request);
+const good = signBody(ada, request);
 const setOf = (...list: { author: string; body: Uint8Array }[]): Uint8Array =>
   encode({ v: 1, series: series(resultAt), candidates: list });
 
@@ -55,17 +55,17 @@ describe('a malicious store can withhold records but not forge them (A3)', () =>
     ['a candidate attributed to another author', setOf({ author: bea.peerId, body: good })],
     [
       'a candidate from a non-member',
-      setOf({ author: stranger.peerId, body: sealBody(stranger, request) }),
+      setOf({ author: nonMember.peerId, body: signBody(nonMember, request) }),
     ],
     [
       'the result of another request',
-      setOf({ author: ada.peerId, body: sealBody(ada, hashOf('other')) }),
+      setOf({ author: ada.peerId, body: signBody(ada, hashOf('other')) }),
     ],
     [
       'an oversized candidate set',
       encodeCandidates(
         series(resultAt),
-        crowd.map((who) => ({ author: who.peerId, body: sealBody(who, request) })),
+        crowd.map((who) => ({ author: who.peerId, body: signBody(who, request) })),
       ),
     ],
     ['two candidates of one author', setOf(...twice({ author: ada.peerId, body: good }))],

@@ -21,22 +21,22 @@ import {
   certificateKind,
   errorOf,
   hashOf,
+  nonMember,
   PROPOSAL_TIME,
   rules,
-  sealBody,
   sessionOf,
+  signBody,
   signers,
-  stranger,
   world,
 } from './support.ts';
 
 const [ada, bea, cyd] = [signers[0]!, signers[1]!, signers[2]!];
 const own = selfAgent(ada.peerId);
-const proposal = sealBody(bea, 'sign this');
+const proposal = signBody(bea, 'sign this');
 const proposalAt = proposalAddress(CLUSTER, sessionOf(proposal));
 const request = hashOf('request');
 const resultAt = resultAddress(CLUSTER, request);
-const resultBy = (author = ada) => sealBody(author, request);
+const resultBy = (author = ada) => signBody(author, request);
 const pinOf = (bytes: Uint8Array): string => contentCid(bytes).toString();
 const readme = utf8Bytes('read me');
 
@@ -78,7 +78,7 @@ describe('immutable records (A3)', () => {
 
   test('are not stored if their kind rejects them', async () => {
     const { resolver, store } = world();
-    const error = await errorOf(() => resolver.publish(proposalAt, sealBody(bea, 'other')));
+    const error = await errorOf(() => resolver.publish(proposalAt, signBody(bea, 'other')));
     expect(error.code).toBe('BAD_MESSAGE');
     expect((await errorOf(() => resolver.publish(proposalAt, readme))).code).toBe('BAD_MESSAGE');
     expect(store.puts).toEqual([]);
@@ -165,7 +165,7 @@ describe('candidates from several authors (S6)', () => {
 
   test('are rejected if the author was never a member', async () => {
     const { resolver, store } = world();
-    const error = await errorOf(() => resolver.publish(resultAt, resultBy(stranger)));
+    const error = await errorOf(() => resolver.publish(resultAt, resultBy(nonMember)));
     expect(error.code).toBe('BAD_MESSAGE');
     expect(store.puts).toEqual([]);
   });
@@ -307,7 +307,7 @@ describe('resolving an address fails', () => {
 test('of two valid certificates for one key, the one with the smaller CID is returned', async () => {
   const { resolver } = world();
   const at = certificateAddress(CLUSTER, hashOf('key'));
-  const bodies = [sealBody(ada, 'one'), sealBody(bea, 'two')];
+  const bodies = [signBody(ada, 'one'), signBody(bea, 'two')];
   for (const body of bodies) await resolver.publish(at, body);
   const [smaller, larger] = bodies.map(pinOf).sort(comparePins);
   expect((await resolver.resolve(at)).pin).toBe(smaller);

@@ -28,7 +28,7 @@ export const PROPOSAL_TIME = '2026-01-01T00:00:00.000Z';
 const DOMAIN = 'bzzz/test-record/1';
 
 /** A body signed by `author`. */
-export const sealBody = (author: Signer, text: string): Uint8Array =>
+export const signBody = (author: Signer, text: string): Uint8Array =>
   author.seal(DOMAIN, utf8Bytes(text));
 
 /** A proposal's session id, which is its hash. */
@@ -84,7 +84,7 @@ export const signers = await Promise.all(['ada', 'bea', 'cyd'].map(testSigner));
 export const crowd = await Promise.all(
   Array.from({ length: 20 }, (_, i) => testSigner(`crowd${i}`)),
 );
-export const stranger = await testSigner('stranger');
+export const nonMember = await testSigner('stranger');
 
 const known = new Set<PeerId>([...signers, ...crowd].map((signer) => signer.peerId));
 

@@ -131,17 +131,17 @@ export class LinkIndex {
     let hasMore = true;
     while (hasMore) {
       // Read in batches, so that a slow consumer never holds a database iterator open.
-      const block: (readonly [string, Uint8Array])[] = [];
+      const page: (readonly [string, Uint8Array])[] = [];
       for await (const entry of this.#deps.kv.entries(prefix, last)) {
-        if (entry[0] !== last && block.push(entry) === BATCH_SIZE) break;
+        if (entry[0] !== last && page.push(entry) === BATCH_SIZE) break;
       }
-      for (const [key, row] of block) {
+      for (const [key, row] of page) {
         const from = key.slice(prefix.length);
         const links = decode('links to an address', linkRows, row, ROW_BYTES);
         for (const [to, type, text] of links) yield { address: from, from, to: text ?? to, type };
         last = key;
       }
-      hasMore = block.length === BATCH_SIZE;
+      hasMore = page.length === BATCH_SIZE;
     }
   }
 
@@ -153,11 +153,11 @@ export class LinkIndex {
   async #readFeed(): Promise<void> {
     const { kv, store, nextTurn } = this.#deps;
     for (let n = await this.#resumeOffset(); n < store.end; ) {
-      const block = await readBatch(store, n, BATCH_SIZE);
-      n += Math.max(1, block.length);
+      const page = await readBatch(store, n, BATCH_SIZE);
+      n += Math.max(1, page.length);
       const batch = new WriteBatch(kv);
-      for (const at of new Set(block.map((version) => version.at))) {
-        const hasDecision = block.some((one) => one.at === at && one.type === DECISION_TYPE);
+      for (const at of new Set(page.map((version) => version.at))) {
+        const hasDecision = page.some((one) => one.at === at && one.type === DECISION_TYPE);
         if (hasDecision || (await batch.get(keys.decision(at))) !== undefined) {
           await this.#refresh(batch, at, 'here');
         }

@@ -106,13 +106,13 @@ export class SyncClient {
   }
 
   /** Fetches versions and contents. Rejects a response with more items than it claims to cover. */
-  async get(wants: GetRequest): Promise<GetResponse> {
-    const response = decodeGetResponse(await this.#request(TOPICS.get, encodeGetRequest(wants)));
+  async get(request: GetRequest): Promise<GetResponse> {
+    const response = decodeGetResponse(await this.#request(TOPICS.get, encodeGetRequest(request)));
     const { done, versions, contents } = response;
     if (done === 0) throw this.#badResponse('covered none');
-    const ids = Math.min(done, wants.ids.length);
-    const pins = Math.min(done - ids, wants.pins.length);
-    const hasExtraVersions = wants.past !== true && versions.length > ids;
+    const ids = Math.min(done, request.ids.length);
+    const pins = Math.min(done - ids, request.pins.length);
+    const hasExtraVersions = request.past !== true && versions.length > ids;
     if (hasExtraVersions || contents.length > pins)
       throw this.#badResponse('sent more than requested');
     return response;

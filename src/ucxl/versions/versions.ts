@@ -296,7 +296,7 @@ export class Versions implements VersionReader {
   }
 
   /**
-   * Whether so many members run a release without versions that the rest cannot form a majority.
+   * Whether the members that support versions are too few to form a majority.
    */
   #isMostlyLegacy(): boolean {
     const { members, connected, exchange } = this.#deps;

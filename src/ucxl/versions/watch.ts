@@ -47,8 +47,8 @@ const BATCH_SIZE = 256;
 
 /** @throws BAD_REQUEST. */
 function parseCursor(text: string): Cursor {
-  const [, life, n] = /^([0-9a-f]{1,32})\.(\d{1,15})$/.exec(text) ?? [];
-  if (life !== undefined) return { life, n: Number(n) };
+  const [, incarnation, n] = /^([0-9a-f]{1,32})\.(\d{1,15})$/.exec(text) ?? [];
+  if (incarnation !== undefined) return { life: incarnation, n: Number(n) };
   throw new BzzzError('BAD_REQUEST', `${text} is no cursor`, {
     hint: 'take one that `bzzz watch --json` printed; 0.0 begins with the newest versions',
   });
@@ -70,8 +70,8 @@ export class Watch implements AsyncIterable<WatchedVersion> {
    * @throws BAD_REQUEST.
    */
   constructor(deps: WatchDeps, pattern: Address, from?: string) {
-    const { incarnation: life, end } = deps.store;
-    const initial = from === undefined ? { life, n: end } : parseCursor(from);
+    const { incarnation, end } = deps.store;
+    const initial = from === undefined ? { life: incarnation, n: end } : parseCursor(from);
     this.#deps = deps;
     this.#pattern = pattern;
     this.#initialCursor = `${initial.life}.${initial.n}`;

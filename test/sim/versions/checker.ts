@@ -11,9 +11,9 @@ import { byRank, type Version } from '../../../src/ucxl/versions/version.ts';
 import type { WriteResult } from '../../../src/ucxl/versions/writer.ts';
 import { type Invariant, Violation } from '../violation.ts';
 import type { Host } from './host.ts';
-import { type Meaning, meaningOf } from './model.ts';
+import { type ExpectedState, expectedStateOf } from './model.ts';
 import type { Process, Service } from './process.ts';
-import { numbered, type Wish, writeTo } from './requests.ts';
+import { numbered, type WriteRequest, writeTo } from './requests.ts';
 import type { World } from './world.ts';
 
 export interface Stats {
@@ -28,7 +28,7 @@ export interface Stats {
   crashes: number;
 }
 
-interface Promised {
+interface Acknowledged {
   readonly version: Version;
   readonly holders: readonly Host[];
   /** When the write was requested. Each holder stored the version at some point after that. */
@@ -36,19 +36,19 @@ interface Promised {
 }
 
 /** How many version numbers per address are looked up on each host. */
-const NUMBERS = 3;
+const SAMPLED_NUMBERS = 3;
 /** How many requests are retried at the end. */
-const REPEATED = 3;
+const SAMPLED_RETRIES = 3;
 
 export class Checker {
   readonly stats: Stats = { writes: 0, conflicts: 0, forks: 0, disks: 0, crashes: 0 };
   readonly #world: World;
   /** Versions that were acknowledged to clients. */
-  readonly #promised: Promised[] = [];
+  readonly #acknowledged: Acknowledged[] = [];
   /** Writes that succeeded, oldest first. */
-  readonly #answers: Wish[] = [];
+  readonly #succeeded: WriteRequest[] = [];
   /** Successful conditional writes, keyed by expected version and address. */
-  readonly #successes = new Map<string, Wish>();
+  readonly #successes = new Map<string, WriteRequest>();
 
   constructor(world: World) {
     this.#world = world;
@@ -68,7 +68,7 @@ export class Checker {
     const heads = new Map<string, LatestEntry>();
     for await (const [, read] of service?.store.scanAddresses('a/') ?? [])
       heads.set(read().at, read());
-    for (const at of host.newest.keys()) this.#compare(host, at, heads.get(at));
+    for (const at of host.latest.keys()) this.#compare(host, at, heads.get(at));
   }
 
   async watch({ service, host }: Process, at: string): Promise<void> {
@@ -76,17 +76,17 @@ export class Checker {
   }
 
   #compare(host: Host, at: string, head: LatestEntry | undefined): void {
-    const before = host.newest.get(at);
+    const before = host.latest.get(at);
     if (before !== undefined && (head === undefined || byRank(before, head) < 0)) {
       this.fail('A2', `${host.name} regressed from version ${before.seq} to ${head?.seq} at ${at}`);
     }
-    if (head !== undefined) host.newest.set(at, head);
+    if (head !== undefined) host.latest.set(at, head);
   }
 
   /**
    * Handles a fork report, which is legitimate only if the author's disk was lost or rolled back.
    */
-  accused(one: Version, other: Version): void {
+  checkFork(one: Version, other: Version): void {
     const host = this.#world.hosts.find(({ id }) => id === one.author);
     if (host?.isIntact === false) return;
     this.fail(
@@ -95,15 +95,20 @@ export class Checker {
     );
   }
 
-  answered(process: Process, wish: Wish, { version, holders }: WriteResult, since: number): void {
+  checkAcknowledged(
+    process: Process,
+    write: WriteRequest,
+    { version, holders }: WriteResult,
+    since: number,
+  ): void {
     const { host } = process;
     this.stats.writes++;
-    if (version.at !== wish.at || version.request !== wish.request) {
-      this.fail('A9', `${host.name} returned the wrong version for a write at ${wish.at}`);
+    if (version.at !== write.at || version.request !== write.request) {
+      this.fail('A9', `${host.name} returned the wrong version for a write at ${write.at}`);
     }
-    this.#conditional(wish, version);
-    const named = this.#world.hosts.filter(({ id }) => holders.includes(id));
-    for (const { disk, lostAt, name } of named) {
+    this.#checkConditional(write, version);
+    const referenced = this.#world.hosts.filter(({ id }) => holders.includes(id));
+    for (const { disk, lostAt, name } of referenced) {
       if (lostAt < since && !disk.isSynced(`i/${version.id}`)) {
         this.fail(
           'A8',
@@ -111,19 +116,19 @@ export class Checker {
         );
       }
     }
-    this.#promised.push({ version, holders: named, since });
-    this.#answers.push(wish);
+    this.#acknowledged.push({ version, holders: referenced, since });
+    this.#succeeded.push(write);
   }
 
   /** At most one conditional write succeeds per version, unless a disk was lost or rolled back. */
-  #conditional(wish: Wish, { seq }: Version): void {
-    const { at, ifVersion } = wish;
+  #checkConditional(write: WriteRequest, { seq }: Version): void {
+    const { at, ifVersion } = write;
     if (ifVersion === undefined || this.stats.disks > 0) return;
     if (seq !== ifVersion + 1) this.fail('A1', `${seq} was written on ${ifVersion} at ${at}`);
     const key = `${ifVersion} at ${at}`;
-    const before = this.#successes.get(key) ?? wish;
-    if (before !== wish) this.fail('A1', `two writes succeeded on version ${key}`);
-    this.#successes.set(key, wish);
+    const before = this.#successes.get(key) ?? write;
+    if (before !== write) this.fail('A1', `two writes succeeded on version ${key}`);
+    this.#successes.set(key, write);
   }
 
   // -- checks after the faults have stopped
@@ -132,13 +137,15 @@ export class Checker {
    * Returns the ids that must survive: those on any disk, and acknowledged ones with an intact
    * holder.
    */
-  kept(): ReadonlySet<string> {
+  durableIds(): ReadonlySet<string> {
     const { hosts } = this.#world;
-    const kept = new Set(hosts.flatMap(({ disk }) => disk.keys('i/')).map((key) => key.slice(2)));
-    for (const { version, holders, since } of this.#promised) {
-      if (holders.some(({ lostAt }) => lostAt < since)) kept.add(version.id);
+    const durable = new Set(
+      hosts.flatMap(({ disk }) => disk.keys('i/')).map((key) => key.slice(2)),
+    );
+    for (const { version, holders, since } of this.#acknowledged) {
+      if (holders.some(({ lostAt }) => lostAt < since)) durable.add(version.id);
     }
-    return kept;
+    return durable;
   }
 
   areEqual(): boolean {
@@ -154,44 +161,48 @@ export class Checker {
   }
 
   /** @param durable the result of `durableIds` when the faults stopped. */
-  async agreed(kept: ReadonlySet<string>): Promise<void> {
+  async checkConverged(durable: ReadonlySet<string>): Promise<void> {
     const services = this.#services();
     const [first] = services as [Service];
     const versions: Version[] = [];
     for await (const version of first.store.feed(0)) versions.push(version);
     const ids = versions.map(({ id }) => id).sort();
-    const lost = [...kept].filter((id) => !ids.includes(id as VersionId));
+    const lost = [...durable].filter((id) => !ids.includes(id as VersionId));
     if (lost.length > 0) this.fail('A8', `${lost.length} versions are lost: ${lost[0]}`);
     for (const [i, { store }] of services.entries()) {
       const others = (await store.ids(0, versions.length + 1)).sort();
       if (others.join() !== ids.join()) this.fail('A5', `h${i + 1} and h1 have different versions`);
     }
     for (const [at, here] of Map.groupBy(versions, (version) => version.at)) {
-      const meaning = meaningOf(here);
-      if (meaning.open.length > 1) this.stats.forks++;
-      const gap = meaning.line.findIndex(({ seq }, n) => seq !== n + 1);
+      const expected = expectedStateOf(here);
+      if (expected.heads.length > 1) this.stats.forks++;
+      const gap = expected.mainline.findIndex(({ seq }, n) => seq !== n + 1);
       if (gap >= 0) this.fail('A8', `no version has the number ${gap + 1} at ${at}`);
       for (const [i, service] of services.entries())
-        await this.#means(`h${i + 1}`, service, meaning);
-      const owner = this.#world.hosts.find(({ page }) => page === at);
-      if (owner?.isIntact === true && meaning.line.length !== here.length) {
+        await this.#checkAddress(`h${i + 1}`, service, expected);
+      const owner = this.#world.hosts.find(({ privateAddress }) => privateAddress === at);
+      if (owner?.isIntact === true && expected.mainline.length !== here.length) {
         this.fail('A1', `${owner.name} forked its own history at ${at}`);
       }
     }
-    await this.#repeated(services, versions);
+    await this.#checkRetries(services, versions);
   }
 
-  async #means(name: string, { store }: Service, { newest, open, line }: Meaning): Promise<void> {
-    const { at } = newest;
+  async #checkAddress(
+    name: string,
+    { store }: Service,
+    { latest, heads, mainline }: ExpectedState,
+  ): Promise<void> {
+    const { at } = latest;
     const head = await store.latest(parseSeries(at));
-    if (head?.id !== newest.id) this.fail('A2', `${name} has ${head?.seq} as newest of ${at}`);
-    const openHere: VersionId[] = [];
-    for await (const { id } of store.heads(at)) openHere.push(id);
-    if (openHere.join() !== open.join() || head.open !== open.length) {
-      this.fail('A1', `${name} has ${openHere.length} of ${open.length} heads of ${at}`);
+    if (head?.id !== latest.id) this.fail('A2', `${name} has ${head?.seq} as newest of ${at}`);
+    const localHeads: VersionId[] = [];
+    for await (const { id } of store.heads(at)) localHeads.push(id);
+    if (localHeads.join() !== heads.join() || head.open !== heads.length) {
+      this.fail('A1', `${name} has ${localHeads.length} of ${heads.length} heads of ${at}`);
     }
     const { rng } = this.#world;
-    for (const { seq, id } of rng.shuffled(line).slice(0, NUMBERS)) {
+    for (const { seq, id } of rng.shuffled(mainline).slice(0, SAMPLED_NUMBERS)) {
       const found = await findVersion(
         store,
         parseConcrete(numbered(at, `*~${seq}`)),
@@ -199,10 +210,10 @@ export class Checker {
       );
       if (found?.id !== id) this.fail('A5', `${name} has another version ${seq} at ${at}`);
     }
-    const { timeMs } = rng.pick(line);
+    const { timeMs } = rng.pick(mainline);
     const time = new Date(timeMs).toISOString().replaceAll(/[-:]/g, '');
     const then = await findVersion(store, parseConcrete(numbered(at, `*@${time}`)), async () => {});
-    if (then?.id !== line.findLast((version) => version.timeMs <= timeMs)?.id) {
+    if (then?.id !== mainline.findLast((version) => version.timeMs <= timeMs)?.id) {
       this.fail('A5', `${name} answers ${then?.seq} for ${time} at ${at}`);
     }
   }
@@ -210,36 +221,38 @@ export class Checker {
   /**
    * Checks that all hosts map each request id to the same version, and that a retry writes nothing.
    */
-  async #repeated(services: readonly Service[], versions: readonly Version[]): Promise<void> {
+  async #checkRetries(services: readonly Service[], versions: readonly Version[]): Promise<void> {
     const requests = new Map(
       versions.flatMap(({ request, at }) => (request ? [[request, at]] : [])),
     );
     for (const [request, at] of requests) {
-      const answers = await Promise.all(services.map(({ store }) => store.ofRequest(request, at)));
-      if (new Set(answers.map((answer) => answer?.id)).size === 1) continue;
-      const numbers = answers.map((answer) => answer?.seq).join();
-      this.fail('A9', `one request id maps to versions ${numbers} at ${answers[0]?.at}`);
+      const responses = await Promise.all(
+        services.map(({ store }) => store.ofRequest(request, at)),
+      );
+      if (new Set(responses.map((response) => response?.id)).size === 1) continue;
+      const numbers = responses.map((response) => response?.seq).join();
+      this.fail('A9', `one request id maps to versions ${numbers} at ${responses[0]?.at}`);
     }
-    const { rng, pages } = this.#world;
+    const { rng, sharedAddresses: pages } = this.#world;
     // A lost disk silently takes with it the versions that no other host had.
-    const wishes = this.#answers.filter(({ at, request = '', ifVersion }) => {
+    const writes = this.#succeeded.filter(({ at, request = '', ifVersion }) => {
       const isKnown = pages.includes(at) && requests.has(request);
       return isKnown && (ifVersion === undefined || this.stats.disks === 0);
     });
-    for (const wish of rng.shuffled(wishes).slice(0, REPEATED)) {
-      await this.#repeat(rng.pick(services), wish);
+    for (const write of rng.shuffled(writes).slice(0, SAMPLED_RETRIES)) {
+      await this.#retry(rng.pick(services), write);
     }
   }
 
-  async #repeat({ store, writer }: Service, wish: Wish): Promise<void> {
+  async #retry({ store, writer }: Service, write: WriteRequest): Promise<void> {
     const { end } = store;
-    const answer = writeTo({ writer }, wish);
-    answer.catch(() => {});
+    const response = writeTo({ writer }, write);
+    response.catch(() => {});
     await this.#world.run(10_000);
-    const { id } = (await answer).version;
-    const before = await store.ofRequest(wish.request ?? '', wish.at);
+    const { id } = (await response).version;
+    const before = await store.ofRequest(write.request ?? '', write.at);
     if (store.end !== end || before?.id !== id) {
-      this.fail('A9', `a retried request created another version at ${wish.at}`);
+      this.fail('A9', `a retried request created another version at ${write.at}`);
     }
   }
 }

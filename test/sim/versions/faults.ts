@@ -6,30 +6,30 @@ import { Disk } from '../disk.ts';
 import { pickWeighted } from '../random.ts';
 import type { Host } from './host.ts';
 import type { Fault } from './plan.ts';
-import { ask } from './requests.ts';
+import { sendRandomRequest } from './requests.ts';
 import type { World } from './world.ts';
 
 /** Schedules the plan's faults and client requests. */
-export function unleash(world: World): void {
+export function scheduleFaults(world: World): void {
   const { plan, rng } = world;
   world.peaceful = false;
   for (let at = rng.exponential(plan.everyMs); at < plan.faultsMs; ) {
-    world.at(at, () => strike(world, pickWeighted(rng, plan.faults)));
+    world.at(at, () => inject(world, pickWeighted(rng, plan.faults)));
     at += rng.exponential(plan.everyMs);
   }
   for (let i = 0; i < plan.requests; i++) {
-    world.at(rng.between(0, plan.requestsMs), () => ask(world));
+    world.at(rng.between(0, plan.requestsMs), () => sendRandomRequest(world));
   }
 }
 
-function strike(world: World, fault: Fault): void {
+function inject(world: World, fault: Fault): void {
   const { rng, hosts, net } = world;
-  const anyone = rng.pick(hosts);
-  world.say(undefined, `fault: ${fault} (${anyone.name})`);
+  const victim = rng.pick(hosts);
+  world.trace(undefined, `fault: ${fault} (${victim.name})`);
   switch (fault) {
     case 'crash':
     case 'power':
-      anyone.kill(fault === 'power');
+      victim.kill(fault === 'power');
       break;
     case 'split': {
       const side = hosts.map(() => rng.chance(0.5));
@@ -37,10 +37,10 @@ function strike(world: World, fault: Fault): void {
       break;
     }
     case 'isolate':
-      cut(world, (a, b) => a === anyone || b === anyone);
+      cut(world, (a, b) => a === victim || b === victim);
       break;
     case 'one-way':
-      cut(world, (_, b) => b === anyone);
+      cut(world, (_, b) => b === victim);
       break;
     case 'loss':
       net.loss = rng.pick([0.2, 0.6]);
@@ -49,13 +49,13 @@ function strike(world: World, fault: Fault): void {
       });
       break;
     case 'clock':
-      anyone.setClock();
+      victim.setClock();
       break;
     case 'old-disk':
-      restore(world, anyone);
+      restore(world, victim);
       break;
     case 'new-disk':
-      replace(world, anyone, new Disk());
+      replace(world, victim, new Disk());
       break;
   }
 }
@@ -75,13 +75,13 @@ function restore(world: World, host: Host): void {
 }
 
 function replace(world: World, host: Host, disk: Disk): void {
-  world.say(host, `has another disk, with ${disk.keys('i/').length} versions`);
+  world.trace(host, `has another disk, with ${disk.keys('i/').length} versions`);
   world.checker.stats.disks++;
   host.replaceDisk(disk);
 }
 
-function cut(world: World, is: (from: Host, to: Host) => boolean): void {
+function cut(world: World, isCut: (from: Host, to: Host) => boolean): void {
   const { rng, plan, net } = world;
-  net.cut(is, rng.chance(plan.notice));
+  net.cut(isCut, rng.chance(plan.notice));
   world.at(rng.exponential(30_000), () => net.cut(() => false, false));
 }

@@ -12,14 +12,14 @@ export class Host {
   readonly index: number;
   readonly signer: Signer;
   /** An address that only this host writes to. */
-  readonly page: string;
+  readonly privateAddress: string;
   disk = new Disk();
   process: Process | undefined;
   wallOffset = 0;
   /** When its disk was last lost or rolled back. */
   lostAt = Number.NEGATIVE_INFINITY;
   /** The latest version of each address that this disk has had. */
-  readonly newest = new Map<string, Rank>();
+  readonly latest = new Map<string, Rank>();
   /** The time at which it learns of each other member. */
   readonly #learns = new Map<PeerId, number>();
 
@@ -27,7 +27,7 @@ export class Host {
     this.world = world;
     this.index = index;
     this.signer = signer;
-    this.page = `ucxl://${selfAgent(signer.peerId)}:notes@lab:handbook/own.md`;
+    this.privateAddress = `ucxl://${selfAgent(signer.peerId)}:notes@lab:handbook/own.md`;
     this.setClock();
   }
 
@@ -57,7 +57,7 @@ export class Host {
     if (this.process !== undefined) return;
     const process = new Process(this);
     this.process = process;
-    this.world.say(this, 'starts');
+    this.world.trace(this, 'starts');
     process.start().catch((thrown: unknown) => this.world.caught(thrown));
   }
 
@@ -65,7 +65,7 @@ export class Host {
   kill(power: boolean): void {
     const { process, world } = this;
     if (process === undefined) return;
-    world.say(this, power ? 'loses power' : 'is killed');
+    world.trace(this, power ? 'loses power' : 'is killed');
     process.dead = true;
     this.process = undefined;
     if (power) this.disk.losePower(world.rng.next());
@@ -78,7 +78,7 @@ export class Host {
     this.kill(false);
     this.disk = disk;
     this.lostAt = now;
-    this.newest.clear();
+    this.latest.clear();
     for (const { id } of hosts) {
       if (id !== this.id) this.#learns.set(id, now + rng.between(0, plan.rosterMs));
     }

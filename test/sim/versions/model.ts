@@ -5,38 +5,38 @@
 import type { VersionId } from '../../../src/base/brands.ts';
 import { areDuplicates, byRank, type Version } from '../../../src/ucxl/versions/version.ts';
 
-export interface Meaning {
-  readonly newest: Version;
+export interface ExpectedState {
+  readonly latest: Version;
   /** The versions without children, plus the latest one, highest first. */
-  readonly open: readonly VersionId[];
+  readonly heads: readonly VersionId[];
   /** The first-parent history of the latest version, starting with version 1. */
-  readonly line: readonly Version[];
+  readonly mainline: readonly Version[];
 }
 
 /** @param versions all versions of one address. There must be at least one. */
-export function meaningOf(versions: readonly Version[]): Meaning {
+export function expectedStateOf(versions: readonly Version[]): ExpectedState {
   const sorted = [...versions].sort(byRank);
-  const [newest] = sorted;
-  if (newest === undefined) throw new Error('expected at least one version');
-  const named = new Set(sorted.flatMap(({ parents }) => parents));
-  const isOpen = (version: Version): boolean => {
+  const [latest] = sorted;
+  if (latest === undefined) throw new Error('expected at least one version');
+  const referenced = new Set(sorted.flatMap(({ parents }) => parents));
+  const isHead = (version: Version): boolean => {
     const [highest, ...others] = sorted.filter(
       (other) => other === version || areDuplicates(other, version),
     );
-    return highest === version && ![highest, ...others].some(({ id }) => named.has(id));
+    return highest === version && ![highest, ...others].some(({ id }) => referenced.has(id));
   };
-  const open = sorted.filter((version) => version === newest || isOpen(version));
-  return { newest, open: open.map(({ id }) => id), line: lineOf(newest, versions) };
+  const heads = sorted.filter((version) => version === latest || isHead(version));
+  return { latest, heads: heads.map(({ id }) => id), mainline: mainlineOf(latest, versions) };
 }
 
-function lineOf(newest: Version, versions: readonly Version[]): readonly Version[] {
+function mainlineOf(latest: Version, versions: readonly Version[]): readonly Version[] {
   const byId = new Map(versions.map((version) => [version.id, version]));
-  const line = [newest];
-  for (let at = newest; at.parents[0] !== undefined; ) {
+  const mainline = [latest];
+  for (let at = latest; at.parents[0] !== undefined; ) {
     const parent = byId.get(at.parents[0]);
     if (parent === undefined) throw new Error(`a parent of version ${at.seq} is missing`);
-    line.unshift(parent);
+    mainline.unshift(parent);
     at = parent;
   }
-  return line;
+  return mainline;
 }

@@ -22,46 +22,46 @@ export class Network extends Lines<Host> {
   // -- connections
 
   /** Cuts the directed links that `isCut` selects, and restores all others. */
-  cut(is: (from: Host, to: Host) => boolean, noticed: boolean): void {
+  cut(isCut: (from: Host, to: Host) => boolean, noticed: boolean): void {
     const { hosts } = this.#world;
     for (const a of hosts) {
       for (const b of hosts) {
-        const apart = a !== b && is(a, b);
+        const apart = a !== b && isCut(a, b);
         this.setCut(a, b, apart);
-        if (apart && noticed) this.part(a, b);
+        if (apart && noticed) this.disconnect(a, b);
       }
     }
-    for (const host of hosts) this.joinAll(host);
+    for (const host of hosts) this.connectAll(host);
   }
 
   /** Closes a connection, and notifies both ends. */
-  part(a: Host, b: Host): void {
+  disconnect(a: Host, b: Host): void {
     if (!this.isOpen(a, b)) return;
     this.setOpen(a, b, false);
-    this.#tell(a, b, false);
+    this.#notify(a, b, false);
   }
 
   /** Drops the connections of the host's previous process, and reconnects. */
   begin(host: Host): void {
-    for (const other of this.#world.hosts) this.part(host, other);
-    this.joinAll(host);
+    for (const other of this.#world.hosts) this.disconnect(host, other);
+    this.connectAll(host);
   }
 
-  joinAll(host: Host): void {
+  connectAll(host: Host): void {
     const { rng, hosts } = this.#world;
     for (const other of hosts) {
-      if (other !== host) this.#world.at(rng.between(0, 1_000), () => this.#join(host, other));
+      if (other !== host) this.#world.at(rng.between(0, 1_000), () => this.#connect(host, other));
     }
   }
 
-  #join(a: Host, b: Host): void {
+  #connect(a: Host, b: Host): void {
     const serve = a.process?.service !== undefined && b.process?.service !== undefined;
     if (!serve || !this.passes(a, b) || this.isOpen(a, b)) return;
     this.setOpen(a, b, true);
-    this.#tell(a, b, true);
+    this.#notify(a, b, true);
   }
 
-  #tell(a: Host, b: Host, live: boolean): void {
+  #notify(a: Host, b: Host, live: boolean): void {
     a.process?.endpoint.see(b.id, live);
     b.process?.endpoint.see(a.id, live);
   }
@@ -80,14 +80,19 @@ export class Network extends Lines<Host> {
         if (process.dies('request')) return process.lives().then(() => undefined);
         const target = hosts.find(({ id }) => id === to);
         if (target === undefined) throw new BzzzError('PEER_UNREACHABLE', `${to} is nobody`);
-        const answer = await this.#carry(process, target, { from: host.id, topic, body }, ttlMs);
+        const response = await this.#transmit(
+          process,
+          target,
+          { from: host.id, topic, body },
+          ttlMs,
+        );
         if (process.dies('answered')) return process.lives().then(() => undefined);
-        return answer;
+        return response;
       },
     });
   }
 
-  #carry(
+  #transmit(
     source: Process,
     target: Host,
     frame: Frame,
@@ -97,19 +102,19 @@ export class Network extends Lines<Host> {
       const late = source.later(ttlMs, () =>
         reject(new BzzzError('TIMEOUT', `${target.name} did not answer`)),
       );
-      const back = (what: () => void): void => {
+      const back = (callback: () => void): void => {
         if (this.isCut(target, source.host) || this.loses()) return;
         source.later(this.delay(), () => {
           late();
-          what();
+          callback();
         });
       };
       const arrive = async (): Promise<void> => {
         const { process } = target;
         if (process?.service === undefined || this.isCut(source.host, target)) return;
         try {
-          const answer = await process.endpoint.answer(frame);
-          if (!process.dies('answer')) back(() => resolve(answer));
+          const response = await process.endpoint.answer(frame);
+          if (!process.dies('answer')) back(() => resolve(response));
         } catch (thrown) {
           back(() => reject(toBzzzError(thrown)));
         }

@@ -22,7 +22,7 @@ export type Fault =
 export interface Plan extends Weather {
   readonly hosts: number;
   /** The number of shared addresses. Each host also has one private address. */
-  readonly pages: number;
+  readonly sharedAddresses: number;
   /** The number of writes, reads and retries. */
   readonly requests: number;
   /** When requests stop. Faults may continue, so that no later write can mask their damage. */
@@ -34,9 +34,9 @@ export interface Plan extends Weather {
   readonly everyMs: number;
   readonly faults: readonly (readonly [Fault, number])[];
   /** The probability that a process crashes at each I/O call. */
-  readonly hazard: number;
+  readonly crashRate: number;
   /** The mean time until a crashed process restarts. */
-  readonly awayMs: number;
+  readonly downtimeMs: number;
   /** The fraction of crashes and partitions that peers notice immediately. */
   readonly notice: number;
   /** The fraction of disk writes that are slow. `diskMs` is their maximum latency. */
@@ -64,30 +64,30 @@ const drawFaults = (rng: Rng): Plan['faults'] =>
 export function planOf(rng: Rng): Plan {
   // Some seeds focus on disk rollbacks. With two hosts and many addresses, neither a third host nor
   // a later version reveals what is missing.
-  const torn = rng.chance(0.3);
-  const rough = rng.chance(0.7);
+  const focusOnRollback = rng.chance(0.3);
+  const isUnreliable = rng.chance(0.7);
   const faultsMs = rng.between(30_000, 200_000);
   return {
-    hosts: torn || rng.chance(0.25) ? 2 : 3 + rng.below(4),
-    pages: torn ? 20 : 1 + rng.below(3),
-    requests: (torn ? 30 : 15) + rng.below(30),
-    requestsMs: faultsMs * (torn ? 1 : rng.pick([0.3, 0.6, 1])),
+    hosts: focusOnRollback || rng.chance(0.25) ? 2 : 3 + rng.below(4),
+    sharedAddresses: focusOnRollback ? 20 : 1 + rng.below(3),
+    requests: (focusOnRollback ? 30 : 15) + rng.below(30),
+    requestsMs: faultsMs * (focusOnRollback ? 1 : rng.pick([0.3, 0.6, 1])),
     faultsMs,
-    chaosMs: faultsMs + (torn ? 150_000 : rng.pick([0, 150_000])),
+    chaosMs: faultsMs + (focusOnRollback ? 150_000 : rng.pick([0, 150_000])),
     everyMs: rng.between(5_000, 30_000),
-    faults: torn ? [['old-disk', 1]] : drawFaults(rng),
-    hazard: rough && !torn ? rng.pick([0, 0.001, 0.005]) : 0,
-    awayMs: rng.between(500, torn ? 5_000 : 40_000),
+    faults: focusOnRollback ? [['old-disk', 1]] : drawFaults(rng),
+    crashRate: isUnreliable && !focusOnRollback ? rng.pick([0, 0.001, 0.005]) : 0,
+    downtimeMs: rng.between(500, focusOnRollback ? 5_000 : 40_000),
     notice: rng.next(),
     disk: rng.pick([0, 0.1, 0.5]),
     diskMs: rng.pick([5, 500]),
     rosterMs: rng.pick([0, 5_000, 100_000]),
-    own: torn ? 0 : rng.between(0, 0.5),
+    own: focusOnRollback ? 0 : rng.between(0, 0.5),
     conditional: rng.pick([0, 0.5]),
-    drop: torn ? rng.pick([0, 0.5]) : rough ? rng.pick([0, 0.05, 0.3]) : 0,
+    drop: focusOnRollback ? rng.pick([0, 0.5]) : isUnreliable ? rng.pick([0, 0.05, 0.3]) : 0,
     duplicate: rng.pick([0, 0.05]),
     delay: rng.pick([1, 20, 500]),
-    straggle: rough ? rng.pick([0, 0.05]) : 0,
+    straggle: isUnreliable ? rng.pick([0, 0.05]) : 0,
     // Longer than the 5 s request timeout.
     straggleMs: 9_000,
   };

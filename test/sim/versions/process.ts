@@ -44,9 +44,9 @@ export class Process implements DiskUser {
   }
 
   /** Runs `callback` after `ms`, if the process is still alive. */
-  later(ms: number, what: () => void): () => void {
+  later(ms: number, callback: () => void): () => void {
     return this.world.at(ms, () => {
-      if (!this.dead) what();
+      if (!this.dead) callback();
     });
   }
 
@@ -66,8 +66,8 @@ export class Process implements DiskUser {
   /** Randomly crashes the process. Returns whether it is dead. */
   dies(moment: string): boolean {
     const { world, host } = this;
-    if (!this.dead && !world.peaceful && world.rng.chance(world.plan.hazard)) {
-      world.say(host, `crashes at: ${moment}`);
+    if (!this.dead && !world.peaceful && world.rng.chance(world.plan.crashRate)) {
+      world.trace(host, `crashes at: ${moment}`);
       host.kill(world.rng.chance(0.5));
     }
     return this.dead;
@@ -120,7 +120,7 @@ export class Process implements DiskUser {
       verifyAhead: nextTurn,
       voters: () => world.hosts.map(({ id }) => id),
       members: () => world.hosts.map(({ id }) => id).filter((id) => host.knows(id)),
-      forked: (one, other) => checker.accused(one, other),
+      forked: (one, other) => checker.checkFork(one, other),
       refused: (peer, reason) => checker.fail('A5', `${host.name} refuses ${peer}: ${reason}`),
     });
     const writer = new VersionWriter({
@@ -147,7 +147,7 @@ export class Process implements DiskUser {
   #logger(): Logger {
     const { world, host } = this;
     const say = (fields: object, message: string): void => {
-      if (world.traces && !this.dead) world.say(host, `   ${message} ${JSON.stringify(fields)}`);
+      if (world.traces && !this.dead) world.trace(host, `   ${message} ${JSON.stringify(fields)}`);
     };
     const logger: Logger = {
       error: say,

@@ -8,7 +8,7 @@ import type { WriteResult } from '../../../src/ucxl/versions/writer.ts';
 import type { Process, Service } from './process.ts';
 import type { World } from './world.ts';
 
-export interface Wish {
+export interface WriteRequest {
   readonly at: string;
   /** Null for a deletion. */
   readonly text: string | null;
@@ -17,32 +17,35 @@ export interface Wish {
 }
 
 /** Sends one random request to a random host. */
-export function ask(world: World): void {
-  const { rng, hosts, wishes, plan } = world;
+export function sendRandomRequest(world: World): void {
+  const { rng, hosts, writes, plan } = world;
   const ready = hosts.flatMap(({ process }) => (process?.service === undefined ? [] : [process]));
   if (ready.length === 0) return;
   const process = rng.pick(ready);
-  const { page } = process.host;
-  const at = rng.chance(plan.own) ? page : rng.pick(world.pages);
-  const before = wishes.filter((wish) => wish.request !== undefined && isAllowed(wish.at, page));
+  const { privateAddress } = process.host;
+  const at = rng.chance(plan.own) ? privateAddress : rng.pick(world.sharedAddresses);
+  const before = writes.filter(
+    (write) => write.request !== undefined && isAllowed(write.at, privateAddress),
+  );
   if (rng.chance(0.15)) {
     run(process, (service) => read(service, at, 1 + rng.below(9)));
   } else if (before.length > 0 && rng.chance(0.25)) {
     write(process, rng.pick(before.slice(-5)));
   } else {
     run(process, async (service) => {
-      const wish = await newWish(world, service, at);
-      wishes.push(wish);
-      write(process, wish);
+      const input = await newWrite(world, service, at);
+      writes.push(input);
+      write(process, input);
     });
   }
 }
 
-const isAllowed = (at: string, page: string): boolean => at === page || at.includes('shared');
+const isAllowed = (at: string, privateAddress: string): boolean =>
+  at === privateAddress || at.includes('shared');
 
-async function newWish(world: World, { store }: Service, at: string): Promise<Wish> {
+async function newWrite(world: World, { store }: Service, at: string): Promise<WriteRequest> {
   const { rng } = world;
-  const newest = (await store.latest(parseSeries(at)))?.seq ?? 0;
+  const latest = (await store.latest(parseSeries(at)))?.seq ?? 0;
   const request = toHex(Uint8Array.from({ length: 16 }, () => rng.below(256)));
   return {
     at,
@@ -50,33 +53,37 @@ async function newWish(world: World, { store }: Service, at: string): Promise<Wi
     text: rng.chance(0.15) ? null : `text ${rng.below(200)}`,
     ...(rng.chance(0.7) ? { request } : {}),
     ...(rng.chance(world.plan.conditional)
-      ? { ifVersion: rng.chance(0.8) ? newest : rng.below(9) }
+      ? { ifVersion: rng.chance(0.8) ? latest : rng.below(9) }
       : {}),
   };
 }
 
-export function write(process: Process, wish: Wish): void {
+export function write(process: Process, input: WriteRequest): void {
   const { world, host } = process;
   const { checker } = world;
-  world.say(host, `is asked for ${JSON.stringify(wish)}`);
+  world.trace(host, `is asked for ${JSON.stringify(input)}`);
   const since = world.now;
   run(process, async (service) => {
     try {
-      const written = await writeTo(service, wish);
-      world.say(host, `wrote ${written.version.seq} ${written.version.id.slice(0, 8)}`);
-      checker.answered(process, wish, written, since);
+      const written = await writeTo(service, input);
+      world.trace(host, `wrote ${written.version.seq} ${written.version.id.slice(0, 8)}`);
+      checker.checkAcknowledged(process, input, written, since);
     } catch (thrown) {
       const { code } = toBzzzError(thrown);
-      const isExpected = code === 'CONFLICT' || (code === 'NO_QUORUM' && wish.at !== host.page);
-      if (wish.ifVersion === undefined || !isExpected) throw thrown;
-      world.say(host, `refuses: ${code}`);
+      const isExpected =
+        code === 'CONFLICT' || (code === 'NO_QUORUM' && input.at !== host.privateAddress);
+      if (input.ifVersion === undefined || !isExpected) throw thrown;
+      world.trace(host, `refuses: ${code}`);
       checker.stats.conflicts++;
     }
   });
 }
 
-export function writeTo({ writer }: Pick<Service, 'writer'>, wish: Wish): Promise<WriteResult> {
-  const { at, text, request, ifVersion } = wish;
+export function writeTo(
+  { writer }: Pick<Service, 'writer'>,
+  write: WriteRequest,
+): Promise<WriteResult> {
+  const { at, text, request, ifVersion } = write;
   const content = utf8Bytes(text ?? '');
   const version = {
     ...(text === null

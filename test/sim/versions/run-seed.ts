@@ -5,10 +5,10 @@
 import type { SeedResult } from '../seeds.ts';
 import { Violation } from '../violation.ts';
 import type { Stats } from './checker.ts';
-import { unleash } from './faults.ts';
+import { scheduleFaults } from './faults.ts';
 import { World } from './world.ts';
 
-export interface Settled extends SeedResult<Stats> {
+export interface VersionSeedResult extends SeedResult<Stats> {
   /** The minutes from the last fault until all hosts converged. */
   readonly settled: number;
 }
@@ -17,7 +17,7 @@ export interface Settled extends SeedResult<Stats> {
 const MINUTE = 60_000;
 
 /** Runs one seed. Failures of the code under test are returned as `violation`, never thrown. */
-export async function runSeed(seed: number, trace: boolean): Promise<Settled> {
+export async function runSeed(seed: number, trace: boolean): Promise<VersionSeedResult> {
   const world = new World(seed, trace);
   const { checker, hosts, plan } = world;
   let violation: Violation | undefined;
@@ -25,21 +25,22 @@ export async function runSeed(seed: number, trace: boolean): Promise<Settled> {
   try {
     for (const host of hosts) host.start();
     await world.run(2_000);
-    unleash(world);
+    scheduleFaults(world);
     await world.run(plan.chaosMs);
-    world.say(undefined, 'faults stop');
-    const kept = checker.kept();
-    world.calm();
-    const patience = 6 * hosts.length;
+    world.trace(undefined, 'faults stop');
+    const durable = checker.durableIds();
+    world.stopFaults();
+    const timeoutMinutes = 6 * hosts.length;
     await world.run(10_000);
     for (; !checker.areEqual(); settled++) {
-      if (settled === patience) checker.fail('A5', `hosts differ after ${patience} quiet minutes`);
+      if (settled === timeoutMinutes)
+        checker.fail('A5', `hosts differ after ${timeoutMinutes} quiet minutes`);
       await world.run(MINUTE);
     }
-    await checker.agreed(kept);
+    await checker.checkConverged(durable);
   } catch (thrown) {
     violation = asViolation(thrown);
-    world.say(undefined, violation.message);
+    world.trace(undefined, violation.message);
   }
   for (const { process } of hosts) if (process !== undefined) process.dead = true;
   const { events, now, lines } = world;

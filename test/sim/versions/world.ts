@@ -11,7 +11,7 @@ import { Checker } from './checker.ts';
 import { Host } from './host.ts';
 import { Network } from './network.ts';
 import { type Plan, planOf } from './plan.ts';
-import type { Wish } from './requests.ts';
+import type { WriteRequest } from './requests.ts';
 
 /** A run with more events than this is assumed to be in an endless loop. */
 const MAX_EVENTS = 100_000;
@@ -28,9 +28,9 @@ export class World {
   readonly checker: Checker;
   readonly hosts: readonly Host[];
   /** The shared addresses, which all hosts write to. */
-  readonly pages: readonly string[];
+  readonly sharedAddresses: readonly string[];
   /** All writes that clients requested, oldest first. */
-  readonly wishes: Wish[] = [];
+  readonly writes: WriteRequest[] = [];
   readonly lines: string[] = [];
   readonly traces: boolean;
   /** While true, there are no crashes, losses or delays. */
@@ -48,8 +48,8 @@ export class World {
     this.net = new Network(this);
     this.checker = new Checker(this);
     this.hosts = SIGNERS.slice(0, this.plan.hosts).map((signer, i) => new Host(this, i, signer));
-    this.pages = Array.from(
-      { length: this.plan.pages },
+    this.sharedAddresses = Array.from(
+      { length: this.plan.sharedAddresses },
       (_, i) => `ucxl://shared:notes@lab:handbook/page-${i}.md`,
     );
   }
@@ -69,8 +69,8 @@ export class World {
     return this.#time.events;
   }
 
-  at(ms: number, what: () => void): Cancel {
-    return this.#time.at(ms, what);
+  at(ms: number, callback: () => void): Cancel {
+    return this.#time.at(ms, callback);
   }
 
   async run(ms: number): Promise<void> {
@@ -92,19 +92,19 @@ export class World {
   died(host: Host): void {
     this.crashes++;
     if (this.rng.chance(this.plan.notice))
-      for (const other of this.hosts) this.net.part(host, other);
-    if (!this.peaceful) this.at(this.rng.exponential(this.plan.awayMs), () => host.start());
+      for (const other of this.hosts) this.net.disconnect(host, other);
+    if (!this.peaceful) this.at(this.rng.exponential(this.plan.downtimeMs), () => host.start());
   }
 
   /** Stops all faults and restarts all hosts. */
-  calm(): void {
+  stopFaults(): void {
     this.peaceful = true;
     this.net.loss = 0;
     this.net.cut(() => false, false);
     for (const host of this.hosts) host.start();
   }
 
-  say(host: Host | undefined, text: string): void {
+  trace(host: Host | undefined, text: string): void {
     if (!this.traces) return;
     this.lines.push(`${this.now.toFixed(0).padStart(9)} ${(host?.name ?? '').padEnd(3)} ${text}`);
   }

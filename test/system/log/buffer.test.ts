@@ -6,17 +6,17 @@ import { LogBuffer, type LogOutput } from '../../../src/system/log/buffer.ts';
  * An output that accepts `capacity` bytes. After that it throws `error`, or stalls if none is set.
  */
 class FakeLog implements LogOutput {
-  room = Number.POSITIVE_INFINITY;
+  capacity = Number.POSITIVE_INFINITY;
   error: Error | undefined;
   text = '';
   timers: (() => void)[] = [];
 
   write(bytes: Uint8Array): number {
-    const taken = Math.min(bytes.length, this.room);
-    if (taken === 0 && this.error !== undefined) throw this.error;
-    this.room -= taken;
-    this.text += Buffer.from(bytes.subarray(0, taken)).toString();
-    return taken;
+    const written = Math.min(bytes.length, this.capacity);
+    if (written === 0 && this.error !== undefined) throw this.error;
+    this.capacity -= written;
+    this.text += Buffer.from(bytes.subarray(0, written)).toString();
+    return written;
   }
 
   later(next: () => void): void {
@@ -24,8 +24,8 @@ class FakeLog implements LogOutput {
   }
 
   /** Restores capacity and runs the pending retry. */
-  open(room = Number.POSITIVE_INFINITY): void {
-    this.room = room;
+  open(capacity = Number.POSITIVE_INFINITY): void {
+    this.capacity = capacity;
     for (const next of this.timers.splice(0)) next();
   }
 }
@@ -51,7 +51,7 @@ describe('the log buffer', () => {
 
   it('drops and counts lines while the output fails, and reports them once it recovers (P5)', () => {
     const { log, lines, write } = setUp();
-    log.room = 0;
+    log.capacity = 0;
     log.error = new Error('no space');
     write('a', 'b', 'c');
     expect(lines.losses).toEqual({ lines: 3, reason: 'no space' });
@@ -63,7 +63,7 @@ describe('the log buffer', () => {
 
   it('starts a new line after a failure in the middle of one', () => {
     const { log, write } = setUp();
-    log.room = 2;
+    log.capacity = 2;
     log.error = new Error('no space');
     write('abcd');
     log.open(3);
@@ -75,7 +75,7 @@ describe('the log buffer', () => {
 
   it('delivers everything in order after a stall, even with partial writes', () => {
     const { log, lines, write } = setUp();
-    log.room = 3;
+    log.capacity = 3;
     write('ab', 'cd', 'ef');
     expect(log.text).toBe('ab\n');
     expect(log.timers).toHaveLength(1);
@@ -87,7 +87,7 @@ describe('the log buffer', () => {
 
   it('uses bounded memory during a long stall, and puts the notice where the gap is (P3)', () => {
     const { log, lines, write } = setUp(6);
-    log.room = 0;
+    log.capacity = 0;
     write('ab', 'cd', 'ef', 'g');
     expect(lines.losses.lines).toBe(2);
     log.open();
@@ -97,7 +97,7 @@ describe('the log buffer', () => {
 
   it('counts buffered lines as lost if the output closes, but not its own notices', () => {
     const { log, lines, write } = setUp(6);
-    log.room = 0;
+    log.capacity = 0;
     write('ab', 'cd', 'ef');
     log.error = new Error('gone');
     log.open(0);
@@ -107,12 +107,12 @@ describe('the log buffer', () => {
 
   it('flushes as much as the output accepts', () => {
     const { log, lines, write } = setUp();
-    log.room = 0;
+    log.capacity = 0;
     write('ab', 'cd');
     expect(lines.flush()).toBe(false);
-    log.room = 4;
+    log.capacity = 4;
     expect(lines.flush()).toBe(false);
-    log.room = 9;
+    log.capacity = 9;
     expect(lines.flush()).toBe(true);
     expect(log.text).toBe('ab\ncd\n');
   });

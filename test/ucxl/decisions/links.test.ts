@@ -14,7 +14,7 @@ import { memoryKeyValue, testClock, testRandom, testSigner } from '../../support
 import { CLUSTER } from '../versions/support.ts';
 
 const at = (name: string): string => `ucxl://shared:decisions@lab:web/${name}`;
-type Written = readonly (readonly [to: string, type: LinkType])[];
+type LinkList = readonly (readonly [to: string, type: LinkType])[];
 
 /** A version store with decision records, and its link index. */
 class World {
@@ -28,7 +28,7 @@ class World {
   asked = 0;
   /** The feed offsets at which reads started. */
   read: number[] = [];
-  isAway = false;
+  isOffline = false;
 
   private constructor(kv: KeyValue, store: VersionStore, signer: Signer) {
     this.#kv = kv;
@@ -72,7 +72,7 @@ class World {
       store,
       nextTurn: async () => {},
       content: async ({ temporal }, where) => {
-        if (where === 'here' && this.isAway) return undefined;
+        if (where === 'here' && this.isOffline) return undefined;
         if (where === 'anywhere') this.asked++;
         return temporal.form === 'pin' ? this.contents.get(temporal.cid) : undefined;
       },
@@ -98,21 +98,21 @@ class World {
     this.index = this.#open();
   }
 
-  async write(decisions: readonly (readonly [name: string, links: Written | null])[]) {
+  async write(decisions: readonly (readonly [name: string, links: LinkList | null])[]) {
     const versions = decisions.map(([name, links]) => {
       const words = { id: name, kind: 'architecture', status: 'accepted', reasons: [], refs: [] };
       const document = { ...words, links: links?.map(([to, type]) => ({ to, type })) };
-      return this.#seal(at(name), links === null ? null : utf8Bytes(JSON.stringify(document)));
+      return this.#sign(at(name), links === null ? null : utf8Bytes(JSON.stringify(document)));
     });
     const admitted = await this.#store.add(versions);
     expect(admitted.every(({ state }) => state === 'added')).toBe(true);
   }
 
   async writeOther(name: string, text: string, type = 'text/plain'): Promise<void> {
-    await this.#store.add([this.#seal(at(name), utf8Bytes(text), type)]);
+    await this.#store.add([this.#sign(at(name), utf8Bytes(text), type)]);
   }
 
-  #seal(address: string, content: Uint8Array | null, type = DECISION_TYPE): Version {
+  #sign(address: string, content: Uint8Array | null, type = DECISION_TYPE): Version {
     const before = this.#newest.get(address);
     const pin = content === null ? null : contentPin(content);
     if (pin !== null && content !== null) this.contents.set(pin, content);
@@ -245,7 +245,7 @@ describe('links between decisions', () => {
 
   it('appear once their contents arrive, and the update reports missing contents until then', async () => {
     const world = await World.open();
-    world.isAway = true;
+    world.isOffline = true;
     const many = Array.from(
       { length: 200 },
       (_, i) => [`n${i}`, [[at('b'), 'depends-on']]] as const,

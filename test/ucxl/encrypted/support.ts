@@ -20,32 +20,32 @@ export async function* inParts(bytes: Uint8Array, size = bytes.length): AsyncGen
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
 }
 
-export async function gathered(parts: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
+export async function concatenated(parts: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   const all: Uint8Array[] = [];
   for await (const part of parts) all.push(part);
   return new Uint8Array(Buffer.concat(all));
 }
 
-export const sealedFor = (
+export const encryptedFor = (
   readers: readonly PeerId[],
   plain: Uint8Array,
   at = PAGE,
 ): Promise<Uint8Array> =>
-  gathered(encrypt(newEncryptionKey(CLUSTER, at, readers), inParts(plain, 50_000)));
+  concatenated(encrypt(newEncryptionKey(CLUSTER, at, readers), inParts(plain, 50_000)));
 
 /**
  * Decrypts as a reader's host does.
  * @returns undefined if the content is not encrypted, or not encrypted to this reader.
  */
-export async function opened(
+export async function decrypted(
   reader: KeyUnwrapper,
-  sealed: Uint8Array,
+  encrypted: Uint8Array,
   clusterId = CLUSTER,
 ): Promise<Uint8Array | undefined> {
-  const content = new ChunkReader(inParts(sealed, 10_000));
+  const content = new ChunkReader(inParts(encrypted, 10_000));
   const preamble = await peekPreamble(content);
   if (preamble === undefined) return undefined;
   await content.take(preamble.length);
   const key = reader.unwrap(clusterId, readPreamble(preamble));
-  return key === undefined ? undefined : gathered(decrypt(key, content));
+  return key === undefined ? undefined : concatenated(decrypt(key, content));
 }

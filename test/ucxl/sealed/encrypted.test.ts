@@ -14,18 +14,18 @@ import { encodeCovered, readPreamble } from '../../../src/ucxl/encrypted/preambl
 import { decrypt, encrypt, maxPlaintextBytes } from '../../../src/ucxl/encrypted/stream.ts';
 import {
   CLUSTER,
-  gathered,
+  concatenated,
+  decrypted,
+  encryptedFor,
   inParts,
   member,
-  opened,
   PAGE,
-  sealedFor,
 } from '../encrypted/support.ts';
 import { VECTORS } from '../encrypted/vectors.ts';
 
 /** The size of a chunk before and after encryption. */
 const CHUNK = 65_536;
-const SEALED_CHUNK = CHUNK + 17;
+const ENCRYPTED_CHUNK = CHUNK + 17;
 const STREAM_HEADER = 24;
 
 let ann: KeyUnwrapper;
@@ -36,75 +36,78 @@ beforeAll(async () => {
 });
 
 const bytes = (length: number): Uint8Array => Uint8Array.from({ length }, (_, i) => (i * 7) % 251);
-const preambleOf = (sealed: Uint8Array): number =>
-  18 + new DataView(sealed.buffer, sealed.byteOffset).getUint32(14) + 32;
+const preambleOf = (encrypted: Uint8Array): number =>
+  18 + new DataView(encrypted.buffer, encrypted.byteOffset).getUint32(14) + 32;
 
 describe('A4: encrypted content', () => {
   it.each([0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK])(
     'round-trips at %i bytes',
     async (length) => {
-      const sealed = await sealedFor([ann.self, ben.self], bytes(length));
-      expect(await opened(ann, sealed)).toEqual(bytes(length));
-      expect(await opened(ben, sealed)).toEqual(bytes(length));
+      const encrypted = await encryptedFor([ann.self, ben.self], bytes(length));
+      expect(await decrypted(ann, encrypted)).toEqual(bytes(length));
+      expect(await decrypted(ben, encrypted)).toEqual(bytes(length));
       const chunks = Math.max(1, Math.ceil(length / CHUNK));
-      expect(sealed.length).toBe(preambleOf(sealed) + STREAM_HEADER + length + 17 * chunks);
+      expect(encrypted.length).toBe(preambleOf(encrypted) + STREAM_HEADER + length + 17 * chunks);
     },
   );
 
   it('cannot be decrypted by others, who can see only its readers and its address', async () => {
-    const sealed = await sealedFor([ann.self, ben.self], bytes(100));
-    expect(await opened(eve, sealed)).toBeUndefined();
-    const { at, readers } = readPreamble(sealed.subarray(0, preambleOf(sealed)));
+    const encrypted = await encryptedFor([ann.self, ben.self], bytes(100));
+    expect(await decrypted(eve, encrypted)).toBeUndefined();
+    const { at, readers } = readPreamble(encrypted.subarray(0, preambleOf(encrypted)));
     expect(at).toBe(PAGE);
     expect(readers.map(({ peer }) => peer)).toEqual([ann.self, ben.self]);
   });
 
   it('is randomized, so equal plaintexts cannot be recognized', async () => {
     const [one, other] = await Promise.all([
-      sealedFor([ann.self], bytes(100)),
-      sealedFor([ann.self], bytes(100)),
+      encryptedFor([ann.self], bytes(100)),
+      encryptedFor([ann.self], bytes(100)),
     ]);
     expect(one).not.toEqual(other);
   });
 
-  it.each(VECTORS)('from a stored test vector decrypts: $plain', async ({ plain, sealed }) => {
-    const stored = new Uint8Array(Buffer.from(sealed, 'base64'));
-    for (const reader of [ann, ben]) {
-      expect(Buffer.from((await opened(reader, stored)) ?? []).toString()).toBe(plain);
-    }
-    expect(await opened(eve, stored)).toBeUndefined();
-  });
+  it.each(VECTORS)(
+    'from a stored test vector decrypts: $plain',
+    async ({ plain, sealed: encrypted }) => {
+      const stored = new Uint8Array(Buffer.from(encrypted, 'base64'));
+      for (const reader of [ann, ben]) {
+        expect(Buffer.from((await decrypted(reader, stored)) ?? []).toString()).toBe(plain);
+      }
+      expect(await decrypted(eve, stored)).toBeUndefined();
+    },
+  );
 });
 
 describe('A4: decryption rejects', () => {
   it('a change to any single byte', async () => {
-    const sealed = await sealedFor([ann.self, ben.self], bytes(40));
-    for (let i = 0; i < sealed.length; i++) {
-      const altered = sealed.slice();
+    const encrypted = await encryptedFor([ann.self, ben.self], bytes(40));
+    for (let i = 0; i < encrypted.length; i++) {
+      const altered = encrypted.slice();
       altered[i] = (altered[i] ?? 0) ^ 1;
-      const seen = await opened(ann, altered).catch(({ code }: { code: string }) => code);
+      const seen = await decrypted(ann, altered).catch(({ code }: { code: string }) => code);
       // Changing the magic or a reader's id makes the content look unencrypted or not for us.
       expect([i, seen === undefined || seen === 'BAD_MESSAGE']).toEqual([i, true]);
     }
   });
 
   it('truncation, even at a chunk boundary', async () => {
-    const sealed = await sealedFor([ann.self], bytes(3 * CHUNK + 5));
-    const begin = preambleOf(sealed) + STREAM_HEADER;
-    const borders = [0, 1, 2, 3].map((n) => begin + n * SEALED_CHUNK);
-    for (const end of [begin - 1, ...borders, begin + 3, sealed.length - 1]) {
-      await expect(opened(ann, sealed.slice(0, end)), `${end}`).rejects.toMatchObject({
+    const encrypted = await encryptedFor([ann.self], bytes(3 * CHUNK + 5));
+    const begin = preambleOf(encrypted) + STREAM_HEADER;
+    const boundaries = [0, 1, 2, 3].map((n) => begin + n * ENCRYPTED_CHUNK);
+    for (const end of [begin - 1, ...boundaries, begin + 3, encrypted.length - 1]) {
+      await expect(decrypted(ann, encrypted.slice(0, end)), `${end}`).rejects.toMatchObject({
         code: 'BAD_MESSAGE',
       });
     }
   });
 
   it('chunks that are swapped, omitted, repeated, or taken from other content', async () => {
-    const sealed = await sealedFor([ann.self], bytes(3 * CHUNK + 5));
-    const other = await sealedFor([ann.self], bytes(3 * CHUNK + 5));
-    const begin = preambleOf(sealed) + STREAM_HEADER;
-    const chunk = (n: number, of = sealed) =>
-      of.subarray(begin + n * SEALED_CHUNK, begin + (n + 1) * SEALED_CHUNK);
+    const encrypted = await encryptedFor([ann.self], bytes(3 * CHUNK + 5));
+    const other = await encryptedFor([ann.self], bytes(3 * CHUNK + 5));
+    const begin = preambleOf(encrypted) + STREAM_HEADER;
+    const chunk = (n: number, of = encrypted) =>
+      of.subarray(begin + n * ENCRYPTED_CHUNK, begin + (n + 1) * ENCRYPTED_CHUNK);
     const orders = [
       [chunk(1), chunk(0), chunk(2), chunk(3)],
       [chunk(0), chunk(2), chunk(3)],
@@ -112,40 +115,43 @@ describe('A4: decryption rejects', () => {
       [chunk(0), chunk(1), chunk(2), chunk(3), chunk(3)],
       [chunk(0), chunk(1, other), chunk(2), chunk(3)],
     ];
-    const same = Buffer.concat([sealed.subarray(0, begin), ...[0, 1, 2, 3].map((n) => chunk(n))]);
-    expect(await opened(ann, same)).toEqual(bytes(3 * CHUNK + 5));
+    const same = Buffer.concat([
+      encrypted.subarray(0, begin),
+      ...[0, 1, 2, 3].map((n) => chunk(n)),
+    ]);
+    expect(await decrypted(ann, same)).toEqual(bytes(3 * CHUNK + 5));
     for (const [i, chunks] of orders.entries()) {
-      const altered = Buffer.concat([sealed.subarray(0, begin), ...chunks]);
-      await expect(opened(ann, altered), `${i}`).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+      const altered = Buffer.concat([encrypted.subarray(0, begin), ...chunks]);
+      await expect(decrypted(ann, altered), `${i}`).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
     }
   });
 
   it('a substituted address or reader list', async () => {
-    const sealed = await sealedFor([ann.self], bytes(40));
-    const length = preambleOf(sealed);
-    const { readers, check } = readPreamble(sealed.subarray(0, length));
-    const stream = sealed.subarray(length);
+    const encrypted = await encryptedFor([ann.self], bytes(40));
+    const length = preambleOf(encrypted);
+    const { readers, check } = readPreamble(encrypted.subarray(0, length));
+    const stream = encrypted.subarray(length);
     const elsewhere = 'ucxl://shared:notes@lab:public/page.md';
     for (const covered of [
       encodeCovered(elsewhere, readers),
       encodeCovered(PAGE, [...readers, { peer: eve.self, box: new Uint8Array(80) }]),
     ]) {
       const altered = Buffer.concat([covered, check, stream]);
-      await expect(opened(ann, altered)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+      await expect(decrypted(ann, altered)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
     }
   });
 
   it('content from another cluster', async () => {
-    const sealed = await sealedFor([ann.self], bytes(40));
+    const encrypted = await encryptedFor([ann.self], bytes(40));
     const other = 'd1'.repeat(32) as ClusterId;
-    await expect(opened(ann, sealed, other)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+    await expect(decrypted(ann, encrypted, other)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
   });
 
   it('a secret that differs between readers', async () => {
-    const mine = await sealedFor([ann.self], bytes(40));
-    const theirs = await sealedFor([ben.self], bytes(40));
-    const boxOf = (sealed: Uint8Array) =>
-      readPreamble(sealed.subarray(0, preambleOf(sealed))).readers;
+    const mine = await encryptedFor([ann.self], bytes(40));
+    const theirs = await encryptedFor([ben.self], bytes(40));
+    const boxOf = (encrypted: Uint8Array) =>
+      readPreamble(encrypted.subarray(0, preambleOf(encrypted))).readers;
     const { check } = readPreamble(mine.subarray(0, preambleOf(mine)));
     const covered = encodeCovered(PAGE, [...boxOf(mine), ...boxOf(theirs)]);
     const preamble = readPreamble(new Uint8Array(Buffer.concat([covered, check])));
@@ -156,8 +162,8 @@ describe('A4: decryption rejects', () => {
 });
 
 it('derives the key and the check as documented', () => {
-  const sealed = new Uint8Array(Buffer.from(VECTORS[1]?.sealed ?? '', 'base64'));
-  const preamble = readPreamble(sealed.subarray(0, preambleOf(sealed)));
+  const encrypted = new Uint8Array(Buffer.from(VECTORS[1]?.sealed ?? '', 'base64'));
+  const preamble = readPreamble(encrypted.subarray(0, preambleOf(encrypted)));
   const pair = sodium.crypto_sign_seed_keypair(new Uint8Array(32).fill(1));
   const secret = sodium.crypto_box_seal_open(
     preamble.readers[0]?.box ?? new Uint8Array(),
@@ -183,7 +189,7 @@ it('never mistakes arbitrary bytes for valid encrypted content', async () => {
   await fc.assert(
     fc.asyncProperty(fc.uint8Array({ maxLength: 200 }), fc.boolean(), async (tail, begins) => {
       const content = begins ? Buffer.concat([magic, tail]) : tail;
-      const seen = await opened(ann, new Uint8Array(content)).catch(
+      const seen = await decrypted(ann, new Uint8Array(content)).catch(
         ({ code }: { code: string }) => code,
       );
       expect([undefined, 'BAD_MESSAGE']).toContain(seen);
@@ -192,8 +198,8 @@ it('never mistakes arbitrary bytes for valid encrypted content', async () => {
 });
 
 it('streams content of the maximum size in bounded memory', async () => {
-  const sealing = newEncryptionKey(CLUSTER, PAGE, [ann.self]);
-  const size = maxPlaintextBytes(sealing);
+  const encryptionKey = newEncryptionKey(CLUSTER, PAGE, [ann.self]);
+  const size = maxPlaintextBytes(encryptionKey);
   expect(LIMITS.chunkedBytes - size).toBeLessThan(20_000);
   const PART = 100_000;
   const part = bytes(PART);
@@ -207,8 +213,8 @@ it('streams content of the maximum size in bounded memory', async () => {
       yield one;
     }
   };
-  const portions = new ChunkReader(counted(encrypt(sealing, plain())));
-  await portions.take(sealing.preamble.length);
+  const portions = new ChunkReader(counted(encrypt(encryptionKey, plain())));
+  await portions.take(encryptionKey.preamble.length);
   setFlagsFromString('--expose-gc');
   const collect: () => void = runInNewContext('gc');
   const live = async (): Promise<number> => {
@@ -222,7 +228,7 @@ it('streams content of the maximum size in bounded memory', async () => {
   const before = await live();
   let most = 0;
   let given = 0;
-  for await (const one of decrypt(sealing.key, portions)) {
+  for await (const one of decrypt(encryptionKey.key, portions)) {
     expect(one[0]).toBe(part[given % PART]);
     given += one.length;
     if (given % (8 * 1_048_576) < one.length) most = Math.max(most, (await live()) - before);
@@ -256,10 +262,10 @@ it('rechunks a stream correctly for any input and output sizes', async () => {
           expect(taken).toEqual(seen);
           got.push(taken);
         }
-        got.push(await gathered(content.rest()));
+        got.push(await concatenated(content.rest()));
         expect(Buffer.concat(got).equals(all)).toBe(true);
       },
     ),
   );
-  expect(await gathered(new ChunkReader(inParts(bytes(10), 3)).rest())).toEqual(bytes(10));
+  expect(await concatenated(new ChunkReader(inParts(bytes(10), 3)).rest())).toEqual(bytes(10));
 });

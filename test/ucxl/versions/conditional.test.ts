@@ -20,7 +20,7 @@ async function start(count: number): Promise<readonly [TestLan, readonly TestHos
   return [lan, hosts];
 }
 
-const openAt = async ({ store }: TestHost): Promise<number> =>
+const headsAt = async ({ store }: TestHost): Promise<number> =>
   (await store.latest(parseSeries(PAGE)))?.open ?? 0;
 
 const successes = (results: readonly PromiseSettledResult<WriteResult>[]): readonly WriteResult[] =>
@@ -32,10 +32,10 @@ describe('conditional writes on the same version', () => {
     async (count) => {
       const [lan, hosts] = await start(count);
       // Add latency, so that each host votes for itself before it is asked by the others.
-      lan.way = () => pause(lan.clock, 5);
+      lan.latency = () => pause(lan.clock, 5);
       for (let ifVersion = 0; ifVersion < 5; ifVersion++) {
         const writes = hosts.map((host) => putText(host, `by ${host.name}`, { ifVersion }));
-        const results = await lan.pass(Promise.allSettled(writes));
+        const results = await lan.runUntilSettled(Promise.allSettled(writes));
         expect(successes(results)).toHaveLength(1);
         for (const result of results) {
           if (result.status === 'rejected')
@@ -43,7 +43,7 @@ describe('conditional writes on the same version', () => {
         }
         for (const host of hosts) {
           expect(host.store.end).toBe(ifVersion + 1);
-          expect(await openAt(host)).toBe(1);
+          expect(await headsAt(host)).toBe(1);
         }
       }
     },
@@ -57,9 +57,9 @@ describe('conditional writes on the same version', () => {
       lan.cut = (from, to) => gone.has(from) !== gone.has(to);
       // Latency is constant per host, so messages between two hosts stay in order.
       const slow = new Map(hosts.map(({ signer }) => [signer.peerId, rng.below(400)]));
-      lan.way = (to) => pause(lan.clock, slow.get(to) ?? 0);
+      lan.latency = (to) => pause(lan.clock, slow.get(to) ?? 0);
       const writes = hosts.slice(2).map((host) => putText(host, host.name, { ifVersion: 0 }));
-      const results = await lan.pass(Promise.allSettled(writes));
+      const results = await lan.runUntilSettled(Promise.allSettled(writes));
       expect(successes(results), `seed ${seed}`).toHaveLength(1);
     }
   });
@@ -74,7 +74,7 @@ describe('conditional writes on the same version', () => {
     expect(a.store.end).toBe(0);
     expect((await putText(b, 'two', { ifVersion: 0 })).version.seq).toBe(1);
     lan.cut = () => false;
-    lan.old.add(b.signer.peerId).add(c.signer.peerId);
+    lan.legacy.add(b.signer.peerId).add(c.signer.peerId);
     await expect(putText(a, 'old', { ifVersion: 0 })).rejects.toMatchObject({ code: 'NO_QUORUM' });
     const own = PAGE.replace('shared', selfAgent(a.signer.peerId));
     expect((await putText(a, 'own', { ifVersion: 0, at: own })).version.seq).toBe(1);
@@ -144,7 +144,7 @@ describe('a published version that no majority confirmed', () => {
     });
     expect([a.store.end, b.store.end]).toEqual([1, 0]);
     lan.cut = () => false;
-    await lan.settle();
+    await lan.syncAll();
     expect((await putText(b, 'text', write)).version.author).toBe(a.signer.peerId);
     await putText(c, 'next', { ifVersion: 1 });
     expect((await putText(a, 'text', write)).version.seq).toBe(1);
@@ -161,10 +161,10 @@ describe('a published version that no majority confirmed', () => {
       lan.cut = (from, to) => [from, to].includes(a.signer.peerId);
       await putText(b, `${n}`, write);
       lan.cut = () => false;
-      await lan.settle();
-      const answers: string[] = [];
-      for (const host of [a, b, c]) answers.push((await putText(host, `${n}`, write)).version.id);
-      expect(new Set(answers).size).toBe(1);
+      await lan.syncAll();
+      const responses: string[] = [];
+      for (const host of [a, b, c]) responses.push((await putText(host, `${n}`, write)).version.id);
+      expect(new Set(responses).size).toBe(1);
       expect(a.store.end).toBe(2);
     }
   });
@@ -182,8 +182,8 @@ describe('a published version that no majority confirmed', () => {
     const [b2, c2] = [await lan.restart(b), await lan.restart(c)];
     expect((await putText(b2, 'other', { ifVersion: 0 })).version.seq).toBe(1);
     lan.cut = () => false;
-    await lan.settle();
-    expect(await openAt(c2)).toBe(2);
+    await lan.syncAll();
+    expect(await headsAt(c2)).toBe(2);
   });
 });
 
@@ -203,9 +203,9 @@ describe('writers on an unreliable network', () => {
         }
       });
       if (rng.chance(0.3)) await lan.restart(rng.pick(hosts));
-      const made = successes(await lan.pass(Promise.allSettled(writes)));
-      expect(made.length).toBeLessThanOrEqual(1);
-      won += made.length;
+      const created = successes(await lan.runUntilSettled(Promise.allSettled(writes)));
+      expect(created.length).toBeLessThanOrEqual(1);
+      won += created.length;
     }
     expect(won).toBeGreaterThan(10);
   });

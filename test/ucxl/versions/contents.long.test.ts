@@ -84,8 +84,8 @@ it(`${COUNT} contents are listed as missing and stored, at constant speed and me
     for (;;) {
       const wants = await wantList.mostUrgent(PER_REQUEST);
       if (wants.length === 0) return;
-      const places = wants.map(({ key }) => Number.MAX_SAFE_INTEGER - Number(key.slice(4)));
-      await contents.put(places.map(textOf), new Map(wants.map(({ pin, by }) => [pin, by])));
+      const offsets = wants.map(({ key }) => Number.MAX_SAFE_INTEGER - Number(key.slice(4)));
+      await contents.put(offsets.map(textOf), new Map(wants.map(({ pin, by }) => [pin, by])));
       await wantList.remove(wants);
     }
   };

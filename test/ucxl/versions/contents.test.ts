@@ -23,9 +23,9 @@ const { peerId: OTHER } = await testSigner('other');
 const KIB = 1_024;
 
 describe('a host that joins late', () => {
-  const wishes = (lan: TestLan, host: TestHost): string[][] => {
+  const requests = (lan: TestLan, host: TestHost): string[][] => {
     const asked: string[][] = [];
-    lan.lie(host, TOPICS.get, (honest) => (from, body) => {
+    lan.override(host, TOPICS.get, (honest) => (from, body) => {
       const { pins } = decodeGetRequest(body);
       if (pins.length > 0) asked.push([...pins]);
       return honest(from, body);
@@ -40,7 +40,7 @@ describe('a host that joins late', () => {
       await putText(first, `a${n}`, { at: 'ucxl://shared:notes@lab:handbook/a' });
       await putText(first, `b${n}`, { at: 'ucxl://shared:notes@lab:handbook/b' });
     }
-    const asked = wishes(lan, first);
+    const asked = requests(lan, first);
     const late = await lan.add('late');
     await late.exchange.antiEntropy.sync(first.signer.peerId);
     expect(asked).toEqual([['b3', 'a3', 'b2', 'a2', 'b1', 'a1'].map(pinOf)]);
@@ -59,13 +59,13 @@ describe('a host that joins late', () => {
     expect([late.store.end, await late.contents.has(pinOf('text 1'))]).toEqual([3, false]);
     const again = await lan.restart(late);
     lan.cut = () => false;
-    const asked = wishes(lan, first);
+    const asked = requests(lan, first);
     again.exchange.start();
-    lan.meet(again, first.signer.peerId);
-    for (let s = 0; s < 70; s++) await lan.pass(pause(lan.clock, 1_000));
+    lan.notifyPeer(again, first.signer.peerId);
+    for (let s = 0; s < 70; s++) await lan.runUntilSettled(pause(lan.clock, 1_000));
     for (const n of [1, 2, 3]) expect(await again.contents.has(pinOf(`text ${n}`))).toBe(true);
     expect(asked.flat().sort()).toEqual([1, 2, 3].map((n) => pinOf(`text ${n}`)).sort());
-    await lan.pass(again.exchange.stop());
+    await lan.runUntilSettled(again.exchange.stop());
   });
 
   it('can read a content from a peer before it has its own replica', async () => {
@@ -81,7 +81,7 @@ describe('a host that joins late', () => {
 });
 
 /** Creates `Versions` and a resolver, wired as in a real node. */
-function reading(lan: TestLan, host: TestHost, blocks?: BlockStorage) {
+function resolverOf(lan: TestLan, host: TestHost, blocks?: BlockStorage) {
   const self = host.signer.peerId;
   const versions = versionsOf(lan, host);
   const store = new MemoryStore();
@@ -105,10 +105,10 @@ describe('a small content', () => {
   it('needs no DHT record, and resolves by pin on every host', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
-    await lan.settle();
-    const [writer, reader] = [reading(lan, a), reading(lan, b)];
+    await lan.syncAll();
+    const [writer, reader] = [resolverOf(lan, a), resolverOf(lan, b)];
     const put = writer.versions.put(writer.resolver, PAGE, utf8Bytes('text'), {});
-    const { address } = await lan.pass(put);
+    const { address } = await lan.runUntilSettled(put);
     expect(writer.store.puts).toEqual([]);
     const found = await reader.resolver.resolve(address);
     expect([found.bytes, found.source]).toEqual([utf8Bytes('text'), 'local']);
@@ -119,17 +119,17 @@ describe('a small content', () => {
   it('is also stored as a DHT record while most members run a legacy release', async () => {
     const lan = new TestLan();
     const a = await lan.add('a');
-    for (const name of ['b', 'c']) lan.old.add((await lan.add(name)).signer.peerId);
-    const { store, versions, resolver } = reading(lan, a);
-    await lan.pass(versions.put(resolver, PAGE, utf8Bytes('text'), {}));
+    for (const name of ['b', 'c']) lan.legacy.add((await lan.add(name)).signer.peerId);
+    const { store, versions, resolver } = resolverOf(lan, a);
+    await lan.runUntilSettled(versions.put(resolver, PAGE, utf8Bytes('text'), {}));
     expect(store.puts.map(({ key }) => key)).toEqual([`m/${pinOf('text')}`]);
   });
 
   it('is read from a peer if this host lacks it', async () => {
     const lan = new TestLan();
-    const [a, b] = [await lan.add('a'), await lan.add('b', { room: 0 })];
+    const [a, b] = [await lan.add('a'), await lan.add('b', { maxContentBytes: 0 })];
     await putText(a, 'text');
-    const found = await reading(lan, b).resolver.resolve(PAGE);
+    const found = await resolverOf(lan, b).resolver.resolve(PAGE);
     expect([found.bytes, found.source]).toEqual([utf8Bytes('text'), 'dht']);
     expect(found.holders).toEqual([a.signer.peerId]);
   });
@@ -155,9 +155,9 @@ describe('a large content', () => {
     };
     const lan = new TestLan();
     const host = await lan.add('a');
-    const { versions, resolver } = reading(lan, host, blocks);
+    const { versions, resolver } = resolverOf(lan, host, blocks);
     const put = (bytes: Uint8Array, options: VersionPutOptions = {}) =>
-      lan.pass(versions.put(resolver, PAGE, bytes, options));
+      lan.runUntilSettled(versions.put(resolver, PAGE, bytes, options));
     return { host, pins, versions, resolver, put };
   }
 
@@ -202,10 +202,10 @@ describe('a retried request', () => {
   it('with different content is refused before that content is replicated', async () => {
     const lan = new TestLan();
     const a = await lan.add('a');
-    for (const name of ['b', 'c']) lan.old.add((await lan.add(name)).signer.peerId);
-    const { store, versions, resolver } = reading(lan, a);
+    for (const name of ['b', 'c']) lan.legacy.add((await lan.add(name)).signer.peerId);
+    const { store, versions, resolver } = resolverOf(lan, a);
     const put = (text: string) =>
-      lan.pass(versions.put(resolver, PAGE, utf8Bytes(text), { request }));
+      lan.runUntilSettled(versions.put(resolver, PAGE, utf8Bytes(text), { request }));
     await put('text');
     expect((await errorOf(() => put('other'))).code).toBe('CONFLICT');
     expect(store.puts.map(({ key }) => key)).toEqual([`m/${pinOf('text')}`]);
@@ -215,9 +215,9 @@ describe('a retried request', () => {
 it('plaintext replaces encrypted content only if the writer asks for that explicitly', async () => {
   const lan = new TestLan();
   const host = await lan.add('a');
-  const { versions, resolver } = reading(lan, host);
+  const { versions, resolver } = resolverOf(lan, host);
   const put = (text: string, options: VersionPutOptions) =>
-    lan.pass(versions.put(resolver, PAGE, utf8Bytes(text), options));
+    lan.runUntilSettled(versions.put(resolver, PAGE, utf8Bytes(text), options));
   const request = '5e'.repeat(16);
   await put('before', { request });
   await put('sealed', { readers: 'some' });
@@ -244,7 +244,7 @@ describe('the quota for small contents', () => {
 
   it("refuses new contents when full, but still accepts peers' version records", async () => {
     const lan = new TestLan();
-    const [full, other] = [await lan.add('full', { room: 0 }), await lan.add('other')];
+    const [full, other] = [await lan.add('full', { maxContentBytes: 0 }), await lan.add('other')];
     const error = await errorOf(() => putText(full, 'text'));
     expect([error.code, error.message]).toEqual([
       'BUSY',
@@ -260,8 +260,8 @@ describe('the quota for small contents', () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b', { maxBytes: 0 })];
     const { version } = await putText(a, 'text');
-    const news = { versions: [version.envelope], contents: [utf8Bytes('text')] };
-    await lan.ask(a.signer.peerId, b, TOPICS.push, encodePush(news));
+    const push = { versions: [version.envelope], contents: [utf8Bytes('text')] };
+    await lan.ask(a.signer.peerId, b, TOPICS.push, encodePush(push));
     expect([b.contents.usage.bytes, await b.contents.has(pinOf('text'))]).toEqual([0, false]);
   });
 
@@ -296,14 +296,14 @@ it('a content counts as missing until its version has been accepted', async () =
   const text = utf8Bytes('text');
   const pin = contentPin(text);
   const authors = new Map([[pin, AUTHOR]]);
-  const begun = Promise.withResolvers<void>();
+  const started = Promise.withResolvers<void>();
   const refusal = Promise.withResolvers<void>();
   const refused = contents.putWithVersions([text], authors, async () => {
-    begun.resolve();
+    started.resolve();
     await refusal.promise;
     return [undefined, () => false];
   });
-  await begun.promise;
+  await started.promise;
   expect(await contents.has(pin)).toBe(false);
   // Another host sends the same content for a different version.
   await contents.put([text], authors);

@@ -20,7 +20,7 @@ import { CLUSTER, PAGE, putText, type TestHost, TestLan, versionsOf } from './su
 
 const { TOPICS } = wire;
 const DAY_MS = 86_400_000;
-const UNKNOWN_RUN = '77'.repeat(16);
+const UNKNOWN_INCARNATION = '77'.repeat(16);
 const UNKNOWN_HASH = new Uint8Array(32).fill(7);
 const inventedId = (n: number) => `${n}`.padStart(64, '0') as VersionId;
 const pinOf = (text: string): string => contentPin(utf8Bytes(text));
@@ -46,12 +46,12 @@ async function cluster(limits: Parameters<TestLan['add']>[1] = {}) {
   const ben = await lan.add('ben', limits);
   const mallory = await lan.add('mallory');
   const push = (to: TestHost, versions: readonly Version[], texts: readonly string[] = []) => {
-    const news = { versions: versions.map((one) => one.envelope), contents: texts.map(utf8Bytes) };
-    return lan.ask(mallory.signer.peerId, to, TOPICS.push, wire.encodePush(news));
+    const push = { versions: versions.map((one) => one.envelope), contents: texts.map(utf8Bytes) };
+    return lan.ask(mallory.signer.peerId, to, TOPICS.push, wire.encodePush(push));
   };
   /** Makes `mallory` send a fixed response on one topic. */
   const respond = (topic: string, response: Uint8Array) =>
-    lan.lie(mallory, topic, () => async () => response);
+    lan.override(mallory, topic, () => async () => response);
   const offline = async (work: () => Promise<unknown>) => {
     lan.cut = () => true;
     await work();
@@ -61,10 +61,10 @@ async function cluster(limits: Parameters<TestLan['add']>[1] = {}) {
 }
 
 const sync = (host: TestHost, from: TestHost) => host.exchange.antiEntropy.sync(from.signer.peerId);
-const feedOf = (ids: readonly VersionId[], life = UNKNOWN_RUN) =>
+const feedOf = (ids: readonly VersionId[], life = UNKNOWN_INCARNATION) =>
   wire.encodeFeedPage({ life, from: 0, end: ids.length, hash: UNKNOWN_HASH, ids });
 const listOf = (ids: readonly VersionId[]) => wire.encodeListResponse({ sums: new Map(), ids });
-const givenOf = (versions: readonly Version[], done = versions.length) =>
+const getResponseOf = (versions: readonly Version[], done = versions.length) =>
   wire.encodeGetResponse({ done, versions: versions.map((one) => one.envelope), contents: [] });
 
 describe('P3: responses during replication', () => {
@@ -81,7 +81,7 @@ describe('P3: responses during replication', () => {
   it('cannot substitute another version for the requested one', async () => {
     const { ann, mallory, respond } = await cluster();
     respond(TOPICS.feed, feedOf([inventedId(1)]));
-    respond(TOPICS.get, givenOf([signed(mallory.signer, {})]));
+    respond(TOPICS.get, getResponseOf([signed(mallory.signer, {})]));
     await sync(ann, mallory);
     expect(ann.store.end).toBe(0);
   });
@@ -99,14 +99,14 @@ describe('P3: responses during replication', () => {
       respond(TOPICS.feed, feedOf([]));
       respond(TOPICS.ids, wire.encodeListResponse({ sums, ids: [...byId.keys()].sort() }));
       let sentBytes = 0;
-      lan.lie(mallory, TOPICS.get, () => async (_, body) => {
+      lan.override(mallory, TOPICS.get, () => async (_, body) => {
         // Respond to a request for an invented parent with yet another orphan.
         const [id = inventedId(0)] = wire.decodeGetRequest(body).ids;
         const version =
           byId.get(id) ?? signed(mallory.signer, { seq: 2, parents: [inventedId(sentBytes)] });
         sentBytes += version.envelope.length;
         if (sentBytes > 4 * bufferBytes) throw new Error('enough');
-        return givenOf([version]);
+        return getResponseOf([version]);
       });
       await (kind === 'one address' ? ann.exchange.catchUp.forWrite(PAGE) : sync(ann, mallory));
       expect(sentBytes).toBeGreaterThan(bufferBytes);
@@ -161,7 +161,7 @@ describe('a member that lists versions but does not deliver them', () => {
     await offline(() => putText(ben, 'first'));
     respond(TOPICS.ids, listOf([inventedId(1)]));
     // Make the faulty member respond first.
-    lan.way = (to) => pause(lan.clock, to === ben.signer.peerId ? 50 : 1);
+    lan.latency = (to) => pause(lan.clock, to === ben.signer.peerId ? 50 : 1);
     return world;
   }
 
@@ -170,16 +170,16 @@ describe('a member that lists versions but does not deliver them', () => {
     async (how) => {
       const { lan, ann, mallory, respond } = await listing();
       const orphan = signed(mallory.signer, { seq: 9, parents: [inventedId(2)] });
-      if (how === 'hangs') lan.lie(mallory, TOPICS.get, hang);
-      if (how === 'sends an orphan') respond(TOPICS.get, givenOf([orphan]));
-      await lan.pass(ann.exchange.catchUp.forWrite(PAGE));
-      expect((await lan.pass(putText(ann, 'second'))).version.seq).toBe(2);
+      if (how === 'hangs') lan.override(mallory, TOPICS.get, hang);
+      if (how === 'sends an orphan') respond(TOPICS.get, getResponseOf([orphan]));
+      await lan.runUntilSettled(ann.exchange.catchUp.forWrite(PAGE));
+      expect((await lan.runUntilSettled(putText(ann, 'second'))).version.seq).toBe(2);
     },
   );
 
   it('is skipped for a quorum read, which waits for an honest member', async () => {
     const { lan, ann, ben } = await listing();
-    await lan.pass(ann.exchange.catchUp.forRead(PAGE));
+    await lan.runUntilSettled(ann.exchange.catchUp.forRead(PAGE));
     expect(ann.store.hash).toEqual(ben.store.hash);
   });
 
@@ -192,9 +192,11 @@ describe('a member that lists versions but does not deliver them', () => {
       const { lan, ann, respond } = await listing();
       respond(
         TOPICS.get,
-        givenOf([signed(await testSigner(name), { seq: 9, parents: [inventedId(2)] })]),
+        getResponseOf([signed(await testSigner(name), { seq: 9, parents: [inventedId(2)] })]),
       );
-      const error = await lan.pass(ann.exchange.catchUp.forWrite(PAGE)).catch((thrown) => thrown);
+      const error = await lan
+        .runUntilSettled(ann.exchange.catchUp.forWrite(PAGE))
+        .catch((thrown) => thrown);
       expect(error?.code).toBe(code);
     },
   );
@@ -202,11 +204,11 @@ describe('a member that lists versions but does not deliver them', () => {
   it('blocks writes only for the first five minutes if no other member is online', async () => {
     const { lan, ann, ben } = await listing();
     lan.cut = (from, to) => [from, to].includes(ben.signer.peerId);
-    await expect(lan.pass(ann.exchange.catchUp.forWrite(PAGE))).rejects.toMatchObject({
+    await expect(lan.runUntilSettled(ann.exchange.catchUp.forWrite(PAGE))).rejects.toMatchObject({
       code: 'BUSY',
     });
     lan.clock.advance(300_000);
-    await lan.pass(ann.exchange.catchUp.forWrite(PAGE));
+    await lan.runUntilSettled(ann.exchange.catchUp.forWrite(PAGE));
   });
 
   it('delays catch-up by at most five minutes', async () => {
@@ -215,12 +217,12 @@ describe('a member that lists versions but does not deliver them', () => {
     onTestFinished(() => ann.exchange.stop());
     await sync(ann, ben);
     // A member that has just reconnected counts as not yet tried.
-    lan.lie(mallory, TOPICS.feed, hang);
+    lan.override(mallory, TOPICS.feed, hang);
     lan.clock.advance(10_000);
-    lan.meet(ann, mallory.signer.peerId);
+    lan.notifyPeer(ann, mallory.signer.peerId);
     expect(ann.exchange.catchUp.isDone).toBe(false);
     lan.clock.advance(300_000);
-    lan.meet(ann, mallory.signer.peerId);
+    lan.notifyPeer(ann, mallory.signer.peerId);
     expect(ann.exchange.catchUp.isDone).toBe(true);
   });
 });
@@ -239,13 +241,13 @@ describe("a claim that a voter's disk was rolled back", () => {
         ['a genuine earlier', await mallory.store.checkpointOf(ben.signer.peerId)],
       ]).get(kind);
       expect(checkpoint === undefined).toBe(kind === 'no');
-      for (const life of [UNKNOWN_RUN, ben.store.incarnation]) {
+      for (const life of [UNKNOWN_INCARNATION, ben.store.incarnation]) {
         const claim = { life, from: 50, hash: UNKNOWN_HASH, ...(checkpoint && { checkpoint }) };
         await lan.ask(mallory.signer.peerId, ben, TOPICS.feed, wire.encodeFeedRequest(claim));
       }
       lan.cut = (from, to) => [from, to].includes(mallory.signer.peerId);
       expect((await putText(ann, 'second', { ifVersion: 1 })).version.seq).toBe(2);
-      expect(ben.older).toEqual([]);
+      expect(ben.rollbacks).toEqual([]);
     },
   );
 });
@@ -261,7 +263,7 @@ describe('the quota for versions', () => {
     for (const name of ['cat', 'dan', 'eva']) honest.push(await lan.add(name, { maxBytes }));
     lan.cut = (from, to) => [from, to].includes(mallory.signer.peerId);
     for (const host of honest) await push(host, batch(mallory.signer, host.name, 60));
-    await lan.settle();
+    await lan.syncAll();
     expect(ann.store.usage.bytes).toBeGreaterThan(2 * maxBytes);
     for (const host of honest) await putText(host, host.name);
     for (const host of honest) expect(host.store.hash).toEqual(ann.store.hash);
@@ -301,7 +303,7 @@ describe('the quota for contents', () => {
     ['its share', 1],
     ['the store', 35],
   ])("evicts only the largest author's young contents when %s is nearly full", async (_, own) => {
-    const { lan, ann, mallory } = await cluster({ room: 100_000 });
+    const { lan, ann, mallory } = await cluster({ maxContentBytes: 100_000 });
     const honest = await fill(ann, own);
     const flood = await fill(mallory, 49);
     await retain(lan, ann);
@@ -312,7 +314,7 @@ describe('the quota for contents', () => {
   });
 
   it('evicts young contents of all authors that have filled the store equally', async () => {
-    const { lan, ann } = await cluster({ room: 100_000 });
+    const { lan, ann } = await cluster({ maxContentBytes: 100_000 });
     const pins: string[] = [];
     for (const host of lan.hosts) pins.push(...(await fill(host, 28)));
     await retain(lan, ann);
@@ -322,7 +324,7 @@ describe('the quota for contents', () => {
   it('does not charge an identity that the sender invented', async () => {
     const { lan, ann, mallory, push } = await cluster();
     const invented = await testSigner('invented');
-    lan.strangers.add(invented.peerId);
+    lan.nonMembers.add(invented.peerId);
     const body = { pin: pinOf('text'), size: 4 };
     await push(ann, [signed(mallory.signer, body), signed(invented, body)], ['text']);
     expect(ann.contents.usage.largest?.author).toBe(mallory.signer.peerId);
@@ -369,7 +371,7 @@ describe('A9: a request id that another member reuses', () => {
     const parent = await putText(mallory, 'so that the next version ranks higher', { at: body.at });
     const { seq, id } = parent.version;
     await push(ben, [signed(mallory.signer, { ...body, request, seq: seq + 1, parents: [id] })]);
-    await lan.settle();
+    await lan.syncAll();
     for (const host of [ann, ben]) {
       const { version } = await putText(host, 'mine', { request });
       expect([version.seq, version.pin]).toEqual([first.version, first.pin]);

@@ -59,7 +59,7 @@ describe('a member that writes endlessly', () => {
       await putText(greedy, `${n}`, { at: `${PAGE}/${n}` });
     }
     lan.cut = () => false;
-    await lan.settle();
+    await lan.syncAll();
     expect(greedy.store.end).toBe(40);
     expect(b.store.end).toBeLessThan(30);
     expect(b.store.hash).toEqual(c.store.hash);
@@ -87,9 +87,9 @@ describe('a member that writes endlessly', () => {
     const host = await lan.add('a');
     const { peerId } = await testSigner('greedy');
     const many = Array.from({ length: MAX_WANTS }, () => new Uint8Array(1));
-    const news = encodePush({ versions: many, contents: [] });
-    const tell = () => lan.ask(peerId, host, TOPICS.push, news);
-    for (let told = MAX_WANTS; told <= PUSH_RATE.burst; told += MAX_WANTS) await tell();
+    const push = encodePush({ versions: many, contents: [] });
+    const tell = () => lan.ask(peerId, host, TOPICS.push, push);
+    for (let reported = MAX_WANTS; reported <= PUSH_RATE.burst; reported += MAX_WANTS) await tell();
     await expect(tell()).rejects.toMatchObject({ code: 'BUSY' });
   });
 });
@@ -107,9 +107,9 @@ describe('a host that receives a huge request', () => {
     let given = 0;
     for (let at = 0; at < pins.length; ) {
       const wants = encodeGetRequest({ ids: [], pins: pins.slice(at) });
-      const answer = await lan.ask(peerId, host, TOPICS.get, wants);
-      expect(answer.length).toBeLessThan(524_288 + 33_000);
-      const { done, contents } = decodeGetResponse(answer);
+      const response = await lan.ask(peerId, host, TOPICS.get, wants);
+      expect(response.length).toBeLessThan(524_288 + 33_000);
+      const { done, contents } = decodeGetResponse(response);
       at += done;
       given += contents.length;
     }
@@ -148,7 +148,7 @@ describe('a member that reserves a version but never writes', () => {
     for (const voter of lan.hosts) await lan.ask(idler, voter, TOPICS.reserve, claim);
     lan.cut = (from, to) => [from, to].includes(idler);
     const put = putText(host, 'mine', { ifVersion: 0 });
-    expect((await lan.pass(put)).version.seq).toBe(1);
+    expect((await lan.runUntilSettled(put)).version.seq).toBe(1);
   });
 });
 
@@ -162,9 +162,9 @@ describe('an invalid version', () => {
     const host = await lan.add('a');
     const liar = await testSigner('liar');
     const { envelope } = signVersion(liar, CLUSTER, { ...body, ...change });
-    const news = encodePush({ versions: [envelope], contents: [] });
-    const answer = lan.ask(liar.peerId, host, TOPICS.push, news);
-    expect(decodePushResponse(await answer)).toEqual(['refused']);
+    const push = encodePush({ versions: [envelope], contents: [] });
+    const response = lan.ask(liar.peerId, host, TOPICS.push, push);
+    expect(decodePushResponse(await response)).toEqual(['refused']);
     expect(host.refused).toHaveLength(1);
     expect(await host.store.latest(parseSeries(PAGE))).toBeUndefined();
   });
@@ -182,8 +182,8 @@ describe('an invalid version', () => {
     const host = await lan.add('a');
     const author = await testSigner('copied');
     const versions = [1, 2].map((timeMs) => signVersion(author, CLUSTER, { ...body, timeMs }));
-    const news = encodePush({ versions: versions.map(({ envelope }) => envelope), contents: [] });
-    await lan.ask(author.peerId, host, TOPICS.push, news);
+    const push = encodePush({ versions: versions.map(({ envelope }) => envelope), contents: [] });
+    await lan.ask(author.peerId, host, TOPICS.push, push);
     expect(host.forks).toEqual([versions.map(({ id }) => id)]);
     expect((await host.store.latest(parseSeries(PAGE)))?.open).toBe(2);
   });

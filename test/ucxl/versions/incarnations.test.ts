@@ -31,8 +31,8 @@ describe('the resume offset for a cursor', () => {
       undefined,
     ],
     ['is undefined beyond the end of the feed', { life: c, n: 31 }, undefined],
-  ])('%s', (_, cursor, place) => {
-    expect(resumeOffset(runs, 30, cursor)).toBe(place);
+  ])('%s', (_, cursor, offset) => {
+    expect(resumeOffset(runs, 30, cursor)).toBe(offset);
   });
 });
 

@@ -12,15 +12,15 @@ import {
 } from '../../../src/ucxl/versions/wire.ts';
 import { PAGE, putText, type TestHost, TestLan } from './support.ts';
 
-const turns = async (count = 50): Promise<void> => {
+const yields = async (count = 50): Promise<void> => {
   for (let n = 0; n < count; n++) await new Promise(setImmediate);
 };
 
 /** Three hosts, each with one version that the others do not have. */
-async function apart(isEnabled?: () => boolean) {
+async function partitioned(isEnabled?: () => boolean) {
   const lan = new TestLan();
   lans.push(lan);
-  lan.way = () => new Promise(setImmediate);
+  lan.latency = () => new Promise(setImmediate);
   const host = await lan.add('host', isEnabled && { isEnabled });
   const [liar, honest] = [await lan.add('liar'), await lan.add('honest')];
   lan.cut = () => true;
@@ -30,14 +30,14 @@ async function apart(isEnabled?: () => boolean) {
   return { lan, host, liar, honest, follow };
 }
 
-const LIFE = 'ab'.repeat(16);
+const INCARNATION = 'ab'.repeat(16);
 
 /** A feed that repeats known ids and never reaches its end. */
 const endless = async ({ store }: TestHost): Promise<() => DirectHandler> => {
   const ids = await store.ids(0, 1);
   return () => async (_, body) => {
     const { from } = decodeFeedRequest(body);
-    return encodeFeedPage({ life: LIFE, from, end: 1e9, hash: new Uint8Array(32), ids });
+    return encodeFeedPage({ life: INCARNATION, from, end: 1e9, hash: new Uint8Array(32), ids });
   };
 };
 
@@ -49,63 +49,63 @@ afterEach(() => {
 
 describe('the sync with a member whose feed never ends', () => {
   it('is aborted after a minute, and the next member is served', async () => {
-    const { lan, host, liar, honest, follow } = await apart();
-    lan.lie(liar, TOPICS.feed, await endless(host));
+    const { lan, host, liar, honest, follow } = await partitioned();
+    lan.override(liar, TOPICS.feed, await endless(host));
     const lost = follow(liar);
-    await turns(1);
+    await yields(1);
     const asked = [follow(honest), follow(liar), follow(liar)];
     expect(asked[2]).toBe(asked[1]);
-    await turns();
+    await yields();
     expect(host.store.end).toBe(1);
     lan.clock.advance(60_000);
     await expect(lost).rejects.toMatchObject({ code: 'TIMEOUT' });
     await asked[0];
     expect(host.store.end).toBe(2);
     const stopped = expect(asked[1]).rejects.toMatchObject({ code: 'DRAINING' });
-    await turns();
+    await yields();
     await host.exchange.stop();
     await stopped;
   });
 
   it('is aborted when the operator turns replication off', async () => {
     const isEnabled = vi.fn(() => true);
-    const { lan, host, liar, follow } = await apart(isEnabled);
-    lan.lie(liar, TOPICS.feed, await endless(host));
+    const { lan, host, liar, follow } = await partitioned(isEnabled);
+    lan.override(liar, TOPICS.feed, await endless(host));
     const lost = follow(liar);
-    await turns();
+    await yields();
     isEnabled.mockReturnValue(false);
     await expect(lost).rejects.toMatchObject({ code: 'BUSY' });
   });
 });
 
 it('a member that never responds does not block shutdown', async () => {
-  const { lan, host, liar, follow } = await apart();
-  lan.lie(liar, TOPICS.feed, () => () => new Promise(() => {}));
+  const { lan, host, liar, follow } = await partitioned();
+  lan.override(liar, TOPICS.feed, () => () => new Promise(() => {}));
   const lost = expect(follow(liar)).rejects.toMatchObject({ code: 'DRAINING' });
-  await turns();
+  await yields();
   await host.exchange.stop();
   await lost;
 });
 
 describe('a sync is aborted if a response goes back', () => {
   it('to the start of the feed', async () => {
-    const { lan, host, liar, follow } = await apart();
+    const { lan, host, liar, follow } = await partitioned();
     const ids = await host.store.ids(0, 1);
-    let lives = 0;
-    lan.lie(liar, TOPICS.feed, () => async () => {
-      const life = `${lives++}`.padStart(32, '0');
+    let incarnations = 0;
+    lan.override(liar, TOPICS.feed, () => async () => {
+      const life = `${incarnations++}`.padStart(32, '0');
       return encodeFeedPage({ life, from: 0, end: 1e9, hash: new Uint8Array(32), ids });
     });
     await expect(follow(liar)).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
   });
 
   it('to ids that were already listed', async () => {
-    const { lan, host, liar, follow } = await apart();
+    const { lan, host, liar, follow } = await partitioned();
     const [id] = await host.store.ids(0, 1);
     const ids = Array.from({ length: MAX_IDS }, () => id as VersionId);
-    lan.lie(liar, TOPICS.ids, (honest) => async (from, body) => {
-      const isForSums = decodeListRequest(body).bytes.length === 0;
-      return isForSums ? honest(from, body) : encodeListResponse({ sums: new Map(), ids });
+    lan.override(liar, TOPICS.ids, (honest) => async (from, body) => {
+      const isForDigests = decodeListRequest(body).bytes.length === 0;
+      return isForDigests ? honest(from, body) : encodeListResponse({ sums: new Map(), ids });
     });
     await follow(liar);
     lan.cut = () => true;

@@ -10,15 +10,15 @@ beforeAll(async () => {
   const lan = new TestLan();
   host = await lan.add('ann');
   for (const text of ['one', 'two', 'three', 'four']) {
-    const { version } = await lan.pass(putText(host, text));
+    const { version } = await lan.runUntilSettled(putText(host, text));
     pins.push(version.pin ?? '');
   }
 });
 
 const walk = async (from: string, steps: number): Promise<number[] | undefined> => {
   const address = parseConcrete(PAGE.replace('/page.md', `${from}/page.md`));
-  const way = await navigate(host.store, address, steps, async () => {});
-  return way?.path.map(({ seq }) => seq);
+  const navigation = await navigate(host.store, address, steps, async () => {});
+  return navigation?.path.map(({ seq }) => seq);
 };
 
 describe('navigation', () => {

@@ -41,7 +41,7 @@ describe('a corrupt version', () => {
     for (const at of [PAGE, PAGE, `${PAGE}/2`]) await putAlone(lan, a, at, at);
     await damage(a.kv, fromEnd);
     const asked: VersionId[] = [];
-    lan.lie(a, TOPICS.get, (honest) => async (from, body) => {
+    lan.override(a, TOPICS.get, (honest) => async (from, body) => {
       asked.push(...decodeGetRequest(body).ids);
       return honest(from, body);
     });
@@ -91,9 +91,9 @@ describe('a corrupt version', () => {
       (name) => signVersion(a.signer, CLUSTER, { ...body, at: `${PAGE}/${name}` }).envelope,
     ) as [Uint8Array, Uint8Array];
     bad[bad.length - 1]! ^= 0xff;
-    const news = encodePush({ versions: [bad, new Uint8Array(80), good], contents: [] });
+    const push = encodePush({ versions: [bad, new Uint8Array(80), good], contents: [] });
     const tell = async (from: TestHost) =>
-      decodePushResponse(await lan.ask(from.signer.peerId, b, TOPICS.push, news));
+      decodePushResponse(await lan.ask(from.signer.peerId, b, TOPICS.push, push));
     expect(await tell(c)).toEqual(['refused', 'refused', 'added']);
     expect(b.refused).toEqual([]);
     expect(await tell(a)).toEqual(['refused', 'refused', 'known']);
@@ -105,7 +105,7 @@ it('versions replicate over a slow link', async () => {
   const lan = new TestLan();
   const [a, b] = [await lan.add('a'), await lan.add('b')];
   await putAlone(lan, a, 'text');
-  lan.way = async () => lan.clock.advance(7_000);
+  lan.latency = async () => lan.clock.advance(7_000);
   await follow(b, a);
   expect(b.store.end).toBe(1);
 });
@@ -116,7 +116,7 @@ describe('small contents', () => {
     const [a, b] = [await lan.add('a'), await lan.add('b')];
     const { pin } = await putAlone(lan, a, 'text');
     let isBroken = true;
-    lan.lie(a, TOPICS.get, (honest) => async (from, body) => {
+    lan.override(a, TOPICS.get, (honest) => async (from, body) => {
       if (isBroken && decodeGetRequest(body).pins.length > 0) throw new Error('broken');
       return honest(from, body);
     });
@@ -156,14 +156,14 @@ describe('a host', () => {
     expect(isStale(), 'the two may be as new').toBe(true);
     await follow(a, d);
     expect(isStale()).toBe(false);
-    lan.meet(a, d.signer.peerId, false);
+    lan.notifyPeer(a, d.signer.peerId, false);
     expect(isStale()).toBe(false);
-    lan.meet(a, c.signer.peerId);
+    lan.notifyPeer(a, c.signer.peerId);
     expect(isStale()).toBe(true);
     await follow(a, c);
     expect(isStale()).toBe(false);
     await putAlone(lan, c, 'text');
-    lan.lie(c, TOPICS.get, () => () => Promise.reject(new Error('broken')));
+    lan.override(c, TOPICS.get, () => () => Promise.reject(new Error('broken')));
     await expect(follow(a, c)).rejects.toThrow('broken');
     expect(isStale()).toBe(true);
     await a.exchange.stop();
@@ -186,7 +186,7 @@ describe('a host', () => {
   it('is not stale if its peers run a legacy release', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
-    lan.old.add(b.signer.peerId);
+    lan.legacy.add(b.signer.peerId);
     const isStale = staleness(lan, a);
     a.exchange.start();
     // The peer's feature tags may not have arrived yet.
@@ -213,12 +213,12 @@ describe('before its first write, a host', () => {
   it('waits 5 s for unresponsive members, but not for those that return an error', async () => {
     const lan = new TestLan();
     const [a, b] = [await lan.add('a'), await lan.add('b')];
-    const answer = (lie: () => Promise<never>): void => {
-      for (const topic of [TOPICS.feed, TOPICS.ids]) lan.lie(a, topic, () => lie);
+    const response = (lie: () => Promise<never>): void => {
+      for (const topic of [TOPICS.feed, TOPICS.ids]) lan.override(a, topic, () => lie);
     };
-    answer(() => Promise.reject(new Error('broken')));
+    response(() => Promise.reject(new Error('broken')));
     await b.exchange.catchUp.forWrite(PAGE);
-    answer(() => new Promise(() => {}));
+    response(() => new Promise(() => {}));
     let isOver = false;
     const waits = b.exchange.catchUp.forWrite(PAGE).then(() => {
       isOver = true;
@@ -241,8 +241,8 @@ describe('before its first write, a host', () => {
     const first = b.exchange.catchUp.forWrite(PAGE);
     lan.clock.advance(1_000);
     lan.cut = () => false;
-    lan.meet(b, a.signer.peerId);
-    await lan.pass(first);
+    lan.notifyPeer(b, a.signer.peerId);
+    await lan.runUntilSettled(first);
     expect(b.store.end).toBe(1);
     expect(lan.clock.now()).toBeLessThan(2_000);
 
@@ -267,7 +267,7 @@ describe('a quorum read', () => {
     const away = lan.hosts.filter(({ name }) => off.includes(name));
     lan.cut = (...pair) => away.some(({ signer }) => pair.includes(signer.peerId));
     for (const host of lan.hosts.filter(({ name }) => hanging.includes(name))) {
-      lan.lie(host, TOPICS.ids, () => () => new Promise(() => {}));
+      lan.override(host, TOPICS.ids, () => () => new Promise(() => {}));
     }
     return { lan, b };
   }
@@ -278,13 +278,13 @@ describe('a quorum read', () => {
   ])('fetches the missed version with %j offline and %j hanging', async (off, hanging) => {
     const { lan, b } = await five(off, hanging);
     const before = lan.clock.now();
-    await lan.pass(b.exchange.catchUp.forRead(PAGE));
+    await lan.runUntilSettled(b.exchange.catchUp.forRead(PAGE));
     expect([b.store.end, lan.clock.now() - before < 1_000]).toEqual([1, true]);
   });
 
   it('fails if too few members respond', async () => {
     const { lan, b } = await five('ac', 'd');
-    await expect(lan.pass(b.exchange.catchUp.forRead(PAGE))).rejects.toMatchObject({
+    await expect(lan.runUntilSettled(b.exchange.catchUp.forRead(PAGE))).rejects.toMatchObject({
       code: 'NO_QUORUM',
     });
   });
@@ -307,9 +307,9 @@ describe('a write by a client that has seen a version', () => {
     const first = b.exchange.catchUp.backfillUpTo(PAGE, 1);
     for (let ms = 0; ms < 500; ms += 100) lan.clock.advance(100);
     lan.cut = () => false;
-    await lan.pass(first);
+    await lan.runUntilSettled(first);
     expect(lan.clock.now()).toBeLessThan(700);
-    await lan.pass(b.exchange.catchUp.backfillUpTo(PAGE, 2));
+    await lan.runUntilSettled(b.exchange.catchUp.backfillUpTo(PAGE, 2));
     expect(lan.clock.now()).toBeLessThan(6_000);
   });
 });

@@ -131,14 +131,14 @@ describe('a voter', () => {
     ['a sibling of the old version', undefined, [y, 'z' as VersionId], 'other'],
     ['another new version', 'z' as VersionId, ['z' as VersionId], 'other'],
     ['the new version and a descendant', x, ['z' as VersionId], 'new'],
-  ])('classifies its local status with %s', (_, first, open, standing) => {
-    expect(localStatusOf({ id: x, old: y }, first, open)).toBe(standing);
+  ])('classifies its local status with %s', (_, first, open, status) => {
+    expect(localStatusOf({ id: x, old: y }, first, open)).toBe(status);
   });
 });
 
 /** Two versions numbered 1, from the two sides of a partition. Writers replace either one. */
 const OLD = ['b1', 'b2'] as VersionId[];
-interface Made {
+interface NewVersion {
   readonly id: VersionId;
   readonly old: VersionId;
 }
@@ -148,15 +148,15 @@ type Fault = 'none' | 'confirms two versions' | 'forgets the order';
 
 class Voter {
   /** The stored versions, in arrival order. */
-  readonly disk: (Made | VersionId)[] = [];
-  claims = new Map<VersionId, Reservation>();
+  readonly disk: (NewVersion | VersionId)[] = [];
+  reservations = new Map<VersionId, Reservation>();
   readonly #fault: Fault;
 
   constructor(fault: Fault) {
     this.#fault = fault;
   }
 
-  get #new(): readonly Made[] {
+  get #new(): readonly NewVersion[] {
     return this.disk.filter((one) => typeof one !== 'string');
   }
 
@@ -167,39 +167,39 @@ class Voter {
       .filter((id) => !named.has(id));
   }
 
-  take(one: Made | VersionId): void {
+  take(one: NewVersion | VersionId): void {
     if (typeof one !== 'string') this.take(one.old);
     if (!this.disk.includes(one)) this.disk.push(one);
   }
 
-  claim(by: PeerId, made: Made, now: number): boolean {
-    const here = localStatusOf(made, this.#new[0]?.id, this.#open);
-    return this.#step(made, { type: 'claim', by, id: made.id, status: here, now }) === 'yes';
+  claim(by: PeerId, created: NewVersion, now: number): boolean {
+    const here = localStatusOf(created, this.#new[0]?.id, this.#open);
+    return this.#step(created, { type: 'claim', by, id: created.id, status: here, now }) === 'yes';
   }
 
-  send(made: Made): boolean {
-    this.take(made);
-    const isFirst = this.#new[0] === made || this.#fault === 'forgets the order';
-    const reply = this.#step(made, { type: 'arrived', id: made.id, isFirst });
+  send(created: NewVersion): boolean {
+    this.take(created);
+    const isFirst = this.#new[0] === created || this.#fault === 'forgets the order';
+    const reply = this.#step(created, { type: 'arrived', id: created.id, isFirst });
     return reply === 'held' || this.#fault === 'confirms two versions';
   }
 
-  end(by: PeerId, made: Made): void {
-    this.#step(made, { type: 'end', by, id: made.id });
+  end(by: PeerId, created: NewVersion): void {
+    this.#step(created, { type: 'end', by, id: created.id });
   }
 
-  #step({ old }: Made, input: ReservationInput): Reply {
-    const { state, reply } = stepReservation(this.claims.get(old), input);
-    if (state !== undefined) this.claims.set(old, state);
+  #step({ old }: NewVersion, input: ReservationInput): Reply {
+    const { state, reply } = stepReservation(this.reservations.get(old), input);
+    if (state !== undefined) this.reservations.set(old, state);
     return reply;
   }
 }
 
 class Writer {
   readonly self: PeerId;
-  readonly made: Made;
+  readonly made: NewVersion;
   readonly agreed = new Set<Voter>();
-  readonly holding = new Set<Voter>();
+  readonly confirmed = new Set<Voter>();
   isSent = false;
 
   constructor(rng: Rng, n: number) {
@@ -220,25 +220,25 @@ function compete(seed: number, fault: Fault): number {
   }
   const writers = Array.from({ length: 2 + rng.below(3) }, (_, n) => new Writer(rng, n));
   const wins = ({ size }: ReadonlySet<Voter>) => size >= majority(voters.length);
-  const lines: (() => void)[] = [];
+  const messages: (() => void)[] = [];
   let now = 0;
   /** Sends a message that may be lost, delayed or duplicated. */
   const post = (what: () => void): void => {
-    if (rng.chance(0.9)) lines.push(what);
-    if (rng.chance(0.05)) lines.push(what);
+    if (rng.chance(0.9)) messages.push(what);
+    if (rng.chance(0.05)) messages.push(what);
   };
-  const send = ({ made, holding }: Writer): void => {
+  const send = ({ made: created, confirmed: holding }: Writer): void => {
     for (const voter of voters) {
       post(() => {
-        if (voter.send(made)) post(() => void holding.add(voter));
+        if (voter.send(created)) post(() => void holding.add(voter));
       });
     }
   };
   const ask = (writer: Writer): void => {
-    const { self, made, agreed } = writer;
+    const { self, made: created, agreed } = writer;
     for (const voter of voters) {
       post(() => {
-        if (!voter.claim(self, made, now)) return;
+        if (!voter.claim(self, created, now)) return;
         post(() => {
           agreed.add(voter);
           if (!wins(agreed) || writer.isSent) return;
@@ -249,9 +249,9 @@ function compete(seed: number, fault: Fault): number {
     }
   };
   for (const writer of writers) ask(writer);
-  for (let events = 0; lines.length > 0 && events < 500; events++) {
+  for (let events = 0; messages.length > 0 && events < 500; events++) {
     now += rng.chance(0.03) ? RESERVATION_TTL_MS : 1;
-    if (rng.chance(0.03)) rng.pick(voters).claims = new Map();
+    if (rng.chance(0.03)) rng.pick(voters).reservations = new Map();
     if (rng.chance(0.02))
       rng.pick(voters).take({ id: `plain ${events}` as VersionId, old: rng.pick(OLD) });
     const writer = rng.pick(writers);
@@ -263,9 +263,9 @@ function compete(seed: number, fault: Fault): number {
       writer.isSent = false;
       ask(writer);
     }
-    lines.splice(rng.below(lines.length), 1)[0]?.();
+    messages.splice(rng.below(messages.length), 1)[0]?.();
   }
-  return writers.filter(({ holding }) => wins(holding)).length;
+  return writers.filter(({ confirmed: holding }) => wins(holding)).length;
 }
 
 describe('writers that compete to replace one version', () => {

@@ -18,13 +18,13 @@ const retentionOf = (
   host: TestHost,
   rule: RetentionRule,
   stored: string[] = [],
-  isStoring: (givenUp: readonly string[]) => boolean = () => false,
+  isStoring: (unpinned: readonly string[]) => boolean = () => false,
 ) => {
-  const givenUp: string[] = [];
+  const unpinned: string[] = [];
   const large = {
     own: () => new Set(stored),
-    unpin: async (pin: string) => void givenUp.push(pin),
-    isStoring: () => isStoring(givenUp),
+    unpin: async (pin: string) => void unpinned.push(pin),
+    isStoring: () => isStoring(unpinned),
   };
   const retention = new Retention({
     ...host,
@@ -34,7 +34,7 @@ const retentionOf = (
     large,
   });
   retention.start();
-  return { retention, givenUp };
+  return { retention, givenUp: unpinned };
 };
 const texts = async ({ contents }: TestHost, names: readonly string[]): Promise<string[]> => {
   const here = await Promise.all(names.map((name) => contents.has(pinOf(name))));
@@ -86,7 +86,7 @@ describe('retention', () => {
     await write(b, ['beside']);
     await write(a, ['1', '2', '3']);
     lan.cut = () => false;
-    await lan.settle();
+    await lan.syncAll();
     lan.clock.advance(DAY);
     const { retention } = retentionOf(lan, a, { versions: 1, ageMs: 1_000 });
     await retention.run();
@@ -100,7 +100,7 @@ describe('retention', () => {
 
   it('ignores age while the quota is nearly used up', async () => {
     const lan = new TestLan();
-    const a = await lan.add('a', { room: 20 * 257 });
+    const a = await lan.add('a', { maxContentBytes: 20 * 257 });
     const names = ['1', '2', '3', '4', '5', '6', '7', '8', '9'];
     await write(a, names);
     await retentionOf(lan, a, { versions: 1, ageMs: DAY }).retention.run();
@@ -135,9 +135,11 @@ describe('retention', () => {
     }
     await a.contents.setForVersions(mine, true);
     lan.clock.advance(DAY);
-    const { retention, givenUp } = retentionOf(lan, a, { versions: 1, ageMs: 1_000 }, [mine]);
+    const { retention, givenUp: unpinned } = retentionOf(lan, a, { versions: 1, ageMs: 1_000 }, [
+      mine,
+    ]);
     await retention.run();
-    expect(givenUp).toEqual([mine]);
+    expect(unpinned).toEqual([mine]);
   });
 
   it('keeps large content that was stored before its versions or is announced', async () => {
@@ -151,9 +153,14 @@ describe('retention', () => {
     await a.contents.setForVersions(announced, false);
     lan.clock.advance(DAY);
     const own = [before, announced];
-    const { retention, givenUp } = retentionOf(lan, a, { versions: 1, ageMs: 1_000 }, own);
+    const { retention, givenUp: unpinned } = retentionOf(
+      lan,
+      a,
+      { versions: 1, ageMs: 1_000 },
+      own,
+    );
     await retention.run();
-    expect(givenUp).toEqual([]);
+    expect(unpinned).toEqual([]);
   });
 
   it('unpins nothing during an upload, which may have the same bytes', async () => {
@@ -166,12 +173,18 @@ describe('retention', () => {
     }
     lan.clock.advance(DAY);
     const rule = { versions: 1, ageMs: 1_000 };
-    const { retention, givenUp } = retentionOf(lan, a, rule, own, (gone) => gone.length === 1);
+    const { retention, givenUp: unpinned } = retentionOf(
+      lan,
+      a,
+      rule,
+      own,
+      (gone) => gone.length === 1,
+    );
     await retention.run();
-    expect(givenUp).toHaveLength(1);
-    givenUp.push('the other one is stored');
+    expect(unpinned).toHaveLength(1);
+    unpinned.push('the other one is stored');
     await retention.run();
-    expect(givenUp).toHaveLength(4);
+    expect(unpinned).toHaveLength(4);
   });
 });
 

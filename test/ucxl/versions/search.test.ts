@@ -14,7 +14,7 @@ import { rowKeys } from '../../../src/ucxl/versions/rows.ts';
 import { parseSearchPattern, searchLatest } from '../../../src/ucxl/versions/search.ts';
 import { putText, TestLan } from './support.ts';
 
-const headOf = (at: string, pin: string | null = 'bafkreia'): LatestEntry => ({
+const recordOf = (at: string, pin: string | null = 'bafkreia'): LatestEntry => ({
   at,
   pin,
   id: 'ab' as VersionId,
@@ -31,8 +31,8 @@ class Index {
   readonly #rows: readonly (readonly [string, LatestEntry])[];
   rows = 0;
   decoded = 0;
-  turns = 0;
-  readonly nextTurn = async (): Promise<void> => void this.turns++;
+  yields = 0;
+  readonly nextTurn = async (): Promise<void> => void this.yields++;
 
   constructor(heads: readonly LatestEntry[]) {
     const rows = heads.map((head) => [rowKeys.address(parseSeries(head.at)), head] as const);
@@ -82,7 +82,7 @@ describe('discover', () => {
     const some = fc.uniqueArray(address, { minLength: 20, maxLength: 80, selector: series });
     await fc.assert(
       fc.asyncProperty(some, wanted, async (addresses, pattern) => {
-        const index = new Index(addresses.map((one) => headOf(series(one))));
+        const index = new Index(addresses.map((one) => recordOf(series(one))));
         const found = (await all(index, series(pattern))).flat();
         const right = addresses.filter((one) => matchesPattern(pattern, one)).map(series);
         expect(found.sort()).toEqual(right.sort());
@@ -93,7 +93,7 @@ describe('discover', () => {
 
   it('scans only the range of a literal prefix, and yields to the event loop', async () => {
     const heads = Array.from({ length: 120_000 }, (_, n) =>
-      headOf(`ucxl://shared:notes@${n % 100 === 0 ? 'lab' : 'shed'}:t${n % 7}/p${n}`),
+      recordOf(`ucxl://shared:notes@${n % 100 === 0 ? 'lab' : 'shed'}:t${n % 7}/p${n}`),
     );
     const index = new Index(heads);
     expect((await all(index, 'ucxl://any:any@lab:any/**')).map((page) => page.length)).toEqual([
@@ -102,15 +102,15 @@ describe('discover', () => {
     expect(index.rows).toBeLessThan(1_300);
     index.rows = 0;
     index.decoded = 0;
-    index.turns = 0;
+    index.yields = 0;
     expect((await all(index, 'ucxl://any:any@any:any/p77')).flat()).toHaveLength(1);
     expect([index.rows, index.decoded]).toEqual([120_004, 1]);
-    expect(index.turns).toBeGreaterThan(400);
+    expect(index.yields).toBeGreaterThan(400);
   });
 
   it('includes deleted addresses only on request', async () => {
     const [here, gone] = ['ucxl://a:b@c:d/here', 'ucxl://a:b@c:d/gone'];
-    const index = new Index([headOf(here), headOf(gone, null)]);
+    const index = new Index([recordOf(here), recordOf(gone, null)]);
     for (const pattern of ['ucxl://a:b@c:d/*', here, gone]) {
       const found = (removed: boolean) => all(index, pattern, removed).then((p) => p.flat());
       expect(await found(false)).toEqual(pattern === gone ? [] : [here]);

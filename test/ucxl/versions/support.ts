@@ -35,7 +35,7 @@ export const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
 const nextTurn = (): Promise<void> => new Promise(setImmediate);
 
 /** Wraps a store so that all access fails once the process is killed. */
-function mortal(kv: KeyValue, life: { readonly isOver: boolean }): KeyValue {
+function killable(kv: KeyValue, life: { readonly isOver: boolean }): KeyValue {
   const live = (): KeyValue => {
     if (life.isOver) throw new Error('killed');
     return kv;
@@ -51,7 +51,7 @@ function mortal(kv: KeyValue, life: { readonly isOver: boolean }): KeyValue {
         yield row;
       }
     },
-    sub: (name) => mortal(kv.sub(name), life),
+    sub: (name) => killable(kv.sub(name), life),
   };
 }
 
@@ -69,7 +69,7 @@ export interface TestHost {
   readonly refused: string[];
   readonly forks: (readonly [string, string])[];
   /** The peers whose disk rollback this host has detected. */
-  readonly older: PeerId[];
+  readonly rollbacks: PeerId[];
 }
 
 interface HostOptions {
@@ -77,7 +77,7 @@ interface HostOptions {
   /** The quota for version records. */
   readonly maxBytes?: number;
   /** The quota for small contents. */
-  readonly room?: number;
+  readonly maxContentBytes?: number;
   /** See `ExchangeDeps.isEnabled`. */
   readonly isEnabled?: (at?: string) => boolean;
   /** See `ExchangeDeps.bufferBytes`. */
@@ -98,11 +98,11 @@ export class TestLan {
   /** The voters in a host's roster. By default all members, including one that is restarting. */
   voters: (self?: PeerId) => readonly PeerId[] = () => [...this.#members].sort();
   /** Delays each request and each response. */
-  way: (to: PeerId) => Promise<void> = async () => {};
+  latency: (to: PeerId) => Promise<void> = async () => {};
   /** Hosts that run a release without versions. */
-  readonly old = new Set<PeerId>();
+  readonly legacy = new Set<PeerId>();
   /** Identities that are not in the roster. */
-  readonly strangers = new Set<PeerId>();
+  readonly nonMembers = new Set<PeerId>();
   #starts = 0;
   readonly #members = new Set<PeerId>();
   readonly #handlers = new Map<string, DirectHandler>();
@@ -113,7 +113,7 @@ export class TestLan {
     {
       kv = memoryKeyValue(),
       maxBytes,
-      room,
+      maxContentBytes,
       isEnabled = () => true,
       mustAbstain = () => false,
       rate,
@@ -124,31 +124,34 @@ export class TestLan {
     const self = signer.peerId;
     this.#members.add(self);
     const life = { isOver: false };
-    const disk = mortal(kv, life);
+    const disk = killable(kv, life);
     const store = await VersionStore.open({
       kv: disk,
       clusterId: CLUSTER,
       // Use a different seed for each start.
       random: testRandom(`${name} ${this.#starts++}`),
-      mayWrite: (author) => (this.strangers.has(author) ? undefined : true),
+      mayWrite: (author) => (this.nonMembers.has(author) ? undefined : true),
       memberCount: () => this.#members.size,
       nextTurn,
       ...(maxBytes === undefined ? {} : { maxBytes }),
     });
-    const contents = await ContentStore.open(disk, room === undefined ? {} : { maxBytes: room });
+    const contents = await ContentStore.open(
+      disk,
+      maxContentBytes === undefined ? {} : { maxBytes: maxContentBytes },
+    );
     const wantList = await WantList.open({ kv: disk, store, contents });
     const others = (): readonly PeerId[] =>
       this.hosts.map((host) => host.signer.peerId).filter((peer) => peer !== self);
     const refused: string[] = [];
     const forks: (readonly [string, string])[] = [];
-    const older: PeerId[] = [];
+    const rollbacks: PeerId[] = [];
     const exchange = new Exchange({
       clusterId: CLUSTER,
       store,
       contents,
       wantList,
       clock: this.clock,
-      tags: { supports: (peer) => !this.old.has(peer) },
+      tags: { supports: (peer) => !this.legacy.has(peer) },
       signer,
       log: quietLogger,
       isEnabled,
@@ -158,7 +161,7 @@ export class TestLan {
       members: () => [...this.#members],
       forked: (one, other) => forks.push([one.id, other.id]),
       refused: (_peer, reason) => refused.push(reason),
-      onRollback: (peer) => older.push(peer),
+      onRollback: (peer) => rollbacks.push(peer),
       mustAbstain,
       verifyAhead: verifyVersions,
       direct: {
@@ -172,15 +175,15 @@ export class TestLan {
           const endMs = this.clock.now() + timeoutMs;
           const handler = this.#handlers.get(`${to}/${topic}`);
           if (handler === undefined || this.cut(self, to, topic)) throw new Error('unreachable');
-          await this.way(to);
+          await this.latency(to);
           if (life.isOver) throw new Error('killed');
-          const answer = (await handler(self, body)) ?? new Uint8Array();
-          await this.way(to);
+          const response = (await handler(self, body)) ?? new Uint8Array();
+          await this.latency(to);
           const isLate = this.clock.now() > endMs;
           if (life.isOver || isLate || this.cut(to, self, topic)) throw new Error('no answer');
-          const bytes = (this.bytes.get(topic) ?? 0) + body.length + answer.length;
+          const bytes = (this.bytes.get(topic) ?? 0) + body.length + response.length;
           this.bytes.set(topic, bytes);
-          return answer;
+          return response;
         },
       },
     });
@@ -198,18 +201,22 @@ export class TestLan {
       life.isOver = true;
     };
     const parts = { store, contents, wantList, exchange, writer };
-    const host = { name, kv, kill, signer, ...parts, refused, forks, older };
+    const host = { name, kv, kill, signer, ...parts, refused, forks, rollbacks };
     this.hosts.push(host);
     return host;
   }
 
   /** Notifies a host that a peer connected or disconnected. */
-  meet(host: TestHost, peer: PeerId, live = true): void {
+  notifyPeer(host: TestHost, peer: PeerId, live = true): void {
     this.#listeners.get(host.signer.peerId)?.(peer, live);
   }
 
   /** Replaces a host's handler for one topic with a dishonest one. */
-  lie({ signer }: TestHost, topic: string, lie: (honest: DirectHandler) => DirectHandler): void {
+  override(
+    { signer }: TestHost,
+    topic: string,
+    lie: (honest: DirectHandler) => DirectHandler,
+  ): void {
     const name = `${signer.peerId}/${topic}`;
     this.#handlers.set(name, lie(this.#handlers.get(name) as DirectHandler));
   }
@@ -221,7 +228,7 @@ export class TestLan {
   }
 
   /** Advances the clock until `work` settles, by at most a minute. */
-  async pass<T>(work: Promise<T>): Promise<T> {
+  async runUntilSettled<T>(work: Promise<T>): Promise<T> {
     let isDone = false;
     const end = (): void => {
       isDone = true;
@@ -243,7 +250,7 @@ export class TestLan {
   }
 
   /** Syncs every pair of hosts, repeatedly, so that all converge. */
-  async settle(): Promise<void> {
+  async syncAll(): Promise<void> {
     for (let round = 0; round < 3; round++) {
       for (const host of this.hosts) {
         for (const { signer } of this.hosts) {

@@ -35,6 +35,6 @@ it('does not push writes at local-only addresses, but peers pull them later', as
   expect((await putText(half, 'for all')).ack).toBe('quorum');
   expect((await putText(half, 'for later', { at: `${PAGE}/2` })).ack).toBe('local');
   expect(other.store.end).toBe(1);
-  await lan.settle();
+  await lan.syncAll();
   expect(other.store.end).toBe(2);
 });

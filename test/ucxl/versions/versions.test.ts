@@ -49,7 +49,7 @@ describe('versions of one address', () => {
     await putText(b, 'right 1');
     await putText(c, 'right 2');
     lan.cut = () => false;
-    await lan.settle();
+    await lan.syncAll();
     for (const host of hosts) {
       expect(await textAt(host, '')).toBe('right 2');
       expect((await host.store.latest(parseSeries(PAGE)))?.open).toBe(2);
@@ -71,7 +71,7 @@ describe('versions of one address', () => {
     await expect(putText(a, 'other', { request })).rejects.toMatchObject({ code: 'CONFLICT' });
     await putText(b, 'once', { request });
     lan.cut = () => false;
-    await lan.settle();
+    await lan.syncAll();
     for (const { store } of [a, b]) {
       expect(store.end).toBe(2);
       expect((await store.latest(parseSeries(PAGE)))?.open).toBe(1);

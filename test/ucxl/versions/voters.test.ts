@@ -15,7 +15,7 @@ const OTHER = `${PAGE}/other`;
 
 describe('a voter that is still syncing', () => {
   /** `voter` lacks 30 versions at each of two addresses, and its regular sync hangs. */
-  async function filling() {
+  async function syncingVoter() {
     const lan = new TestLan();
     const [writer, voter] = [await lan.add('writer'), await lan.add('voter')];
     lan.cut = () => true;
@@ -23,22 +23,24 @@ describe('a voter that is still syncing', () => {
       for (const at of [PAGE, OTHER]) await putText(writer, `${n}`, { at });
     }
     lan.cut = () => false;
-    lan.lie(writer, TOPICS.feed, () => () => new Promise(() => {}));
+    lan.override(writer, TOPICS.feed, () => () => new Promise(() => {}));
     voter.exchange.antiEntropy.sync(writer.signer.peerId).catch(() => {});
     return { lan, writer, voter };
   }
 
   it('backfills only the requested address, and votes yes immediately', async () => {
-    const { writer, voter } = await filling();
+    const { writer, voter } = await syncingVoter();
     expect((await putText(writer, 'next', { ifVersion: 30 })).version.seq).toBe(31);
     expect(voter.store.end).toBe(31);
   });
 
   it('reports within 2 s that it is behind if the backfill hangs', async () => {
-    const { lan, writer } = await filling();
-    lan.lie(writer, TOPICS.get, () => () => new Promise(() => {}));
+    const { lan, writer } = await syncingVoter();
+    lan.override(writer, TOPICS.get, () => () => new Promise(() => {}));
     const before = lan.clock.now();
-    await expect(lan.pass(putText(writer, 'next', { ifVersion: 30 }))).rejects.toMatchObject({
+    await expect(
+      lan.runUntilSettled(putText(writer, 'next', { ifVersion: 30 })),
+    ).rejects.toMatchObject({
       code: 'NO_QUORUM',
       why: expect.stringContaining('1 of them still get'),
     });
@@ -47,7 +49,7 @@ describe('a voter that is still syncing', () => {
   });
 
   it("backfills before its own first write, which then follows the others' versions", async () => {
-    const { writer, voter } = await filling();
+    const { writer, voter } = await syncingVoter();
     await voter.exchange.catchUp.forWrite(OTHER);
     expect((await putText(voter, 'mine', { at: OTHER })).version.seq).toBe(31);
     expect(writer.forks).toEqual([]);
@@ -66,18 +68,18 @@ describe('a new host', () => {
 
   it('backfills a long history in time over a slow link', async () => {
     const { lan, hosts } = await late(1_500);
-    lan.way = () => pause(lan.clock, 40);
+    lan.latency = () => pause(lan.clock, 40);
     const before = lan.clock.now();
-    await lan.pass(hosts[0].exchange.catchUp.forWrite(PAGE));
+    await lan.runUntilSettled(hosts[0].exchange.catchUp.forWrite(PAGE));
     expect(lan.clock.now() - before).toBeLessThan(2_000);
     expect(hosts[0].store.end).toBe(1_500);
   });
 
   it("does not rely on another new host's empty response", async () => {
     const { lan, old, hosts } = await late(3);
-    lan.way = (to) => pause(lan.clock, to === old.signer.peerId ? 400 : 1);
-    await lan.pass(hosts[0].exchange.catchUp.forWrite(PAGE));
-    expect((await lan.pass(putText(hosts[0], 'mine'))).version.seq).toBe(4);
+    lan.latency = (to) => pause(lan.clock, to === old.signer.peerId ? 400 : 1);
+    await lan.runUntilSettled(hosts[0].exchange.catchUp.forWrite(PAGE));
+    expect((await lan.runUntilSettled(putText(hosts[0], 'mine'))).version.seq).toBe(4);
   });
 
   it('uses all heads as parents, even if some peers have only part of them', async () => {
@@ -89,17 +91,19 @@ describe('a new host', () => {
     lan.cut = () => false;
     const again = await lan.restart(one);
     await again.exchange.antiEntropy.sync(other.signer.peerId);
-    lan.way = (to) => pause(lan.clock, to === old.signer.peerId ? 400 : 1);
-    await lan.pass(again.exchange.catchUp.forWrite(PAGE));
-    expect((await lan.pass(putText(again, 'mine'))).version.seq).toBe(21);
+    lan.latency = (to) => pause(lan.clock, to === old.signer.peerId ? 400 : 1);
+    await lan.runUntilSettled(again.exchange.catchUp.forWrite(PAGE));
+    expect((await lan.runUntilSettled(putText(again, 'mine'))).version.seq).toBe(21);
   });
 
   it('refuses to write if two members list a history and fail to deliver it', async () => {
     const { lan, old, hosts } = await late(3);
     await hosts[1].exchange.antiEntropy.sync(old.signer.peerId);
     for (const slow of [old, hosts[1]])
-      lan.lie(slow, TOPICS.get, () => () => new Promise(() => {}));
-    await expect(lan.pass(hosts[0].exchange.catchUp.forWrite(PAGE))).rejects.toMatchObject({
+      lan.override(slow, TOPICS.get, () => () => new Promise(() => {}));
+    await expect(
+      lan.runUntilSettled(hosts[0].exchange.catchUp.forWrite(PAGE)),
+    ).rejects.toMatchObject({
       code: 'BUSY',
     });
   });
@@ -110,7 +114,9 @@ describe('a new host', () => {
       const pair = [from, to];
       return pair.includes(old.signer.peerId) && pair.includes(hosts[0].signer.peerId);
     };
-    await expect(lan.pass(putText(hosts[0], 'the first', { ifVersion: 0 }))).rejects.toMatchObject({
+    await expect(
+      lan.runUntilSettled(putText(hosts[0], 'the first', { ifVersion: 0 })),
+    ).rejects.toMatchObject({
       code: 'CONFLICT',
     });
   });
@@ -120,7 +126,7 @@ it('voters reach agreement in a cluster with legacy members', async () => {
   const lan = new TestLan();
   for (const name of 'abcde') await lan.add(name);
   const [a, , ...old] = lan.hosts as [TestHost, ...TestHost[]];
-  for (const { signer } of old) lan.old.add(signer.peerId);
+  for (const { signer } of old) lan.legacy.add(signer.peerId);
   for (const { exchange } of lan.hosts) exchange.start();
   lan.clock.advance(5_000);
   await expect(putText(a, 'text', { ifVersion: 0 })).rejects.toMatchObject({
@@ -186,26 +192,28 @@ describe('a host whose disk is rolled back', () => {
     };
     others();
     // This version is confirmed by b, and by the host whose disk then loses it.
-    await lan.pass(putText(b, 'first', { ifVersion: 0 }));
-    await lan.settle();
+    await lan.runUntilSettled(putText(b, 'first', { ifVersion: 0 }));
+    await lan.syncAll();
     const older = await back(old);
     lan.cut = (from, to) => [from, to].includes(b.signer.peerId);
     await older.exchange.antiEntropy.sync(c.signer.peerId);
     // Send only the first request that b makes when it connects.
     const cursor = await b.store.cursorFor(older.signer.peerId);
-    const question = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash: b.store.hash };
+    const request = { life: cursor?.life ?? null, from: cursor?.n ?? 0, hash: b.store.hash };
     const checkpoint = (await b.store.checkpointOf(older.signer.peerId)) ?? new Uint8Array();
     await lan.ask(
       b.signer.peerId,
       older,
       TOPICS.feed,
-      encodeFeedRequest({ ...question, checkpoint }),
+      encodeFeedRequest({ ...request, checkpoint }),
     );
-    await expect(lan.pass(putText(c, 'second', { ifVersion: 0 }))).rejects.toMatchObject({
-      code: 'NO_QUORUM',
-    });
+    await expect(lan.runUntilSettled(putText(c, 'second', { ifVersion: 0 }))).rejects.toMatchObject(
+      {
+        code: 'NO_QUORUM',
+      },
+    );
     lan.cut = () => false;
-    await lan.settle();
+    await lan.syncAll();
     expect((await putText(c, 'second', { ifVersion: 1 })).version.seq).toBe(2);
   });
 
@@ -213,7 +221,7 @@ describe('a host whose disk is rolled back', () => {
     const { lan, a, b, copy, back } = await onDisks();
     const old = await copy(a);
     await putText(old, 'lost');
-    await lan.settle();
+    await lan.syncAll();
     const checkpoint = (await b.store.checkpointOf(old.signer.peerId)) ?? new Uint8Array();
     const request = encodeFeedRequest({
       life: old.store.incarnation,
@@ -223,20 +231,20 @@ describe('a host whose disk is rolled back', () => {
     });
     const older = await back(old);
     await lan.ask(b.signer.peerId, older, TOPICS.feed, request);
-    expect(older.older).toEqual([older.signer.peerId]);
-    await lan.settle();
+    expect(older.rollbacks).toEqual([older.signer.peerId]);
+    await lan.syncAll();
     const restarted = await lan.restart(older);
     await lan.ask(b.signer.peerId, restarted, TOPICS.feed, request);
-    expect(restarted.older).toEqual([]);
+    expect(restarted.rollbacks).toEqual([]);
   });
 
   it('recovers its versions, and peers that were further ahead detect it and miss nothing', async () => {
     const { lan, a, b, c, copy, back } = await onDisks();
     await putText(a, 'before');
-    await lan.settle();
+    await lan.syncAll();
     const old = await copy(a);
     for (let n = 0; n < 5; n++) await putText(old, `${n}`);
-    await lan.settle();
+    await lan.syncAll();
     const cursor = { life: old.store.incarnation, n: old.store.end };
     lan.cut = () => true;
     const older = await back(old);
@@ -245,13 +253,13 @@ describe('a host whose disk is rolled back', () => {
     // Write more than was lost, so that the feed's length alone reveals nothing.
     for (let n = 0; n < 9; n++) await putText(older, `${n}`, { at: OTHER });
     lan.cut = () => false;
-    expect(b.older).toEqual([]);
+    expect(b.rollbacks).toEqual([]);
     await b.exchange.antiEntropy.sync(older.signer.peerId);
-    expect(b.older).toEqual([older.signer.peerId]);
+    expect(b.rollbacks).toEqual([older.signer.peerId]);
     expect(b.store.end).toBe(15);
-    await lan.settle();
+    await lan.syncAll();
     for (const { store } of [older, b, c]) expect(store.hash).toEqual(b.store.hash);
-    expect(b.older).toHaveLength(1);
+    expect(b.rollbacks).toHaveLength(1);
     expect([...b.forks, ...c.forks, ...older.forks]).toEqual([]);
   });
 });

@@ -33,7 +33,7 @@ function watchOn(store: VersionStore, from?: string, pattern = ALL) {
   return { watch, take, abort };
 }
 
-const shown = (all: readonly WatchedVersion[]): string[] =>
+const summarize = (all: readonly WatchedVersion[]): string[] =>
   all.map(({ address, version, kind }) => `${address.split('/').at(-1)} ${version} ${kind}`);
 
 const host = (): Promise<TestHost> => new TestLan().add('a');
@@ -48,7 +48,7 @@ describe('watch', () => {
     // Write between creating the watch and its first read.
     await putText(a, 'new', { at: at(1) });
     const first = await take(1);
-    expect(shown(first)).toEqual(['1 2 put']);
+    expect(summarize(first)).toEqual(['1 2 put']);
     expect(first[0]).toMatchObject({ address: at(1), cursor: `${a.store.incarnation}.2` });
     // The event may still be in transit, so a client that disconnects now gets it again.
     expect(watch.cursor).toBe(`${a.store.incarnation}.1`);
@@ -56,7 +56,7 @@ describe('watch', () => {
     await putText(a, 'elsewhere', other);
     await a.writer.write(parseSearchPattern(at(1)), { pin: null, size: 0, type: 'text/plain' }, {});
     await putText(a, 'x', { at: at(2) });
-    expect(shown(await next)).toEqual(['1 3 rm', '2 1 put']);
+    expect(summarize(await next)).toEqual(['1 3 rm', '2 1 put']);
   });
 
   it('skips a corrupt version, and does not get stuck on it when resuming', async () => {
@@ -65,7 +65,7 @@ describe('watch', () => {
     for (let n = 1; n <= 3; n++) await putText(a, 'x', { at: at(n) });
     await kv.put(rowKeys.feed(1), new Uint8Array([0]));
     const { take, watch } = watchOn(a.store, `${a.store.incarnation}.0`);
-    expect(shown(await take(2))).toEqual(['1 1 put', '3 1 put']);
+    expect(summarize(await take(2))).toEqual(['1 1 put', '3 1 put']);
     expect(watch.cursor).toBe(`${a.store.incarnation}.2`);
   });
 
@@ -82,11 +82,11 @@ describe('watch', () => {
       const some = await take(3);
       abort.abort();
       from = some.at(-1)?.cursor ?? from;
-      seen.push(...shown(some));
+      seen.push(...summarize(some));
       a = await restart();
     }
     const right = Array.from({ length: 30 }, (_, i) => i + 1).filter((n) => n % 3 !== 0);
-    seen.push(...shown(await watchOn(a.store, from).take(right.length - seen.length)));
+    seen.push(...summarize(await watchOn(a.store, from).take(right.length - seen.length)));
     expect(seen).toEqual(right.map((n) => `${n} 1 put`));
   });
 
@@ -98,16 +98,16 @@ describe('watch', () => {
       const { watch, take } = watchOn(a.store, from);
       expect(watch.cursor).toBe(from);
       const newest = await take(3);
-      expect(shown(newest)).toEqual(['1 2 put', '2 1 put', '3 1 put']);
+      expect(summarize(newest)).toEqual(['1 2 put', '2 1 put', '3 1 put']);
       expect(newest.map(({ cursor }) => cursor)).toEqual([from, from, `${a.store.incarnation}.5`]);
     }
     const { take } = watchOn(a.store, '0.0');
     await take(1);
     await putText(a, 'meanwhile', { at: at(3) });
     await take(2);
-    expect(shown(await take(1))).toEqual(['3 2 put']);
+    expect(summarize(await take(1))).toEqual(['3 2 put']);
     await putText(a, 'later', { at: at(2) });
-    expect(shown(await take(1))).toEqual(['2 2 put']);
+    expect(summarize(await take(1))).toEqual(['2 2 put']);
   });
 
   it("loses nothing when a slow client's queue overflows", async () => {
@@ -118,7 +118,9 @@ describe('watch', () => {
     await first;
     const many = LIMITS.subscriberQueue + 300;
     for (let n = 0; n < many; n++) await putText(a, '', { at: at(n) });
-    expect(shown(await take(many))).toEqual(Array.from({ length: many }, (_, n) => `${n} 1 put`));
+    expect(summarize(await take(many))).toEqual(
+      Array.from({ length: many }, (_, n) => `${n} 1 put`),
+    );
   });
 
   it('reports a conflict and its resolution', async () => {
@@ -129,10 +131,10 @@ describe('watch', () => {
     await putText(b, 'right', { at: at(1) });
     const { take } = watchOn(a.store);
     lan.cut = () => false;
-    await lan.settle();
-    expect(shown(await take(1))).toEqual(['1 1 conflict']);
+    await lan.syncAll();
+    expect(summarize(await take(1))).toEqual(['1 1 conflict']);
     await putText(b, 'both', { at: at(1) });
-    expect(shown(await take(1))).toEqual(['1 2 put']);
+    expect(summarize(await take(1))).toEqual(['1 2 put']);
   });
 
   it('ends when the client disconnects, and rejects a malformed cursor', async () => {
