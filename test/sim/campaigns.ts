@@ -84,7 +84,7 @@ export async function sessionsHold(seeds: Seeds): Promise<void> {
 export async function versionsHold(seeds: Seeds): Promise<void> {
   const half = seeds.seeds / 2;
   for (const summary of await noneFails('versions', seeds)) {
-    expect(count(summary, 'writes answered')).toBeGreaterThan(10 * half);
+    expect(count(summary, 'writes acknowledged')).toBeGreaterThan(10 * half);
     expect(count(summary, 'refused')).toBeGreaterThan(half / 10);
     expect(count(summary, 'addresses with siblings')).toBeGreaterThan(half / 4);
     expect(count(summary, 'disks lost')).toBeGreaterThan(half);
