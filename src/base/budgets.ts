@@ -114,119 +114,25 @@ export const isTopic = (name: string): name is Topic => Object.hasOwn(TOPIC_BUDG
 const BODY = size(LIMITS.controlBodyBytes, 16_384);
 const ANSWER = opaque(LIMITS.controlResponseBytes);
 
-const READ = row(NONE, ANSWER, BULK);
-/** Reads the whole audit log, or asks every member. */
-const SCAN = row(NONE, ANSWER, rate(256, 4));
-/** What programs call in a loop: signing and writing. */
 const WORK = row(BODY, ANSWER, BULK);
-/** Up to a few calls for each signature: approvals, and the loan of a delegate's share. */
-const SESSION: Budget = { ...WORK, shared: { name: 'session calls', rate: rate(16_384, 256) } };
-const ADMIN: Budget = {
-  ...row(BODY, ANSWER, RARE),
-  shared: { name: 'administrative calls', rate: rate(8_192, 16) },
-};
 
-/** The control API. The owner of the daemon is subject to the sizes, but not to the rates. */
-export const ROUTE_BUDGETS = {
-  'GET /': READ,
-  'GET /livez': READ,
-  'GET /metrics': READ,
-  'GET /openapi.json': READ,
-  'GET /page.js': READ,
-  'GET /readyz': READ,
-  'GET /style.css': READ,
-  'GET /v1/audit': READ,
-  'POST /v1/audit/archived': ADMIN,
-  'GET /v1/audit/part': READ,
-  'GET /v1/audit/score': SCAN,
-  'GET /v1/audit/verify': SCAN,
-  'GET /v1/backends': READ,
-  'POST /v1/backends/:component': ADMIN,
-  'POST /v1/backends/:component/isolate': ADMIN,
-  'POST /v1/backends/rollback': ADMIN,
-  'POST /v1/backup': ADMIN,
-  'POST /v1/backup/kept': ADMIN,
-  'GET /v1/certificate': READ,
-  'GET /v1/config': READ,
-  'POST /v1/config': ADMIN,
-  'GET /v1/config/diff': READ,
-  'GET /v1/doctor': SCAN,
-  'GET /v1/events': READ,
-  'GET /v1/health': READ,
-  'GET /v1/invitations': READ,
-  'POST /v1/invitations': ADMIN,
-  'DELETE /v1/invitations/:id': ADMIN,
-  'GET /v1/jobs': READ,
-  'POST /v1/jobs': WORK,
-  'GET /v1/keys': READ,
-  'POST /v1/keys': ADMIN,
-  'GET /v1/keys/:name': READ,
-  'GET /v1/keys/:name/export': READ,
-  'POST /v1/keys/:name/refresh': ADMIN,
-  'POST /v1/keys/:name/repair': ADMIN,
-  'POST /v1/keys/:name/reshare': ADMIN,
-  'POST /v1/keys/:name/resolve': ADMIN,
-  'POST /v1/keys/:name/retire': ADMIN,
-  'POST /v1/keys/:name/rules': ADMIN,
-  'POST /v1/keys/:name/share': ADMIN,
-  'POST /v1/keys/:name/share-export': ADMIN,
-  'POST /v1/keys/:name/share/lend': SESSION,
-  'POST /v1/keys/:name/share/settle': SESSION,
-  'POST /v1/keys/:name/start': ADMIN,
-  'POST /v1/keys/:name/stop': ADMIN,
-  'POST /v1/keys/:name/trust': ADMIN,
-  'POST /v1/keys/:name/verify': WORK,
-  'POST /v1/keys/forget': ADMIN,
-  'POST /v1/keys/import': ADMIN,
-  'GET /v1/leader': READ,
-  'GET /v1/leader/history': READ,
-  'POST /v1/leader/step-down': ADMIN,
-  'POST /v1/leader/transfer': ADMIN,
-  'POST /v1/leave': ADMIN,
-  'GET /v1/metrics': READ,
-  'GET /v1/overview': READ,
-  'GET /v1/peers': READ,
-  'DELETE /v1/records': WORK,
-  'POST /v1/records/announce': WORK,
-  'GET /v1/records/announcers': READ,
-  'GET /v1/records/content': READ,
-  'GET /v1/records/contents': READ,
-  'GET /v1/records/discover': READ,
-  'GET /v1/records/get': READ,
-  'GET /v1/records/history': READ,
-  'GET /v1/records/navigate': READ,
-  'POST /v1/records/post': WORK,
-  'POST /v1/records/put': WORK,
-  'GET /v1/records/query': READ,
-  'GET /v1/records/resolve': READ,
-  'POST /v1/records/rm': ADMIN,
-  'POST /v1/records/unseal': WORK,
-  'GET /v1/records/watch': READ,
-  'GET /v1/roster': READ,
-  'POST /v1/roster/demote': ADMIN,
-  'POST /v1/roster/promote': ADMIN,
-  'POST /v1/roster/recover': ADMIN,
-  'POST /v1/roster/remove': ADMIN,
-  'GET /v1/sessions': READ,
-  'GET /v1/sessions/:id': READ,
-  'POST /v1/sessions/:id/approve': SESSION,
-  'POST /v1/sessions/:id/cancel': SESSION,
-  'POST /v1/sessions/:id/deny': SESSION,
-  'GET /v1/sessions/:id/message': READ,
-  'GET /v1/sessions/:id/review': READ,
-  'GET /v1/sessions/gatherings': READ,
-  'POST /v1/sessions/join': ADMIN,
-  'POST /v1/setup/init': ADMIN,
-  'POST /v1/setup/join': ADMIN,
-  'POST /v1/shutdown': ADMIN,
-  'POST /v1/sign': WORK,
-  'GET /v1/status': READ,
-  'GET /v1/tokens': READ,
-  'POST /v1/tokens': ADMIN,
-  'DELETE /v1/tokens/:id': ADMIN,
-} as const satisfies Record<`${'GET' | 'POST' | 'DELETE'} /${string}`, Budget>;
-
-export type RouteName = keyof typeof ROUTE_BUDGETS;
+/**
+ * The budgets from which each API operation chooses one. The daemon's owner is subject to the
+ * sizes, but not to the rates.
+ */
+export const API_BUDGETS = {
+  read: row(NONE, ANSWER, BULK),
+  /** Reads that scan the whole audit log or query every member. */
+  scan: row(NONE, ANSWER, rate(256, 4)),
+  /** Calls that programs make in a loop, such as signing and writing. */
+  work: WORK,
+  /** Calls that occur a few times per signature: approvals, and lending a delegate's share. */
+  session: { ...WORK, shared: { name: 'session calls', rate: rate(16_384, 256) } },
+  admin: {
+    ...row(BODY, ANSWER, RARE),
+    shared: { name: 'administrative calls', rate: rate(8_192, 16) },
+  },
+} as const satisfies Record<string, Budget>;
 
 /** The longest frame of OpenSSH's own agent and clients. */
 const AGENT_FRAME = opaque(256 * KIB);

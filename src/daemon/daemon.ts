@@ -5,7 +5,13 @@
  * @module
  */
 
-import { nodeServices } from '../api/node-services.ts';
+import { Api } from '../api/api.ts';
+import {
+  createNodeContext,
+  type DaemonContext,
+  type NodeContext,
+  requireNode,
+} from '../api/core/context.ts';
 import { Recorder } from '../audit/recorder.ts';
 import { openNetworkAccess } from '../auth/listener/network-access.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
@@ -17,9 +23,7 @@ import type { NodeDeps } from '../node/assembly.ts';
 import { ConfigReloader } from '../node/config-reload.ts';
 import type { SocketPlace } from '../node/control-socket/socket.ts';
 import { Node } from '../node/node.ts';
-import type { NodeServices } from '../node/schemas/services.ts';
 import { waitForAddresses } from '../node/setup/late-addresses.ts';
-import { diagnosisOf } from '../status/doctor-response.ts';
 import type { NodeFiles } from '../storage/cluster.ts';
 import { prepareDataDir } from '../storage/datadir.ts';
 import { clearFailure, saveFailure } from '../storage/last-failure.ts';
@@ -84,23 +88,22 @@ async function run(
   const recorder = new Recorder(events, clock, log.child({ component: 'audit' }));
   const version = programVersion();
   const end = shutdownSignal(log);
-  const host =
-    found ??
-    waitingHost({
-      effective,
-      version,
-      clock,
-      events,
-      shutdown: end.now,
-      diagnose: () => diagnosisOf(config, log),
-    });
-  let running = Promise.withResolvers<NodeServices>();
-  const services = (): Promise<NodeServices> =>
-    host instanceof WaitingHost ? host.services(running.promise) : running.promise;
+  const daemon = { version, clock, log, events, logLosses: losses, shutdown: end.now };
+  const host = found ?? waitingHost(daemon, effective);
+  let running = Promise.withResolvers<NodeContext>();
+  const context = (): Promise<DaemonContext> =>
+    host instanceof WaitingHost ? host.context(running.promise) : running.promise;
+  const api = new Api({
+    clock,
+    context,
+    record: (event) => recorder.record(event),
+    auditsReads: () => (node?.liveSettings.current ?? config).auditReads,
+  });
   const access = await openNetworkAccess(config, {
     clock,
     log: log.child({ component: 'control' }),
-    check: async (bearer, queuedBy) => (await services()).tokens.check(bearer, queuedBy),
+    check: async (bearer, queuedBy) =>
+      requireNode(await context()).node.tokens.check(bearer, queuedBy),
   });
   const control = createControlServer(
     {
@@ -109,19 +112,17 @@ async function run(
       version,
     },
     {
-      services,
+      api,
       clock,
       log: log.child({ component: 'control' }),
       network: access,
-      record: (act) => recorder.record(act),
-      auditsReads: () => (node?.liveSettings.current ?? config).auditReads,
     },
   );
   const agent = createAgent(config.agentEnabled ? controlSockets(config) : [], {
-    services,
+    api,
+    events,
     clock,
     log: log.child({ component: 'agent' }),
-    record: (act) => recorder.record(act),
   });
   let opening: Promise<void> | undefined;
   const openControl = (): Promise<void> => (opening ??= control.start().then(() => agent.start()));
@@ -130,7 +131,7 @@ async function run(
   void joinFromFile(config.invitationFile, {
     // A removed host must not rejoin automatically.
     isNeeded: () => isWaiting || node?.joinRefusal !== undefined,
-    join: async (invitation) => (await services()).setup.join(invitation),
+    join: async (invitation) => (await context()).setup.join(invitation),
     log,
     signal: end.signal,
   });
@@ -156,7 +157,7 @@ async function run(
       });
       const reloader = new ConfigReloader(effective, { load: reload, node, setLogLevel: setLevel });
       hangup.handle(() => void reloader.reload());
-      running.resolve(nodeServices(node, reloader, end.now, losses, keyUnwrapper(files.key)));
+      running.resolve(createNodeContext(daemon, node, reloader, keyUnwrapper(files.key)));
       await openControl();
       if (wait) await waitToListen(node, config.listen, end.signal);
       if (!end.signal.aborted) await start(node, effective);

@@ -10,8 +10,8 @@ import { isOverdue } from '../mpc/policy/max-age.ts';
 import { isReady } from '../net/peer-status.ts';
 import { memoizedAvailability } from '../node/key-availability.ts';
 import type { Node } from '../node/node.ts';
+import type { OverviewDocument } from '../node/schemas/overview-schemas.ts';
 import type { LeaderDocument } from '../node/schemas/schemas.ts';
-import type { NodeServices } from '../node/schemas/services.ts';
 import { healthOf } from './health.ts';
 import { leaderOf, peersOf, rosterOf } from './member-views.ts';
 import { type OverviewInput, overviewOf } from './overview/overview.ts';
@@ -19,7 +19,10 @@ import { RecentAuditEvents } from './overview/recent-events.ts';
 import { warningsOf } from './warnings.ts';
 
 /** @param config returns the current settings. */
-export function overviewProvider(node: Node, config: () => Config): NodeServices['overview'] {
+export function overviewProvider(
+  node: Node,
+  config: () => Config,
+): (find?: string) => Promise<OverviewDocument> {
   const { party, roster, network, backends, deps } = node;
   const events = new RecentAuditEvents(
     (query) => node.audit.reader.page(query),

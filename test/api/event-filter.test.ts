@@ -1,6 +1,6 @@
 /** Which events a client gets that asked for some. */
 import { expect, it } from 'vitest';
-import { type EventQuery, eventFilter } from '../../src/api/event-filter.ts';
+import { type EventQuery, eventFilter } from '../../src/api/operations/event-filter.ts';
 
 const approval = {
   kind: 'session.approval',

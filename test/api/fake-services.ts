@@ -3,6 +3,8 @@
  * asked.
  */
 
+import type { NodeContext } from '../../src/api/core/context.ts';
+import type { Operations } from '../../src/api/routes.ts';
 import type { AuditRow } from '../../src/audit/row.ts';
 import type { BackendMetrics } from '../../src/base/backend-meter.ts';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -15,17 +17,21 @@ import type {
   SessionResponse,
   SignResponse,
 } from '../../src/mpc/api/documents.ts';
+import type { Node } from '../../src/node/node.ts';
 import type { LinkedDocument } from '../../src/node/schemas/operation-schemas.ts';
 import type { OverviewDocument } from '../../src/node/schemas/overview-schemas.ts';
 import type {
   BackendDocument,
+  InviteRequest,
+  JobRequest,
   LeaderDocument,
   PeerDocument,
   StatusDocument,
   TermDocument,
   VersionDocument,
 } from '../../src/node/schemas/schemas.ts';
-import type { NodeServices } from '../../src/node/schemas/services.ts';
+import type { AddressServices, SetupServices } from '../../src/node/schemas/services.ts';
+import type { TokenRequest } from '../../src/node/schemas/token-schemas.ts';
 import { EventLog } from '../../src/system/log/events.ts';
 import { systemClock } from '../../src/system/system.ts';
 import { type Source, streamOf } from '../../src/ucxl/content.ts';
@@ -250,10 +256,82 @@ const OVERVIEW: OverviewDocument = {
   changes: [],
 };
 
-type PartyServices = NodeServices['party'] & ReturnType<NodeServices['asMember']>;
+type ResultOf<Name extends keyof Operations> = Awaited<ReturnType<Operations[Name]['run']>>;
 
-/** Stands for its party service as well. */
-export interface FakeNode extends NodeServices, PartyServices {
+type FakeParty = Pick<
+  Node['party'],
+  | 'keys'
+  | 'key'
+  | 'forgetKeys'
+  | 'stopKey'
+  | 'startKey'
+  | 'exportKey'
+  | 'takeShare'
+  | 'lendShare'
+  | 'settleShare'
+  | 'exportShare'
+  | 'verify'
+  | 'gatherings'
+  | 'createKey'
+  | 'changeKey'
+  | 'repairKey'
+  | 'retireKey'
+  | 'resolveKey'
+  | 'trustKey'
+  | 'changeRules'
+  | 'importKey'
+  | 'sign'
+  | 'joinGathering'
+>;
+
+/** One flat object stands in for all parts of the daemon, so that `set` can replace any of them. */
+export interface FakeNode extends AddressServices, FakeParty {
+  readonly events: EventLog;
+  readonly setup: SetupServices;
+  readonly party: FakeParty;
+  readonly sessions: Pick<
+    Node['party']['sessions'],
+    'list' | 'get' | 'look' | 'content' | 'review' | 'cancel' | 'approve' | 'deny'
+  >;
+  readonly backends: Pick<Node['backends'], 'list' | 'set' | 'isolate' | 'rollback'>;
+  readonly audit: Pick<Node['audit']['reader'], 'page' | 'verify' | 'part'> & {
+    archived: Node['audit']['log']['moveFloor'];
+    score(): Promise<ResultOf<'GET /v1/audit/score'>>;
+  };
+  readonly tokens: {
+    create(request: TokenRequest): Promise<ResultOf<'POST /v1/tokens'>>;
+    certificate(): ResultOf<'GET /v1/certificate'>;
+    list(): ResultOf<'GET /v1/tokens'>;
+    revoke(id: string): Promise<ResultOf<'DELETE /v1/tokens/:id'>>;
+  };
+  readonly overview: NodeContext['overview'];
+  readonly changeSetting: NodeContext['settings']['set'];
+  health(): Promise<ResultOf<'GET /v1/health'>>;
+  diagnose(): Promise<ResultOf<'GET /v1/doctor'>>;
+  peers(): ResultOf<'GET /v1/peers'>;
+  roster(): ResultOf<'GET /v1/roster'>;
+  removeMember(peer: string): Promise<ResultOf<'POST /v1/roster/remove'>>;
+  promoteMember(peer: string): Promise<{ epoch: number }>;
+  demoteMember(peer: string): Promise<{ epoch: number }>;
+  leave(): Promise<{ epoch: number }>;
+  recoverRoster(voters: readonly string[]): Promise<ResultOf<'POST /v1/roster/recover'>>;
+  leader(): LeaderDocument;
+  terms(): readonly TermDocument[];
+  transferLeadership(to?: string): Promise<ResultOf<'POST /v1/leader/transfer'>>;
+  stepDown(): Promise<{ term: number }>;
+  jobs(): readonly JobView[];
+  submitJob(request: JobRequest): Promise<JobView>;
+  invite(request: InviteRequest): Promise<ResultOf<'POST /v1/invitations'>>;
+  invitations(): Promise<ResultOf<'GET /v1/invitations'>>;
+  revokeInvitation(id: string): Promise<void>;
+  backup(passphrase: Uint8Array): Promise<ResultOf<'POST /v1/backup'>>;
+  backupFile(passphrase: Uint8Array): Promise<AsyncIterable<Uint8Array>>;
+  keepBackup(createdAt: string): Promise<void>;
+  config(): ResultOf<'GET /v1/config'>;
+  settingsEverywhere(): ResultOf<'GET /v1/config/diff'>;
+  metrics(): readonly BackendMetrics[];
+  metricsText(): Promise<string>;
+  shutdown(): void;
   readonly calls: [name: string, ...args: unknown[]][];
   status(): Promise<StatusDocument>;
   /** Replaces one answer. */
@@ -285,7 +363,6 @@ export function fakeNode(): FakeNode {
       certificate: () => ({ certificate: '-----BEGIN', pin: 'AA==', endpoints: ['10.0.0.5:8750'] }),
       list: () => note('tokens', [], [TOKEN]),
       revoke: async (what) => note('revokeToken', [what], TOKEN),
-      check: () => undefined,
     },
     seriesOf: (address) => address,
     audit: {
@@ -355,7 +432,6 @@ export function fakeNode(): FakeNode {
     overview: async (find) => note('overview', [find], OVERVIEW),
     health: async () => [HEALTH],
     diagnose: async () => ({ findings: [], ways: [] }),
-    unready: () => node.reasons,
     peers: () => [PEER],
     roster: () => ({
       cluster: 'lab',
@@ -399,7 +475,6 @@ export function fakeNode(): FakeNode {
       note('forgetKeys', [request], { forgotten: [KEY.keyId], kept: [] }),
     stopKey: async (name) => note('stopKey', [name], { ...KEY, status: 'stopped' }),
     startKey: async (name) => note('startKey', [name], KEY),
-    asMember: () => node,
     keys: () => [KEY],
     key: (name) => {
       if (name !== 'release') throw new BzzzError('NOT_FOUND', `no key ${name}`);

@@ -8,6 +8,7 @@ import type { AuditEvent } from '../../src/audit/row.ts';
 import type { Logger, Service } from '../../src/base/ports.ts';
 import { type ControlOptions, createControlServer } from '../../src/frontends/http/server.ts';
 import { systemClock } from '../../src/system/system.ts';
+import { fakeApi } from './fake-api.ts';
 import { type FakeNode, fakeNode } from './fake-services.ts';
 
 export interface Answer {
@@ -52,10 +53,9 @@ export class Harness {
     return createControlServer(
       { socketPath: this.path, version: '0.1.0', graceMs: 200, ...this.#options, ...options },
       {
-        services: async () => this.node,
+        api: fakeApi(this.node, (act) => void this.acts.push(act)),
         clock: systemClock,
         log: this.#log,
-        record: (act) => void this.acts.push(act),
       },
     );
   }

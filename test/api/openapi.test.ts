@@ -1,6 +1,6 @@
 /** What generators need from the OpenAPI document. test/cluster/access.test.ts runs one. */
 import { expect, it } from 'vitest';
-import { ROUTES } from '../../src/frontends/http/app.ts';
+import { ROUTES } from '../../src/api/routes.ts';
 import { openApiDocument } from '../../src/frontends/http/openapi.ts';
 import type { OpenApi } from '../support/openapi.ts';
 

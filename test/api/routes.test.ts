@@ -1,8 +1,8 @@
 /** Every route of the control API, its documents and its errors. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { ROUTES } from '../../src/api/routes.ts';
 import { BzzzError, ERRORS, type ErrorCode } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
-import { ROUTES } from '../../src/frontends/http/app.ts';
 import type { SessionResponse } from '../../src/mpc/api/documents.ts';
 import { failure } from '../../src/node/schemas/schemas.ts';
 import {
@@ -150,10 +150,10 @@ describe('the table of routes', () => {
       const answer = await h.call(route.method, path, body);
       expect(answer.status, answer.text).toBe(route.status);
       const document: unknown =
-        route.wrapping === 'ucxi'
+        route.envelope === 'ucxi'
           ? (answer.json as unknown as { response: { data: unknown } }).response.data
           : answer.json;
-      expect(route.response.safeParse(document).error).toBeUndefined();
+      expect(route.operation.response?.safeParse(document)).toMatchObject({ success: true });
     });
   }
 
@@ -168,7 +168,7 @@ describe('the table of routes', () => {
       const path = route.path.replaceAll(/:(\w+)/g, '{$1}');
       const operation = paths[path]?.[route.method.toLowerCase()];
       expect(operation, path).toBeDefined();
-      expect(operation?.requestBody === undefined).toBe(route.body === undefined);
+      expect(operation?.requestBody === undefined).toBe(route.operation.body === undefined);
       expect(operation?.responses).toHaveProperty(String(route.status));
     }
     expect(paths).toHaveProperty(['/v1/events']);

@@ -6,13 +6,12 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { ROUTES } from '../../src/api/routes.ts';
 import { isClassified, type SessionMetadata, toAuditEvent } from '../../src/audit/event-mapping.ts';
 import { AUDIT_ROWS, BULK_ACTIONS, Recorder } from '../../src/audit/recorder.ts';
 import type { AuditEvent } from '../../src/audit/row.ts';
 import { REPORT_INTERVAL_MS } from '../../src/audit/violations.ts';
 import type { PeerId } from '../../src/base/brands.ts';
-import { ROUTES } from '../../src/frontends/http/app.ts';
-import { budgetOf } from '../../src/system/limits/route-dispatcher.ts';
 import { OWNER, runAs } from '../../src/system/limits/sender.ts';
 import { EventLog } from '../../src/system/log/events.ts';
 import { quietLogger, testClock } from '../support/world.ts';
@@ -337,18 +336,22 @@ describe('the recorder', () => {
 describe('routes', () => {
   it('whose successes are always audited have a shared rate limit', () => {
     const unbounded = ROUTES.filter(
-      ({ name, act }) => act && !BULK_ACTIONS.has(act.action) && !budgetOf(name).shared,
+      ({ operation: { audit, budget } }) =>
+        audit && !BULK_ACTIONS.has(audit.action) && !budget.shared,
     );
     // A new signature needs a quorum, and only failed verifications are recorded.
-    expect(unbounded.map(({ act }) => act?.action)).toEqual(['key.verify', 'key.sign']);
+    expect(unbounded.map(({ operation }) => operation.audit?.action)).toEqual([
+      'key.verify',
+      'key.sign',
+    ]);
   });
 
   it('declare an audit action if and only if they change something', () => {
     const undeclared = ROUTES.filter(
-      ({ method, act }) => (method === 'GET') !== (act === undefined),
+      ({ method, operation }) => (method === 'GET') !== (operation.audit === undefined),
     );
     expect(undeclared.map(({ method, path }) => `${method} ${path}`)).toEqual([]);
-    const actions = ROUTES.flatMap(({ act }) => act?.action ?? []);
+    const actions = ROUTES.flatMap(({ operation }) => operation.audit?.action ?? []);
     expect(actions.filter((action) => !/^[a-z]+\.[a-z-]+$/.test(action))).toEqual([]);
     expect(new Set(actions).size).toBe(actions.length);
   });

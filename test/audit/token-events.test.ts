@@ -1,12 +1,16 @@
 /** Tests the audit rows for requests with tokens: refusals, and reads while `audit.reads` is on. */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { READ_ROUTES } from '../../src/api/read-acts.ts';
 import type { KeyId } from '../../src/base/brands.ts';
-import { ROUTE_BUDGETS } from '../../src/base/budgets.ts';
 import { BzzzError } from '../../src/base/errors.ts';
+import { ALL_ROUTES } from '../api/all-routes.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 
+const READ_ROUTES = Object.fromEntries(
+  ALL_ROUTES.flatMap(({ name, operation: { auditRead } }) =>
+    auditRead ? [[name, auditRead]] : [],
+  ),
+);
 const ADDRESS = 'ucxl://shared:notes@lab:page/a.md';
 
 let h: NetworkHarness;
@@ -126,7 +130,7 @@ describe('a read', () => {
   });
 
   it('is audited on every record route and every route within a session', () => {
-    const reading = Object.keys(ROUTE_BUDGETS).filter((name) =>
+    const reading = ALL_ROUTES.map(({ name }) => name).filter((name) =>
       /^GET \/v1\/(?:records|sessions\/:id\/)/.test(name),
     );
     expect(Object.keys(READ_ROUTES).sort()).toEqual(reading.sort());

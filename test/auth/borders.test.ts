@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls, type DetailedPeerCertificate } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { ROUTES } from '../../src/api/routes.ts';
 import type { Permission, Scope } from '../../src/auth/scope.ts';
 import type { KeyId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
-import { ROUTES } from '../../src/frontends/http/app.ts';
 import { PAGE_PATHS } from '../../src/frontends/http/page-files.ts';
 import { NetworkHarness } from './harness.ts';
 
@@ -22,7 +22,7 @@ const allBut = (scope: Scope): readonly Permission[] =>
 
 /** Every route with its scope, also those that are in no table. */
 const ALL: readonly (readonly [route: string, scope: Scope])[] = [
-  ...ROUTES.map(({ method, path, scope }) => [`${method} ${path}`, scope] as const),
+  ...ROUTES.map(({ name, operation }) => [name, operation.scope] as const),
   ...['/v1/events', '/v1/records/watch', '/v1/records/content', '/metrics', '/openapi.json'].map(
     (path) => [`GET ${path}`, 'read'] as const,
   ),

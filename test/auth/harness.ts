@@ -13,6 +13,7 @@ import type { Logger, Service } from '../../src/base/ports.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
 import { type ControlOptions, createControlServer } from '../../src/frontends/http/server.ts';
 import { systemClock, systemRandom } from '../../src/system/system.ts';
+import { fakeApi } from '../api/fake-api.ts';
 import { type FakeNode, fakeNode } from '../api/fake-services.ts';
 import { memoryKeyValue, quietLogger } from '../support/world.ts';
 
@@ -55,16 +56,17 @@ export class NetworkHarness {
     this.warnings = warnings;
     this.book = book;
     this.access = access;
-    this.node.set('tokens', { ...this.node.tokens, check: (bearer) => book.check(bearer) });
     this.#server = createControlServer(
       { socketPath: join(dir, 'control.sock'), version: '0.2.0', graceMs: 200, ...options },
       {
-        services: async () => this.node,
+        api: fakeApi(
+          this.node,
+          (act) => void this.acts.push(act),
+          () => this.auditsReads,
+        ),
         clock: systemClock,
         log,
         network: access,
-        record: (act) => void this.acts.push(act),
-        auditsReads: () => this.auditsReads,
       },
     );
   }

@@ -10,23 +10,22 @@ import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { NO_QUERY } from '../../src/api/core/input.ts';
 import { AUDIT_ROWS } from '../../src/audit/recorder.ts';
 import type { Permission } from '../../src/auth/scope.ts';
 import {
   AGENT_BUDGETS,
   type AgentRequestType,
-  ROUTE_BUDGETS,
-  type RouteName,
   TOPIC_BUDGETS,
   type Topic,
 } from '../../src/base/budgets.ts';
 import { toBzzzError } from '../../src/base/errors.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
-import { ROUTES } from '../../src/frontends/http/app.ts';
 import { Frames, framed } from '../../src/frontends/ssh-agent/frames.ts';
 import { requestType } from '../../src/frontends/ssh-agent/protocol.ts';
 import { checkResponse, PeerDispatcher } from '../../src/system/limits/peer-dispatcher.ts';
 import { LOG_LINES } from '../../src/system/log/rate-limited-log.ts';
+import { ALL_ROUTES } from '../api/all-routes.ts';
 import { until } from '../net/support.ts';
 import { AGENT_ROWS, ROUTE_ROWS } from './clients.ts';
 import { type Costs, hex, many } from './row.ts';
@@ -168,32 +167,35 @@ async function workHonestly(): Promise<void> {
 }
 
 describe('a client with a token', () => {
-  it.each(Object.keys(ROUTE_BUDGETS) as RouteName[])('floods %s', async (name) => {
-    const row = ROUTE_ROWS[name];
-    const [method, pattern = ''] = name.split(' ');
-    const route = ROUTES.find((one) => one.name === name);
-    const may: readonly Permission[] = row.isReader ? [{ scope: 'read' }] : EVERY_PERMISSION;
-    const { tokens } = world.target.node;
-    const token = bearerOf(await tokens.create({ name: `t${next++}`, may, ttlMs: 3_600_000 }));
-    const call = async (n: number): Promise<void> => {
-      const { query = {}, body, param = hex(n) } = row.request(n);
-      // The daemon does not read requests that the token may not make, so check them here.
-      route?.query.parse(query);
-      route?.body?.parse(body);
-      const path = `${pattern.replace(/:\w+/, param)}?${new URLSearchParams(query)}`;
-      const headers = { authorization: `Bearer ${token}`, 'x-request-id': `flood-${n}` };
-      const to = { host: '127.0.0.1', port: world.target.port, agent: world.keepAlive };
-      const { status, text } = await http({ ...to, method, path, headers }, body);
-      if (status >= 400) expect(text).not.toMatch(/"INTERNAL"|"NO_TOKEN"|no route/);
-    };
-    await flood((numbers) => {
-      const queue = [...numbers];
-      const lane = async (): Promise<void> => {
-        for (let n = queue.pop(); n !== undefined; n = queue.pop()) await call(n);
+  it.each(ALL_ROUTES.map(({ name, operation }) => [name, operation] as const))(
+    'floods %s',
+    async (name, operation) => {
+      const row = ROUTE_ROWS[name];
+      if (row === undefined) throw new Error(`${name} has no request generator`);
+      const [method, pattern = ''] = name.split(' ');
+      const may: readonly Permission[] = row.isReader ? [{ scope: 'read' }] : EVERY_PERMISSION;
+      const { tokens } = world.target.node;
+      const token = bearerOf(await tokens.create({ name: `t${next++}`, may, ttlMs: 3_600_000 }));
+      const call = async (n: number): Promise<void> => {
+        const { query = {}, body, param = hex(n) } = row.request(n);
+        // The daemon does not read requests that the token may not make, so check them here.
+        (operation.query ?? NO_QUERY).parse(query);
+        operation.body?.parse(body);
+        const path = `${pattern.replace(/:\w+/, param)}?${new URLSearchParams(query)}`;
+        const headers = { authorization: `Bearer ${token}`, 'x-request-id': `flood-${n}` };
+        const to = { host: '127.0.0.1', port: world.target.port, agent: world.keepAlive };
+        const { status, text } = await http({ ...to, method, path, headers }, body);
+        if (status >= 400) expect(text).not.toMatch(/"INTERNAL"|"NO_TOKEN"|no route/);
       };
-      return async () => void (await Promise.all(many(LANES, lane)));
-    }, row);
-  });
+      await flood((numbers) => {
+        const queue = [...numbers];
+        const lane = async (): Promise<void> => {
+          for (let n = queue.pop(); n !== undefined; n = queue.pop()) await call(n);
+        };
+        return async () => void (await Promise.all(many(LANES, lane)));
+      }, row);
+    },
+  );
 });
 
 describe('a client of the ssh-agent', () => {

@@ -1,5 +1,6 @@
 /** For each control route and ssh-agent request, valid requests that differ for every `n`. */
-import type { AgentRequestType, RouteName } from '../../src/base/budgets.ts';
+import type { Operations } from '../../src/api/routes.ts';
+import type { AgentRequestType } from '../../src/base/budgets.ts';
 import { SshWriter } from '../../src/mpc/formats/ssh-wire.ts';
 import { type Costs, hash, hex, page } from './row.ts';
 
@@ -40,7 +41,7 @@ const write = body((n) => ({ address: page(n), bytes: hex(n) }), {
   auditRows: 1,
 });
 
-export const ROUTE_ROWS: Readonly<Record<RouteName, RouteRow>> = {
+export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<string, RouteRow>> = {
   'GET /': plain,
   'GET /livez': plain,
   'GET /metrics': plain,

@@ -1,13 +1,8 @@
 /** Writes the table of budgets in SECURITY.md: `npm run budgets`. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import {
-  AGENT_BUDGETS,
-  type Budget,
-  ROUTE_BUDGETS,
-  type Size,
-  TOPIC_BUDGETS,
-} from '../../src/base/budgets.ts';
+import { AGENT_BUDGETS, type Budget, type Size, TOPIC_BUDGETS } from '../../src/base/budgets.ts';
+import { ALL_ROUTES } from '../api/all-routes.ts';
 
 const PAGE = resolve(import.meta.dirname, '../../SECURITY.md');
 const GENERATED =
@@ -48,7 +43,10 @@ export function generatedPage(): string {
   if (!GENERATED.test(currentPage())) throw new Error(`${PAGE} has no place for the budgets`);
   const tables = [
     table('Topic', TOPIC_BUDGETS),
-    table('Control route', ROUTE_BUDGETS),
+    table(
+      'Control route',
+      Object.fromEntries(ALL_ROUTES.map(({ name, operation }) => [name, operation.budget])),
+    ),
     table('ssh-agent request', AGENT_BUDGETS),
   ];
   return currentPage().replace(GENERATED, () => `\n${tables.join('\n\n')}\n\n`);

@@ -6,7 +6,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { Agent, type RequestOptions, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { nodeServices } from '../../src/api/node-services.ts';
+import { Api } from '../../src/api/api.ts';
+import { createNodeContext } from '../../src/api/core/context.ts';
 import { Recorder } from '../../src/audit/recorder.ts';
 import type { AuditEvent } from '../../src/audit/row.ts';
 import { openNetworkAccess } from '../../src/auth/listener/network-access.ts';
@@ -114,14 +115,22 @@ async function startHost(dir: string, name: string, clock: TestClock): Promise<H
   const refuseToStop = (): void => {
     throw new Error('a client stopped the daemon');
   };
-  const all = nodeServices(
-    node,
-    reloader,
-    refuseToStop,
-    () => ({ lines: 0 }),
-    keyUnwrapper(files.key),
-  );
-  const serving = { services: async () => all, clock, log, record: recorder.record.bind(recorder) };
+  const daemon = {
+    version,
+    clock,
+    log,
+    events,
+    logLosses: () => ({ lines: 0 }),
+    shutdown: refuseToStop,
+  };
+  const context = createNodeContext(daemon, node, reloader, keyUnwrapper(files.key));
+  const api = new Api({
+    clock,
+    context: async () => context,
+    record: (event) => recorder.record(event),
+    auditsReads: () => false,
+  });
+  const serving = { api, clock, log, events };
   const socketPath = config.controlSocket;
   const control = createControlServer({ socketPath, version }, { ...serving, network: access });
   const agent = createAgent([{ path: socketPath, access: 'owner' }], serving);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import type { AuditRow } from '../../src/audit/row.ts';
-import type { AuditServices } from '../../src/node/schemas/services.ts';
+import type { FakeNode } from '../api/fake-services.ts';
 import { PEER_A, PEER_B } from '../api/fake-services.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Ran } from './harness.ts';
@@ -12,7 +12,7 @@ import { inProcess, type Ran } from './harness.ts';
 const HASH = 'ab'.repeat(32);
 let h: Harness;
 let home: string;
-let audit: AuditServices;
+let audit: FakeNode['audit'];
 beforeAll(async () => {
   h = await Harness.start();
   home = mkdtempSync(join(tmpdir(), 'bzzz-audit-'));
@@ -94,7 +94,7 @@ it('names each fault, and ends with exit code 1 then', async () => {
   expect((await bzzz('audit', 'verify')).code).toBe(0);
   const sealedAt = '2026-01-01T00:00:00.000Z';
   const since: unknown[] = [];
-  const verify: AuditServices['verify'] = async (from) => {
+  const verify: FakeNode['audit']['verify'] = async (from) => {
     since.push(from);
     return {
       valid: false,
@@ -150,7 +150,7 @@ it('says what it left out, and which word fits nothing', async () => {
     outcome: 'ok',
   });
   const rows = [line(1, '2026-01-01T00:00:00.000Z'), line(2, '2026-01-02T00:00:00.000Z')];
-  const page: AuditServices['page'] = async ({ key, action, until, limit = 50 }) => {
+  const page: FakeNode['audit']['page'] = async ({ key, action, until, limit = 50 }) => {
     const isStrange = (key ?? 'prod') !== 'prod' || (action ?? 'key.signed') !== 'key.signed';
     const fit = rows.filter(({ time }) => !isStrange && (until === undefined || time < until));
     return { rows: fit.slice(-limit), next: 2 };

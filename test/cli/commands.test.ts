@@ -7,7 +7,6 @@ import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
-import type { NodeServices } from '../../src/node/schemas/services.ts';
 import {
   type FakeNode,
   GATHERING,
@@ -487,7 +486,7 @@ describe('exit codes', () => {
 
   it('health with a failed component is 1', async () => {
     const failed = { ...(await h.node.health())[0], status: 'failed' } as const;
-    const list = [failed as Awaited<ReturnType<NodeServices['health']>>[number]];
+    const list = [failed as Awaited<ReturnType<FakeNode['health']>>[number]];
     await withService(
       'health',
       async () => list,
@@ -658,7 +657,7 @@ describe('for people', () => {
 
   it('control characters from other hosts are shown, not obeyed', async () => {
     const [peer] = h.node.peers();
-    const evil = { ...peer, name: 'a\u001b[2J\nb' } as ReturnType<NodeServices['peers']>[number];
+    const evil = { ...peer, name: 'a\u001b[2J\nb' } as ReturnType<FakeNode['peers']>[number];
     await withService(
       'peers',
       () => [evil],

@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { bytesOf } from '../../src/api/route.ts';
+import { decodeField } from '../../src/api/core/input.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { type Line, MAX_LINE_BYTES, readLines } from '../../src/cli/mcp/lines.ts';
 import { McpServer } from '../../src/cli/mcp/protocol.ts';
@@ -230,7 +230,7 @@ describe('text', () => {
       ]);
     }
     expect(calls).toHaveLength(before);
-    expect(() => bytesOf('message', 'a\ud83d', 'utf8')).toThrow('message is not valid Unicode');
+    expect(() => decodeField('message', 'a\ud83d', 'utf8')).toThrow('message is not valid Unicode');
   });
 });
 

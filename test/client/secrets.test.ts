@@ -5,13 +5,13 @@ import { createServer as createHttpsServer, type Server } from 'node:https';
 import { type AddressInfo, createServer } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
+import { ROUTES } from '../../src/api/routes.ts';
 import { hostCertificate, pinOf } from '../../src/auth/listener/certificate.ts';
 import { formatToken } from '../../src/base/token-text.ts';
 import { ControlClient } from '../../src/cli/terminal/client.ts';
 import { connect } from '../../src/client/node/connect.ts';
 import { readEndpoints } from '../../src/client/node/endpoints.ts';
 import { HttpHost } from '../../src/client/node/http-host.ts';
-import { ROUTES } from '../../src/frontends/http/app.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 import { bench } from './support.ts';
 
@@ -27,7 +27,7 @@ describe('with two endpoints', () => {
   });
 
   const SOUNDS_SECRET = /share|^keyPackage|pass|secret|token|invitation|receipt|private/i;
-  const secrets = ROUTES.flatMap(({ method, path, body }) =>
+  const secrets = ROUTES.flatMap(({ method, path, operation: { body } }) =>
     Object.keys(body instanceof z.ZodObject ? body.shape : {})
       .filter((field) => SOUNDS_SECRET.test(field))
       .map((field) => [`${method} ${path}`, field] as const),

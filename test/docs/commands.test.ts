@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { ROUTES } from '../../src/frontends/http/app.ts';
+import { ROUTES } from '../../src/api/routes.ts';
 import { complaint, isBare, NEEDS_MORE } from '../support/complaint.ts';
 import { blocksOf, pages, readPage, steps, typedOf } from '../support/pages.ts';
 import { commandsIn, innermost, variantsOf, wordsOf } from './shell.ts';

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { ROUTES } from '../../src/frontends/http/app.ts';
+import { ROUTES } from '../../src/api/routes.ts';
 import { openApiDocument } from '../../src/frontends/http/openapi.ts';
 
 const root = resolve(import.meta.dirname, '../..');

@@ -4,14 +4,17 @@
  * directory for a node.
  * @module
  */
+
+import type {
+  DaemonContext,
+  DaemonParts,
+  NodeContext,
+  SetupContext,
+} from '../../api/core/context.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { Clock } from '../../base/ports.ts';
-import { describeConfig, type EffectiveConfig } from '../../config/config.ts';
-import type { NodeServices } from '../../node/schemas/services.ts';
+import type { EffectiveConfig } from '../../config/config.ts';
 import { setupHandlers } from '../../node/setup/handlers.ts';
 import { dataDirPaths, exists } from '../../storage/datadir.ts';
-import type { EventLog } from '../../system/log/events.ts';
-import { beforeCluster } from './before-cluster.ts';
 import {
   type Effect,
   INITIAL_STATE,
@@ -33,7 +36,7 @@ interface SetupRequest {
 /** Executes `init` and `join` requests in order until a node exists. */
 export class WaitingHost {
   readonly #hasNode: () => Promise<boolean>;
-  readonly #before: NodeServices;
+  readonly #before: SetupContext;
   readonly #requests = new Map<RequestId, SetupRequest>();
   readonly #end = Promise.withResolvers<'node' | 'stopped'>();
   #state: State = INITIAL_STATE;
@@ -43,9 +46,9 @@ export class WaitingHost {
 
   /**
    * @param hasNode whether the data directory contains a complete node.
-   * @param before creates the services to use until then.
+   * @param before creates the API context to use until then.
    */
-  constructor(hasNode: () => Promise<boolean>, before: (host: WaitingHost) => NodeServices) {
+  constructor(hasNode: () => Promise<boolean>, before: (host: WaitingHost) => SetupContext) {
     this.#hasNode = () => hasNode().catch(() => false);
     this.#before = before(this);
   }
@@ -87,10 +90,10 @@ export class WaitingHost {
   }
 
   /**
-   * The services that should handle an API call now. Calls wait while a setup request is running,
+   * The context for an API call. Calls wait while a setup request is running,
    * so that `bzzz invite` right after `bzzz init` finds the node.
    */
-  async services(node: Promise<NodeServices>): Promise<NodeServices> {
+  async context(node: Promise<NodeContext>): Promise<DaemonContext> {
     while (this.#state.type === 'setting up') await this.#settled.promise;
     return this.#state.type === 'set up' ? node : this.#before;
   }
@@ -126,32 +129,21 @@ export class WaitingHost {
   }
 }
 
-interface WaitingDeps {
-  readonly effective: EffectiveConfig;
-  readonly version: string;
-  readonly clock: Clock;
-  readonly events: EventLog;
-  readonly diagnose: NodeServices['diagnose'];
-  /** Stops the daemon gracefully. */
-  readonly shutdown: () => void;
-}
-
 /** Creates a {@link WaitingHost} for the configured data directory. */
-export function waitingHost({ effective, clock, ...deps }: WaitingDeps): WaitingHost {
+export function waitingHost(daemon: DaemonParts, effective: EffectiveConfig): WaitingHost {
   const handlers = setupHandlers(effective, () => null);
-  const startedAt = clock.now();
+  const startedAt = daemon.clock.now();
   const paths = dataDirPaths(effective.config.dataDir);
   const hasNode = async (): Promise<boolean> =>
     (await exists(paths.identityKey)) && (await exists(paths.genesis));
-  return new WaitingHost(hasNode, (host) =>
-    beforeCluster({
-      ...deps,
-      uptimeMs: () => clock.now() - startedAt,
-      config: () => describeConfig(effective),
-      setup: {
-        init: (request) => host.enqueue(() => handlers.init(request)),
-        join: (invitation) => host.enqueue(() => handlers.join(invitation)),
-      },
-    }),
-  );
+  return new WaitingHost(hasNode, (host) => ({
+    ...daemon,
+    node: undefined,
+    settings: { effective },
+    startedAt,
+    setup: {
+      init: (request) => host.enqueue(() => handlers.init(request)),
+      join: (invitation) => host.enqueue(() => handlers.join(invitation)),
+    },
+  }));
 }

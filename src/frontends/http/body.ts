@@ -76,13 +76,13 @@ const tooLarge = (maxBytes: number): BzzzError =>
  */
 export async function messageBody(
   incoming: IncomingMessage,
-): Promise<{ octets: Uint8Array } | { parts: AsyncIterable<Uint8Array> }> {
+): Promise<{ bytes: Uint8Array } | { stream: AsyncIterable<Uint8Array> }> {
   const most = LIMITS.signMessageBytes;
   const declared = Number(incoming.headers['content-length'] ?? Number.NaN);
-  if (declared <= most) return { octets: await readBody(incoming, most) };
+  if (declared <= most) return { bytes: await readBody(incoming, most) };
   const parts = new ChunkReader(bodyParts(incoming, LIMITS.largeMessageBytes, messageTooLarge));
   const begin = await parts.peek(most + 1);
-  return begin.length > most ? { parts: parts.rest() } : { octets: begin };
+  return begin.length > most ? { stream: parts.rest() } : { bytes: begin };
 }
 
 const messageTooLarge = (): BzzzError =>
@@ -115,18 +115,6 @@ export async function* bodyParts(
     throw disconnected(thrown);
   }
   if (!incoming.complete || isDiscarded(incoming)) throw disconnected();
-}
-
-/** The same parts, until `ended` aborts. @throws its reason then, also at the end. */
-export async function* partsUntil(
-  ended: AbortSignal,
-  parts: AsyncIterable<Uint8Array>,
-): AsyncGenerator<Uint8Array> {
-  for await (const part of parts) {
-    ended.throwIfAborted();
-    yield part;
-  }
-  ended.throwIfAborted();
 }
 
 /**

@@ -4,8 +4,9 @@
  * @module
  */
 import { z } from 'zod';
-import { eventQuery } from '../../api/event-filter.ts';
-import { flagParam, type Route } from '../../api/route.ts';
+import { flagParam, NO_QUERY } from '../../api/core/input.ts';
+import { eventQuery } from '../../api/operations/event-filter.ts';
+import type { Route } from '../../api/routes.ts';
 import type { Scope } from '../../auth/scope.ts';
 import { failure, readiness } from '../../node/schemas/schemas.ts';
 import { TYPE_HEADER } from './body.ts';
@@ -85,7 +86,7 @@ function parametersOf(route: Route): object[] {
     required: true,
     schema: { type: 'string' },
   }));
-  const query = schemaOf(route.query, 'input') as {
+  const query = schemaOf(route.operation.query ?? NO_QUERY, 'input') as {
     properties?: Record<string, object>;
     required?: string[];
   };
@@ -95,12 +96,12 @@ function parametersOf(route: Route): object[] {
     required: query.required?.includes(name) ?? false,
     schema,
   }));
-  return [...inPath, ...inQuery, ...(route.repeatable ? [idempotencyKey] : [])];
+  return [...inPath, ...inQuery, ...(route.operation.isIdempotent ? [idempotencyKey] : [])];
 }
 
 function responseOf(route: Route): object {
-  const data = schemaOf(route.response, 'output');
-  if (route.wrapping === 'bare') return data;
+  const data = schemaOf(route.operation.response ?? z.unknown(), 'output');
+  if (route.envelope === undefined) return data;
   const text = { type: 'string' };
   const properties = { code: text, message: text, data, request_id: text, timestamp: text };
   const response = { type: 'object', properties, required: Object.keys(properties) };
@@ -109,19 +110,20 @@ function responseOf(route: Route): object {
 
 function operationOf(route: Route): object {
   const octets = { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } };
+  const { summary, scope, body, binary } = route.operation;
   return {
     operationId: operationIdOf(route),
-    summary: route.doc,
-    ...accessOf(route.scope),
+    summary,
+    ...accessOf(scope),
     parameters: parametersOf(route),
-    ...(route.body === undefined
+    ...(body === undefined
       ? {}
       : {
           requestBody: {
             required: true,
             content: {
-              ...content(schemaOf(route.body, 'input')),
-              ...(route.octets ? octets : {}),
+              ...content(schemaOf(body, 'input')),
+              ...(binary ? octets : {}),
             },
           },
         }),
@@ -130,7 +132,7 @@ function operationOf(route: Route): object {
         description: 'done',
         content: {
           ...content(responseOf(route)),
-          ...(route.stream === undefined ? {} : octets),
+          ...(route.download === undefined ? {} : octets),
         },
       },
       default: refused,

@@ -7,6 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createEntry, type Server as Entry, type Socket } from 'node:net';
 import { getRequestListener } from '@hono/node-server';
+import type { Api } from '../../api/api.ts';
 import { blankTrailingReturns } from '../../auth/listener/authorization.ts';
 import { Callers, type NetworkCallers } from '../../auth/listener/callers.ts';
 import { Knocks } from '../../auth/listener/knocks.ts';
@@ -21,9 +22,8 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger, Service } from '../../base/ports.ts';
 import { listenAt, type SocketPlace } from '../../node/control-socket/socket.ts';
-import type { NodeServices } from '../../node/schemas/services.ts';
 import { connectionPoolSize } from '../../system/open-files.ts';
-import { type AppDependencies, createApp } from './app.ts';
+import { createApp } from './app.ts';
 import { onFirstRead } from './body.ts';
 import { failureDocument } from './failure.ts';
 import { watchBody } from './slow-clients.ts';
@@ -48,12 +48,9 @@ export interface ControlOptions {
 }
 
 export interface ControlDependencies {
-  services(): Promise<NodeServices>;
+  readonly api: Api;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Writes the acts of clients to the audit log. */
-  readonly record: AppDependencies['record'];
-  readonly auditsReads?: AppDependencies['auditsReads'];
   /** Without it the API is on the sockets only. */
   readonly network?: NetworkEntry | undefined;
 }

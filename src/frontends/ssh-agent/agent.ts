@@ -7,16 +7,16 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { basename, dirname, extname, join } from 'node:path';
 import { errorText, toBzzzError } from '../../base/errors.ts';
-import type { Clock, Service } from '../../base/ports.ts';
+import type { Clock, Logger, Service } from '../../base/ports.ts';
 import { listenAt, type SocketPlace } from '../../node/control-socket/socket.ts';
-import { Meter } from '../../system/limits/meter.ts';
-import { type AnswerDependencies, Answers } from './answers.ts';
 import { serveClient } from './connection.ts';
+import { createHandler, type HandlerDeps } from './handler.ts';
 
 /** Further connections are closed at once. */
 const MAX_CONNECTIONS = 256;
 
-export interface AgentDependencies extends AnswerDependencies {
+export interface AgentDependencies extends HandlerDeps {
+  readonly log: Logger;
   readonly clock: Clock;
 }
 
@@ -32,16 +32,13 @@ export function createAgent(controls: readonly SocketPlace[], deps: AgentDepende
   const { log } = deps;
   const open = new Set<Socket>();
   const servers: Server[] = [];
-  const answers = new Answers(deps);
-  const meter = new Meter(deps.clock);
 
   const listen = async ({ path: control, access }: SocketPlace): Promise<void> => {
     const path = agentPath(control);
     const server = createServer((socket) => {
       open.add(socket);
       socket.once('close', () => open.delete(socket));
-      const sender = `ssh-agent of ${access}`;
-      serveClient(socket, { clock: deps.clock, meter, sender, answer: answers.to(access) });
+      serveClient(socket, deps.clock, createHandler(access, deps));
     });
     server.maxConnections = MAX_CONNECTIONS;
     server.on('drop', () =>

@@ -4,30 +4,15 @@
  * @module
  */
 import type { Socket } from 'node:net';
-import { AGENT_BUDGETS } from '../../base/budgets.ts';
-import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock } from '../../base/ports.ts';
-import { excessOf, measureBytes } from '../../system/limits/measure.ts';
-import type { Meter } from '../../system/limits/meter.ts';
-import { runAs } from '../../system/limits/sender.ts';
 import { Frames, framed } from './frames.ts';
-import { FAILURE, requestType } from './protocol.ts';
+import type { FrameHandler } from './handler.ts';
 
 /** Time for the rest of a frame that has begun. */
 const REST_MS = 5_000;
 
-export interface ConnectionDeps {
-  readonly clock: Clock;
-  readonly meter: Meter;
-  /** Shared by all clients of a socket. Never the owner: the socket may be forwarded. */
-  readonly sender: string;
-  /** Answers a frame; must not throw. @param gone aborts when the client goes away. */
-  readonly answer: (frame: Uint8Array, gone: AbortSignal) => Promise<Uint8Array>;
-}
-
 /** Serves the connection until its client closes it, or breaks the protocol. */
-export function serveClient(socket: Socket, deps: ConnectionDeps): void {
-  const { clock } = deps;
+export function serveClient(socket: Socket, clock: Clock, handle: FrameHandler): void {
   const frames = new Frames();
   const gone = new AbortController();
   let isBusy = false;
@@ -42,7 +27,7 @@ export function serveClient(socket: Socket, deps: ConnectionDeps): void {
     isBusy = true;
     for (let frame = frames.next(); frame !== undefined; frame = frames.next()) {
       endPatience();
-      const body = await dispatch(frame, gone.signal, deps);
+      const body = await handle(frame, gone.signal);
       if (socket.destroyed) return;
       // Who does not read the answers gets no more of them.
       if (!socket.write(framed(body))) await drained(socket);
@@ -63,31 +48,6 @@ export function serveClient(socket: Socket, deps: ConnectionDeps): void {
   });
   // `close` follows.
   socket.on('error', () => {});
-}
-
-/** Charges a frame and answers it. Above the rate it waits, because ssh does not retry. */
-async function dispatch(
-  frame: Uint8Array,
-  gone: AbortSignal,
-  deps: ConnectionDeps,
-): Promise<Uint8Array> {
-  const { clock, meter, sender } = deps;
-  const name = requestType(frame);
-  const account = { sender, name, budget: AGENT_BUDGETS[name] };
-  const size = measureBytes(frame.length);
-  const waitMs = meter.reserve(account, size);
-  if (waitMs > 0) await pause(clock, waitMs, gone);
-  if (gone.aborted) {
-    // Otherwise clients that leave at once could run up a debt that others have to wait for.
-    meter.refund(account, size);
-    return FAILURE;
-  }
-  await meter.turn(sender);
-  if (excessOf(size, account.budget.request) !== undefined) return FAILURE;
-  const response = await runAs(sender, () => deps.answer(frame, gone));
-  const sent = measureBytes(response.length);
-  meter.chargeMore(account, sent);
-  return excessOf(sent, account.budget.response) === undefined ? response : FAILURE;
 }
 
 /** Resolves when the client has read what was written, or has gone. */

@@ -56,12 +56,6 @@ export function shortNameOf(members: readonly Named[], peerId: string): string {
   return isOwn && !PEER_ID.test(name) ? name : peerId;
 }
 
-/** Applies {@link resolveMember} to the node's roster. */
-export const peerOf = (
-  node: { roster(): { readonly members: readonly Named[] } },
-  reference: string,
-): string => resolveMember(node.roster().members, reference);
-
 /** Whether `reference` matches at least one member, other than as a full peer id. */
 export const matchesMember = (members: readonly Named[], reference: string): boolean =>
   !PEER_ID.test(reference) && members.some(matches(reference));

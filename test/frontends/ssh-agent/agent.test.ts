@@ -10,7 +10,6 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { Service } from '../../../src/base/ports.ts';
 import { agentPath, createAgent } from '../../../src/frontends/ssh-agent/agent.ts';
-import type { AnswerDependencies } from '../../../src/frontends/ssh-agent/answers.ts';
 import { Frames, framed } from '../../../src/frontends/ssh-agent/frames.ts';
 import { listAnswer, signAnswer } from '../../../src/frontends/ssh-agent/protocol.ts';
 import type { SignResponse } from '../../../src/mpc/api/documents.ts';
@@ -18,7 +17,8 @@ import type { SignRequest } from '../../../src/mpc/api/requests.ts';
 import { REQUESTS_PER_TURN } from '../../../src/system/limits/meter.ts';
 import { EventLog } from '../../../src/system/log/events.ts';
 import { nextTurn, systemClock } from '../../../src/system/system.ts';
-import { KEY as DOCUMENT, PEER_A, SIGNED } from '../../api/fake-services.ts';
+import { fakeApi } from '../../api/fake-api.ts';
+import { KEY as DOCUMENT, fakeNode, SIGNED } from '../../api/fake-services.ts';
 import { bind, fileHash, KEY, LIST, login, plainLogin, signing } from './messages.ts';
 
 type Sign = (request: SignRequest, signal: AbortSignal) => Promise<SignResponse>;
@@ -38,12 +38,9 @@ let timers: Set<() => void>;
 
 function make(control = join(dir, 'control.sock')): Service {
   const key = { ...DOCUMENT, purpose: 'ssh', publicKey: Buffer.from(KEY).toString('hex') };
-  const services = {
-    events,
-    party: { keys: () => [key] },
-    status: async () => ({ peerId: PEER_A }),
-    asMember: () => ({ sign: (...all: Parameters<Sign>) => sign(...all) }),
-  };
+  const node = fakeNode();
+  node.set('keys', () => [key]);
+  node.set('sign', (...all) => sign(...(all as Parameters<Sign>)));
   const quiet = (): void => {};
   const warn = (fields: object, message: string): void => void warnings.push({ fields, message });
   const log = { error: warn, warn, info: quiet, debug: quiet, child: () => log };
@@ -52,11 +49,10 @@ function make(control = join(dir, 'control.sock')): Service {
     return () => timers.delete(fire);
   };
   return createAgent([{ path: control, access: 'owner' }], {
-    services: async () =>
-      services as unknown as Awaited<ReturnType<AnswerDependencies['services']>>,
+    api: fakeApi(node, (act) => void acts.push(act)),
+    events,
     log,
     clock: { ...systemClock, after },
-    record: (act) => void acts.push(act),
   });
 }
 

@@ -1,62 +1,64 @@
 /** The control API enforces every row of the route table. */
-import { EventEmitter } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { BYTES_PER_TOKEN, ROUTE_BUDGETS, type RouteName } from '../../../src/base/budgets.ts';
-import { ROUTES } from '../../../src/frontends/http/app.ts';
-import { budgetOf, RouteDispatcher } from '../../../src/system/limits/route-dispatcher.ts';
+import { RateLimiter } from '../../../src/api/rate-limiter.ts';
+import { ROUTES } from '../../../src/api/routes.ts';
+import { API_BUDGETS, BYTES_PER_TOKEN } from '../../../src/base/budgets.ts';
 import { currentSender } from '../../../src/system/limits/sender.ts';
+import { ALL_ROUTES } from '../../api/all-routes.ts';
 import { SIGNED } from '../../api/fake-services.ts';
 import { Harness } from '../../api/harness.ts';
 import { NetworkHarness } from '../../auth/harness.ts';
 import { testClock } from '../../support/world.ts';
 
 describe('the dispatcher of routes', () => {
-  /** One call whose response has this many bytes. @returns the sender that the handler saw. */
-  async function call(dispatcher: RouteDispatcher, sender: string, name: RouteName, bytes = 0) {
-    const socket = { bytesRead: 0, bytesWritten: 0 };
-    const outgoing = new EventEmitter();
-    const exchange = { incoming: { socket }, outgoing } as never;
-    const account = { sender, name, budget: budgetOf(name) };
-    const seen = await dispatcher.dispatch(account, exchange, async () => currentSender());
-    socket.bytesWritten += bytes;
-    outgoing.emit('close');
-    return seen;
+  const budgetOf = (name: string) =>
+    ALL_ROUTES.find((route) => route.name === name)?.operation.budget ?? expect.fail(name);
+
+  /** Makes one call whose response has `bytes` bytes. */
+  async function call(limiter: RateLimiter, sender: string, name: string, bytes = 0) {
+    const { signal } = new AbortController();
+    await limiter.admit(budgetOf(name), {
+      sender,
+      name,
+      signal,
+      onTransferred: (charge) => charge(bytes),
+    });
   }
 
-  it.each(Object.keys(ROUTE_BUDGETS) as RouteName[])('limits the rate of %s', async (name) => {
+  it.each(ALL_ROUTES.map(({ name }) => name))('limits the rate of %s', async (name) => {
     const clock = testClock();
-    const dispatcher = new RouteDispatcher(clock);
-    const { burst, everyMs } = ROUTE_BUDGETS[name].rate;
+    const limiter = new RateLimiter(clock);
+    const { burst, everyMs } = budgetOf(name).rate;
     const almostAll = (burst - 2) * BYTES_PER_TOKEN;
     for (const sender of ['token ci', 'owner']) {
-      await call(dispatcher, sender, name, almostAll);
-      expect(await call(dispatcher, sender, name)).toBe(sender);
+      await call(limiter, sender, name, almostAll);
+      await call(limiter, sender, name);
     }
-    await expect(call(dispatcher, 'token ci', name)).rejects.toMatchObject({ code: 'BUSY' });
-    expect(await call(dispatcher, 'token other', name)).toBe('token other');
-    expect(await call(dispatcher, 'owner', name)).toBe('owner');
+    await expect(call(limiter, 'token ci', name)).rejects.toMatchObject({ code: 'BUSY' });
+    await call(limiter, 'token other', name);
+    await call(limiter, 'owner', name);
     clock.advance(Math.ceil(everyMs));
-    expect(await call(dispatcher, 'token ci', name)).toBe('token ci');
+    await call(limiter, 'token ci', name);
   });
 
   it('refuses administrative calls above their shared rate, on every such route', async () => {
     const clock = testClock();
-    const dispatcher = new RouteDispatcher(clock);
+    const limiter = new RateLimiter(clock);
     for (const name of ['start', 'stop', 'refresh', 'repair'] as const) {
-      for (let i = 0; i < 2_048; i++)
-        await call(dispatcher, 'group', `POST /v1/keys/:name/${name}`);
+      for (let i = 0; i < 2_048; i++) await call(limiter, 'group', `POST /v1/keys/:name/${name}`);
     }
-    const promote = (sender: string) => call(dispatcher, sender, 'POST /v1/roster/promote');
+    const promote = (sender: string) => call(limiter, sender, 'POST /v1/roster/promote');
     await expect(promote('group')).rejects.toMatchObject({ code: 'BUSY' });
-    expect(await promote('token ci')).toBe('token ci');
-    expect(await call(dispatcher, 'group', 'POST /v1/sessions/:id/approve')).toBe('group');
+    await promote('token ci');
+    await call(limiter, 'group', 'POST /v1/sessions/:id/approve');
     clock.advance(100);
-    expect(await promote('group')).toBe('group');
+    await promote('group');
   });
 
-  it('registers no route without a budget, and gives a body to those that read one', () => {
-    expect(() => budgetOf('GET /v1/unheard-of' as RouteName)).toThrow('has no budget');
-    const starved = ROUTES.filter(({ name, body }) => body && budgetOf(name).request.bytes === 0);
+  it('allows a request body on every route that reads one', () => {
+    const starved = ROUTES.filter(
+      ({ operation }) => operation.body && operation.budget.request.bytes === 0,
+    );
     expect(starved).toEqual([]);
   });
 });
@@ -65,7 +67,7 @@ it('the control API refuses a body with too many items before it parses it', asy
   const harness = await NetworkHarness.start();
   try {
     const bearer = await harness.token('ci', [{ scope: 'operate' }]);
-    const { items } = ROUTE_BUDGETS['POST /v1/keys'].request;
+    const { items } = API_BUDGETS.admin.request;
     const body = { participants: Array(items).fill([]) };
     const { code, text } = await harness.call(['POST', '/v1/keys'], bearer, { body });
     expect(code).toBe('BAD_REQUEST');

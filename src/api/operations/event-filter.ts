@@ -3,10 +3,10 @@
  * @module
  */
 import { z } from 'zod';
-import { allows, type Grant } from '../auth/scope.ts';
-import { text } from '../base/api-schemas.ts';
-import { ROLES, type Role } from '../roster/types.ts';
-import type { NodeEvent } from '../system/log/events.ts';
+import { allows, type Grant } from '../../auth/scope.ts';
+import { text } from '../../base/api-schemas.ts';
+import { ROLES, type Role } from '../../roster/types.ts';
+import type { NodeEvent } from '../../system/log/events.ts';
 
 /** Leaves out what lets a client do more than its token says: the token of a key that gathers. */
 export function eventFor(granted: Grant, event: NodeEvent): NodeEvent {

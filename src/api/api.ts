@@ -1,0 +1,199 @@
+/**
+ * The single entry point from a front end (HTTP, ssh-agent) into the daemon. `invoke` applies rate
+ * limits, checks the scope, validates the input, checks the target, sheds load, runs the operation
+ * and writes the audit event, in that order. README.md in this folder describes the model.
+ * @module
+ */
+import { setImmediate } from 'node:timers/promises';
+import type { AuditEvent } from '../audit/row.ts';
+import { checkScope, checkTarget, type Grant } from '../auth/scope.ts';
+import { type BzzzError, toBzzzError } from '../base/errors.ts';
+import type { Clock } from '../base/ports.ts';
+import { runAs } from '../system/limits/sender.ts';
+import { type CallRecord, isKeyAction, readEvent, writeEvent } from './audit-events.ts';
+import { type DaemonContext, requireNode } from './core/context.ts';
+import { NO_QUERY, validate } from './core/input.ts';
+import type { Call, Operation } from './core/operation.ts';
+import { type MeteredRequest, RateLimiter } from './rate-limiter.ts';
+import { Turns } from './turns.ts';
+
+/** A request body in one of three forms. `value` is structured data that is not validated yet. */
+export interface RequestBody {
+  readonly value?: unknown;
+  readonly bytes?: Uint8Array;
+  readonly stream?: AsyncIterable<Uint8Array>;
+}
+
+/** A request that a front end has authenticated. Nothing else about it has been checked. */
+export interface ApiRequest extends MeteredRequest {
+  readonly grant: Grant;
+  /** Names the request in an authorization error, such as `POST /v1/keys/release/stop`. */
+  readonly label: string;
+  readonly params?: Call['params'];
+  readonly query?: Readonly<Record<string, string>>;
+  readonly idempotencyKey?: string | undefined;
+  /** Throws if the request is malformed in the front end's protocol. Runs after the scope check. */
+  checkSyntax?(): void;
+  /**
+   * Reads the body, within the operation's size limit. It is called only for operations that have a
+   * body, and only after the scope check, so an unauthorized client cannot make the daemon buffer it.
+   */
+  readBody?(): Promise<RequestBody>;
+  /**
+   * Tries briefly to read the structured body of a refused request, so that the audit event can
+   * name the key. Must not reject.
+   */
+  peekBody?(): Promise<unknown>;
+}
+
+export interface ApiDeps {
+  readonly clock: Clock;
+  /** Returns the daemon's current context. It waits while a node is being set up or opened. */
+  readonly context: () => Promise<DaemonContext>;
+  /** Writes an event to the audit log. Must not throw. */
+  readonly record: (event: AuditEvent) => void;
+  /** Returns the setting `audit.reads`. */
+  readonly auditsReads: () => boolean;
+}
+
+/** How far a request got before it ended. */
+interface Progress {
+  /** Set as soon as reading starts. */
+  body?: RequestBody;
+  call?: Call;
+}
+
+/** A daemon has one instance, so all front ends share its limits. */
+export class Api {
+  readonly #deps: ApiDeps;
+  readonly #limiter: RateLimiter;
+  readonly #shedder: Turns;
+
+  constructor(deps: ApiDeps) {
+    this.#deps = deps;
+    this.#limiter = new RateLimiter(deps.clock);
+    this.#shedder = new Turns({ clock: deps.clock, nextTurn: () => setImmediate() });
+  }
+
+  /**
+   * Runs an operation for a client.
+   * @param respond converts the result for the client. It runs before the audit event is written,
+   * so a download that fails at its first chunk is audited as failed.
+   * @throws BUSY, NO_TOKEN, UNAUTHORISED, BAD_REQUEST, NOT_INITIALISED, or the operation's error.
+   */
+  async invoke<Result, Response>(
+    operation: Operation<Result>,
+    request: ApiRequest,
+    respond: (result: Result) => Response | Promise<Response>,
+  ): Promise<Response> {
+    try {
+      await this.#limiter.admit(operation.budget, request);
+    } catch (thrown) {
+      this.reportRejection(operation, request, toBzzzError(thrown));
+      throw thrown;
+    }
+    return runAs(request.sender, async () => {
+      const progress: Progress = {};
+      try {
+        const result = await this.#run(operation, request, progress);
+        const response = await respond(result);
+        this.#audit(operation, request, { call: progress.call, result });
+        return response;
+      } catch (thrown) {
+        const error = toBzzzError(thrown);
+        const rawBody = await bodyForAudit(operation, request, progress);
+        this.#audit(operation, request, { call: progress.call, rawBody, error });
+        throw error;
+      }
+    });
+  }
+
+  /**
+   * Reports a request that was rejected before its rate limit was charged, for example by a front
+   * end's concurrency limit. Only reads are audited then: their events have their own allowance,
+   * while those of writes are bounded by the rate limit alone.
+   */
+  reportRejection({ auditRead }: Operation, request: ApiRequest, error: BzzzError): void {
+    if (auditRead === undefined) return;
+    runAs(request.sender, () => this.#audit({ auditRead }, request, { error }));
+  }
+
+  async #run<Result>(
+    operation: Operation<Result>,
+    request: ApiRequest,
+    progress: Progress,
+  ): Promise<Result> {
+    const { grant, signal } = request;
+    const token = typeof grant === 'string' ? undefined : grant;
+    // The scope comes first, so that a refusal reveals nothing about the rest of the request.
+    checkScope(operation.scope, grant, request.label);
+    request.checkSyntax?.();
+    const query = validate('query', operation.query ?? NO_QUERY, request.query ?? {});
+
+    progress.body = {};
+    if (operation.body !== undefined) progress.body = (await request.readBody?.()) ?? {};
+    const { value, bytes, stream } = progress.body;
+    const { needs = 'node' } = operation;
+    const daemon = needs === 'nothing' ? undefined : await this.#deps.context();
+    const isStructured = bytes === undefined && stream === undefined;
+    const call: Call = {
+      params: request.params ?? {},
+      query,
+      body: operation.body && isStructured ? validate('body', operation.body, value) : undefined,
+      bytes,
+      stream: stream && token ? abortable(stream, token.ended) : stream,
+      idempotencyKey: operation.isIdempotent ? request.idempotencyKey : undefined,
+      signal,
+      target: undefined,
+      grant,
+    };
+    progress.call = call;
+
+    // An upload can take minutes, and the token may have been revoked meanwhile.
+    token?.ended.throwIfAborted();
+    const context = daemon && needs === 'node' ? requireNode(daemon) : daemon;
+    const target = token && operation.target?.(context, call);
+    if (target !== undefined) checkTarget(grant, target);
+
+    const run = async (): Promise<Result> => operation.run(context, { ...call, target });
+    return operation.isExpensive ? this.#shedder.run(signal, run) : run();
+  }
+
+  #audit(
+    { audit, auditRead }: Pick<Operation, 'audit' | 'auditRead'>,
+    { grant, params = {}, query = {} }: ApiRequest,
+    ending: Pick<CallRecord, 'call' | 'rawBody' | 'result' | 'error'>,
+  ): void {
+    // Unauthenticated clients are never audited, because they could fill the log.
+    if (grant === 'anyone') return;
+    const record = { grant, params, rawQuery: query, ...ending };
+    const event = audit && writeEvent(audit, record);
+    if (event !== undefined) this.#deps.record(event);
+    if (auditRead !== undefined && this.#deps.auditsReads()) {
+      this.#deps.record(readEvent(auditRead, record));
+    }
+  }
+}
+
+/** The raw body of a failed request. An unread body is fetched only if it may name the key. */
+async function bodyForAudit(
+  { audit, body }: Operation,
+  request: ApiRequest,
+  progress: Progress,
+): Promise<unknown> {
+  if (progress.body !== undefined) return progress.body.value;
+  const mayNameKey = body && audit && isKeyAction(audit) && request.params?.name === undefined;
+  return mayNameKey ? request.peekBody?.() : undefined;
+}
+
+/** Passes a stream through, but throws the signal's reason once it aborts, even at the end. */
+async function* abortable(
+  stream: AsyncIterable<Uint8Array>,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  for await (const chunk of stream) {
+    signal.throwIfAborted();
+    yield chunk;
+  }
+  signal.throwIfAborted();
+}

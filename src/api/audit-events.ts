@@ -1,0 +1,126 @@
+/**
+ * Builds the audit event of an API call: who called, what the call was about, and how it ended.
+ * Request fields are copied from an allowlist, so that a passphrase, message, token or share cannot
+ * reach the audit log. Pure.
+ * @module
+ */
+import { detailsOf } from '../audit/event-mapping.ts';
+import type { AuditEvent, Outcome } from '../audit/row.ts';
+import { actorOf, type Grant } from '../auth/scope.ts';
+import type { BzzzError } from '../base/errors.ts';
+import { redactText } from '../system/log/redact.ts';
+import type { AuditDescription, Call, WriteAudit } from './core/operation.ts';
+
+/** What is known about a finished call. It may have been refused before its body was read. */
+export interface CallRecord {
+  readonly grant: Grant;
+  readonly params: Call['params'];
+  /** Not validated. Only the key and the address are taken from these two. */
+  readonly rawQuery: Readonly<Record<string, string>>;
+  readonly rawBody?: unknown;
+  /** Undefined unless the input passed validation. */
+  readonly call?: Call | undefined;
+  readonly result?: unknown;
+  readonly error?: BzzzError | undefined;
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** The exit code of errors that are refusals, as opposed to failures. */
+const REFUSED_EXIT_CODE = 7;
+
+/** The request fields that may appear in the details of an event. */
+const AUDITED_FIELDS: readonly string[] = [
+  'suite',
+  'threshold',
+  'parties',
+  'participants',
+  'requesters',
+  'purpose',
+  'policy',
+  'role',
+  'noVoter',
+  'hosts',
+  'ttlMs',
+  'voters',
+  'cluster',
+  'nodeName',
+  'backend',
+  'percent',
+  'kind',
+  'subject',
+  'wipe',
+  'written',
+  'fresh',
+  'createdAt',
+  'reason',
+  'before',
+  'seq',
+  'meta',
+];
+
+export const outcomeOf = (error: BzzzError | undefined): Outcome =>
+  error === undefined ? 'ok' : error.exit === REFUSED_EXIT_CODE ? 'refused' : 'failed';
+
+/** Whether the request field `key` or `name` of this action refers to a key. */
+export const isKeyAction = ({ action }: WriteAudit): boolean => action.startsWith('key.');
+
+/** The event of an operation that changes something; undefined if the operation suppresses it. */
+export function writeEvent(audit: WriteAudit, record: CallRecord): AuditEvent | undefined {
+  const { grant, params, call, error } = record;
+  const description = describe(audit, record);
+  if (description === undefined) return undefined;
+  const fields = { ...fieldsOf(call?.query), ...fieldsOf(call?.body) };
+  const subject = call === undefined ? { ...record.rawQuery, ...fieldsOf(record.rawBody) } : fields;
+  const key = isKeyAction(audit)
+    ? (description.key ?? params.name ?? firstString(subject, 'key', 'name'))
+    : undefined;
+  const peer = firstString(fields, 'peer', 'to');
+  const address = firstString(subject, 'address', 'content');
+  const { errorDetails = ['rule'] } = audit;
+  return {
+    actor: actorOf(grant),
+    action: description.action ?? audit.action,
+    ...(key === undefined ? {} : { key }),
+    ...(peer === undefined ? {} : { peer }),
+    ...(address === undefined ? {} : { address }),
+    outcome: description.outcome ?? outcomeOf(error),
+    details: {
+      ...(params.id === undefined ? {} : { id: redactText(params.id) }),
+      ...(params.component === undefined ? {} : { component: params.component }),
+      ...detailsOf(fields, AUDITED_FIELDS),
+      ...description.details,
+      ...(error && { code: error.code, ...detailsOf(error.details, errorDetails) }),
+    },
+  };
+}
+
+/** The event of an operation that reads content. It identifies the content but never holds it. */
+export function readEvent(action: string, record: CallRecord): AuditEvent {
+  const { grant, params, rawQuery, result, error } = record;
+  return {
+    actor: actorOf(grant),
+    action,
+    ...(rawQuery.address === undefined ? {} : { address: rawQuery.address }),
+    outcome: outcomeOf(error),
+    details: {
+      ...detailsOf({ id: params.id, code: error?.code }, ['id', 'code']),
+      ...detailsOf(Array.isArray(result) ? {} : fieldsOf(result), ['version', 'pin']),
+    },
+  };
+}
+
+function describe(audit: WriteAudit, { call, result }: CallRecord): AuditDescription | undefined {
+  try {
+    return audit.describe === undefined ? {} : audit.describe(call, result);
+  } catch {
+    // The input that made the call fail can make `describe` fail too. The call is still audited.
+    return {};
+  }
+}
+
+const fieldsOf = (value: unknown): Fields =>
+  typeof value === 'object' && value !== null ? { ...value } : {};
+
+const firstString = (fields: Fields, ...names: readonly string[]): string | undefined =>
+  names.map((name) => fields[name]).find((value) => typeof value === 'string');

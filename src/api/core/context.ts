@@ -1,0 +1,113 @@
+/**
+ * The parts of the daemon that operations work on. A daemon starts in a `SetupContext` if its host
+ * has not joined a cluster yet, and switches to a `NodeContext` once its node is open.
+ * @module
+ */
+
+import type { PeerId } from '../../base/brands.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { Clock, Logger } from '../../base/ports.ts';
+import type { EffectiveConfig } from '../../config/config.ts';
+import type { Party } from '../../mpc/service/party.ts';
+import { matchesMember, resolveMember } from '../../net/members/reference.ts';
+import type { ConfigReloader } from '../../node/config-reload.ts';
+import { type Node, removedError } from '../../node/node.ts';
+import { addressServices } from '../../node/records/addresses.ts';
+import type { AddressServices, SetupServices } from '../../node/schemas/services.ts';
+import { setupHandlers } from '../../node/setup/handlers.ts';
+import { overviewProvider } from '../../status/overview-provider.ts';
+import type { LogLosses } from '../../system/log/buffer.ts';
+import type { EventLog } from '../../system/log/events.ts';
+import type { KeyUnwrapper } from '../../ucxl/encrypted/keys.ts';
+
+/** The parts that exist for the whole life of the process. */
+export interface DaemonParts {
+  readonly version: string;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly events: EventLog;
+  /** Returns the number of log lines that could not be written. */
+  readonly logLosses: () => LogLosses;
+  /** Starts a graceful shutdown. */
+  readonly shutdown: () => void;
+}
+
+/** A daemon that waits for `bzzz init` or `bzzz join`. */
+export interface SetupContext extends DaemonParts {
+  readonly node: undefined;
+  readonly settings: { readonly effective: EffectiveConfig };
+  readonly setup: SetupServices;
+  /** Monotonic time at which the daemon started, in ms. */
+  readonly startedAt: number;
+}
+
+/** A daemon with an open node. The cluster may not have admitted the host yet. */
+export interface NodeContext extends DaemonParts {
+  readonly node: Node;
+  readonly settings: Pick<ConfigReloader, 'effective' | 'set'>;
+  readonly setup: SetupServices;
+  readonly addresses: AddressServices;
+  readonly overview: ReturnType<typeof overviewProvider>;
+}
+
+export type DaemonContext = SetupContext | NodeContext;
+
+/** @param opener decrypts content that was encrypted for this host. */
+export function createNodeContext(
+  daemon: DaemonParts,
+  node: Node,
+  settings: NodeContext['settings'],
+  opener: KeyUnwrapper,
+): NodeContext {
+  const { roster, records } = node;
+  return {
+    ...daemon,
+    node,
+    settings,
+    setup: setupHandlers(settings.effective, () =>
+      roster.view.members.has(roster.self) ? 'member' : 'guest',
+    ),
+    addresses: addressServices(records, () => roster.view.clusterName, {
+      clusterId: roster.view.clusterId,
+      opener,
+    }),
+    overview: overviewProvider(node, () => settings.effective.config),
+  };
+}
+
+export const NO_CLUSTER = 'this host belongs to no cluster yet';
+export const NO_CLUSTER_HINT =
+  '`bzzz init --cluster NAME` begins one, `bzzz join STRING` joins the one of the invitation';
+
+/** @throws NOT_INITIALISED if the host has not joined a cluster. */
+export function requireNode(context: DaemonContext): NodeContext {
+  if (context.node !== undefined) return context;
+  throw new BzzzError('NOT_INITIALISED', NO_CLUSTER, { hint: NO_CLUSTER_HINT });
+}
+
+/**
+ * Returns the threshold service, for operations that start a session and so need membership.
+ * @throws NOT_A_MEMBER, REMOVED_FROM_ROSTER, or the error with which the cluster refused this host.
+ */
+export function memberParty({ roster, joinRefusal, party }: Node): Party {
+  if (roster.status === 'member') return party;
+  const { clusterName } = roster.view;
+  if (roster.status === 'removed') throw removedError(clusterName);
+  const pending = new BzzzError('NOT_A_MEMBER', `${clusterName} has not admitted this host yet`, {
+    hint: 'bzzz status says whether it reaches a member',
+  });
+  throw joinRefusal ?? pending;
+}
+
+/**
+ * Resolves a member's name, peer id or abbreviated peer id to its peer id.
+ * @throws NOT_FOUND; CONFLICT if several members match.
+ */
+export const resolvePeer = (node: Node, reference: string): PeerId =>
+  resolveMember(node.network.names.list(), reference) as PeerId;
+
+/** Like {@link resolvePeer}, but returns a reference that matches no member unchanged. */
+export function resolvePeerIfKnown(node: Node, reference: string): string {
+  const members = node.network.names.list();
+  return matchesMember(members, reference) ? resolveMember(members, reference) : reference;
+}

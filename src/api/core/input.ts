@@ -1,0 +1,65 @@
+/**
+ * Validation and decoding of operation input.
+ * @module
+ */
+import { z } from 'zod';
+import { fromHex } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { expectedValueText } from '../../base/schema-errors.ts';
+
+export const NO_QUERY = z.strictObject({});
+
+/** A boolean query parameter: `?fresh`, `?fresh=1` and `?fresh=true` are true. */
+export const flagParam = z
+  .enum(['', '1', 'true', '0', 'false'])
+  .default('false')
+  .transform((s) => s === '' || s === '1' || s === 'true');
+
+/** A query parameter that holds an integer from 0 to `max`. */
+export const countParam = (max: number) =>
+  z
+    .string()
+    .regex(/^\d{1,15}$/)
+    .transform(Number)
+    .refine((n) => n <= max, { message: `at most ${max}` });
+
+/**
+ * Parses a value with a schema.
+ * @param what names the value in the error.
+ * @throws BAD_REQUEST that names the first invalid field.
+ */
+export function validate<T>(what: string, schema: z.ZodType<T>, value: unknown): T {
+  const result = schema.safeParse(value);
+  if (result.success) return result.data;
+  const issue = result.error.issues[0];
+  const field = issue?.path.join('.') ?? '';
+  const wants = issue === undefined ? '' : expectedValueText(issue);
+  throw new BzzzError('BAD_REQUEST', `${what}${field === '' ? '' : ` ${field}`}: ${wants}`, {
+    details: { field, wants },
+  });
+}
+
+const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$/;
+
+/** Decodes a text field into bytes. @throws BAD_REQUEST that names the field. */
+export function decodeField(
+  name: string,
+  text: string,
+  encoding: 'hex' | 'base64' | 'utf8',
+): Uint8Array {
+  if (encoding === 'utf8') {
+    if (text.isWellFormed()) return new TextEncoder().encode(text);
+    throw new BzzzError('BAD_REQUEST', `${name} is not valid Unicode text`, {
+      why: 'it contains a lone surrogate, which UTF-8 cannot encode',
+      hint: 'send binary data with the encoding hex or base64',
+    });
+  }
+  const bytes =
+    encoding === 'hex'
+      ? fromHex(text)
+      : BASE64.test(text)
+        ? new Uint8Array(Buffer.from(text, 'base64'))
+        : undefined;
+  if (bytes === undefined) throw new BzzzError('BAD_REQUEST', `${name} is not ${encoding}`);
+  return bytes;
+}

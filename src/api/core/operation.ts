@@ -1,0 +1,158 @@
+/**
+ * Defines operations and their HTTP bindings. An operation is one thing that a client can ask the
+ * daemon to do. It declares its scope, budget, input schemas and audit action, and `Api.invoke`
+ * enforces them for every front end. A binding adds what only HTTP needs: method, path, status and
+ * envelope.
+ * @module
+ */
+import type { z } from 'zod';
+import type { READ_ACTIONS } from '../../audit/recorder.ts';
+import type { Detail, Outcome } from '../../audit/row.ts';
+import type { Grant, Scope, Target } from '../../auth/scope.ts';
+import type { ViewOf } from '../../base/api-schemas.ts';
+import type { Budget } from '../../base/budgets.ts';
+import type { DaemonContext, NodeContext } from './context.ts';
+
+/** The validated input of an operation. */
+export interface Call<Query = unknown, Body = unknown> {
+  /** Identifies the resource: a key's `name`, a session's `id`, and so on. */
+  readonly params: Readonly<Record<string, string>>;
+  readonly query: Query;
+  /** The structured body. It is undefined if the client sent `bytes` or `stream` instead. */
+  readonly body: Body;
+  /** A binary body that was read into memory. */
+  readonly bytes: Uint8Array | undefined;
+  /** A binary body that is still arriving. It can be read once. */
+  readonly stream: AsyncIterable<Uint8Array> | undefined;
+  /** Makes a retry of a write return the result of the first attempt. */
+  readonly idempotencyKey: string | undefined;
+  /** Aborts if the client disconnects, or its token is revoked or expires. */
+  readonly signal: AbortSignal;
+  /** The key or address that was checked against the caller's token, if the caller has one. */
+  readonly target: Target | undefined;
+  /** The caller's rights, for operations whose required scope depends on the node's state. */
+  readonly grant: Grant;
+}
+
+/** Overrides and additions for an audit event. */
+export interface AuditDescription {
+  readonly action?: string;
+  readonly key?: string | undefined;
+  readonly outcome?: Outcome;
+  readonly details?: Readonly<Record<string, Detail>>;
+}
+
+/** Audits every call, including refused and failed ones. */
+export interface WriteAudit<C = Call, Result = unknown> {
+  readonly action: string;
+  /**
+   * @param call undefined if the request was refused before its input was validated.
+   * @param result undefined if the call failed.
+   * @returns undefined to write no event.
+   */
+  describe?(call: C | undefined, result: Result | undefined): AuditDescription | undefined;
+  /** The fields of an error's details to copy into the event. @default ['rule'] */
+  readonly errorDetails?: readonly string[];
+}
+
+/** What each value of `needs` gives to `run`. */
+interface Contexts {
+  node: NodeContext;
+  daemon: DaemonContext;
+  nothing: undefined;
+}
+
+/** Tokens limit the scopes `sign` and `write` to certain keys or addresses. */
+type Authorization<Context, C> =
+  | { readonly scope: Exclude<Scope, 'sign' | 'write'>; readonly target?: undefined }
+  | {
+      readonly scope: 'sign' | 'write';
+      /** Returns the key or address that the caller's token must cover. */
+      target(context: Context, call: C): Target;
+    };
+
+interface Properties<Query, Body, Response, Needs> {
+  /** The summary in the OpenAPI document. */
+  readonly summary?: string;
+  /** Size and rate limits. */
+  readonly budget: Budget;
+  /**
+   * `node` fails with NOT_INITIALISED until the host has joined a cluster. `daemon` also works
+   * before that. `nothing` does not even wait for a node that is being opened.
+   * @default 'node'
+   */
+  readonly needs?: Needs;
+  /** Audits calls under this action while the setting `audit.reads` is on. */
+  readonly auditRead?: (typeof READ_ACTIONS)[number];
+  /** Whether the operation is subject to load shedding. */
+  readonly isExpensive?: boolean;
+  /** Schema of the named string options. By default there are none. */
+  readonly query?: Query;
+  /** Schema of the structured body. By default there is no body. */
+  readonly body?: Body;
+  /**
+   * Accepts a binary body in place of the structured one. `buffer` delivers it as `Call.bytes`,
+   * `stream` as `Call.stream`, and `message` as bytes up to 1 MiB and as a stream above that.
+   */
+  readonly binary?: 'buffer' | 'stream' | 'message';
+  /** Whether the operation honours `Call.idempotencyKey`. */
+  readonly isIdempotent?: boolean;
+  /** Schema of the result, if it is JSON. It gives types and documentation, and is not enforced. */
+  readonly response?: Response;
+}
+
+type Schema = z.ZodType | undefined;
+type Parsed<S extends Schema> = S extends z.ZodType ? z.output<S> : undefined;
+type CallOf<Query extends Schema, Body extends Schema> = Call<Parsed<Query>, Parsed<Body>>;
+type ResultOf<Response extends Schema, Other> = Response extends z.ZodType
+  ? ViewOf<Response>
+  : Other;
+
+/** An operation as `invoke` and the front ends see it. */
+export interface Operation<
+  Result = unknown,
+  Query extends Schema = Schema,
+  Body extends Schema = Schema,
+> extends Properties<Query, Body, Schema, keyof Contexts> {
+  readonly scope: Scope;
+  readonly audit?: WriteAudit;
+  target?(context: unknown, call: Call): Target;
+  run(context: unknown, call: Call): Result | Promise<Result>;
+}
+
+/** Defines an operation. The types of the handler's input and result follow from the schemas. */
+export function operation<
+  Query extends Schema = undefined,
+  Body extends Schema = undefined,
+  Response extends Schema = undefined,
+  Needs extends keyof Contexts = 'node',
+  Other = unknown,
+>(
+  spec: Properties<Query, Body, Response, Needs> &
+    Authorization<Contexts[Needs], CallOf<Query, Body>> & {
+      /** The audit action. Every operation that changes something must have one. */
+      readonly audit?: string | WriteAudit<CallOf<Query, Body>, ResultOf<Response, Other>>;
+      run(
+        context: Contexts[Needs],
+        call: CallOf<Query, Body>,
+      ): ResultOf<Response, Other> | Promise<ResultOf<Response, Other>>;
+    },
+): Operation<ResultOf<Response, Other>, Query, Body> {
+  const audit = typeof spec.audit === 'string' ? { action: spec.audit } : spec.audit;
+  // `invoke` supplies the context that `needs` names, and validates the call against the schemas.
+  return { ...spec, audit } as Operation<ResultOf<Response, Other>, Query, Body>;
+}
+
+/** Exposes an operation over HTTP, with a JSON response. */
+export interface HttpBinding {
+  readonly operation: Operation;
+  /** @default 200 */
+  readonly status?: 201 | 202;
+  /** Wraps results and errors in the envelope of UCXI, the protocol for UCXL addresses. */
+  readonly envelope?: 'ucxi';
+  /** Serves clients that accept application/octet-stream, in place of `operation`. */
+  readonly download?: Operation<AsyncIterable<Uint8Array>>;
+}
+
+/** Bindings by method and path. The first path that matches a request wins. */
+export type RouteTable = Readonly<Record<`${'GET' | 'POST' | 'DELETE'} /${string}`, HttpBinding>>;

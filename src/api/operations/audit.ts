@@ -1,0 +1,81 @@
+/**
+ * Operations that read, verify and archive the audit log, and that compute the security score.
+ * @module
+ */
+import { z } from 'zod';
+import {
+  auditArchived,
+  auditArchivedRequest,
+  auditPage,
+  auditPart,
+  auditPartRequest,
+  auditQuery,
+  auditVerified,
+} from '../../audit/schemas.ts';
+import { scoreOf, scoreResponse } from '../../audit/score.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { postureOf } from '../../status/posture.ts';
+import { resolvePeerIfKnown } from '../core/context.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+
+const listAuditEvents = operation({
+  summary: 'Lines of the audit log, oldest first: the newest ones, or those after a line',
+  scope: 'operate',
+  budget: API_BUDGETS.read,
+  query: auditQuery,
+  response: auditPage,
+  run: ({ node }, { query }) => {
+    // The log may also name former members, which are matched by their peer id.
+    const resolve = (name: string | undefined) => name && resolvePeerIfKnown(node, name);
+    return node.audit.reader.page({
+      ...query,
+      peer: resolve(query.peer),
+      actor: resolve(query.actor),
+    });
+  },
+});
+
+const verifyAuditLog = operation({
+  summary: 'Checks the audit log against its seals, and those that other members remember',
+  scope: 'operate',
+  budget: API_BUDGETS.scan,
+  query: z.strictObject({ since: z.iso.datetime().optional() }),
+  response: auditVerified,
+  run: ({ node }, { query: { since } }) =>
+    node.audit.reader.verify(since === undefined ? undefined : Date.parse(since)),
+});
+
+const getSecurityScore = operation({
+  summary: 'A security score from 0 to 100, and what would raise it',
+  scope: 'operate',
+  budget: API_BUDGETS.scan,
+  response: scoreResponse,
+  run: async ({ node, settings }) => scoreOf(await postureOf(node, settings.effective.config)),
+});
+
+const exportAuditPart = operation({
+  summary: 'The lines that are older than a time, sealed for an archive; nothing is deleted',
+  scope: 'owner',
+  budget: API_BUDGETS.read,
+  query: auditPartRequest,
+  response: auditPart,
+  run: ({ node }, { query }) => node.audit.reader.part(Date.parse(query.before)),
+});
+
+const deleteArchivedEvents = operation({
+  summary: 'Deletes the lines up to one; they are in an archive that can be verified',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'audit.archive',
+  body: auditArchivedRequest,
+  response: auditArchived,
+  run: async ({ node }, { body }) => ({ rows: await node.audit.log.moveFloor(body) }),
+});
+
+export const auditRoutes = {
+  'GET /v1/audit': { operation: listAuditEvents },
+  'GET /v1/audit/verify': { operation: verifyAuditLog },
+  'GET /v1/audit/score': { operation: getSecurityScore },
+  'GET /v1/audit/part': { operation: exportAuditPart },
+  'POST /v1/audit/archived': { operation: deleteArchivedEvents },
+} satisfies RouteTable;

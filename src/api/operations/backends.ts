@@ -1,0 +1,89 @@
+/**
+ * Operations on backends and metrics. A component such as the record store can run on a local
+ * backend, on the real networked one, or on a hybrid that falls back from one to the other.
+ * @module
+ */
+import { z } from 'zod';
+import { backendMetrics } from '../../base/backend-metrics.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { Config } from '../../config/config.ts';
+import * as s from '../../node/schemas/schemas.ts';
+import { metricsInput, prometheusText } from '../../status/metrics.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+
+function requireMetrics({ metricsEnabled }: Config): void {
+  if (metricsEnabled) return;
+  throw new BzzzError('NOT_FOUND', 'metrics are switched off', {
+    why: 'BZZZ_METRICS_ENABLED is false',
+    hint: 'set BZZZ_METRICS_ENABLED=true and start the daemon again',
+  });
+}
+
+const listBackends = operation({
+  summary: 'The chosen backend of each component',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: z.array(s.backendState),
+  run: ({ node }) => node.backends.list(),
+});
+
+const rollBackBackend = operation({
+  summary: 'Undoes the last change of a backend',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'backend.rollback',
+  body: s.rollbackRequest,
+  response: s.backendState,
+  run: ({ node }, { body }) => node.backends.rollback(body.component),
+});
+
+const setBackend = operation({
+  summary: 'Chooses the backend of a component, for all keys or for a share of them',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'backend.set',
+  body: s.backendRequest,
+  response: s.backendState,
+  run: ({ node }, { params, body: { backend, percent = 100 } }) =>
+    node.backends.set(params.component ?? '', { backend, percent }),
+});
+
+const isolateBackend = operation({
+  summary: 'Uses the local backend of a component until the next change or rollback',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'backend.isolate',
+  response: s.backendState,
+  run: ({ node }, { params }) => node.backends.isolate(params.component ?? ''),
+});
+
+const getBackendMetrics = operation({
+  summary: 'Requests, latencies, errors and fallbacks of each component with backends',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: z.array(backendMetrics),
+  run: ({ node, settings }) => {
+    requireMetrics(settings.effective.config);
+    return node.backends.metrics();
+  },
+});
+
+/** Returns all metrics in the Prometheus text format. */
+export const getPrometheusMetrics = operation({
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  query: z.object({}),
+  run: ({ node, settings }) => {
+    requireMetrics(settings.effective.config);
+    return prometheusText(metricsInput(node));
+  },
+});
+
+export const backendRoutes = {
+  'GET /v1/backends': { operation: listBackends },
+  'POST /v1/backends/rollback': { operation: rollBackBackend },
+  'POST /v1/backends/:component': { operation: setBackend },
+  'POST /v1/backends/:component/isolate': { operation: isolateBackend },
+  'GET /v1/metrics': { operation: getBackendMetrics },
+} satisfies RouteTable;

@@ -1,0 +1,149 @@
+/**
+ * Operations that change an existing key: refresh, reshare, repair, rule changes, stopping and
+ * retiring it, and resolving conflicts between the holders' key configurations.
+ * @module
+ */
+
+import { checkOwner } from '../../auth/scope.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { forgotten, key, resolution } from '../../mpc/api/documents.ts';
+import * as s from '../../mpc/api/requests.ts';
+import { memberParty, resolvePeer } from '../core/context.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+
+const refreshKey = operation({
+  summary: 'Makes new shares for the same holders; the key stays the same',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'key.refresh',
+  body: s.refreshRequest,
+  response: key,
+  run: ({ node }, { params, body, signal }) =>
+    memberParty(node).changeKey({ key: params.name ?? '', ...body }, signal),
+});
+
+const reshareKey = operation({
+  summary: 'Changes the holders and the threshold; the key stays the same',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'key.reshare',
+  body: s.reshareRequest,
+  response: key,
+  run: ({ node }, { params, body, signal }) => {
+    const participants = body.participants.map((peer) => resolvePeer(node, peer));
+    const request = { key: params.name ?? '', ...body, participants };
+    return memberParty(node).changeKey(request, signal);
+  },
+});
+
+const changeKeyRules = operation({
+  summary: 'Changes requesters, policy and limits, once operators of holders agree',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'key.rules',
+  body: s.rulesRequest,
+  response: key,
+  run: ({ node }, { params, body, signal }) => {
+    const { requesters } = body;
+    const peers = requesters?.map((peer) => resolvePeer(node, peer));
+    const request = { key: params.name ?? '', ...body, requesters: peers ?? requesters };
+    return memberParty(node).changeRules(request, signal);
+  },
+});
+
+const stopKey = operation({
+  summary: 'Stops using the key on this host until it is started again',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'key.stop',
+  response: key,
+  run: ({ node }, { params }) => node.party.stopKey(params.name ?? ''),
+});
+
+const startKey = operation({
+  summary: 'Uses a stopped key on this host again; only the owner may undo more than a `key stop`',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'key.start',
+  response: key,
+  run: ({ node }, { params: { name = '' }, grant }) =>
+    node.party.startKey(name, (why) => checkOwner(grant, `starting key ${name}`, why)),
+});
+
+const repairKey = operation({
+  summary: 'Rebuilds the share that a holder has lost',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'key.repair',
+  body: s.repairRequest,
+  response: key,
+  run: ({ node }, { params, body, signal }) => {
+    const request = { key: params.name ?? '', ...body, peer: resolvePeer(node, body.peer) };
+    return memberParty(node).repairKey(request, signal);
+  },
+});
+
+const retireKey = operation({
+  summary: 'Stops the key here and asks its holders to end it; `wipe` destroys the share here',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'key.retire',
+  body: s.retireRequest,
+  response: key,
+  run: ({ node }, { params, body }) =>
+    memberParty(node).retireKey({ key: params.name ?? '', ...body }),
+});
+
+const resolveKey = operation({
+  summary: "Consents to the changes that give every holder one host's configuration of the key",
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'key.resolve',
+  body: s.resolveRequest,
+  response: resolution,
+  run: ({ node }, { params, body }) =>
+    memberParty(node).resolveKey({
+      ...body,
+      key: params.name ?? '',
+      with: resolvePeer(node, body.with),
+      from: body.from && resolvePeer(node, body.from),
+    }),
+});
+
+const trustKey = operation({
+  summary: "Replaces this host's state of the key with the state of a peer that has this hash",
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'key.trust',
+  body: s.trustRequest,
+  response: key,
+  run: ({ node }, { params, body }) =>
+    memberParty(node).trustKey({ ...body, key: params.name ?? '' }),
+});
+
+const forgetKeys = operation({
+  summary:
+    'Deletes a key, or the keys of one creator, unless they are held here, and blocks their return',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'key.forget',
+  body: s.forgetRequest,
+  response: forgotten,
+  run: ({ node }, { body }) => {
+    const creator = body.creator === undefined ? {} : { creator: resolvePeer(node, body.creator) };
+    return node.party.forgetKeys({ ...body, ...creator });
+  },
+});
+
+export const keyChangeRoutes = {
+  'POST /v1/keys/:name/refresh': { operation: refreshKey },
+  'POST /v1/keys/:name/reshare': { operation: reshareKey },
+  'POST /v1/keys/:name/rules': { operation: changeKeyRules },
+  'POST /v1/keys/:name/stop': { operation: stopKey },
+  'POST /v1/keys/:name/start': { operation: startKey },
+  'POST /v1/keys/:name/repair': { operation: repairKey },
+  'POST /v1/keys/:name/retire': { operation: retireKey },
+  'POST /v1/keys/:name/resolve': { operation: resolveKey },
+  'POST /v1/keys/:name/trust': { operation: trustKey },
+  'POST /v1/keys/forget': { operation: forgetKeys },
+} satisfies RouteTable;

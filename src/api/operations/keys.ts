@@ -1,0 +1,247 @@
+/**
+ * Operations that create, import, list and export keys, and that sign and verify with them.
+ * @module
+ */
+import { z } from 'zod';
+import { reference } from '../../base/api-schemas.ts';
+import type { KeyId } from '../../base/brands.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { sha256, toHex } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import * as s from '../../mpc/api/documents.ts';
+import * as r from '../../mpc/api/requests.ts';
+import type { Node } from '../../node/node.ts';
+import { memberParty, resolvePeerIfKnown } from '../core/context.ts';
+import { countParam, decodeField, flagParam } from '../core/input.ts';
+import { type AuditDescription, type Call, operation, type RouteTable } from '../core/operation.ts';
+
+/** If the body is the raw message, the other fields of a sign request are query parameters. */
+const signQuery = z.strictObject({
+  key: reference.optional(),
+  fresh: flagParam,
+  meta: r.meta,
+  timeoutMs: countParam(LIMITS.signRequestMs).optional(),
+});
+
+type SignCall = Call<z.output<typeof signQuery>, z.output<typeof r.signRequest> | undefined>;
+
+function requireKey(name: string | undefined): string {
+  if (name !== undefined) return name;
+  throw new BzzzError('BAD_REQUEST', 'no key is named', { hint: 'add ?key=NAME' });
+}
+
+/**
+ * Returns the message to sign or verify, from a binary or a structured body.
+ * @throws BAD_REQUEST if it does not match its encoding; TOO_LARGE above 1 MiB.
+ */
+function messageOf(
+  call: Call,
+  json: { readonly message: string; readonly encoding: 'hex' | 'base64' | 'utf8' } | undefined,
+): Uint8Array {
+  const bytes = call.bytes ?? decodeField('message', json?.message ?? '', json?.encoding ?? 'hex');
+  if (bytes.length > LIMITS.signMessageBytes) {
+    throw new BzzzError(
+      'TOO_LARGE',
+      `the message has ${bytes.length} bytes, at most ${LIMITS.signMessageBytes}`,
+      { hint: 'sign its digest instead, such as its SHA-256' },
+    );
+  }
+  return bytes;
+}
+
+/** The audit event identifies the message by its hash, even if signing failed. */
+function describeSignature(
+  call: SignCall | undefined,
+  result: s.SignResponse | undefined,
+): AuditDescription {
+  if (call === undefined) return {};
+  // A streamed message may not have been read completely, so its hash is unknown.
+  if (result === undefined && call.stream !== undefined) return {};
+  const messageHash = result?.messageHash ?? toHex(sha256(messageOf(call, call.body)));
+  return { details: { messageHash, ...(result?.cached ? { cached: true } : {}) } };
+}
+
+/** Replaces member names by peer ids. Unknown names stay, and the threshold service refuses them. */
+function resolvePeers<R extends Pick<r.CreateKeyRequest, 'participants' | 'requesters'>>(
+  node: Node,
+  request: R,
+): R {
+  const { participants, requesters } = request;
+  const resolve = (name: string): string => resolvePeerIfKnown(node, name);
+  return {
+    ...request,
+    ...(participants && { participants: participants.map(resolve) }),
+    ...(requesters && { requesters: requesters.map(resolve) }),
+  };
+}
+
+const createKey = operation({
+  summary: 'Creates a key by distributed key generation',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'key.create',
+  body: r.createKeyRequest,
+  response: s.key,
+  isExpensive: true,
+  run: ({ node }, { body, signal }) => {
+    const request = resolvePeers(node, body);
+    return memberParty(node).createKey(request, signal);
+  },
+});
+
+const listKeys = operation({
+  summary: 'All keys that this node knows',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: z.array(s.key),
+  run: ({ node }) => node.party.keys(),
+});
+
+const getKey = operation({
+  summary: 'One key, by name or id',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: s.key,
+  run: ({ node }, { params }) => node.party.key(params.name ?? ''),
+});
+
+const exportKey = operation({
+  summary: 'The public key in a form that other tools read',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  query: z.strictObject({ format: s.exportFormat }),
+  response: s.exported,
+  run: ({ node }, { params, query }) => ({
+    format: query.format,
+    text: node.party.exportKey(params.name ?? '', query.format),
+  }),
+});
+
+const takeShare = operation({
+  summary: 'Gives a delegate’s share to its operator, as a key package, and wipes it here',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'key.take-share',
+  response: s.exportedShare,
+  run: ({ node }, { params }) => ({
+    format: 'zf-json' as const,
+    text: node.party.takeShare(params.name ?? ''),
+  }),
+});
+
+const lendShare = operation({
+  summary: 'The same in two steps: the share stays here, unused, until `share/settle`',
+  scope: 'owner',
+  budget: API_BUDGETS.session,
+  audit: 'key.lend-share',
+  response: s.lentShare,
+  run: ({ node }, { params }) => ({
+    format: 'zf-json' as const,
+    ...node.party.lendShare(params.name ?? ''),
+  }),
+});
+
+const settleShare = operation({
+  summary: 'Wipes a lent share here if the client has stored it; otherwise it is used again',
+  scope: 'owner',
+  budget: API_BUDGETS.session,
+  audit: 'key.settle-share',
+  body: r.settleShareRequest,
+  response: z.strictObject({ written: z.boolean() }),
+  run: ({ node }, { params, body: { receipt, written } }) => {
+    node.party.settleShare(params.name ?? '', receipt, written);
+    return { written };
+  },
+});
+
+const exportShare = operation({
+  summary: 'This node’s share in plain text, as a key package of the Zcash Foundation’s library',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'key.export-share',
+  response: s.exportedShare,
+  run: async ({ node }, { params }) => ({
+    format: 'zf-json' as const,
+    text: await node.party.exportShare(params.name ?? ''),
+  }),
+});
+
+const importKey = operation({
+  summary: 'Imports this node’s share of a key; the key exists once all holders have done so',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'key.import',
+  body: r.importKeyRequest,
+  response: s.imported,
+  run: ({ node }, { body, signal }) => {
+    const request = resolvePeers(node, body);
+    return memberParty(node).importKey(request, signal);
+  },
+});
+
+const verify = operation({
+  summary: 'Verifies a signature; the body may also be the message, with ?signature=HEX',
+  scope: 'read',
+  budget: API_BUDGETS.work,
+  audit: {
+    action: 'key.verify',
+    describe: (_call, result) => (result?.valid === false ? { outcome: 'failed' } : undefined),
+  },
+  query: z.strictObject({ signature: z.string().max(1_024).optional() }),
+  body: r.verifyRequest,
+  binary: 'buffer',
+  response: s.verified,
+  run: ({ node }, call) => {
+    const { params, query } = call;
+    const body = call.bytes === undefined ? call.body : undefined;
+    const signature = decodeField('signature', body?.signature ?? query.signature ?? '', 'hex');
+    return { valid: node.party.verify(params.name ?? '', messageOf(call, body), signature) };
+  },
+});
+
+const sign = operation({
+  summary: 'Makes a threshold signature; the body may also be the message, with ?key=NAME',
+  scope: 'sign',
+  budget: API_BUDGETS.work,
+  target: ({ node }, { query, body }: SignCall) => {
+    const name = requireKey(body?.key ?? query.key);
+    return { key: node.party.key(name).keyId as KeyId, name };
+  },
+  audit: { action: 'key.sign', describe: describeSignature },
+  query: signQuery,
+  body: r.signRequest,
+  binary: 'message',
+  response: s.signature,
+  isExpensive: true,
+  run: ({ node }, call: SignCall) => {
+    const { query, body, target, signal } = call;
+    const request = {
+      // Use the key id that was authorized. The name may refer to another key by now.
+      key:
+        target !== undefined && 'key' in target ? target.key : requireKey(body?.key ?? query.key),
+      message: call.stream ?? messageOf(call, body),
+      shown:
+        body?.shown === undefined ? undefined : decodeField('shown', body.shown, body.encoding),
+      fresh: (body?.fresh ?? false) || query.fresh,
+      share: body?.share,
+      meta: body?.meta ?? query.meta,
+      timeoutMs: body?.timeoutMs ?? query.timeoutMs,
+    };
+    return memberParty(node).sign(request, signal);
+  },
+});
+
+export const keyRoutes = {
+  'POST /v1/keys': { operation: createKey, status: 201 },
+  'GET /v1/keys': { operation: listKeys },
+  'GET /v1/keys/:name': { operation: getKey },
+  'GET /v1/keys/:name/export': { operation: exportKey },
+  'POST /v1/keys/:name/share': { operation: takeShare },
+  'POST /v1/keys/:name/share/lend': { operation: lendShare },
+  'POST /v1/keys/:name/share/settle': { operation: settleShare },
+  'POST /v1/keys/:name/share-export': { operation: exportShare },
+  'POST /v1/keys/import': { operation: importKey },
+  'POST /v1/keys/:name/verify': { operation: verify },
+  'POST /v1/sign': { operation: sign },
+} satisfies RouteTable;

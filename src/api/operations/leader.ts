@@ -1,0 +1,96 @@
+/**
+ * Operations on the elected leader, and on the background jobs that it assigns to members.
+ * @module
+ */
+import { z } from 'zod';
+import type { PeerId } from '../../base/brands.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import type { TermRecord } from '../../election/history.ts';
+import { jobViewSchema } from '../../election/jobs/types.ts';
+import { checkRefresher } from '../../node/leader-tasks/refreshes.ts';
+import * as s from '../../node/schemas/schemas.ts';
+import { leaderOf } from '../../status/member-views.ts';
+import { resolvePeer } from '../core/context.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+
+function termView(record: TermRecord, self: PeerId): s.TermDocument {
+  return {
+    term: record.term,
+    leader: record.leader,
+    // Only the winner knows why an election was held. The field is empty until it has reported.
+    trigger: record.leader === self ? record.trigger : (record.reported ?? ''),
+    since: new Date(record.since).toISOString(),
+    until: record.until === null ? null : new Date(record.until).toISOString(),
+  };
+}
+
+const getLeader = operation({
+  summary: 'The leader; 503 NO_LEADER if there is none',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: s.leader,
+  run: ({ node }) => leaderOf(node),
+});
+
+const listTerms = operation({
+  summary: 'The terms whose leaders this node has seen, oldest first',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: z.array(s.term),
+  run: ({ node }) =>
+    node.leadership.election
+      .history()
+      .map((record) => termView(record, node.roster.self))
+      .reverse(),
+});
+
+const transferLeadership = operation({
+  summary: 'Hands leadership to another voter: the one named, or the best-ranked',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'leader.transfer',
+  body: s.transferRequest,
+  response: s.transferred,
+  run: ({ node }, { body: { to } }) =>
+    node.leadership.election.transfer(to === undefined ? undefined : resolvePeer(node, to)),
+});
+
+const stepDown = operation({
+  summary: 'Makes the leader give up; it is the last candidate in the next election',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'leader.step-down',
+  response: s.steppedDown,
+  run: ({ node }) => node.leadership.election.stepDown(),
+});
+
+const listJobs = operation({
+  summary: 'All jobs that this node knows',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: z.array(jobViewSchema),
+  run: ({ node }) => node.leadership.jobs.list(),
+});
+
+const submitJob = operation({
+  summary: 'Submits a job to the leader; a repeated id refers to the same job',
+  scope: 'operate',
+  budget: API_BUDGETS.work,
+  audit: 'job.submit',
+  body: s.jobRequest,
+  response: jobViewSchema,
+  run: ({ node }, { body: { kind, subject, id } }) => {
+    // The leader checks jobs from peers, but accepts every job from its own host.
+    if (kind === 'refresh') checkRefresher(node.party, node.roster.self, subject);
+    return node.leadership.jobs.submit(kind, subject, id);
+  },
+});
+
+export const leaderRoutes = {
+  'GET /v1/leader': { operation: getLeader },
+  'GET /v1/leader/history': { operation: listTerms },
+  'POST /v1/leader/transfer': { operation: transferLeadership },
+  'POST /v1/leader/step-down': { operation: stepDown },
+  'GET /v1/jobs': { operation: listJobs },
+  'POST /v1/jobs': { operation: submitJob, status: 201 },
+} satisfies RouteTable;

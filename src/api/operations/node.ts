@@ -1,0 +1,324 @@
+/**
+ * Operations on this host: status, health, events, settings, backup and shutdown.
+ * @module
+ */
+import { z } from 'zod';
+import { text } from '../../base/api-schemas.ts';
+import type { PeerId } from '../../base/brands.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { compareText, utf8Bytes } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { describeConfig } from '../../config/config.ts';
+import { healthStatus } from '../../dht/health.ts';
+import { backupStatus } from '../../node/backup/status.ts';
+import type { Node } from '../../node/node.ts';
+import { overview, overviewQuery } from '../../node/schemas/overview-schemas.ts';
+import * as s from '../../node/schemas/schemas.ts';
+import * as settingSchemas from '../../node/schemas/setting-schemas.ts';
+import { diagnosisOf } from '../../status/doctor-response.ts';
+import { healthOf } from '../../status/health.ts';
+import { peersOf } from '../../status/member-views.ts';
+import { nodeFacts } from '../../status/node-facts.ts';
+import { clusterSettings } from '../../status/settings-drift.ts';
+import { logWarnings, warningsOf } from '../../status/warnings.ts';
+import type { NodeEvent } from '../../system/log/events.ts';
+import { streamOf } from '../../ucxl/content.ts';
+import {
+  NO_CLUSTER,
+  NO_CLUSTER_HINT,
+  type NodeContext,
+  type SetupContext,
+} from '../core/context.ts';
+import { flagParam } from '../core/input.ts';
+import { type Call, operation, type RouteTable } from '../core/operation.ts';
+import { eventFilter, eventFor, eventQuery } from './event-filter.ts';
+
+function setupStatus({ version, clock, startedAt }: SetupContext): s.StatusBeforeDocument {
+  return {
+    version,
+    versions: {},
+    peerId: null,
+    cluster: null,
+    clusterId: null,
+    role: null,
+    ready: false,
+    draining: false,
+    epoch: 0,
+    leader: null,
+    term: 0,
+    voters: 0,
+    peers: 0,
+    keys: 0,
+    uptimeMs: clock.now() - startedAt,
+    logLinesLost: 0,
+    recordStoreUsed: 0,
+    backup: { createdAt: null, missing: [], outdated: [] },
+    components: [],
+    warnings: [`${NO_CLUSTER}: ${NO_CLUSTER_HINT}`],
+  };
+}
+
+function nodeStatus(context: NodeContext): s.StatusDocument {
+  const { node } = context;
+  const { config } = context.settings.effective;
+  const logLosses = context.logLosses();
+  const { roster, network, party, leadership, deps } = node;
+  const { view, self } = roster;
+  const leader = leadership.isEnabled ? leadership.election.leader() : undefined;
+  return {
+    version: deps.version,
+    versions: countVersions(node),
+    peerId: self,
+    cluster: view.clusterName,
+    clusterId: view.clusterId,
+    role: view.members.get(self)?.role ?? null,
+    ready: node.unready().length === 0,
+    draining: node.draining,
+    epoch: view.epoch,
+    leader: leader === undefined ? null : { peerId: leader.peerId, term: leader.term },
+    term: leadership.isEnabled ? leadership.election.term : view.term,
+    voters: view.voters.length,
+    peers: network.peers().filter((peer) => peer.connected).length,
+    keys: party.keyCount,
+    uptimeMs: Math.round(deps.clock.now() - node.startedAt),
+    logLinesLost: logLosses.lines,
+    recordStoreUsed: Math.floor(1_000 * node.records.space.fullness.part) / 1_000,
+    backup: backupStatus(node),
+    components: healthOf(node),
+    warnings: [...warningsOf(node, config), ...logWarnings(logLosses)],
+  };
+}
+
+/** Counts hosts by software version. Hosts that have sent no announcement are left out. */
+function countVersions({ network, roster, deps }: Node): Readonly<Record<string, number>> {
+  const counts = new Map([[deps.version, 1]]);
+  for (const { peerId, announcement } of network.peers()) {
+    if (announcement === undefined || !roster.view.members.has(peerId)) continue;
+    counts.set(announcement.version, (counts.get(announcement.version) ?? 0) + 1);
+  }
+  return Object.fromEntries([...counts].sort(([a], [b]) => compareText(a, b)));
+}
+
+async function probeHealth(node: Node | undefined): Promise<ReturnType<typeof healthOf>> {
+  if (node === undefined) return [];
+  await node.records.backends.probe();
+  return healthOf(node);
+}
+
+/** Keeps the peers that have every role or capability in the comma-separated list `can`. */
+export function filterPeers(peers: readonly s.PeerDocument[], can = ''): readonly s.PeerDocument[] {
+  const required = can.split(',').filter((word) => word !== '');
+  return peers.filter(({ role, capabilities }) =>
+    required.every((word) => word === role || capabilities.includes(word)),
+  );
+}
+
+/** Makes an encrypted backup, and wipes the passphrase afterwards. */
+function makeBackup(node: Node, { bytes, body }: Call<unknown, { readonly passphrase: string }>) {
+  const passphrase = bytes ?? utf8Bytes(body.passphrase);
+  return node.backups.make(passphrase).finally(() => passphrase.fill(0));
+}
+
+const getStatus = operation({
+  summary: 'Identity, state, health and warnings of this node',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  needs: 'daemon',
+  response: s.status.or(s.statusBefore),
+  run: (context) => (context.node === undefined ? setupStatus(context) : nodeStatus(context)),
+});
+
+const getOverview = operation({
+  summary: 'All that the page shows; of many keys those that need somebody, or that `find` names',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  query: overviewQuery,
+  response: overview,
+  run: ({ overview }, { query }) => overview(query.find),
+});
+
+const getHealth = operation({
+  summary: 'Health of every component',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  needs: 'daemon',
+  response: z.array(healthStatus),
+  run: ({ node }) => probeHealth(node),
+});
+
+const diagnose = operation({
+  summary: 'Causes of trouble on this host and on the way to others; dials every member afresh',
+  scope: 'operate',
+  budget: API_BUDGETS.scan,
+  needs: 'daemon',
+  response: s.diagnosis,
+  run: ({ node, settings, log }) =>
+    diagnosisOf(settings.effective.config, log, node && (() => nodeFacts(node))),
+});
+
+const listPeers = operation({
+  summary: 'The other members, connected or not; `can`: those with all of these words, see there',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  query: z.strictObject({ can: text(256).optional() }),
+  response: z.array(s.peer),
+  run: ({ node }, { query }) => filterPeers(peersOf(node), query.can),
+});
+
+const getConfig = operation({
+  summary: 'All settings in force, with their origins',
+  scope: 'operate',
+  budget: API_BUDGETS.read,
+  needs: 'daemon',
+  response: z.array(settingSchemas.setting),
+  run: ({ settings }) => describeConfig(settings.effective),
+});
+
+const changeSetting = operation({
+  summary: 'Changes a setting or gives it its default, in the configuration file as well',
+  // Some settings name files that the daemon reads and programs that it runs.
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: {
+    action: 'config.set',
+    describe: (call, result) => {
+      if (call === undefined) return {};
+      const { key: setting, value } = call.body;
+      if (value === null) return { action: 'config.unset', details: { setting } };
+      // A refused value is not logged: it may be a secret that was pasted by mistake.
+      return { details: { setting, ...(result === undefined ? {} : { value }) } };
+    },
+  },
+  body: settingSchemas.settingRequest,
+  response: settingSchemas.changedSetting,
+  run: ({ settings }, { body }) => settings.set(body),
+});
+
+const compareSettings = operation({
+  summary: 'The settings that should be the same on every host, with the values of all hosts',
+  scope: 'operate',
+  budget: API_BUDGETS.read,
+  response: settingSchemas.settingsEverywhere,
+  run: ({ node }) => clusterSettings(node),
+});
+
+const createBackup = operation({
+  summary: 'Identity, shares and certificates of this node, encrypted under a passphrase',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'backup.make',
+  body: s.backupRequest,
+  binary: 'buffer',
+  response: s.backup,
+  run: async ({ node }, call) => {
+    const backup = await makeBackup(node, call);
+    if (backup.version === 2) {
+      backup.discard();
+      throw new BzzzError('TOO_LARGE', 'this backup is too large for a JSON document', {
+        hint: 'use `bzzz backup`, or POST /v1/backup with Accept: application/octet-stream',
+      });
+    }
+    // Clients of the JSON form send no confirmation, so the backup counts as stored at once.
+    const summary = backup.summary();
+    await node.backups.confirm(Date.parse(summary.createdAt));
+    return { ...summary, backup: Buffer.from(backup.file).toString('base64') };
+  },
+});
+
+/** Streams a backup of any size. The client confirms it once the file is safely stored. */
+export const downloadBackup = operation({
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'backup.make',
+  body: s.backupRequest,
+  binary: 'buffer',
+  run: async ({ node }, call): Promise<AsyncIterable<Uint8Array>> => {
+    const backup = await makeBackup(node, call);
+    return backup.version === 1 ? streamOf(backup.file) : backup.parts;
+  },
+});
+
+const confirmBackup = operation({
+  summary: 'Confirms that a backup that was sent as octets is stored and can be opened',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'backup.keep',
+  body: s.keptRequest,
+  response: s.kept,
+  run: async ({ node }, { body: { createdAt } }) => {
+    await node.backups.confirm(Date.parse(createdAt));
+    return { createdAt };
+  },
+});
+
+const shutDown = operation({
+  summary: 'Drains and stops the daemon',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  needs: 'daemon',
+  audit: 'node.shutdown',
+  response: z.strictObject({ stopping: z.literal(true) }),
+  run: ({ shutdown }) => {
+    // Send the response before the shutdown closes the socket.
+    setImmediate(shutdown);
+    return { stopping: true as const };
+  },
+});
+
+const getLiveness = operation({
+  summary: 'Answers while the process runs',
+  scope: 'open',
+  budget: API_BUDGETS.read,
+  needs: 'daemon',
+  query: z.strictObject({ verbose: flagParam }),
+  response: z.strictObject({ live: z.literal(true) }),
+  run: () => ({ live: true as const }),
+});
+
+/** The readiness probe. Unauthenticated clients learn only whether the node is ready. */
+export const getReadiness = operation({
+  scope: 'open',
+  budget: API_BUDGETS.read,
+  needs: 'daemon',
+  query: z.object({ verbose: z.string().optional() }),
+  response: s.readiness,
+  run: async ({ node }, { grant, query }) => {
+    const reasons = node?.unready() ?? [NO_CLUSTER];
+    const ready = reasons.length === 0;
+    if (grant === 'anyone') return { ready };
+    if (query.verbose === undefined) return { ready, reasons };
+    return { ready, reasons, components: await probeHealth(node) };
+  },
+});
+
+/** Returns the event log, and a function that filters and redacts its events for this client. */
+export const followEvents = operation({
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  needs: 'daemon',
+  query: eventQuery,
+  run: ({ node, events }, { grant, query }) => {
+    // Roles are looked up for each event, because they can change while the client listens.
+    const matches = eventFilter(
+      query,
+      (peerId = node?.roster.self) => node?.roster.view.members.get(peerId as PeerId)?.role,
+    );
+    const select = (event: NodeEvent) => (matches(event) ? eventFor(grant, event) : undefined);
+    return { events, select };
+  },
+});
+
+export const nodeRoutes = {
+  'GET /v1/status': { operation: getStatus },
+  'GET /v1/overview': { operation: getOverview },
+  'GET /v1/health': { operation: getHealth },
+  'GET /v1/doctor': { operation: diagnose },
+  'GET /v1/peers': { operation: listPeers },
+  'GET /v1/config': { operation: getConfig },
+  'POST /v1/config': { operation: changeSetting },
+  'GET /v1/config/diff': { operation: compareSettings },
+  'POST /v1/backup': { operation: createBackup, download: downloadBackup },
+  'POST /v1/backup/kept': { operation: confirmBackup },
+  'POST /v1/shutdown': { operation: shutDown, status: 202 },
+  'GET /livez': { operation: getLiveness },
+} satisfies RouteTable;

@@ -1,0 +1,121 @@
+/**
+ * The UCXL operations NAVIGATE (step through the versions of an address), ANNOUNCE (advertise this
+ * host as a provider of content) and QUERY (follow the links between decision records).
+ * @module
+ */
+import { z } from 'zod';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { BzzzError } from '../../base/errors.ts';
+import * as o from '../../node/schemas/operation-schemas.ts';
+import { address } from '../../node/schemas/schemas.ts';
+import { format } from '../../ucxl/address.ts';
+import { parseConcrete } from '../../ucxl/parse.ts';
+import { type BaseVersion, parseBase } from '../../ucxl/temporal.ts';
+import { countParam, flagParam } from '../core/input.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+
+const MAX_STEPS = 1_000;
+/** The longest chain of links to follow. A query visits at most 100,000 addresses. */
+const MAX_DEPTH = 100_000;
+
+const navigateQuery = z.strictObject({
+  address,
+  base: z.string().max(80).optional().meta({ description: 'a version number, or a pin' }),
+  direction: z.enum(['back', 'forward']).optional(),
+  steps: countParam(MAX_STEPS).optional(),
+});
+const linkQuery = z.strictObject({
+  address,
+  back: flagParam,
+  type: o.linkType.optional(),
+  depth: countParam(MAX_DEPTH).default(1),
+  after: address.optional(),
+});
+
+/** Returns the address of the version at which navigation starts. @throws INVALID_ADDRESS, BAD_REQUEST. */
+function startAddress({ address: text, base }: z.output<typeof navigateQuery>): string {
+  if (base === undefined) return text;
+  const parsed = parseConcrete(text);
+  if (parsed.temporal.form !== 'latest') {
+    throw new BzzzError('BAD_REQUEST', 'address and base both name a version', {
+      hint: 'leave one of them away',
+    });
+  }
+  return format({ ...parsed, temporal: parseBaseParam(base) });
+}
+
+function parseBaseParam(text: string): BaseVersion {
+  try {
+    return parseBase(`${/^\d/.test(text) ? '*~' : '*='}${text}`, 0);
+  } catch (cause) {
+    throw new BzzzError('BAD_REQUEST', `base ${text} names no version`, {
+      why: 'a version is a number from 1, or a pin',
+      cause,
+    });
+  }
+}
+
+/** Returns the number of steps, which is negative for going back. */
+function signedSteps({ direction, steps }: z.output<typeof navigateQuery>): number {
+  if (direction !== undefined) return direction === 'back' ? -(steps ?? 1) : (steps ?? 1);
+  if ((steps ?? 0) === 0) return 0;
+  throw new BzzzError('BAD_REQUEST', `${steps} steps in which direction?`, {
+    hint: 'add direction=back or direction=forward',
+  });
+}
+
+const navigate = operation({
+  summary: 'The version some steps before or after another one, and those between',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  auditRead: 'record.navigate',
+  query: navigateQuery,
+  response: o.navigated,
+  run: async ({ addresses }, { query }) =>
+    addresses.navigate(startAddress(query), signedSteps(query)),
+});
+
+const announce = operation({
+  summary: 'Takes the content at an address to this host, and tells others that it is here',
+  scope: 'operate',
+  budget: API_BUDGETS.work,
+  audit: 'record.announce',
+  body: o.announceRequest,
+  response: o.announced,
+  isExpensive: true,
+  run: ({ addresses }, { body }) => addresses.announce(body.address),
+});
+
+const listAnnouncers = operation({
+  summary: 'Members that announced the content at an address',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  auditRead: 'record.announcers',
+  query: z.strictObject({ address }),
+  response: o.announcers,
+  isExpensive: true,
+  run: ({ addresses }, { query }) => addresses.announcers(query.address),
+});
+
+const queryLinks = operation({
+  summary: 'Addresses that decisions link with one, up to 1,000; `after` asks for more',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  auditRead: 'record.query',
+  query: linkQuery,
+  response: o.linked,
+  isExpensive: true,
+  run: ({ addresses }, { query: { address: start, type, after, ...query } }) =>
+    addresses.query(start, {
+      ...query,
+      ...(type === undefined ? {} : { type }),
+      ...(after === undefined ? {} : { after }),
+    }),
+});
+
+export const recordLinkRoutes = {
+  'GET /v1/records/navigate': { operation: navigate, envelope: 'ucxi' },
+  'POST /v1/records/announce': { operation: announce, envelope: 'ucxi' },
+  'GET /v1/records/announcers': { operation: listAnnouncers, envelope: 'ucxi' },
+  'GET /v1/records/query': { operation: queryLinks, envelope: 'ucxi' },
+} satisfies RouteTable;

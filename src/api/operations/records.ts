@@ -1,0 +1,311 @@
+/**
+ * Operations on records: versioned content at UCXL addresses. Over HTTP, an address is a query
+ * parameter because it contains `/`, `?` and `#`, and responses use the UCXI envelope.
+ * @module
+ */
+
+import { z } from 'zod';
+import { allows } from '../../auth/scope.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { toHex } from '../../base/bytes.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { requestOf } from '../../node/schemas/idempotency-key.ts';
+import * as s from '../../node/schemas/schemas.ts';
+import { unsealed, unsealRequest } from '../../node/schemas/sealed-schemas.ts';
+import type { PutRequest } from '../../node/schemas/services.ts';
+import { countParam, decodeField, flagParam, validate } from '../core/input.ts';
+import { type Call, operation, type RouteTable } from '../core/operation.ts';
+
+/** The largest version number that an address can hold. */
+const MAX_VERSION = 999_999_999;
+const HISTORY_PAGE_SIZE = 1_000;
+
+const byAddress = z.strictObject({ address: s.address });
+const getQuery = z.strictObject({ address: s.address, fast: flagParam });
+const writeQuery = {
+  ack: s.acknowledgement.optional(),
+  ifVersion: countParam(MAX_VERSION).optional(),
+  request: s.writeRequest.optional(),
+  seen: countParam(MAX_VERSION).optional(),
+  optimistic: flagParam,
+};
+const replacesParam = z
+  .string()
+  .regex(/^(?:\d{1,9}:(?:bafkrei[a-z2-7]{52})?(?:,(?!$)|$))+$/, 'VERSION:PIN, joined by commas')
+  .meta({
+    description: 'VERSION:PIN of each version that the write may replace, joined by commas',
+  });
+const putQuery = z.strictObject({
+  replaces: replacesParam.optional(),
+  address: s.address.optional(),
+  type: s.mediaType.optional(),
+  readers: s.readers.optional(),
+  ...writeQuery,
+});
+const removeQuery = z.strictObject({ address: s.address, ...writeQuery });
+const historyQuery = z.strictObject({
+  address: s.address,
+  limit: countParam(HISTORY_PAGE_SIZE).default(HISTORY_PAGE_SIZE),
+  before: countParam(MAX_VERSION).optional(),
+});
+const discoverQuery = z.strictObject({
+  address: s.address,
+  after: s.address.optional(),
+  removed: flagParam,
+});
+
+interface WriteFields {
+  readonly type?: string | undefined;
+  readonly ack?: 'local' | 'one' | 'quorum' | undefined;
+  readonly ifVersion?: number | undefined;
+  readonly request?: string | undefined;
+  readonly seen?: number | undefined;
+  readonly replaces?: string | undefined;
+  readonly optimistic?: boolean;
+  readonly readers?: 'some' | 'all' | undefined;
+}
+
+/** Parses `VERSION:PIN,...`. A version that marks a deletion has no pin (content hash). */
+const parseReplaces = (list: string): NonNullable<PutRequest['replaces']> =>
+  list.split(',').map((item) => {
+    const [seq, pin] = item.split(':');
+    return { seq: Number(seq), pin: pin || null };
+  });
+
+/** @throws BAD_REQUEST unless the request names exactly one address. */
+function requireAddress(inBody: string | undefined, inQuery: string | undefined): string {
+  const given = inBody ?? inQuery;
+  if (given !== (inQuery ?? given)) {
+    throw new BzzzError('BAD_REQUEST', 'the body and the query name different addresses', {
+      hint: 'give the address only once',
+    });
+  }
+  if (given !== undefined) return given;
+  throw new BzzzError('BAD_REQUEST', 'no address is named', { hint: 'add ?address=ucxl://...' });
+}
+
+/** Merges the options of a write. The body takes precedence over the query. */
+function writeOptions(
+  { query, idempotencyKey }: Call<WriteFields>,
+  body: WriteFields = {},
+): PutRequest {
+  const type = body.type ?? query.type;
+  const require = body.ack ?? query.ack;
+  const ifVersion = body.ifVersion ?? query.ifVersion;
+  const request = requestOf(idempotencyKey, body.request ?? query.request);
+  const readers = body.readers ?? query.readers;
+  return {
+    ...(type === undefined ? {} : { type }),
+    ...(query.optimistic === true ? { optimistic: true } : {}),
+    ...(query.seen === undefined ? {} : { seen: query.seen }),
+    ...(query.replaces === undefined ? {} : { replaces: parseReplaces(query.replaces) }),
+    ...(require === undefined ? {} : { require }),
+    ...(ifVersion === undefined ? {} : { ifVersion }),
+    ...(request === undefined ? {} : { request }),
+    ...(readers === undefined ? {} : { readers }),
+  };
+}
+
+/**
+ * The CONFLICT error for a reused idempotency key describes the earlier write, which may be at any
+ * address. This strips those details for tokens that lack the scope `read`.
+ */
+async function hideEarlierWrite<T>({ grant }: Call, write: Promise<T>): Promise<T> {
+  try {
+    return await write;
+  } catch (thrown) {
+    const isReused =
+      thrown instanceof BzzzError && thrown.code === 'CONFLICT' && 'at' in thrown.details;
+    if (!isReused || typeof grant === 'string' || allows(grant, 'read')) throw thrown;
+    throw new BzzzError('CONFLICT', 'this request id was already used for a different write', {
+      hint: 'use a new request, or Idempotency-Key, for each write',
+    });
+  }
+}
+
+/** Adds the number of the new version to the audit event. */
+const describeWrite = (
+  _call: unknown,
+  result: { readonly version: number | null } | undefined,
+) => ({
+  details: result === undefined || result.version === null ? {} : { version: result.version },
+});
+
+/** @param spec.isCreateOnly whether the write fails if the address already has a version. */
+const writeOperation = (spec: { action: string; summary: string; isCreateOnly?: boolean }) =>
+  operation({
+    summary: spec.summary,
+    scope: 'write',
+    budget: API_BUDGETS.work,
+    target: ({ addresses }, { query, body }) => ({
+      address: addresses.seriesOf(requireAddress(body?.address, query.address)),
+    }),
+    audit: { action: spec.action, describe: describeWrite },
+    query: putQuery,
+    body: s.putRequest,
+    binary: 'stream',
+    isIdempotent: true,
+    response: s.put,
+    isExpensive: true,
+    run: ({ addresses }, call) => {
+      const body = call.stream === undefined ? call.body : undefined;
+      const address = requireAddress(body?.address, call.query.address);
+      const content =
+        call.stream ?? decodeField('bytes', body?.bytes ?? '', body?.encoding ?? 'hex');
+      const how = writeOptions(call, body);
+      if (spec.isCreateOnly && (how.ifVersion ?? 0) !== 0) {
+        throw new BzzzError('BAD_REQUEST', `ifVersion ${how.ifVersion} is for /v1/records/put`, {
+          why: 'POST makes the first version of an address',
+          hint: 'leave ifVersion away',
+        });
+      }
+      const options = spec.isCreateOnly ? { ...how, ifVersion: 0 } : how;
+      return hideEarlierWrite(call, addresses.put(address, content, options));
+    },
+  });
+
+const resolveRecord = operation({
+  summary: 'The record at an address, without its content',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  auditRead: 'record.resolve',
+  query: byAddress,
+  response: s.resolved,
+  isExpensive: true,
+  run: ({ addresses }, { query }) => addresses.resolve(query.address),
+});
+
+const getRecord = operation({
+  summary: 'The record at an address, with its content in hex; at most 4 MiB',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  auditRead: 'record.get',
+  query: getQuery,
+  response: s.record,
+  isExpensive: true,
+  run: async ({ addresses }, { query }) => {
+    const { meta, bytes } = await addresses.get(query.address, { fast: query.fast });
+    return { ...meta, bytes: toHex(bytes) };
+  },
+});
+
+const putRecord = writeOperation({
+  action: 'record.put',
+  summary: 'Stores content; the body may also be the content, with ?address=',
+});
+
+const postRecord = writeOperation({
+  action: 'record.post',
+  summary: 'The same at an address where nothing ever stood; a conflict elsewhere',
+  isCreateOnly: true,
+});
+
+const decryptContentKey = operation({
+  summary: 'The key of content that only some members can read, if this host is one of them',
+  // Not `read`: a monitoring token must not decrypt content that other members cannot read.
+  scope: 'operate',
+  budget: API_BUDGETS.work,
+  audit: 'record.unseal',
+  body: unsealRequest,
+  response: unsealed,
+  run: async ({ addresses }, { body: { address, preamble } }) => {
+    const key = await addresses.unseal(address, decodeField('preamble', preamble, 'hex'));
+    return { key: toHex(key) };
+  },
+});
+
+const getHistory = operation({
+  summary: 'Versions of an address, oldest first; `before` asks for earlier ones',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  auditRead: 'record.history',
+  query: historyQuery,
+  response: z.array(s.historyEntry),
+  run: async ({ addresses }, { query }) => {
+    const { address, limit, before } = query;
+    return addresses.history(address, { limit, ...(before === undefined ? {} : { before }) });
+  },
+});
+
+const discover = operation({
+  summary: 'Newest versions of the addresses that match, up to 1,000; `after` asks for more',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  auditRead: 'record.discover',
+  query: discoverQuery,
+  response: s.discovered,
+  run: async ({ addresses }, { query }) => {
+    const { address, after, removed } = query;
+    return addresses.discover(address, { removed, ...(after === undefined ? {} : { after }) });
+  },
+});
+
+const deleteRecord = operation({
+  summary: 'Makes a version without content; earlier ones stay readable',
+  scope: 'write',
+  budget: API_BUDGETS.work,
+  target: ({ addresses }, { query }) => ({ address: addresses.seriesOf(query.address) }),
+  audit: { action: 'record.delete', describe: describeWrite },
+  query: removeQuery,
+  isIdempotent: true,
+  response: s.versionRemoved,
+  isExpensive: true,
+  run: ({ addresses }, call) =>
+    hideEarlierWrite(call, addresses.removeVersion(call.query.address, writeOptions(call))),
+});
+
+const listContents = operation({
+  summary: 'Content of more than 32 KiB that this host may remove, the largest first',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  auditRead: 'record.contents',
+  response: z.array(s.content),
+  run: ({ addresses }) => addresses.contents(),
+});
+
+const removeContent = operation({
+  summary: 'Removes such content at all holders, or only here if this host did not store it',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'record.remove',
+  body: s.removeRequest,
+  response: s.contentRemoved,
+  run: ({ addresses }, { body }) => addresses.remove(body.content),
+});
+
+/** Streams content of any size. */
+export const readContent = operation({
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  auditRead: 'record.get',
+  query: z.object({ address: z.string().optional(), fast: z.string().optional() }),
+  isExpensive: true,
+  run: ({ addresses }, { query, signal }) => {
+    if (query.address === undefined) throw new BzzzError('BAD_REQUEST', 'no address is named');
+    const fast = validate('query fast', flagParam, query.fast);
+    return addresses.read(query.address, signal, { fast });
+  },
+});
+
+/** Streams new versions of the addresses that match a pattern, starting after the cursor `from`. */
+export const watchRecords = operation({
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  auditRead: 'record.watch',
+  query: z.strictObject({ address: s.address, from: z.string().max(64).optional() }),
+  run: ({ addresses }, { query, params, signal }) =>
+    addresses.watch(query.address, signal, params.cursor ?? query.from),
+});
+
+export const recordRoutes = {
+  'GET /v1/records/resolve': { operation: resolveRecord, envelope: 'ucxi' },
+  'GET /v1/records/get': { operation: getRecord, envelope: 'ucxi' },
+  'POST /v1/records/put': { operation: putRecord, status: 201, envelope: 'ucxi' },
+  'POST /v1/records/post': { operation: postRecord, status: 201, envelope: 'ucxi' },
+  'POST /v1/records/unseal': { operation: decryptContentKey, envelope: 'ucxi' },
+  'GET /v1/records/history': { operation: getHistory, envelope: 'ucxi' },
+  'GET /v1/records/discover': { operation: discover, envelope: 'ucxi' },
+  'DELETE /v1/records': { operation: deleteRecord, envelope: 'ucxi' },
+  'GET /v1/records/contents': { operation: listContents, envelope: 'ucxi' },
+  'POST /v1/records/rm': { operation: removeContent, envelope: 'ucxi' },
+} satisfies RouteTable;

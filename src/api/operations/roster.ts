@@ -1,0 +1,173 @@
+/**
+ * Operations on the roster (the cluster's membership list): members, voters and invitations.
+ * @module
+ */
+import { z } from 'zod';
+import type { PeerId } from '../../base/brands.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { Node } from '../../node/node.ts';
+import * as s from '../../node/schemas/schemas.ts';
+import { rosterOf } from '../../status/member-views.ts';
+import { resolvePeer } from '../core/context.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+
+/** Refuses to promote a disconnected host, because it would count against the majority at once. */
+function requireConnected({ roster, network }: Node, peer: PeerId): void {
+  const isMember = roster.view.statusOf(peer) === 'member';
+  if (!isMember || peer === roster.self || network.direct.connected().includes(peer)) return;
+  throw new BzzzError('PEER_UNREACHABLE', `${peer} is not connected`, {
+    why: 'with a voter that is away the roster could lose its majority',
+    hint: 'start its daemon first; `bzzz peers` shows who is connected',
+  });
+}
+
+const getRoster = operation({
+  summary: 'All members of the cluster',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: s.roster,
+  run: ({ node }) => rosterOf(node),
+});
+
+const promoteMember = operation({
+  summary: 'Makes a member a voter',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'roster.promote',
+  body: s.memberRequest,
+  response: s.changed,
+  run: async ({ node }, { body }) => {
+    const peer = resolvePeer(node, body.peer);
+    requireConnected(node, peer);
+    return { epoch: (await node.roster.promote(peer)).body.epoch };
+  },
+});
+
+const demoteMember = operation({
+  summary: 'Makes a voter an ordinary member',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'roster.demote',
+  body: s.memberRequest,
+  response: s.changed,
+  run: async ({ node }, { body }) => {
+    const entry = await node.roster.demote(resolvePeer(node, body.peer));
+    return { epoch: entry.body.epoch };
+  },
+});
+
+const removeMember = operation({
+  summary: 'Removes a member from the roster; names the keys whose shares it still holds',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'roster.remove',
+  body: s.memberRequest,
+  response: s.removed,
+  run: async ({ node }, { body }) => {
+    const peer = resolvePeer(node, body.peer);
+    // Read this first: after the removal, no key lists the host.
+    const keysStillHeld = node.party.keysHeldBy(peer);
+    return { epoch: (await node.roster.remove(peer)).body.epoch, keysStillHeld };
+  },
+});
+
+const recoverRoster = operation({
+  summary: 'Consents, on this host, to new voters after a majority of the voters was lost for good',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'roster.recover',
+  body: s.recoverRequest,
+  response: s.recovery,
+  run: async ({ node }, { body }) => {
+    const cluster = node.roster.view.clusterName;
+    if (body.confirm !== cluster) {
+      throw new BzzzError(
+        'BAD_REQUEST',
+        `body confirm: ${body.confirm} is not this cluster's name`,
+        {
+          hint: `confirm with the name of the cluster: ${cluster}`,
+        },
+      );
+    }
+    const peers = body.voters.map((voter) => resolvePeer(node, voter));
+    const twice = peers.findIndex((peer, i) => peers.indexOf(peer) < i);
+    if (twice >= 0) {
+      throw new BzzzError('BAD_REQUEST', `body voters: ${body.voters[twice]} is named twice`);
+    }
+    const { state, epoch, voters, waitingFor } = await node.leadership.recovery.recover(peers);
+    return { state, epoch, voters, waitingFor };
+  },
+});
+
+const leave = operation({
+  summary: 'Removes this node from the roster',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'roster.leave',
+  response: s.changed,
+  run: async ({ node }) => ({ epoch: await node.network.petitions.leave() }),
+});
+
+const createInvitation = operation({
+  summary: 'Makes an invitation: one string that admits one host, or as many as it is told',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'invitation.make',
+  body: s.inviteRequest,
+  response: s.invited,
+  run: async ({ node }, { body }) => {
+    const [missing] = node.missingAddresses;
+    if (missing !== undefined) {
+      throw new BzzzError(
+        'PEER_UNREACHABLE',
+        `this host does not have the address ${missing} yet`,
+        {
+          hint: '`ip addr`; BZZZ_LISTEN names the addresses',
+        },
+      );
+    }
+    // The control socket opens before the network, and an invitation needs this host's addresses.
+    await node.listening;
+    const addresses = node.network.addresses();
+    const { text, expiresAt, id } = await node.invitations.issue({ ...body, addresses });
+    return { invitation: text, expiresAt: new Date(expiresAt).toISOString(), id };
+  },
+});
+
+const listInvitations = operation({
+  summary: 'Invitations that this node issued; without their secrets',
+  scope: 'operate',
+  budget: API_BUDGETS.read,
+  response: z.array(s.invitation),
+  run: async ({ node }) =>
+    (await node.invitations.list()).map((invitation) => ({
+      ...invitation,
+      expiresAt: new Date(invitation.expiresAt).toISOString(),
+    })),
+});
+
+const revokeInvitation = operation({
+  summary:
+    'Revokes an invitation, by its id or a unique prefix, and all that are left of its string',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'invitation.revoke',
+  response: s.revoked,
+  run: async ({ node }, { params: { id = '' } }) => {
+    await node.invitations.revoke(id);
+    return { revoked: id };
+  },
+});
+
+export const rosterRoutes = {
+  'GET /v1/roster': { operation: getRoster },
+  'POST /v1/roster/promote': { operation: promoteMember },
+  'POST /v1/roster/demote': { operation: demoteMember },
+  'POST /v1/roster/remove': { operation: removeMember },
+  'POST /v1/roster/recover': { operation: recoverRoster },
+  'POST /v1/leave': { operation: leave },
+  'POST /v1/invitations': { operation: createInvitation, status: 201 },
+  'GET /v1/invitations': { operation: listInvitations },
+  'DELETE /v1/invitations/:id': { operation: revokeInvitation },
+} satisfies RouteTable;

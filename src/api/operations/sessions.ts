@@ -1,0 +1,127 @@
+/**
+ * Operations on sessions (runs of a threshold protocol) and on enrollments. An enrollment is a key
+ * generation that waits for participants to join by token because discovery has failed. Its name in
+ * the API is `gathering`.
+ * @module
+ */
+import { z } from 'zod';
+import { checkScope } from '../../auth/scope.ts';
+import { text } from '../../base/api-schemas.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { toHex } from '../../base/bytes.ts';
+import * as s from '../../mpc/api/documents.ts';
+import { denyRequest } from '../../mpc/api/requests.ts';
+import { GATHERING_TEXT } from '../../mpc/protocols/dkg/gathering-token.ts';
+import type { Node } from '../../node/node.ts';
+import { memberParty } from '../core/context.ts';
+import { type Call, operation, type RouteTable } from '../core/operation.ts';
+
+/**
+ * Returns the id of the session to approve or deny. Approving a key change takes effect like making
+ * the change, so only the owner may decide on one.
+ * @throws UNAUTHORISED, NOT_FOUND, CONFLICT.
+ */
+function authorizeDecision(node: Node, { params: { id = '' }, grant }: Call): string {
+  if (grant === 'owner') return id;
+  const { sessionId, change } = node.party.sessions.get(id);
+  if (change !== undefined) checkScope('owner', grant, 'the answer to a change of a key');
+  return sessionId;
+}
+
+const listEnrollments = operation({
+  summary: 'Keys that wait here for their parties, because discovery fails',
+  scope: 'operate',
+  budget: API_BUDGETS.read,
+  response: z.array(s.enrollment),
+  run: ({ node }) => node.party.gatherings(),
+});
+
+const joinEnrollment = operation({
+  summary: 'Takes a seat in a key that waits on another host, with the token printed there',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  audit: 'session.join',
+  body: z.strictObject({ token: text(2 * GATHERING_TEXT) }),
+  response: s.joined,
+  run: ({ node }, { body, signal }) => memberParty(node).joinGathering(body.token, signal),
+});
+
+const listSessions = operation({
+  summary: 'Present and past sessions of this node',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: z.array(s.session),
+  run: ({ node }) => node.party.sessions.list(),
+});
+
+const getSession = operation({
+  summary: 'One session, by its id or a unique prefix; of a key also one that only others know',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: s.session,
+  run: ({ node }, { params }) => node.party.sessions.look(params.id ?? ''),
+});
+
+const getSessionMessage = operation({
+  summary: 'What a signature is asked for, as long as this node has it',
+  scope: 'approve',
+  budget: API_BUDGETS.read,
+  auditRead: 'session.message',
+  response: s.content,
+  run: ({ node }, { params }) => {
+    const { message, shown } = node.party.sessions.content(params.id ?? '');
+    return { message: toHex(message), shown: shown === undefined ? null : toHex(shown) };
+  },
+});
+
+const reviewSession = operation({
+  summary: 'Every decoded field of a message that waits to be signed',
+  // Not `read`: the details contain the message itself.
+  scope: 'approve',
+  budget: API_BUDGETS.read,
+  auditRead: 'session.review',
+  response: s.review,
+  run: ({ node }, { params }) => node.party.sessions.review(params.id ?? ''),
+});
+
+const cancelSession = operation({
+  summary: 'Cancels a session; only its proposer may',
+  scope: 'operate',
+  budget: API_BUDGETS.session,
+  audit: 'session.cancel',
+  response: s.session,
+  run: ({ node }, { params }) => node.party.sessions.cancel(params.id ?? ''),
+});
+
+const approveSession = operation({
+  summary: 'Approves a signature or a change of a key on behalf of this node',
+  scope: 'approve',
+  budget: API_BUDGETS.session,
+  audit: 'session.approve',
+  response: s.session,
+  run: ({ node }, call) => node.party.sessions.approve(authorizeDecision(node, call)),
+});
+
+const denySession = operation({
+  summary: 'Denies a signature or a change of a key; the requester is told the reason',
+  scope: 'approve',
+  budget: API_BUDGETS.session,
+  audit: 'session.deny',
+  body: denyRequest,
+  response: s.session,
+  run: ({ node }, call) =>
+    node.party.sessions.deny(authorizeDecision(node, call), call.body.reason),
+});
+
+export const sessionRoutes = {
+  // This must come before `:id`, which matches it too.
+  'GET /v1/sessions/gatherings': { operation: listEnrollments },
+  'POST /v1/sessions/join': { operation: joinEnrollment },
+  'GET /v1/sessions': { operation: listSessions },
+  'GET /v1/sessions/:id': { operation: getSession },
+  'GET /v1/sessions/:id/message': { operation: getSessionMessage },
+  'GET /v1/sessions/:id/review': { operation: reviewSession },
+  'POST /v1/sessions/:id/cancel': { operation: cancelSession },
+  'POST /v1/sessions/:id/approve': { operation: approveSession },
+  'POST /v1/sessions/:id/deny': { operation: denySession },
+} satisfies RouteTable;

@@ -1,0 +1,36 @@
+/**
+ * The operations behind `bzzz init` and `bzzz join`, which bring this host into a cluster. A daemon
+ * that already has a node accepts them too, but stays in its cluster.
+ * @module
+ */
+
+import { API_BUDGETS } from '../../base/budgets.ts';
+import * as s from '../../node/schemas/schemas.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+
+const initCluster = operation({
+  summary: 'Begins a cluster on this host; without a name, that of its settings',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  needs: 'daemon',
+  audit: 'setup.init',
+  body: s.initRequest,
+  response: s.founded,
+  run: ({ setup }, { body }) => setup.init(body),
+});
+
+const joinCluster = operation({
+  summary: 'Joins the cluster of an invitation',
+  scope: 'operate',
+  budget: API_BUDGETS.admin,
+  needs: 'daemon',
+  audit: 'setup.join',
+  body: s.joinRequest,
+  response: s.accepted,
+  run: ({ setup }, { body }) => setup.join(body.invitation),
+});
+
+export const setupRoutes = {
+  'POST /v1/setup/init': { operation: initCluster },
+  'POST /v1/setup/join': { operation: joinCluster },
+} satisfies RouteTable;

@@ -1,0 +1,98 @@
+/**
+ * Operations on the bearer tokens with which programs call this host over the network. Only the
+ * owner may manage them, because a token that could create tokens would have every permission.
+ * @module
+ */
+import { z } from 'zod';
+import { accessPointOf } from '../../auth/listener/access-point.ts';
+import { readPermissions } from '../../auth/permissions.ts';
+import { permissionText } from '../../auth/scope.ts';
+import type { TokenBook, TokenFacts } from '../../auth/token-book.ts';
+import type { KeyId } from '../../base/brands.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import { BzzzError } from '../../base/errors.ts';
+import { formatToken } from '../../base/token-text.ts';
+import * as s from '../../node/schemas/token-schemas.ts';
+import { series } from '../../ucxl/address.ts';
+import { parseSearchPattern } from '../../ucxl/versions/search.ts';
+import { operation, type RouteTable } from '../core/operation.ts';
+
+/** Derives a free name from the token's first permission: `read`, `sign-release`, `read-2`. */
+function unusedName(tokens: TokenBook, permission = 'token'): string {
+  const taken = new Set(tokens.list().map(({ name }) => name));
+  const base = permission.replaceAll(/[^A-Za-z0-9._-]+/g, '-').slice(0, 32);
+  let name = base;
+  for (let n = 2; taken.has(name); n++) name = `${base}-${n}`;
+  return name;
+}
+
+const tokenView = (token: TokenFacts): s.TokenDocument => ({
+  id: token.id,
+  name: token.name,
+  may: token.may.map(permissionText),
+  createdAt: new Date(token.createdMs).toISOString(),
+  expiresAt: new Date(token.expiresMs).toISOString(),
+  usedAt: token.usedMs === null ? null : new Date(token.usedMs).toISOString(),
+});
+
+const createToken = operation({
+  summary: 'Makes a token; its text is in no later answer',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: {
+    action: 'token.make',
+    describe: (_call, token) => ({
+      details: token === undefined ? {} : { id: token.id, name: token.name, may: token.may },
+    }),
+  },
+  body: s.tokenRequest,
+  response: s.madeToken,
+  run: async ({ node }, { body }) => {
+    const { tokens, party, records, deps } = node;
+    const accessPoint = accessPointOf(deps.access);
+    const may = readPermissions(body.may, {
+      keyCalled: (name) => party.key(name).keyId as KeyId,
+      patternOf: (text) => series(records.resolver.expand(parseSearchPattern(text))),
+    });
+    const name = body.name ?? unusedName(tokens, body.may[0]);
+    const created = await tokens.create({ ...body, may, name });
+    const info = tokens.list().find(({ id }) => id === created.id);
+    if (info === undefined) throw new BzzzError('CONFLICT', 'the token was revoked meanwhile');
+    return { ...tokenView(info), token: formatToken({ ...created, ...accessPoint }) };
+  },
+});
+
+const getCertificate = operation({
+  summary: 'By what programs know this host over HTTP',
+  scope: 'read',
+  budget: API_BUDGETS.read,
+  response: s.certificate,
+  run: ({ node }) => {
+    const { pin, authority, endpoints } = accessPointOf(node.deps.access);
+    return { certificate: authority, pin, endpoints };
+  },
+});
+
+const listTokens = operation({
+  summary: 'The valid tokens of this host, without their secrets',
+  scope: 'owner',
+  budget: API_BUDGETS.read,
+  response: z.array(s.token),
+  run: ({ node }) => node.tokens.list().map(tokenView),
+});
+
+const revokeToken = operation({
+  summary: 'Revokes a token, by its id or name, and ends what runs with it',
+  scope: 'owner',
+  budget: API_BUDGETS.admin,
+  audit: 'token.revoke',
+  response: s.token,
+  run: async ({ node }, { params }) => tokenView(await node.tokens.revoke(params.id ?? '')),
+});
+
+export const tokenRoutes = {
+  'POST /v1/tokens': { operation: createToken, status: 201 },
+  'GET /v1/certificate': { operation: getCertificate },
+  'GET /v1/tokens': { operation: listTokens },
+  'DELETE /v1/tokens/:id': { operation: revokeToken },
+} satisfies RouteTable;

@@ -1,0 +1,51 @@
+/**
+ * All HTTP routes that respond with JSON. The HTTP server, /openapi.json and the types of the
+ * command line and the client library are derived from this table.
+ * @module
+ */
+import type { HttpBinding } from './core/operation.ts';
+import { auditRoutes } from './operations/audit.ts';
+import { backendRoutes } from './operations/backends.ts';
+import { keyChangeRoutes } from './operations/key-changes.ts';
+import { keyRoutes } from './operations/keys.ts';
+import { leaderRoutes } from './operations/leader.ts';
+import { nodeRoutes } from './operations/node.ts';
+import { recordLinkRoutes } from './operations/record-links.ts';
+import { recordRoutes } from './operations/records.ts';
+import { rosterRoutes } from './operations/roster.ts';
+import { sessionRoutes } from './operations/sessions.ts';
+import { setupRoutes } from './operations/setup.ts';
+import { tokenRoutes } from './operations/tokens.ts';
+
+const TABLE = {
+  ...nodeRoutes,
+  ...setupRoutes,
+  ...rosterRoutes,
+  ...leaderRoutes,
+  ...keyRoutes,
+  ...keyChangeRoutes,
+  ...sessionRoutes,
+  ...recordRoutes,
+  ...recordLinkRoutes,
+  ...backendRoutes,
+  ...auditRoutes,
+  ...tokenRoutes,
+};
+
+/** The operation behind each route, with its input and result types. */
+export type Operations = { [Name in keyof typeof TABLE]: (typeof TABLE)[Name]['operation'] };
+
+export interface Route extends Omit<HttpBinding, 'status'> {
+  /** Method and path, such as `GET /v1/keys/:name`. */
+  readonly name: string;
+  readonly method: string;
+  readonly path: string;
+  readonly status: 200 | 201 | 202;
+}
+
+export const ROUTES: readonly Route[] = Object.entries<HttpBinding>(TABLE).map(
+  ([name, binding]) => {
+    const [method = '', path = ''] = name.split(' ');
+    return { name, method, path, status: 200, ...binding };
+  },
+);

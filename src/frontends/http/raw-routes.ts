@@ -1,0 +1,144 @@
+/**
+ * The GET routes that format their own responses: event streams, downloads, the readiness probe,
+ * Prometheus metrics, the OpenAPI document and the files of the web UI.
+ * @module
+ */
+import { z } from 'zod';
+import type { Api } from '../../api/api.ts';
+import { type Operation, operation } from '../../api/core/operation.ts';
+import { getPrometheusMetrics } from '../../api/operations/backends.ts';
+import { followEvents, getReadiness } from '../../api/operations/node.ts';
+import { readContent, watchRecords } from '../../api/operations/records.ts';
+import { API_BUDGETS } from '../../base/budgets.ts';
+import type { Clock } from '../../base/ports.ts';
+import { bodyOfParts, TYPE_HEADER } from './body.ts';
+import { eventStream, parseEventId } from './event-stream.ts';
+import { PAGE_PATHS, pageFile } from './page-files.ts';
+import { apiRequest, type HttpContext } from './request.ts';
+import { SSE_HEADERS, sseBody, sseFrame, sseHeartbeat } from './sse-body.ts';
+
+interface Server {
+  readonly api: Api;
+  readonly clock: Clock;
+  readonly heartbeatMs: number;
+  readonly stopping: AbortSignal;
+  /** A random prefix of event ids, by which a client notices that the daemon has restarted. */
+  readonly runId: string;
+  readonly openApi: object;
+}
+
+interface RawOptions {
+  /** Wraps errors in the UCXI envelope. */
+  readonly envelope?: 'ucxi';
+  /** Whether the response is a long-lived stream of server-sent events. */
+  readonly isEventStream?: true;
+}
+
+export interface RawRoute extends RawOptions {
+  readonly name: string;
+  readonly path: string;
+  readonly operation: Operation;
+  serve(c: HttpContext, server: Server): Promise<Response>;
+}
+
+function rawRoute<Result>(
+  path: string,
+  operation: Operation<Result>,
+  options: RawOptions,
+  respond: (
+    c: HttpContext,
+    result: Result,
+    server: Server,
+    signal: AbortSignal,
+  ) => Response | Promise<Response>,
+): RawRoute {
+  const name = `GET ${path}`;
+  const serve: RawRoute['serve'] = (c, server) => {
+    let request = apiRequest(c, name, operation, server.clock);
+    if (options.isEventStream) {
+      // A stream also ends when its response closes normally, as the response to HEAD does.
+      const closed = new AbortController();
+      c.env.outgoing.once('close', () => closed.abort());
+      const signal = AbortSignal.any([request.signal, server.stopping, closed.signal]);
+      const cursor = c.req.header('last-event-id');
+      request = { ...request, signal, params: cursor === undefined ? {} : { cursor } };
+    }
+    return server.api.invoke(operation, request, (result) =>
+      respond(c, result, server, request.signal),
+    );
+  };
+  return { name, path, operation, ...options, serve };
+}
+
+/** An operation that only applies a scope and a budget, for content that this front end holds. */
+const staticContent = (scope: 'open' | 'read'): Operation =>
+  operation({
+    scope,
+    budget: API_BUDGETS.read,
+    needs: 'nothing',
+    query: z.object({}),
+    run: () => undefined,
+  });
+
+/** Streams a response body. The connection is cut if `signal` aborts, as on token revocation. */
+export async function sendBytes(
+  c: HttpContext,
+  stream: AsyncIterable<Uint8Array>,
+  signal: AbortSignal,
+): Promise<Response> {
+  const body = await bodyOfParts(stream);
+  const cut = (): void => void c.env.outgoing.destroy();
+  if (signal.aborted) cut();
+  else signal.addEventListener('abort', cut, { once: true });
+  return c.body(body, 200, { 'content-type': 'application/octet-stream' });
+}
+
+export const RAW_ROUTES: readonly RawRoute[] = [
+  rawRoute('/v1/events', followEvents, { isEventStream: true }, (c, result, server, signal) => {
+    const body = eventStream(result.events, {
+      run: server.runId,
+      look: result.select,
+      resume: parseEventId(c.req.header('last-event-id') ?? c.req.query('after')),
+      heartbeatMs: server.heartbeatMs,
+      follow: c.req.query('follow') !== '0',
+      signal,
+    });
+    return c.body(body, 200, SSE_HEADERS);
+  }),
+  rawRoute(
+    '/v1/records/watch',
+    watchRecords,
+    { isEventStream: true, envelope: 'ucxi' },
+    (c, watch, server) => {
+      // An event's id is the cursor from which the client resumes. The watch ends by its own signal.
+      const body = sseBody(
+        {
+          items: watch[Symbol.asyncIterator](),
+          frame: (version) => sseFrame(version.cursor, version.kind, version),
+          heartbeat: () => sseHeartbeat(watch.cursor),
+          end: () => undefined,
+        },
+        server.heartbeatMs,
+      );
+      return c.body(body, 200, SSE_HEADERS);
+    },
+  ),
+  rawRoute('/v1/records/content', readContent, { envelope: 'ucxi' }, (c, content, _, signal) => {
+    if (content.type !== undefined) c.header(TYPE_HEADER, content.type);
+    // HTTP/1.0 has no chunked encoding. Without the length, a proxy cannot detect truncation.
+    const needsLength = c.env.incoming.httpVersion === '1.0' || c.env.incoming.method === 'HEAD';
+    if (needsLength && content.size !== undefined) c.header('content-length', String(content.size));
+    return sendBytes(c, content, signal);
+  }),
+  rawRoute('/readyz', getReadiness, {}, (c, result) => c.json(result, result.ready ? 200 : 503)),
+  rawRoute('/metrics', getPrometheusMetrics, {}, (c, text) =>
+    c.body(text, 200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }),
+  ),
+  rawRoute('/openapi.json', staticContent('read'), {}, (c, _, { openApi }) => c.json(openApi)),
+  ...PAGE_PATHS.map((path) =>
+    rawRoute(path, staticContent('open'), {}, async (c) => {
+      const { bytes, headers } = await pageFile(path, c.req.header('accept-encoding'));
+      return c.body(new Uint8Array(bytes), 200, headers);
+    }),
+  ),
+];

@@ -1,0 +1,142 @@
+/**
+ * Translates an HTTP request into an `ApiRequest`. The body is not read until `invoke` asks for it.
+ * @module
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Context } from 'hono';
+import type { ApiRequest, RequestBody } from '../../api/api.ts';
+import type { Operation } from '../../api/core/operation.ts';
+import type { Grant } from '../../auth/scope.ts';
+import { BzzzError } from '../../base/errors.ts';
+import type { Clock } from '../../base/ports.ts';
+import { IDEMPOTENCY_HEADER } from '../../node/schemas/idempotency-key.ts';
+import { excessOf, measureJson } from '../../system/limits/measure.ts';
+import { bodyParts, messageBody, readBody } from './body.ts';
+
+export interface HttpEnv {
+  Bindings: { incoming: IncomingMessage; outgoing: ServerResponse };
+  Variables: { grant: Grant };
+}
+export type HttpContext = Context<HttpEnv>;
+
+/** How long a refusal waits for a body that is needed only for the audit event. */
+const PEEK_BODY_MS = 500;
+
+/** @param name the route, such as `GET /v1/keys/:name`. */
+export function apiRequest(
+  c: HttpContext,
+  name: string,
+  operation: Operation,
+  clock: Clock,
+): ApiRequest {
+  const { incoming, outgoing } = c.env;
+  return {
+    grant: c.get('grant'),
+    sender: senderOf(c),
+    name,
+    label: `${name.split(' ')[0]} ${c.req.path}`,
+    params: c.req.param(),
+    query: c.req.query(),
+    idempotencyKey: c.req.header(IDEMPOTENCY_HEADER),
+    signal: abortSignal(c),
+    readBody: () => parseBody(operation, incoming),
+    peekBody: () => peekBody(operation, incoming, clock),
+    // Bodies may be streamed, so their size is known only when the response ends.
+    onTransferred(listener) {
+      const { socket } = incoming;
+      const transferred = (): number => socket.bytesRead + socket.bytesWritten;
+      const before = transferred();
+      outgoing.once('close', () => listener(transferred() - before));
+    },
+  };
+}
+
+/** Unauthenticated clients are keyed by IP address, so that none can use up a probe's budget. */
+export function senderOf(c: HttpContext): string {
+  const grant = c.get('grant');
+  if (grant === 'anyone') return `client ${c.env.incoming.socket.remoteAddress}`;
+  return typeof grant === 'string' ? grant : (grant.sender ?? grant.actor);
+}
+
+/**
+ * Rejects URLs of which Hono would silently drop a part: everything after a `#`, and all but the
+ * first value of a repeated parameter.
+ */
+export function checkUrl(c: HttpContext): void {
+  if (c.req.url.includes('#')) {
+    throw new BzzzError('BAD_REQUEST', 'the request URL contains "#"', {
+      hint: 'percent-encode the values of query parameters',
+    });
+  }
+  if (new Set(c.req.queries('address')).size > 1) {
+    throw new BzzzError('BAD_REQUEST', 'the query names different addresses', {
+      hint: 'give the address only once',
+    });
+  }
+}
+
+/** Aborts if the connection closes before the response is sent, or if the client's token ends. */
+function abortSignal(c: HttpContext): AbortSignal {
+  const { outgoing } = c.env;
+  const grant = c.get('grant');
+  const tokenEnded = typeof grant === 'string' ? undefined : grant.ended;
+  const abort = new AbortController();
+  // `AbortSignal.any` would keep every signal that has a listener alive as long as the token.
+  const onRevoked = (): void => abort.abort(tokenEnded?.reason);
+  const onClose = (): void => {
+    tokenEnded?.removeEventListener('abort', onRevoked);
+    if (!outgoing.writableFinished) {
+      abort.abort(new BzzzError('INTERRUPTED', 'the client went away'));
+    }
+  };
+  if (tokenEnded?.aborted === true) onRevoked();
+  else tokenEnded?.addEventListener('abort', onRevoked, { once: true });
+  if (outgoing.destroyed) onClose();
+  else outgoing.once('close', onClose);
+  return abort.signal;
+}
+
+/** @throws BAD_REQUEST, UNSUPPORTED_MEDIA, TOO_LARGE. */
+async function parseBody(
+  { binary, budget }: Operation,
+  incoming: IncomingMessage,
+): Promise<RequestBody> {
+  const type = (incoming.headers['content-type'] ?? '').split(';')[0]?.trim().toLowerCase();
+  const limit = budget.request;
+  if (binary !== undefined && type === 'application/octet-stream') {
+    if (binary === 'message') return messageBody(incoming);
+    if (binary === 'stream') return { stream: bodyParts(incoming) };
+    return { bytes: await readBody(incoming, limit.bytes) };
+  }
+  if (type !== 'application/json') {
+    throw new BzzzError('UNSUPPORTED_MEDIA', `content type ${type === '' ? 'missing' : type}`, {
+      hint: `send application/json${binary ? ' or application/octet-stream' : ''}`,
+    });
+  }
+  const bytes = await readBody(incoming, limit.bytes);
+  const excess = bytes.length > limit.items ? excessOf(measureJson(bytes), limit) : undefined;
+  if (excess !== undefined) throw new BzzzError('BAD_REQUEST', `the body has ${excess}`);
+  try {
+    return { value: JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes)) };
+  } catch {
+    throw new BzzzError('BAD_REQUEST', 'the body is not JSON');
+  }
+}
+
+/**
+ * Reads the JSON body of a refused request. Returns undefined if the body is invalid or slow, or if
+ * the client is holding it back with `Expect: 100-continue`.
+ */
+function peekBody(operation: Operation, incoming: IncomingMessage, clock: Clock): Promise<unknown> {
+  const { expect, 'content-type': type = '' } = incoming.headers;
+  if (expect !== undefined || !/^application\/json/i.test(type)) return Promise.resolve(undefined);
+  return new Promise((resolve) => {
+    const cancel = clock.after(PEEK_BODY_MS, () => resolve(undefined));
+    parseBody(operation, incoming)
+      .then(
+        ({ value }) => resolve(value),
+        () => resolve(undefined),
+      )
+      .finally(cancel);
+  });
+}

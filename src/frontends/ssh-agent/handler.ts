@@ -1,0 +1,202 @@
+/**
+ * Handles ssh-agent requests through `Api.invoke`, which rate-limits, authorizes and audits them.
+ * Every frame is first evaluated against the agent's policy. An allowed sign request is then a
+ * second operation, which runs the threshold signature.
+ *
+ * The agent protocol cannot carry the reason for a refusal, so it is published as the event
+ * `agent.refused`.
+ * @module
+ */
+import { z } from 'zod';
+import type { Api } from '../../api/api.ts';
+import { memberParty } from '../../api/core/context.ts';
+import { type AuditDescription, operation } from '../../api/core/operation.ts';
+import type { KeyId } from '../../base/brands.ts';
+import { AGENT_BUDGETS, type AgentRequestType } from '../../base/budgets.ts';
+import { sha256, toHex } from '../../base/bytes.ts';
+import { type BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
+import type { Logger } from '../../base/ports.ts';
+import type { Node } from '../../node/node.ts';
+import type { EventLog } from '../../system/log/events.ts';
+import { type Asked, type ClientState, type Decision, decide, refusal } from './decide.ts';
+import { mayBeOffered, type OfferedKey, offeredKeys } from './offered.ts';
+import {
+  type AgentRequest,
+  FAILURE,
+  listAnswer,
+  readRequest,
+  requestType,
+  SUCCESS,
+  signAnswer,
+} from './protocol.ts';
+
+export interface HandlerDeps {
+  readonly api: Api;
+  readonly events: EventLog;
+}
+
+/** Returns the response to one frame. Never rejects. `signal` aborts if the client disconnects. */
+export type FrameHandler = (frame: Uint8Array, signal: AbortSignal) => Promise<Uint8Array>;
+
+/** Applies the agent's policy to a request. A refused signature is audited. */
+const evaluate = (type: AgentRequestType) =>
+  operation({
+    scope: 'read',
+    budget: AGENT_BUDGETS[type],
+    needs: 'daemon',
+    body: z.custom<{ readonly request: AgentRequest; readonly server: string | undefined }>(),
+    run: ({ node, log }, { body: { request, server } }): Decision =>
+      decide(request, server !== undefined, listKeys(node, server, log)),
+    audit: {
+      action: 'key.sign',
+      describe: (_call, decision: Decision | undefined) =>
+        decision?.do === 'refuse' && decision.asked !== undefined
+          ? { ...describeAttempt(decision.asked), outcome: 'refused' }
+          : undefined,
+    },
+  });
+
+const EVALUATE = {
+  list: evaluate('list'),
+  sign: evaluate('sign'),
+  extension: evaluate('extension'),
+  other: evaluate('other'),
+};
+
+const sign = operation({
+  scope: 'sign',
+  budget: AGENT_BUDGETS.sign,
+  body: z.custom<Extract<Decision, { readonly do: 'sign' }>>(),
+  target: (_context, { body }) => ({ key: body.key.keyId as KeyId, name: body.key.name }),
+  run: ({ node }, { body: { key, message, timeoutMs }, signal }) =>
+    memberParty(node).sign({ key: key.keyId, message, fresh: false, timeoutMs }, signal),
+  audit: {
+    action: 'key.sign',
+    describe: (call, result) => call && describeAttempt(call.body, result?.cached),
+    errorDetails: [],
+  },
+});
+
+/**
+ * Creates the handler for one connection.
+ * @param grant who may open the socket that the client connected to.
+ */
+export function createHandler(
+  grant: 'owner' | 'group',
+  { api, events }: HandlerDeps,
+): FrameHandler {
+  const client: ClientState = { hasListed: false, server: undefined };
+  // Not the owner's own sender, which has no rate limit: the socket may be forwarded to other hosts.
+  const caller = { grant, sender: `ssh-agent of ${grant}`, label: 'the ssh-agent' };
+
+  const publishRefusal = (reason: string, attempt: Asked | undefined, error?: BzzzError): void => {
+    const { key, reading } = attempt ?? {};
+    events.emit('agent.refused', {
+      reason,
+      ...(error === undefined ? {} : { code: error.code, hint: error.hint }),
+      ...(key === undefined ? {} : { key: key.name }),
+      ...(reading === undefined ? {} : { form: reading.form, text: reading.text }),
+    });
+  };
+
+  const respond = async (
+    request: AgentRequest,
+    decision: Decision,
+    signal: AbortSignal,
+  ): Promise<Uint8Array> => {
+    switch (decision.do) {
+      case 'bind':
+        return SUCCESS;
+      case 'list':
+        client.hasListed = true;
+        return listAnswer(decision.keys);
+      case 'refuse':
+        if (decision.reason !== undefined) publishRefusal(decision.reason, decision.asked);
+        return refusal(request, client);
+      case 'sign':
+        try {
+          const readBody = async () => ({ value: decision });
+          const signing = {
+            ...caller,
+            name: 'signature',
+            signal,
+            throttle: { bytes: 0 },
+            readBody,
+          };
+          return await api.invoke(sign, signing, ({ signature }) =>
+            signAnswer(Buffer.from(signature, 'hex')),
+          );
+        } catch (thrown) {
+          const error = toBzzzError(thrown);
+          if (!signal.aborted) publishRefusal(errorText(error), decision, error);
+          return refusal(request, client);
+        }
+    }
+  };
+
+  return async (frame, signal) => {
+    const type = requestType(frame);
+    const budget = AGENT_BUDGETS[type];
+    let request: AgentRequest = { ask: 'other', what: undefined };
+    let chargeResponse: ((bytes: number) => void) | undefined;
+    try {
+      const decision = await api.invoke(
+        EVALUATE[type],
+        {
+          ...caller,
+          name: type,
+          signal,
+          // ssh does not retry, so a client that exceeds the rate is delayed and not refused.
+          throttle: { bytes: frame.length },
+          onTransferred: (listener) => {
+            chargeResponse = listener;
+          },
+          async readBody() {
+            // An oversized frame is not decoded, and fails like an unknown request.
+            if (frame.length <= budget.request.bytes) request = readRequest(frame);
+            if (request.ask === 'bind') client.server = request.server;
+            return { value: { request, server: client.server } };
+          },
+        },
+        (result) => result,
+      );
+      const response = await respond(request, decision, signal);
+      chargeResponse?.(response.length);
+      return response.length <= budget.response.bytes ? response : FAILURE;
+    } catch {
+      // The client disconnected while it was throttled.
+      return FAILURE;
+    }
+  };
+}
+
+/** The keys to offer. There are none before the host has joined a cluster. */
+function listKeys(
+  node: Node | undefined,
+  server: string | undefined,
+  log: Logger,
+): readonly OfferedKey[] {
+  if (node === undefined) return [];
+  try {
+    const { self } = node.roster;
+    return offeredKeys(
+      node.party.keys((key) => mayBeOffered(key, self)),
+      self,
+      server,
+    );
+  } catch (thrown) {
+    log.child({ component: 'agent' }).debug({ error: errorText(thrown) }, 'the agent has no keys');
+    return [];
+  }
+}
+
+function describeAttempt({ key, message, reading }: Asked, cached = false): AuditDescription {
+  return {
+    key: key?.name,
+    details: {
+      messageHash: toHex(sha256(message)),
+      ...(reading === undefined ? {} : { form: reading.form }),
+      ...(cached ? { cached } : {}),
+    },
+  };
+}

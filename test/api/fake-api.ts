@@ -1,0 +1,125 @@
+/**
+ * The real `Api` on top of a `FakeNode`. Most operations run unchanged against fake parts of a node.
+ * Those that need most of a real node have their handler replaced, and are covered by the tests
+ * with real daemons.
+ */
+import { Api, type ApiDeps } from '../../src/api/api.ts';
+import type { NodeContext } from '../../src/api/core/context.ts';
+import type { Call, Operation } from '../../src/api/core/operation.ts';
+import { getPrometheusMetrics } from '../../src/api/operations/backends.ts';
+import { downloadBackup, filterPeers, getReadiness } from '../../src/api/operations/node.ts';
+import { type Operations, ROUTES } from '../../src/api/routes.ts';
+import type { PeerId } from '../../src/base/brands.ts';
+import { utf8Bytes } from '../../src/base/bytes.ts';
+import type { InviteRequest, JobRequest } from '../../src/node/schemas/schemas.ts';
+import type { TokenRequest } from '../../src/node/schemas/token-schemas.ts';
+import { systemClock } from '../../src/system/system.ts';
+import { type FakeNode, PEER_A } from './fake-services.ts';
+
+/** Any subset of T. The compiler checks the names of the members, but not their signatures. */
+type Fake<T> = T extends (...args: never[]) => unknown
+  ? unknown
+  : T extends ReadonlyMap<unknown, unknown> | string
+    ? unknown
+    : { readonly [K in keyof T]?: Fake<T[K]> };
+
+function contextOf(fake: FakeNode): NodeContext {
+  const members = () => fake.roster().members;
+  const entry = async (change: Promise<{ epoch: number }>) => ({ body: await change });
+  const context: Fake<NodeContext> = {
+    events: fake.events,
+    setup: fake.setup,
+    addresses: fake,
+    overview: fake.overview,
+    shutdown: fake.shutdown,
+    settings: { set: fake.changeSetting },
+    node: {
+      // A test may replace `party` by a real one.
+      party: fake.party === fake ? { ...fake, keysHeldBy: () => ['release'] } : fake.party,
+      backends: fake.backends,
+      audit: { reader: fake.audit, log: { moveFloor: fake.audit.archived } },
+      invitations: { revoke: fake.revokeInvitation },
+      backups: { confirm: (ms: number) => fake.keepBackup(new Date(ms).toISOString()) },
+      roster: {
+        self: PEER_A as PeerId,
+        status: 'member',
+        view: {
+          clusterName: fake.roster().cluster,
+          members: new Map(members().map((member) => [member.peerId, member])),
+          statusOf: () => 'member',
+        },
+        promote: (peer: string) => entry(fake.promoteMember(peer)),
+        demote: (peer: string) => entry(fake.demoteMember(peer)),
+        remove: (peer: string) => entry(fake.removeMember(peer)),
+      },
+      network: {
+        names: { list: members },
+        direct: { connected: () => members().map(({ peerId }) => peerId) },
+        petitions: { leave: async () => (await fake.leave()).epoch },
+      },
+      leadership: {
+        election: { transfer: fake.transferLeadership, stepDown: fake.stepDown },
+        recovery: { recover: fake.recoverRoster },
+        jobs: { list: fake.jobs },
+      },
+    },
+  };
+  return context as NodeContext;
+}
+
+type Stub = (call: Call<never, never>) => unknown;
+
+function stubsOf(fake: FakeNode): ReadonlyMap<Operation | undefined, Stub> {
+  const passphrase = ({ bytes, body }: Call<unknown, { passphrase: string }>) =>
+    bytes ?? utf8Bytes(body.passphrase);
+  const byRoute: { [Name in keyof Operations]?: Stub } = {
+    'GET /v1/status': () => fake.status(),
+    'GET /v1/health': () => fake.health(),
+    'GET /v1/doctor': () => fake.diagnose(),
+    'GET /v1/peers': ({ query }: Call<{ can?: string }>) => filterPeers(fake.peers(), query.can),
+    'GET /v1/config': () => fake.config(),
+    'GET /v1/config/diff': () => fake.settingsEverywhere(),
+    'POST /v1/backup': (call) => fake.backup(passphrase(call)),
+    'GET /v1/roster': () => fake.roster(),
+    'POST /v1/invitations': ({ body }: Call<unknown, InviteRequest>) => fake.invite(body),
+    'GET /v1/invitations': () => fake.invitations(),
+    'GET /v1/leader': () => fake.leader(),
+    'GET /v1/leader/history': () => fake.terms(),
+    'POST /v1/jobs': ({ body }: Call<unknown, JobRequest>) => fake.submitJob(body),
+    'GET /v1/metrics': () => fake.metrics(),
+    'GET /v1/audit/score': () => fake.audit.score(),
+    'POST /v1/tokens': ({ body }: Call<unknown, TokenRequest>) => fake.tokens.create(body),
+    'GET /v1/certificate': () => fake.tokens.certificate(),
+    'GET /v1/tokens': () => fake.tokens.list(),
+    'DELETE /v1/tokens/:id': ({ params }) => fake.tokens.revoke(params.id ?? ''),
+  };
+  return new Map<Operation | undefined, Stub>([
+    ...Object.entries(byRoute).map(
+      ([name, stub]) => [ROUTES.find((route) => route.name === name)?.operation, stub] as const,
+    ),
+    [getPrometheusMetrics, () => fake.metricsText()],
+    [downloadBackup, (call) => fake.backupFile(passphrase(call))],
+    [
+      getReadiness,
+      async (call: Call<{ verbose?: string }>) => {
+        const context = { node: { unready: () => fake.reasons } };
+        const result = await getReadiness.run(context, { ...call, query: {} });
+        const isVerbose = result.reasons !== undefined && call.query.verbose !== undefined;
+        return isVerbose ? { ...result, components: await fake.health() } : result;
+      },
+    ],
+  ]);
+}
+
+export function fakeApi(fake: FakeNode, record: ApiDeps['record'], auditsReads = () => false): Api {
+  const context = async () => contextOf(fake);
+  const api = new Api({ clock: systemClock, context, record, auditsReads });
+  const stubs = stubsOf(fake);
+  const invoke = api.invoke.bind(api);
+  api.invoke = (operation, request, respond) => {
+    const stub = stubs.get(operation);
+    const run = (_context: unknown, call: Call) => stub?.(call as Call<never, never>) as never;
+    return invoke(stub === undefined ? operation : { ...operation, run }, request, respond);
+  };
+  return api;
+}
