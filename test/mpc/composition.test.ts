@@ -1,10 +1,11 @@
+/** Tests the validation of a new key's threshold, number of parties and roles. */
 import { describe, expect, it } from 'vitest';
 import { type CompositionRequest, checkComposition } from '../../src/mpc/composition.ts';
 
 const peers = (n: number): string[] => Array.from({ length: n }, (_, i) => `peer${i}`);
 
-describe('the composition of a new key', () => {
-  it('has persistent parties only, unless roles are given', () => {
+describe('checkComposition', () => {
+  it('makes all parties persistent by default', () => {
     const { byRole, parties } = checkComposition({ threshold: 3, parties: 5 });
     expect([...byRole]).toEqual([['persistent', 5]]);
     expect(parties).toBe(5);
@@ -73,11 +74,11 @@ describe('the composition of a new key', () => {
       'INVALID_COMPOSITION',
     ],
     ['temporaries only', { threshold: 2, composition: { temporary: 3 } }, 'INVALID_COMPOSITION'],
-  ])('refuses %s', (_, request, code) => {
+  ])('rejects %s', (_, request, code) => {
     expect(() => checkComposition(request)).toThrow(expect.objectContaining({ code }));
   });
 
-  it('refuses __proto__ as an unknown role', () => {
+  it('rejects __proto__ as an unknown role', () => {
     const composition = JSON.parse('{"__proto__": 3}') as Record<string, number>;
     expect(() => checkComposition({ threshold: 2, parties: 3, composition })).toThrow(
       /unknown role "__proto__"/,
@@ -85,8 +86,8 @@ describe('the composition of a new key', () => {
   });
 });
 
-describe('a composition with other roles', () => {
-  it('needs --ephemeral only when it has fewer persistent parties than the threshold', () => {
+describe('a composition with non-persistent roles', () => {
+  it('requires --ephemeral only if there are fewer persistent parties than the threshold', () => {
     const durable = checkComposition({ threshold: 2, composition: { persistent: 2, delegate: 1 } });
     expect(durable).toMatchObject({ parties: 3, ephemeral: false });
     expect([...durable.byRole]).toEqual([

@@ -1,4 +1,4 @@
-/** Which holders count as near, and the timeouts of a session over slow connections. */
+/** Tests latency-aware signer selection, and signing timeouts on high-latency links. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
@@ -18,15 +18,15 @@ const alike = (ms: readonly (number | null)[], count = 2): readonly number[] => 
   return [...found.values()].flatMap((distance, i) => (distance === nearest ? i + 1 : []));
 };
 
-describe('the distance of holders', () => {
-  it('is the same for all near ones, and greater for those far away', () => {
+describe('distances', () => {
+  it('gives all near holders the same distance and far holders a greater one', () => {
     expect(alike([2, 6, 3, 120])).toEqual([1, 2, 3]);
     expect(alike([40, 41, 50, 120])).toEqual([1, 2, 3]);
     const far = distances(PEERS, 2, at(2, 120, 90, 3));
     expect(far.get(peer(3))).toBeLessThan(far.get(peer(2)) ?? 0);
   });
 
-  it('is the same for all when all are equally far, all are needed, or none was measured', () => {
+  it('ties all holders if they are equally far, all needed, or not yet measured', () => {
     expect(alike([120, 121, 119, 125])).toEqual([1, 2, 3, 4]);
     expect(alike([2, 3, 120, 125], 3)).toEqual([1, 2, 3, 4]);
     expect(alike([])).toEqual([1, 2, 3, 4]);
@@ -35,25 +35,28 @@ describe('the distance of holders', () => {
   });
 });
 
-describe('a signature', () => {
-  it.each([2, 120, 300, 500])('succeeds at the first attempt with %i ms round trips', (ms) => {
-    for (const pace of [undefined, [ms + 10]]) {
-      const net = new Net({ threshold: 3, n: 5 });
-      net.timing = () => withLatency(withRoundTrip(SIGNING_TIMING, ms), pace, ms);
-      net.wire = ({ envelope }) => [{ envelope, delayMs: ms / 2 }];
-      const message = utf8Bytes('far away');
-      const sealed = net.proposal(peer(1), message);
-      net.beginAll(sealed, message, ms / 2);
-      net.run();
-      expect(net.completion(peer(1), sealed.sid).attempts).toBe(1);
-      const kinds = net.sent.map(({ sid, envelope }) => net.heard(sid, envelope).kind);
-      // One request for commitments to each other holder, and one package to each other signer.
-      expect(kinds.filter((kind) => kind === 'commitRequest')).toHaveLength(4);
-      expect(kinds.filter((kind) => kind === 'package')).toHaveLength(2);
-    }
-  });
+describe('signing', () => {
+  it.each([2, 120, 300, 500])(
+    'succeeds on the first attempt with a round-trip time of %i ms',
+    (ms) => {
+      for (const pace of [undefined, [ms + 10]]) {
+        const net = new Net({ threshold: 3, n: 5 });
+        net.timing = () => withLatency(withRoundTrip(SIGNING_TIMING, ms), pace, ms);
+        net.wire = ({ envelope }) => [{ envelope, delayMs: ms / 2 }];
+        const message = utf8Bytes('far away');
+        const sealed = net.proposal(peer(1), message);
+        net.beginAll(sealed, message, ms / 2);
+        net.run();
+        expect(net.completion(peer(1), sealed.sid).attempts).toBe(1);
+        const kinds = net.sent.map(({ sid, envelope }) => net.heard(sid, envelope).kind);
+        // Expect one commitment request per other holder and one package per other signer.
+        expect(kinds.filter((kind) => kind === 'commitRequest')).toHaveLength(4);
+        expect(kinds.filter((kind) => kind === 'package')).toHaveLength(2);
+      }
+    },
+  );
 
-  it('waits no longer for a dead signer when round trips take 2 ms', () => {
+  it('adds only the round trip to the timeout for a dead signer', () => {
     const { sharesMs } = withLatency(withRoundTrip(SIGNING_TIMING, 2), [10, 12, 11], 2);
     expect(sharesMs).toBe(242);
   });

@@ -1,4 +1,4 @@
-/** What a record store without free places accepts, and which results it evicts. */
+/** Tests what a DHT record store accepts when it is full, and which signature results it evicts. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { toHex, utf8Bytes } from '../../src/base/bytes.ts';
 import { contentCid } from '../../src/base/codec.ts';
@@ -34,7 +34,7 @@ const content = (guard: ValidatingDatastore, text: string): Promise<Uint8Array> 
   return guard.store(utf8Bytes(`/ucxl/m/${contentCid(bytes)}`), bytes);
 };
 
-/** The certificate of a key that three hosts made. */
+/** Creates a key on three hosts and returns its certificate. */
 async function certificate(): Promise<Storable> {
   const cluster = await TestCluster.start(3);
   try {
@@ -59,7 +59,7 @@ describe('a full record store', () => {
       await put(guard, record);
       expect(await guard.load(record.key)).toEqual(record.value);
     }
-    // They take no place from other records, and the count is right after a restart, too.
+    // They do not count against the record limit, even after a restart.
     const again = open({ maxRecords: 6 }).guard;
     expect(await again.records()).toBe(7);
     await content(again, 'one more');
@@ -73,19 +73,19 @@ describe('a full record store', () => {
       clock.advance(1_000);
       await put(before, result);
     }
-    // An earlier run filled it; 4 places are left.
+    // The reopened store has room for 4 more records.
     const { guard, counters } = open({ maxRecords: 104 });
     for (const result of results.slice(100)) await put(guard, result);
     const has = await Promise.all(results.map(({ key }) => guard.isStored(key)));
     expect(has.slice(100)).not.toContain(false);
-    // A tenth of the results that were there when places became scarce.
+    // A tenth of the results are evicted when the store runs low on space.
     const gone = has.indexOf(true);
     expect(gone).toBe(11);
     expect(has.slice(gone)).not.toContain(false);
     expect([counters.get('evicted'), counters.get('quotaTotal')]).toEqual([gone, 0]);
   });
 
-  it('evicts results of the writer that has the most', async () => {
+  it('evicts results from the writer that has the most', async () => {
     const ben = await testSigner('ben');
     const { guard } = open({ maxRecords: 60 });
     const few = Array.from({ length: 10 }, (_, i) => resultOf(kinds, ben, `b${i}`));
@@ -96,14 +96,14 @@ describe('a full record store', () => {
     expect(await guard.records()).toBeLessThanOrEqual(60);
   });
 
-  it('evicts results to store content, until no result is left', async () => {
+  it('evicts results to make room for content until none are left', async () => {
     const { guard } = open({ maxRecords: 20 });
     for (let i = 0; i < 20; i++) await put(guard, resultOf(kinds, ada, `${i}`));
     for (let i = 0; i < 20; i++) await content(guard, `${i}`);
     await expect(content(guard, 'one more')).rejects.toThrow('record store is full: 20 records');
   });
 
-  it('refuses old copies of an evicted result, but accepts a new one', async () => {
+  it('rejects an old replica of an evicted result but accepts a new result', async () => {
     const { guard } = open({ maxRecords: 50 });
     const first = resultOf(kinds, ada, 'first');
     await put(guard, first);
@@ -118,7 +118,7 @@ describe('a full record store', () => {
     expect(await guard.isStored(first.key)).toBe(true);
   });
 
-  it('leaves results older than a day out of repairs when it is nearly full', async () => {
+  it('excludes results older than a day from anti-entropy when it is nearly full', async () => {
     const kept = Array.from({ length: 8 }, (_, i) => resultOf(kinds, ada, `${i}`));
     const { guard } = open({ maxRecords: 10 });
     for (const result of kept.slice(0, 6)) await put(guard, result);

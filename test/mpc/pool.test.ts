@@ -1,4 +1,7 @@
-/** The behaviour of a party pool; the stand-in that other tests use has to pass as well. */
+/**
+ * Contract tests for the party pool, run against both the real pool and the fake that other tests
+ * use.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Epoch, PeerId } from '../../src/base/brands.ts';
 import { type AnnouncedParty, createPool, type PartyPool } from '../../src/mpc/pool.ts';
@@ -50,7 +53,7 @@ function fixed(): Made {
   return { pool, set: (parties) => pool.set(parties) };
 }
 
-it('a pool reports why discovery fails, until it works again', () => {
+it('a pool reports a discovery failure until discovery recovers', () => {
   const pool = staticPool([]);
   const over = createPool(
     { parties: () => [], watch: pool.watch, discoveryError: pool.discoveryError },
@@ -68,7 +71,7 @@ describe.each([
   ['gossip', gossiped],
   ['static', fixed],
 ])('the %s pool', (_, make) => {
-  it('lists all members, but counts only available ones with the suite as eligible', () => {
+  it('lists all members, but only available ones that support the suite are eligible', () => {
     const { pool, set } = make();
     set([
       party('a'),
@@ -82,7 +85,7 @@ describe.each([
     expect(pool.eligible('p256').map(({ peerId }) => peerId)).toEqual(['e']);
   });
 
-  it('returns eligible members of exactly one role, which is persistent by default', () => {
+  it('returns the eligible members of one role, persistent by default', () => {
     const { pool, set } = make();
     set([
       party('a'),

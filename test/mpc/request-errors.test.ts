@@ -1,8 +1,9 @@
+/** Tests the hints in the errors of key operations. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { proposalHint, tooFewHolders } from '../../src/mpc/request-errors.ts';
 
-it('holders that were removed are not to be started but invited, where the others are too few', () => {
+it('suggests inviting removed holders again if the remaining ones are too few', () => {
   const [shed, attic] = ['shed', 'attic'] as PeerId[] as [PeerId, PeerId];
   const isMember = (peer: PeerId): boolean => peer !== shed;
   const lacking = { why: 'key root needs 3 holders', have: 1, missing: [shed, attic], isMember };
@@ -13,7 +14,7 @@ it('holders that were removed are not to be started but invited, where the other
   expect(away.hint).toContain('start the holders that are missing');
 });
 
-it('a refusal of another host comes with what helps there, as answers between hosts have no hints', () => {
+it("adds a hint to another host's refusal, which arrives without one", () => {
   const missing = proposalHint({ code: 'NOT_FOUND', details: {} }, 'reshare', 'release');
   expect(missing.hint).toContain('`bzzz key repair release PEER`');
   const unread = proposalHint({ code: 'REFUSED_BY_POLICY', details: { rule: 'form' } }, 'sign');

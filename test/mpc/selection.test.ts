@@ -1,3 +1,6 @@
+/**
+ * Tests how the parties of a new key are selected by rendezvous hashing or named by the operator.
+ */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
@@ -28,8 +31,8 @@ const caught = (fn: () => unknown): BzzzError => {
   throw new Error('nothing was thrown');
 };
 
-describe('the selection of parties for a new key', () => {
-  it('never chooses a party that is stale, not ready, draining or of another role', () => {
+describe('party selection', () => {
+  it('never picks a member that is stale, not ready, draining or of another role', () => {
     const unfit = [
       party('f', { fresh: false }),
       party('g', { ready: false }),
@@ -45,7 +48,7 @@ describe('the selection of parties for a new key', () => {
     }
   });
 
-  it('takes a last choice only when there are too few others, also if it proposes', () => {
+  it('picks a last-choice member only if there are too few others, even if it is the proposer', () => {
     const pool = staticPool([party('a', { isLastChoice: true }), ...five.slice(1)]);
     const chosen = (parties: number) => {
       const seeds = Array.from({ length: 20 }, (_, i) => utf8Bytes(`${i}`));
@@ -57,7 +60,7 @@ describe('the selection of parties for a new key', () => {
     expect(chosen(5).filter(({ peerId }) => peerId === 'a')).toHaveLength(20);
   });
 
-  it('fails when persistent parties are missing, though members of other roles are there', () => {
+  it('fails if there are too few persistent members, even if other roles are available', () => {
     const delegates = ['v', 'w', 'x', 'y', 'z'].map((n) => party(n, { role: 'delegate' }));
     const pool = staticPool([party('a'), party('b'), party('c', { draining: true }), ...delegates]);
     const error = caught(() =>
@@ -73,7 +76,7 @@ describe('the selection of parties for a new key', () => {
     expect(error.details.passedOver).toContainEqual({ peerId: 'c', reason: 'draining' });
   });
 
-  it('numbers the parties from 1 in the order of their peer ids', () => {
+  it('numbers the parties from 1 in peer id order', () => {
     const pool = staticPool([...five].reverse());
     const chosen = selectParties(composition(3, 5), 'ed25519', pool, utf8Bytes('x'));
     expect(chosen.map(({ peerId, index }) => [peerId, index])).toEqual([
@@ -85,7 +88,7 @@ describe('the selection of parties for a new key', () => {
     ]);
   });
 
-  it('spreads keys evenly over the members, and depends on seed and parties only', () => {
+  it('spreads keys evenly and depends only on the seed and the members', () => {
     const pool = staticPool(five);
     const counts = new Map<string, number>();
     const rounds = 1_000;
@@ -103,12 +106,13 @@ describe('the selection of parties for a new key', () => {
     }
     const expected = (rounds * 2) / 5;
     const chi = [...counts.values()].reduce((sum, n) => sum + (n - expected) ** 2 / expected, 0);
-    // 4 degrees of freedom: 18.47 is the 99.9 % point; the seeds are fixed, so this never flickers.
+    // 18.47 is the 99.9% quantile for 4 degrees of freedom. The seeds are fixed, so this cannot
+    // flake.
     expect(counts.size).toBe(5);
     expect(chi).toBeLessThan(18.47);
   });
 
-  it('gives the proposer a seat if it is eligible, and ranks the others as before', () => {
+  it('always picks an eligible proposer and keeps the ranking of the others', () => {
     const pool = staticPool([...five, party('f', { role: 'observer' })]);
     for (let i = 0; i < 50; i++) {
       const choose = (proposer?: string) =>
@@ -128,7 +132,7 @@ describe('the selection of parties for a new key', () => {
     }
   });
 
-  it('refuses participants that are named twice, not members, unavailable or observers', () => {
+  it('rejects participants that are duplicates, non-members, unavailable or observers', () => {
     const pool = staticPool([
       ...five,
       party('o', { role: 'observer' }),

@@ -1,4 +1,7 @@
-/** Published test vectors, run through the `Suite` port. The files are not part of the checkout. */
+/**
+ * Runs published FROST test vectors through the `Suite` interface. The vector files are not in the
+ * repository, and the tests are skipped without them.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
@@ -22,7 +25,7 @@ if (missing) console.warn('skipped: no test vectors in ../shared/vectors beside 
 const read = (file: string) => readFileSync(resolve(folder, file), 'utf8');
 const hex = (text: string): Uint8Array => fromHex(text)!;
 
-/** Hands out the given bytes in order. */
+/** Returns a random source that replays the given bytes in order. */
 function replay(...chunks: readonly Uint8Array[]): Random {
   const queue = [...chunks];
   return {
@@ -74,7 +77,7 @@ const SIGNING: readonly (readonly [SuiteName, string])[] = [
   ['ristretto255', 'zf-frost/frost-ristretto255/vectors-big-identifier.json'],
 ];
 
-/** The message as a host has it that does not keep it in memory. */
+/** Converts a message to the hashed form that is used for large messages. */
 function hashed(suite: Suite, key: SigningKey, list: readonly NonceCommitment[], message: string) {
   const { streaming } = suite;
   if (streaming === undefined) throw new Error(`${suite.name} signs messages in memory only`);
@@ -104,7 +107,7 @@ const CASES = [
 
 describe.skipIf(missing)('signing vectors (RFC 9591 appendix E, Zcash Foundation)', () => {
   it.each(CASES)('%s: %s, %s', async (name, file, kind) => {
-    // A suite remembers what it computed, so each case has one of its own.
+    // Suites cache their results, so load a fresh one for each case.
     vi.resetModules();
     const suites = await import('../../src/mpc/suites/index.ts');
     const suite = suites.suiteOf(name);
@@ -157,7 +160,7 @@ interface DkgParty {
   readonly signing_share: string;
 }
 
-/** The bytes from which the library draws exactly this scalar: 48 bytes of scalar - 1. */
+/** Returns the random bytes from which the library derives `scalar`: scalar - 1 in 48 bytes. */
 function seedOf(suite: Suite, scalar: Uint8Array): Uint8Array {
   const little = suite.name === 'ed25519' || suite.name === 'ristretto255';
   const n = BigInt(`0x${toHex(little ? scalar.toReversed() : scalar)}`) - 1n;
@@ -188,7 +191,7 @@ describe.skipIf(missing)('key generation vectors (Zcash Foundation)', () => {
       const dealt = suite.dkgRound2(own.secret, others);
       const received = new Map<number, Uint8Array>();
       for (const j of others.keys()) {
-        // The vectors file a subshare under its receiver, by the dealer's index.
+        // The vectors list subshares by receiver and then by dealer index.
         expect(toHex(dealt.get(j)!)).toBe(parties[j - 1]!.signing_shares[String(index)]);
         const subshare = hex(party.signing_shares[String(j)]!);
         expect(suite.verifySubshare(rounds[j - 1]!.commitments, index, subshare)).toBe(true);

@@ -1,4 +1,7 @@
-/** Attacks in key generation, refresh and reshare, with real suites and signatures. */
+/**
+ * The key generation, refresh and reshare cases of the Byzantine attack matrix. One participant
+ * misbehaves in each case. The state machines run in memory with real ciphersuites and signatures.
+ */
 import { expect } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
 import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
@@ -51,7 +54,9 @@ interface Scene {
   readonly held: Held | undefined;
 }
 
-/** A session with `size` parties. In a reshare, one old holder leaves and a new one joins. */
+/**
+ * Sets up a session with `size` parties. In a reshare, one old holder leaves and a new one joins.
+ */
 function scene(
   protocol: Protocol,
   size: Size,
@@ -72,7 +77,9 @@ function scene(
   return { net, liar, honest: net.nodes.filter((node) => node !== liar), held };
 }
 
-/** All honest parties fail and name the liar; there is no key and no new epoch. */
+/**
+ * Asserts that all honest parties fail and blame the liar, and that no key or epoch was created.
+ */
 function expectCulprit({ net, liar, honest }: Scene): void {
   for (const node of honest) {
     expect(node.outcome).toMatchObject({ state: 'failed', culprits: [liar.peerId] });
@@ -80,7 +87,7 @@ function expectCulprit({ net, liar, honest }: Scene): void {
   for (const node of net.nodes) expectNoKey(node);
 }
 
-/** All honest parties complete with the same key, and nobody is named as a culprit. */
+/** Asserts that all honest parties complete with the same key and blame nobody. */
 function expectHarmless({ honest, held }: Scene): void {
   const infos = honest.map(keyInfoOf);
   expect(new Set(infos.map(({ keyId }) => keyId)).size).toBe(1);
@@ -93,7 +100,7 @@ function expectHarmless({ honest, held }: Scene): void {
   }
 }
 
-/** Runs a session in which the liar alters one kind of its messages. */
+/** Runs a session in which the liar alters its messages of one kind. */
 function runAltered<K extends SignedKind>(
   one: Scene,
   kind: K,
@@ -105,7 +112,7 @@ function runAltered<K extends SignedKind>(
 }
 
 const bytes = (hex: string): Uint8Array => new Uint8Array(Buffer.from(hex, 'hex'));
-/** Of Edwards25519: identity, order 8, no curve point, y over the modulus. */
+/** Invalid edwards25519 points: the identity, order 8, off the curve, and y above the modulus. */
 export const BAD_POINTS = [
   bytes(`01${'00'.repeat(31)}`),
   bytes('26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc05'),
@@ -113,7 +120,7 @@ export const BAD_POINTS = [
   bytes(`eeffff${'ff'.repeat(28)}7f`),
   new Uint8Array(31),
 ];
-/** No scalars: the order, one more, all ones, too short. */
+/** Invalid scalars: the group order, the order plus one, all ones, and too short. */
 export const BAD_SCALARS = [
   bytes('edd3f55c1a631258d69cf7a2def9de1400000000000000000000000000000010'),
   bytes('eed3f55c1a631258d69cf7a2def9de1400000000000000000000000000000010'),
@@ -124,7 +131,7 @@ export const BAD_SCALARS = [
 attack('rogue', DEALT, (protocol, size) => {
   const one = scene(protocol, size);
   const { net, liar } = one;
-  // It waits for the first-round message of another dealer, and sends the same one.
+  // The liar waits for another dealer's round 1 message and sends a copy as its own.
   net.start(liar).settle();
   const stolen = net.frames.flatMap((frame) => {
     if (unpack(frame).kind !== 'round1') return [];
@@ -185,7 +192,7 @@ attack('badShare', DEALT, (protocol, size) => {
 
 attack('twoTales', DEALT, (protocol, size) => {
   const one = scene(protocol, size);
-  // A second polynomial that is as good as the first, for every other party.
+  // Every second party gets commitments to a different, equally valid polynomial.
   const { dealing } = one.net.node(1).deps;
   const { random, suite } = one.liar.deps;
   const share = one.held?.shares.get(one.net.nodes.indexOf(one.liar));
@@ -205,7 +212,7 @@ attack('twoTales', DEALT, (protocol, size) => {
   expectCulprit(runAltered(one, 'round1', (p, to) => (to % 2 === 0 ? { ...p, ...second } : p)));
 });
 
-/** The old index of the peer on a seat. */
+/** Returns a participant's index in the old epoch. */
 const heldIndex = ({ net, held }: Scene, seat: number): number => {
   const peer = net.node(1).deps.dealing!.participants[seat - 1];
   return held!.certified.keyInfo.parties.find(({ peerId }) => peerId === peer)!.index;
@@ -247,7 +254,7 @@ attack('partOfRoster', DEALT, (protocol, size) => {
     expect(() => read(words.with(i, words[(i + 1) % words.length]!))).toThrow(/is not by party/);
   }
   if (one.held === undefined || protocol !== 'reshare') return;
-  // A proposal that leaves an old holder out without a word about it.
+  // The proposal omits an old holder without listing it as a witness or as removed.
   const { keyInfo: key, hash } = one.held.certified;
   const proposal = sealed.proposal as ReshareProposal;
   const members = new Map(seats.map((peerId) => [peerId, { peerId, role: 'persistent' }]));
@@ -293,7 +300,7 @@ attack('replay', DEALT, (protocol, size) => {
   replay(before.net.frames);
   one.net.run(TTL_MS);
   expectHarmless(one);
-  // Late ones, of this session and of the one before.
+  // Replay the messages of this session and the previous one after the end.
   const own = one.net.frames.slice();
   replay([...before.net.frames, ...own]);
   one.net.run(2 * TTL_MS);
@@ -307,7 +314,7 @@ attack('hashing', DEALT, (protocol, size) => {
   net.start().settle();
   const again = scene(protocol, size);
   again.net.start();
-  // What was signed as one kind of message, or in another cluster, is shown as another.
+  // Present messages that were signed as another kind, or for another cluster.
   for (const frame of net.frames) {
     const { kind, body } = unpack(frame);
     for (const other of ['round1', 'echo', 'round2', 'statement', 'refusal'] as const) {
@@ -331,7 +338,7 @@ attack('twoSessions', HANDED_ON, (protocol, size) => {
   const { certificate } = one.held!;
   const link = ({ honest }: Scene): Uint8Array => honest[0]!.disk.certificate!;
   const next = extendCertificate(certificate, link(one), CLUSTER, {});
-  // After one of them, the other cannot follow, because it replaces the same epoch.
+  // Both links replace the same epoch, so one cannot follow the other.
   expect(() => extendCertificate(next, link(two), CLUSTER, {})).toThrow();
 });
 
@@ -350,6 +357,6 @@ attack('output', DEALT, (protocol, size) => {
     expect(disk.certificate).toBeUndefined();
     return outcome?.state === 'failed' ? outcome.culprits : [];
   });
-  // Who still waits for what it was dealt cannot judge a statement, and names nobody.
+  // A party that is still waiting for its subshares cannot check a statement and blames nobody.
   expect(new Set(named)).toEqual(new Set([one.liar.peerId]));
 });

@@ -1,6 +1,6 @@
 /**
- * The table of attacks by a malicious participant: one row for each attack, one column for each
- * protocol. Each cell has a test, or the reason why the attack cannot occur there.
+ * The Byzantine attack matrix, with one row per attack by a malicious participant and one column
+ * per protocol. Every cell has either a test or the reason why the attack does not apply.
  */
 
 export const ROWS = {
@@ -24,7 +24,7 @@ export const ROWS = {
 } as const;
 export type Row = keyof typeof ROWS;
 
-/** `pooled`: signing in one exchange, with commitments that were exchanged in advance. */
+/** `pooled` is one-round signing with preprocessed nonce commitments. */
 export const PROTOCOLS = ['keygen', 'refresh', 'reshare', 'signing', 'pooled'] as const;
 export type Protocol = (typeof PROTOCOLS)[number];
 
@@ -34,7 +34,7 @@ export type Size = (typeof SIZES)[number];
 const noDealing = { signing: 'nothing is dealt', pooled: 'nothing is dealt' };
 const noSigning = (why: string) => ({ keygen: why, refresh: why, reshare: why });
 
-/** Cells that cannot occur, with the reason. */
+/** The cells where the attack does not apply, with the reason. */
 export const EXCUSED: { readonly [R in Row]?: { readonly [P in Protocol]?: string } } = {
   rogue: noDealing,
   badShare: { signing: 'see: a wrong signature share', pooled: 'see: a wrong signature share' },
@@ -64,7 +64,7 @@ const cases = new Map<string, Run>();
 
 const cellOf = (row: Row, protocol: Protocol): string => `${row}/${protocol}`;
 
-/** Registers the test of one attack in some protocols. */
+/** Registers the test of one attack for the given protocols. */
 export function attack(
   row: Row,
   protocols: readonly Protocol[],
@@ -77,6 +77,6 @@ export function attack(
   }
 }
 
-/** The test of one cell; undefined if it has none. */
+/** Returns a cell's test, if it has one. */
 export const triedAt = (row: Row, protocol: Protocol): Run | undefined =>
   cases.get(cellOf(row, protocol));

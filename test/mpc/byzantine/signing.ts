@@ -1,4 +1,7 @@
-/** Byzantine drivers and holders of signing, in two exchanges and in one: real suites, identities. */
+/**
+ * The signing cases of the Byzantine attack matrix: faulty coordinators and signers, in two-round
+ * and one-round FROST. The state machines run in memory with real ciphersuites and signatures.
+ */
 import { expect } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
@@ -32,7 +35,7 @@ interface Scene {
   readonly sealed: SignedProposal<SignProposal>;
 }
 
-/** A session of `size` holders that peer 1 drives; nothing has been said yet. */
+/** Sets up a session of `size` holders that peer 1 coordinates. No message has been sent yet. */
 function scene(protocol: Protocol, size: Size): Scene {
   const pools = new Pools();
   const nonces = protocol === 'pooled' ? { nonces: pools.portOf } : {};
@@ -47,7 +50,7 @@ function run({ net, sealed }: Scene): void {
   net.run();
 }
 
-/** Every honest one has the signature; the liar, if one is given, is named by some; nobody else. */
+/** Asserts that every honest party has the signature, and that only `liar`, if given, is blamed. */
 function expectSound({ net, all, sealed }: Scene, liar?: PeerId): void {
   for (const one of all) if (one !== liar) net.completion(one, sealed.sid);
   const named = all
@@ -58,17 +61,17 @@ function expectSound({ net, all, sealed }: Scene, liar?: PeerId): void {
 
 const isPackage = (m: Heard): m is PackageMessage => m.kind === 'package' || m.kind === 'pooled';
 
-/** A message without what its session adds. */
+/** Strips the version and session id from a message. */
 const bare = <M extends SigningMessage>({ v: _v, sid: _sid, ...body }: M) => body;
 
-/** The same package with another list of commitments. */
+/** Returns the package with a modified list of commitments. */
 function repack(m: PackageMessage, change: <T>(list: readonly T[]) => readonly T[]): MessageBody {
   return m.kind === 'pooled'
     ? { ...bare(m), pairs: change(m.pairs) }
     : { ...bare(m), commitments: change(m.commitments) };
 }
 
-/** Changes what one party says; `undefined` leaves a message as it is. */
+/** Rewrites one party's messages. Returning `undefined` leaves a message unchanged. */
 const lies =
   (
     net: Net,
@@ -120,7 +123,7 @@ attack('identifiers', SIGNING, (protocol, size) => {
 attack('twoTales', SIGNING, (protocol, size) => {
   const one = scene(protocol, size);
   const { net } = one;
-  // Two packages for one attempt, and no result that would end it all before they are compared.
+  // Send two packages for one attempt. Drop the result, which would end the session too early.
   net.wire = lies(net, DRIVER, (m) => {
     if (m.kind === 'result') return [];
     return isPackage(m)
@@ -149,7 +152,7 @@ attack('malformed', SIGNING, (protocol, size) => {
   for (const share of BAD_SCALARS) tryShare(scene(protocol, size), () => share);
 });
 
-/** The first signer that is not the driver sends another share than its own. */
+/** Makes the first signer other than the coordinator send a modified share. */
 function tryShare(one: Scene, change: (share: Uint8Array) => Uint8Array): void {
   const { net } = one;
   let liar: PeerId | undefined;
@@ -172,7 +175,7 @@ attack('wrongShare', SIGNING, (protocol, size) => {
   tryShare(scene(protocol, size), (share) => share.with(0, share[0]! ^ 1));
 });
 
-/** Every point that each holder's shares were asked with, as the packages on the wire have it. */
+/** Groups the shares on the wire by the nonce commitment that they were requested for. */
 function sharesByPoint(net: Net, packages: ReadonlyMap<string, PackageMessage>) {
   const found = new Map<string, Set<string>>();
   for (const { from, sid, envelope } of net.sent) {
@@ -193,7 +196,7 @@ function sharesByPoint(net: Net, packages: ReadonlyMap<string, PackageMessage>) 
 }
 
 attack('ros', SIGNING, (protocol, size) => {
-  // Many sessions at once, and in all of them the commitments of the first.
+  // Run many concurrent sessions that all reuse the first session's commitments.
   const one = scene(protocol, size);
   const { net, all } = one;
   const sessions = Array.from({ length: 6 }, (_, i) =>
@@ -286,7 +289,7 @@ attack('replay', SIGNING, (protocol, size) => {
     const { ignored } = net.machine(peerId, again.sealed.sid);
     expect(ignored.some(({ reason }) => reason.includes('of another session'))).toBe(true);
   }
-  // Late ones for a session that has ended.
+  // Replay the messages after the session has ended.
   const ends = all.map((peerId) => net.outcomes(peerId, one.sealed.sid).length);
   for (const { from, to, sid, envelope } of before) net.inject(from, to, sid, envelope);
   net.run();
@@ -306,7 +309,7 @@ attack('hashing', SIGNING, (protocol, size) => {
   net.beginAll(sealed, message, 0);
   net.at(0, () => {
     for (const domain of elsewhere) {
-      // As if every other holder had refused.
+      // Make it look as if all other holders had refused.
       for (const from of all.slice(1)) {
         const envelope = signerOf(from).seal(domain, refuse);
         for (const to of all) if (to !== from) net.inject(from, to, sealed.sid, envelope);

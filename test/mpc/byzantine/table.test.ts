@@ -1,6 +1,6 @@
 /**
- * Runs every attack in the table of rows.ts, in each protocol where it can occur, with three and with
- * five parties.
+ * Runs every attack of the Byzantine attack matrix (rows.ts) against each protocol that it applies
+ * to, with three and with five parties.
  */
 import { describe, expect, it } from 'vitest';
 import './dealt.ts';
@@ -17,8 +17,8 @@ describe.each(rows)('%s', (row) => {
   }
 });
 
-describe('the table of attacks', () => {
-  it('has a test or a reason in every cell', () => {
+describe('the attack matrix', () => {
+  it('has a test or an exemption in every cell', () => {
     const lines: string[] = [];
     const holes: string[] = [];
     for (const row of rows) {

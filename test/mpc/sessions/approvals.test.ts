@@ -1,4 +1,4 @@
-/** What an operator said to a request, and what it counts for. */
+/** Tests the store of operators' approval decisions: their scope, expiry and eviction. */
 import { describe, expect, it } from 'vitest';
 import type { KeyId, PeerId, RequestId } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
@@ -22,7 +22,7 @@ const proposal = {
 const open = (disk: Map<string, Uint8Array>) =>
   ApprovalStore.open(memoryKeyValue(disk), quietLogger);
 
-describe('an operator’s answer', () => {
+describe('an approval decision', () => {
   it.each([
     ['the next session', { nonce: nonce(1, 2) }, 0, 'yes', 'no'],
     ['the same request, asked anew', { nonce: nonce(2) }, 0, 'yes', undefined],
@@ -33,7 +33,7 @@ describe('an operator’s answer', () => {
     ['the last moment', {}, LIMITS.signRequestMs - 1, 'yes', 'no'],
     ['a day later', {}, LIMITS.signRequestMs, undefined, undefined],
     ['a clock that was set back', {}, -1, undefined, undefined],
-  ])('for %s', async (_what, other, laterMs, afterYes, afterNo) => {
+  ])('is applied correctly to %s', async (_what, other, laterMs, afterYes, afterNo) => {
     for (const [answer, expected] of [
       ['yes', afterYes],
       ['no', afterNo],
@@ -45,7 +45,7 @@ describe('an operator’s answer', () => {
     }
   });
 
-  it('to --fresh is for this request, because each asks for one more signature', async () => {
+  it('for --fresh covers only that request, because each one produces a new signature', async () => {
     const verdicts = await open(new Map());
     const fresh = { ...proposal, fresh: true };
     const [next, other] = [nonce(1, 2), nonce(2)].map((one) => ({ ...fresh, nonce: one }));
@@ -54,7 +54,7 @@ describe('an operator’s answer', () => {
     expect(found).toEqual(['yes', undefined]);
   });
 
-  it('ends when the key drops the requester, on the disk too', async () => {
+  it('is deleted, also from disk, when the requester is removed from the key', async () => {
     const disk = new Map<string, Uint8Array>();
     const verdicts = await open(disk);
     await verdicts.put(proposal, { answer: 'yes', reason: '' }, NOW);
@@ -67,7 +67,7 @@ describe('an operator’s answer', () => {
     expect([verdicts.find(proposal, NOW), disk.size]).toEqual([undefined, 0]);
   });
 
-  it('is forgotten with the signature, on the disk too', async () => {
+  it('is deleted, also from disk, once the signature exists', async () => {
     const disk = new Map<string, Uint8Array>();
     const verdicts = await open(disk);
     await verdicts.put(proposal, { answer: 'yes', reason: '' }, NOW);
@@ -75,7 +75,7 @@ describe('an operator’s answer', () => {
     expect([verdicts.find(proposal, NOW), disk.size]).toEqual([undefined, 0]);
   });
 
-  it('gives way to newer ones', async () => {
+  it('is evicted by newer decisions when the store is full', async () => {
     const disk = new Map<string, Uint8Array>();
     const verdicts = await open(disk);
     for (let i = 0; i <= 1_024; i++) {

@@ -1,3 +1,4 @@
+/** Tests signed, hash-chained session events and the session state that is derived from them. */
 import fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId, PeerId, SessionId } from '../../../src/base/brands.ts';
@@ -66,7 +67,7 @@ const stateOf = (events: readonly OpenedEvent[], change: Partial<SessionFacts> =
   foldSession({ ...facts, ...change }, collect(events)).state;
 
 describe('session events', () => {
-  it('can be opened, but not with another author or cluster, or after a change', () => {
+  it('verify, but not for another author or cluster or after tampering', () => {
     const [first] = chainOf(signers[0]!, 'proposed') as [OpenedEvent];
     expect(openEvent(first.envelope, clusterId)).toEqual(first);
     expect(() => openEvent(first.envelope, 'cd'.repeat(32) as ClusterId)).toThrow();
@@ -77,7 +78,7 @@ describe('session events', () => {
     expect(() => openEvent(forged, clusterId)).toThrow(/signed by/);
   });
 
-  it('count up to the first gap, fork or wrong hash in their chain', () => {
+  it('count only up to the first gap, fork or hash mismatch in their chain', () => {
     const [one, two, three] = chainOf(signers[0]!, 'proposed', 'joined', 'started') as [
       OpenedEvent,
       OpenedEvent,
@@ -110,7 +111,7 @@ describe('session events', () => {
 });
 
 describe('the state of a session', () => {
-  it('changes as in the table, and after its end only with evidence', () => {
+  it('follows the transition table, and changes after an ending only with evidence', () => {
     const legal = PARTY_STATES.flatMap((state) =>
       EVENT_KINDS.flatMap((kind) => {
         const next = PARTY_TRANSITIONS[state][kind];
@@ -133,7 +134,7 @@ describe('the state of a session', () => {
     expect([...legal].sort()).toEqual([...expected].sort());
   });
 
-  it('goes from proposed to joining, ready and running', () => {
+  it('moves from proposed through joining and ready to running', () => {
     const a = chainOf(signers[0]!, 'proposed', 'joined', 'started');
     const b = chainOf(signers[1]!, 'joined');
     expect(stateOf([])).toBe('proposed');
@@ -143,7 +144,7 @@ describe('the state of a session', () => {
     expect(stateOf([...a, ...b])).toBe('running');
   });
 
-  it('becomes completed only with evidence, and then after any other end (S1)', () => {
+  it('becomes completed only with evidence, which overrides any other ending (S1)', () => {
     const all = signers.flatMap((signer) => chainOf(signer, 'joined', 'started', 'completed'));
     expect(stateOf(all)).toBe('running');
     for (const end of ['failed', 'expired', 'cancelled'] as const) {
@@ -153,7 +154,7 @@ describe('the state of a session', () => {
     }
   });
 
-  it('becomes completed for other hosts when the proposer or enough parties report it', () => {
+  it('becomes completed on an observer when the proposer or enough parties report it', () => {
     const outside = { self: 'outside' as PeerId, parties: peers.slice(1) };
     const [proposer, first, second] = signers.map((signer) =>
       chainOf(signer, 'joined', 'started', 'completed'),
@@ -164,7 +165,7 @@ describe('the state of a session', () => {
     expect(view([...first, ...second])).toMatchObject({ state: 'completed', reported: true });
     expect(view(proposer)).toMatchObject({ state: 'completed', reported: true, endedAtMs: 1_002 });
     expect(view(proposer, { evidence: true })).toMatchObject({ reported: false });
-    // A power cut took what it had said; it says it once more, at another time.
+    // A power cut lost the event, so the author signs it again with a new timestamp.
     const again = { kind: 'completed' as const, timeMs: 9_000, data: {} };
     const fork = signEvent(clusterId, signers[0]!, sid, proposer[1], again);
     expect(view([...proposer, fork])).toMatchObject({ state: 'completed', reported: true });
@@ -172,13 +173,13 @@ describe('the state of a session', () => {
     expect(view([...given, ...first, ...second]).state).toBe('cancelled');
   });
 
-  it('becomes completed by reports for a holder that was not asked to sign', () => {
+  it('becomes completed from reports on a holder that was not asked to sign', () => {
     const reported = chainOf(signers[0]!, 'joined', 'started', 'completed');
     expect(stateOf(reported, { perRequest: true })).toBe('completed');
     expect(stateOf(reported, { perRequest: true, participating: true })).toBe('running');
   });
 
-  it('ends by the events of the node itself if it takes part, or else of the proposer', () => {
+  it("ends by a participant's own events, and by the proposer's on other nodes", () => {
     const proposer = chainOf(signers[0]!, 'proposed', 'cancelled');
     const self = chainOf(signers[1]!, 'joined', 'started', 'expired');
     const other = chainOf(signers[2]!, 'joined', 'failed');
@@ -188,7 +189,7 @@ describe('the state of a session', () => {
     expect(isTerminal(stateOf(other))).toBe(false);
   });
 
-  it('S1: stays ended for other hosts when the proposer gets a result afterwards', () => {
+  it('S1: stays ended on observers if the proposer gets a result later', () => {
     for (const end of ['failed', 'expired', 'cancelled'] as const) {
       const events = chainOf(signers[0]!, 'proposed', 'started', end, 'completed');
       expect(stateOf(events.slice(0, 3))).toBe(end);
@@ -197,7 +198,7 @@ describe('the state of a session', () => {
     }
   });
 
-  it('S1: stays ended for other hosts when its author forks the chain at the end', () => {
+  it('S1: stays ended on observers if the author forks its chain at the final event', () => {
     const ended = chainOf(signers[0]!, 'proposed', 'failed');
     const again = { kind: 'cancelled' as const, timeMs: 9_000, data: {} };
     const fork = signEvent(clusterId, signers[0]!, sid, ended[0], again);
@@ -206,7 +207,7 @@ describe('the state of a session', () => {
     expect(stateOf([...ended, fork], { participating: true })).toBe('proposed');
   });
 
-  it('S1: is expired at the deadline for a party that refused and got no further message', () => {
+  it('S1: expires at the deadline on a party that refused and heard nothing more', () => {
     const self = chainOf(signers[1]!, 'refused', 'expired');
     expect(stateOf(self.slice(0, 1))).toBe('proposed');
     expect(stateOf(self)).toBe('expired');
@@ -214,14 +215,14 @@ describe('the state of a session', () => {
     expect(view.parties.get(peers[1]!)).toBe('refused');
   });
 
-  it('ignores the events of an author after its first invalid one', () => {
+  it("ignores an author's events after the first invalid one", () => {
     const events = chainOf(signers[0]!, 'joined', 'failed', 'joined', 'completed');
     const view = foldAuthor(collect(events).get(peers[0]!)!);
     expect(view.state).toBe('failed');
     expect(view.events).toHaveLength(2);
   });
 
-  it('does not depend on the order of events, or on repeated ones', () => {
+  it('does not depend on the order or duplication of events', () => {
     const kinds = fc.array(fc.constantFrom(...EVENT_KINDS), { maxLength: 7 });
     const run = fc
       .tuple(kinds, kinds, kinds, kinds, fc.boolean(), fc.boolean())

@@ -1,3 +1,4 @@
+/** Tests the signing, validation and session ids of proposals. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId, PeerId } from '../../../src/base/brands.ts';
 import { compareText } from '../../../src/base/bytes.ts';
@@ -55,7 +56,7 @@ const named = (proposal: Omit<SignProposal, 'requestId'>): SignProposal => ({
 });
 
 describe('a proposal', () => {
-  it('has the same session id after it was opened', () => {
+  it('keeps its session id when decoded', () => {
     for (const proposal of [keygen, sign]) {
       const sealed = signProposal(proposal, signers[0]!);
       const opened = openProposal(sealed.envelope, cluster);
@@ -64,7 +65,7 @@ describe('a proposal', () => {
     }
   });
 
-  it('S2: every field is bound in the session id', () => {
+  it('S2: binds every field in the session id', () => {
     const changed: SignProposal[] = [
       { ...sign, threshold: 3 },
       { ...sign, suite: 'secp256k1-tr' },
@@ -78,7 +79,7 @@ describe('a proposal', () => {
     expect(new Set(sids).size).toBe(sids.length);
   });
 
-  it('S2: is refused with the request id of another cluster, key, purpose or message', () => {
+  it('S2: is rejected if its request id is for another cluster, key, purpose or message', () => {
     const others: Partial<SignProposal>[] = [
       { clusterId: 'cd'.repeat(32) as ClusterId },
       { keyId: '03'.repeat(32) as KeyId },
@@ -92,14 +93,14 @@ describe('a proposal', () => {
     }
   });
 
-  it('has the ids that the first release gives it', () => {
+  it('has the same ids as in the first release', () => {
     expect([signProposal(sign, signers[0]!).sid, sign.requestId]).toEqual([
       'e6e95ef017654cf1e3b4833a1a6a81132aa77431fa151fd070b5f82b6ae0824f',
       'd48f67a02cfdf1814273fedf4da701302f141ca1504a5addb121c3706afeb63c',
     ]);
   });
 
-  it('is refused if another peer signed it, or in another cluster', () => {
+  it('is rejected if another peer signed it or it is for another cluster', () => {
     const stolen = signers[1]!.seal(proposalDomain(cluster), encode(sign));
     expect(() => openProposal(stolen, cluster)).toThrow(/signed by/);
     const { envelope } = signProposal(sign, signers[0]!);
@@ -110,7 +111,7 @@ describe('a proposal', () => {
     expect(() => signProposal(sign, signers[1]!)).toThrow(/was to sign/);
   });
 
-  it('that breaks a rule of key generation can neither be signed nor opened', () => {
+  it('with invalid key parameters can be neither signed nor decoded', () => {
     const [a, b, c] = keygen.parties;
     const unsorted = [...keygen.requesters].reverse();
     const broken: Record<string, object> = {
@@ -145,7 +146,7 @@ describe('a proposal', () => {
     }
   });
 
-  it('is refused if it is malformed or too large', () => {
+  it('is rejected if it is malformed or too large', () => {
     expect(() => openProposal(new Uint8Array(70_000), cluster)).toThrow(/70000 bytes/);
     expect(() => openProposal(Uint8Array.of(1, 2, 3), cluster)).toThrow(/envelope/);
   });

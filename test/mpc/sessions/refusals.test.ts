@@ -1,3 +1,4 @@
+/** Tests the persistent store of DKG refusals, which are signed promises never to attest a key. */
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId } from '../../../src/base/brands.ts';
 import type { KeyValue, Signer } from '../../../src/base/ports.ts';
@@ -74,13 +75,13 @@ describe('stored refusals', () => {
     expect(again.has(newKey(ann).sid)).toBe(false);
   });
 
-  it('of the first release, which have only a session id, stay valid', async () => {
+  it('from the first release, which have no info row, stay valid', async () => {
     const { sid } = newKey(ann);
     rows.set(`r/${sid}`, no);
     expect((await open()).has(sid)).toBe(true);
   });
 
-  it('are limited for each proposer, also after a restart', async () => {
+  it('are limited per proposer, even across a restart', async () => {
     const refusals = await open();
     const asked = Array.from({ length: 300 }, () => refusals.put(newKey(ann), no));
     const ends = await Promise.allSettled(asked);
@@ -95,7 +96,7 @@ describe('stored refusals', () => {
     await refusals.put(newKey(ben), no);
   });
 
-  it('do not count towards the limit if the disk failed', async () => {
+  it('do not count against the quota if the write failed', async () => {
     const batch = () => Promise.reject(new Error('full'));
     const refusals = await open({ ...memoryKeyValue(rows), batch });
     const sealed = newKey(ann);
@@ -104,7 +105,7 @@ describe('stored refusals', () => {
     expect(refusals.hasQuota(ann.peerId)).toBe(true);
   });
 
-  it('are deleted when their key has passed the epoch, and no earlier', async () => {
+  it('are deleted only once the key has moved past their epoch', async () => {
     const refusals = await open();
     const [one, two] = ['01', '02'].map((byte) => byte.repeat(32) as KeyId) as [KeyId, KeyId];
     const kept = [newKey(ann), refreshOf(one, 4), refreshOf(two, 1)];

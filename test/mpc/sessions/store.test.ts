@@ -1,3 +1,4 @@
+/** Tests the session store: persistence, crash recovery, final endings (S1) and eviction. */
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId, PeerId } from '../../../src/base/brands.ts';
 import type { KeyValue, Signer } from '../../../src/base/ports.ts';
@@ -62,7 +63,7 @@ const proposal = (n: number): SignedProposal => {
 const participating = { participating: true, sync: true };
 
 describe('the session store', () => {
-  it('has the same sessions in the same states after a restart', async () => {
+  it('restores all sessions and their states after a restart', async () => {
     const store = await openStore();
     const sealed = proposal(1);
     await store.register(sealed, peers, 2, participating);
@@ -97,7 +98,7 @@ describe('the session store', () => {
     expect(two?.event.prev).toEqual(one?.hash);
   });
 
-  it('S4: does not keep a session that it could not store', async () => {
+  it('S4: forgets a session whose record could not be written', async () => {
     const inner = memoryKeyValue(map);
     let full = true;
     const put: KeyValue['put'] = async (key, value, options) => {
@@ -122,7 +123,7 @@ describe('the session store', () => {
     };
     const store = await openStore({ ...inner, put });
     const [proven, failed] = [proposal(1), proposal(2)];
-    // Its machine works while the record is written.
+    // The state machine runs while the record is being written.
     const remembered = [proven, failed].map((one) => store.register(one, peers, 2, participating));
     const ends = [store.markCompleted(proven.sid), store.append(failed.sid, 'failed')];
     for (const work of [...remembered, ...ends]) await expect(work).rejects.toThrow('no space');
@@ -131,7 +132,7 @@ describe('the session store', () => {
     expect(await store.append(proven.sid, 'expired')).toBeUndefined();
   });
 
-  it('S1: continues its own chain before a gap that a crash left', async () => {
+  it('S1: resumes its own chain before a gap left by a crash', async () => {
     const store = await openStore();
     const sealed = proposal(1);
     await store.register(sealed, peers, 2, participating);
@@ -146,18 +147,18 @@ describe('the session store', () => {
     expect((await openStore()).get(sealed.sid)?.view.state).toBe('expired');
   });
 
-  it('S1: completes a session after a crash by its own `completed` event', async () => {
+  it('S1: completes a session after a crash if it finds its own `completed` event', async () => {
     const store = await openStore();
     const sealed = proposal(1);
     await store.register(sealed, peers, 2, participating);
     await store.append(sealed.sid, 'joined');
-    // The evidence is a write of its own, and did not reach the disk.
+    // The evidence flag is a separate write, which did not reach the disk.
     await store.append(sealed.sid, 'completed');
     expect(store.get(sealed.sid)?.view.state).toBe('running');
     expect((await openStore()).get(sealed.sid)?.view.state).toBe('completed');
   });
 
-  it('S1: completes a session when others send back its own `completed` event', async () => {
+  it('S1: completes a session when a peer sends back its own `completed` event', async () => {
     const sealed = proposal(1);
     const [self, other] = [signers[1]!, signers[2]!];
     const said = { kind: 'completed' as const, timeMs: 5, data: {} };
@@ -168,14 +169,14 @@ describe('the session store', () => {
     const own = signEvent(clusterId, self, sealed.sid, undefined, said);
     expect(await store.addEvent(own)).toBe(true);
     expect(store.get(sealed.sid)?.view.state).toBe('completed');
-    // Nor does a second, other event at the same place take the end back.
+    // A fork with the same sequence number does not undo the completion.
     const note = { kind: 'note' as const, timeMs: 6, data: {} };
     await store.addEvent(signEvent(clusterId, self, sealed.sid, undefined, note));
     expect(store.get(sealed.sid)?.view.state).toBe('completed');
     expect((await openStore()).get(sealed.sid)?.view.state).toBe('completed');
   });
 
-  it('S1: does so too for sessions that it only proposed', async () => {
+  it('S1: also does so for a session that it only proposed', async () => {
     const sealed = proposal(1);
     const store = await openStore(undefined, signers[0]!);
     await store.register(sealed, peers.slice(1), 2, { participating: false, sync: false });
@@ -184,7 +185,7 @@ describe('the session store', () => {
     expect(store.get(sealed.sid)?.view.state).toBe('completed');
   });
 
-  it('S1: can report an end after a copy of the host has used the next event numbers', async () => {
+  it('S1: can report an ending after a clone of the host has used the next sequence numbers', async () => {
     const store = await openStore();
     const sealed = proposal(1);
     await store.register(sealed, peers, 2, participating);
@@ -198,7 +199,7 @@ describe('the session store', () => {
     });
   });
 
-  it('S1: appends nothing after the end except `completed`', async () => {
+  it('S1: appends only `completed` after an ending', async () => {
     const store = await openStore();
     const sealed = proposal(1);
     await store.register(sealed, peers, 2, participating);
@@ -210,7 +211,7 @@ describe('the session store', () => {
     expect(await store.append(sealed.sid, 'completed')).toBeDefined();
   });
 
-  it('S1: adds no end of its own after the proposer has ended a session of others', async () => {
+  it('S1: adds no ending to an observed session that the proposer has ended', async () => {
     const store = await openStore(undefined, signers[3]!);
     const sealed = proposal(1);
     await store.register(sealed, peers, 2, { participating: false, sync: false });
@@ -227,7 +228,7 @@ describe('the session store', () => {
     });
   });
 
-  it('accepts only events of known sessions, by their proposer, their parties or itself', async () => {
+  it('accepts only events for known sessions from the proposer, the parties or itself', async () => {
     const store = await openStore();
     const sealed = proposal(1);
     await store.register(sealed, peers, 2, participating);
@@ -238,7 +239,7 @@ describe('the session store', () => {
     expect(await store.addEvent(unknown)).toBe(false);
   });
 
-  it('P3: limits notes, chains and sessions, but always has room for the end', async () => {
+  it('P3: bounds notes, chains and sessions, but always leaves room for the final event', async () => {
     const store = await openStore();
     const sealed = proposal(0);
     await store.register(sealed, peers, 2, participating);
@@ -263,7 +264,7 @@ describe('the session store', () => {
     expect([...map.keys()].filter((key) => key.includes(sealed.sid))).toEqual([]);
   });
 
-  it('deletes the meta of a session with it, also after an earlier release has', async () => {
+  it("deletes a session's meta with it, and meta orphaned by an older release", async () => {
     const store = await openStore();
     const options = { participating: false, sync: false, meta: 'note' };
     for (let n = 0; n < 1_100; n++) await store.register(proposal(n), peers, 2, options);
@@ -274,7 +275,7 @@ describe('the session store', () => {
     expect(notes()).toHaveLength(1);
   });
 
-  it('keeps the last session of a request with a yes, by which that can be taken back', async () => {
+  it('keeps the last session of an approved request so that the approval can be revoked', async () => {
     const store = await openStore();
     const [first, last] = [proposal(1), proposal(2)].filter(isSigning);
     for (const one of [first!, last!]) await store.register(one, peers, 2, participating);
@@ -287,7 +288,7 @@ describe('the session store', () => {
     expect([first, last].map((one) => store.get(one!.sid) !== undefined)).toEqual([false, true]);
   });
 
-  it('starts without a damaged record', async () => {
+  it('skips a corrupt record on startup', async () => {
     const store = await openStore();
     const [one, two] = [proposal(1), proposal(2)];
     await store.register(one, peers, 2, participating);

@@ -1,4 +1,7 @@
-/** What stands at the addresses of a key's session: nobody but its author can have written it. */
+/**
+ * Tests the DHT records that publish a key session's proposal and events. Only the author must be
+ * able to write each one.
+ */
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, PeerId, SessionId } from '../../../src/base/brands.ts';
 import { encode } from '../../../src/base/codec.ts';
@@ -49,8 +52,8 @@ const FAILED = [
 ] as const;
 const at = (who: Signer, of = sid) => eventsAddress('lab', of, who.peerId);
 
-describe('what a party saw', () => {
-  it('stands at its own address, with the time of the last event', () => {
+describe("a participant's event record", () => {
+  it('is valid at its own address and carries the time of its last event', () => {
     const bytes = encodeEvents(chain(ada, FAILED));
     expect(events.verify(at(ada), bytes)).toEqual({
       writer: ada.peerId,
@@ -59,7 +62,7 @@ describe('what a party saw', () => {
     });
   });
 
-  it('is refused at the address of another author, session or cluster', () => {
+  it('is rejected at the address of another author, session or cluster', () => {
     const bytes = encodeEvents(chain(ada, FAILED));
     const elsewhere = [at(ben), at(ada, otherSid), eventsAddress('den', sid, ada.peerId)];
     for (const address of elsewhere.slice(0, 2)) {
@@ -68,7 +71,7 @@ describe('what a party saw', () => {
     expect(elsewhere.map((address) => events.matches(address))).toEqual([true, true, false]);
   });
 
-  it('is refused when another one signed it, or events are missing, mixed or in disorder', () => {
+  it('is rejected if another peer signed it, or its events have gaps, mix authors or are unordered', () => {
     const [first, second, third] = chain(ada, FAILED) as [OpenedEvent, OpenedEvent, OpenedEvent];
     const [foreign] = chain(ben, FAILED) as [OpenedEvent];
     const [earlier] = chain(ada, [['proposed']]) as [OpenedEvent];
@@ -81,7 +84,7 @@ describe('what a party saw', () => {
     expect(() => events.verify(at(ada), encode({ v: 1, events: [forged] }))).toThrow('signed by');
   });
 
-  it('is refused with a byte changed, whichever', () => {
+  it('is rejected if any byte is changed', () => {
     const good = encodeEvents(chain(ada, FAILED.slice(0, 1)));
     for (let i = 0; i < good.length; i += 3) {
       const bad = Uint8Array.from(good, (byte, j) => (i === j ? byte ^ 1 : byte));
@@ -89,7 +92,7 @@ describe('what a party saw', () => {
     }
   });
 
-  it('fits, however much an honest party says, and is refused when it is larger', () => {
+  it('fits the longest honest chain and is rejected if it is larger', () => {
     const peers = Array.from({ length: LIMITS.parties }, () => ada.peerId) as PeerId[];
     const end: EventData = {
       code: 'SESSION_FAILED',
@@ -109,7 +112,7 @@ describe('what a party saw', () => {
   });
 });
 
-describe('the request', () => {
+describe('a proposal record', () => {
   const base = () => ({
     ...({ v: 1, clusterId, proposer: ada.peerId, rosterEpoch: 1 as Epoch, ttlMs: 1_000 } as const),
     nonce: new Uint8Array(16),
@@ -127,7 +130,7 @@ describe('the request', () => {
       ada,
     );
 
-  it('stands at the address that is its hash, and no other', () => {
+  it('is valid only at the address that contains its hash', () => {
     const { sid: own, envelope } = keygen();
     expect(proposals.verify(proposalAddress('lab', own), envelope).writer).toBe(ada.peerId);
     expect(() => proposals.verify(proposalAddress('lab', sid), envelope)).toThrow(
@@ -137,7 +140,7 @@ describe('the request', () => {
     expect(() => proposals.verify(proposalAddress('lab', own), bad)).toThrow();
   });
 
-  it('of a signature is refused: there are hundreds a second', () => {
+  it('is rejected for a signing session', () => {
     const sealed = ada.seal(proposalDomain(clusterId), encode({ ...base(), kind: 'sign' }));
     expect(() => proposals.verify(proposalAddress('lab', sid), sealed)).toThrow();
   });
@@ -150,16 +153,16 @@ describe('in the record store', () => {
     prepareRecord(rules(), at(who), encodeEvents(chain(who, FAILED.slice(0, length)))).value;
   const suffix = () => seriesId(series(at(ada)));
 
-  it('the longer report takes the place of a shorter one, in whatever order they come', () => {
+  it('a longer chain replaces a shorter one, whichever arrives first', () => {
     const [short, long] = [stored(ada, 2), stored(ada, 3)];
     expect(traces()?.merge(suffix(), short, long)).toEqual(long);
     expect(traces()?.merge(suffix(), long, short)).toEqual(long);
   });
 
-  it('it counts for its author, goes only to hosts that know it, and may be deleted', () => {
+  it('an event record is charged to its author, is evictable and needs the sessions/1 tag', () => {
     const value = stored(ada, 3);
     traces()?.validate(suffix(), value);
-    // As read from the disk again.
+    // Use a copy, as if the record had been read from disk.
     expect(traces()?.writers?.(suffix(), new Uint8Array(value))).toEqual([ada.peerId]);
     expect(traces()).toMatchObject({ isEvictable: true, isCharged: true });
     expect(traces()?.requiredTag?.(value)).toBe('sessions/1');

@@ -1,4 +1,6 @@
-/** Dealers can choose commitments that add up to the identity. */
+/**
+ * Tests that the DKG produces no key if a dealer picks commitments that make the sum the identity.
+ */
 import { ed25519, ristretto255 } from '@noble/curves/ed25519.js';
 import { p256 } from '@noble/curves/nist.js';
 import { secp256k1 } from '@noble/curves/secp256k1.js';
@@ -16,7 +18,7 @@ const negated: Readonly<Record<SuiteName, (point: Uint8Array) => Uint8Array>> = 
 };
 
 it.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as const))(
-  '%s makes no key from commitments that cancel out',
+  '%s rejects commitments that cancel out',
   (name, suite) => {
     const [one, two] = [1, 2].map((i) => suite.dkgRound1(i, 2, 2, systemRandom).round1);
     const [, last] = one!.commitments;

@@ -1,4 +1,4 @@
-/** The fast implementations of group arithmetic must agree with the noble-curves library. */
+/** Differential tests of the WebAssembly group arithmetic against the noble-curves library. */
 import { ed25519, ristretto255 } from '@noble/curves/ed25519.js';
 import { schnorr, secp256k1 } from '@noble/curves/secp256k1.js';
 import fc from 'fast-check';
@@ -9,7 +9,7 @@ import { encodedEd25519, encodedRistretto255 } from '../../../src/mpc/suites/enc
 describe.each([
   ['edwards25519', encodedEd25519, ed25519.Point, ed25519.Point.ZERO.toBytes()],
   ['ristretto255', encodedRistretto255, ristretto255.Point, new Uint8Array(32)],
-  // SEC 1 v2 §2.3.3.
+  // The identity is encoded as in SEC 1 v2 §2.3.3.
   ['secp256k1', encodedSecp256k1, secp256k1.Point, Uint8Array.of(0)],
 ] as const)('%s', (_name, encoded, Point, identity) => {
   const { Fn } = Point;
@@ -17,7 +17,7 @@ describe.each([
   const edges = [1n, 2n, 8n, Fn.ORDER - 1n, Fn.ORDER >> 1n];
   const multiple = (n: bigint): Uint8Array => Point.BASE.multiply(n).toBytes();
 
-  it('multiplies the generator like the library', () => {
+  it('multiplies the generator like noble-curves', () => {
     const same = (n: bigint): void => {
       expect(encoded.multiplyBase(Fn.toBytes(n))).toEqual(multiple(n));
     };
@@ -25,7 +25,7 @@ describe.each([
     fc.assert(fc.property(scalars, same), { numRuns: 50 });
   });
 
-  it('adds up points like the library, even if the sum is the identity', () => {
+  it('adds points like noble-curves, even if the sum is the identity', () => {
     const list = fc.array(scalars, { minLength: 1, maxLength: 4 });
     fc.assert(
       fc.property(list, list, (sums, factors) => {
@@ -47,7 +47,7 @@ describe.each([
     expect(encoded.combine(backAgain, [])).toEqual(multiple(3n));
   });
 
-  it('accepts valid elements and nothing else, also when it remembers them', () => {
+  it('accepts only valid elements, with and without the cache', () => {
     const point = multiple(7n);
     expect([encoded.isElement(point), encoded.isElement(point)]).toEqual([true, true]);
     expect(encoded.isElement(encoded.multiplyBase(Fn.toBytes(9n)))).toBe(true);
@@ -59,7 +59,7 @@ describe.each([
   });
 });
 
-it('points of edwards25519 outside the prime-order group are refused', () => {
+it('edwards25519 points outside the prime-order group are rejected', () => {
   const torsion = ed25519.Point.fromHex(
     'c7176a703d4dd84fba3c0b760d10670f2a2053fa2c39ccc64ec7fd7792ac037a',
   );
@@ -74,7 +74,7 @@ describe('BIP 340 signatures', () => {
   const [secret, other] = [Fn.toBytes(1234n), Fn.toBytes(4321n)];
   const publicKey = schnorr.getPublicKey(secret);
 
-  it('are verified like by the library, for messages of any length', () => {
+  it('verify as in noble-curves for messages of any length', () => {
     const message = fc.uint8Array({ maxLength: 100 });
     fc.assert(
       fc.property(message, fc.nat(63), fc.nat(7), (text, byte, bit) => {
@@ -89,7 +89,7 @@ describe('BIP 340 signatures', () => {
     );
   });
 
-  it('are invalid, without an exception, when they are malformed', () => {
+  it('are rejected without an exception if they are malformed', () => {
     const text = Uint8Array.of(1);
     const signature = schnorr.sign(text, secret);
     const [r, s] = [signature.subarray(0, 32), signature.subarray(32)];
@@ -102,8 +102,8 @@ describe('BIP 340 signatures', () => {
     expect(verifyBip340(publicKey.subarray(1), text, signature)).toBe(false);
   });
 
-  it('are invalid if the nonce point has an odd y', () => {
-    // z = e d for the message: R would be the identity; and -R has the same x.
+  it('are rejected if the nonce point has an odd y', () => {
+    // With z = e d, R would be the identity. Also try -R, which has the same x as R.
     const text = Uint8Array.of(2);
     const signature = schnorr.sign(text, secret);
     const challenge = (x: Uint8Array): bigint =>

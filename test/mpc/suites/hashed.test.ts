@@ -1,4 +1,7 @@
-/** Signing from hashes of the message gives what signing the message itself gives. */
+/**
+ * Tests that signing a large message from its streamed hashes is equivalent to signing the message
+ * itself.
+ */
 import { verify as nodeVerify } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { sha256, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
@@ -14,7 +17,10 @@ const long = new Uint8Array(100_000).map((_, i) => i * 31);
 const made = makeKey(suite, 2, 3);
 const { key, shares } = made;
 
-/** @param parts of the message, of any lengths. */
+/**
+ * Builds a hashed message.
+ * @param parts the message in chunks of any length.
+ */
 function hashed(
   parts: readonly Uint8Array[],
   commitments: readonly (readonly NonceCommitment[])[],
@@ -54,7 +60,7 @@ describe('a hashed message', () => {
     ['of no bytes', new Uint8Array()],
     ['of a few bytes', utf8Bytes('a message')],
     ['of many bytes', long],
-  ])('%s gets the signature of the message itself', (_name, message) => {
+  ])('%s gets a valid signature for the original message', (_name, message) => {
     const signers = [1, 3];
     const commits = signers.map((i) => suite.commit(shares[i - 1]!, systemRandom));
     const list = commits.map(({ commitment }) => commitment);
@@ -65,7 +71,7 @@ describe('a hashed message', () => {
         suite.signShare(key, shares[i - 1]!, commits[at]!.nonces, list, digests),
       ]),
     );
-    // Another suite object would compute the same shares: they verify with the message itself.
+    // The shares must verify against both the message and its hashes.
     for (const [i, part] of parts) {
       expect(suite.verifyShare(key, list, message, i, part)).toBe(true);
       expect(suite.verifyShare(key, list, digests, i, part)).toBe(true);
@@ -80,7 +86,7 @@ describe('a hashed message', () => {
     expect(nodeVerify(null, message, pem, sum.signature)).toBe(true);
   });
 
-  it('finds the signer of a bad share', () => {
+  it('identifies the signer of a bad share', () => {
     const commits = [1, 2].map((i) => suite.commit(shares[i - 1]!, systemRandom));
     const list = commits.map(({ commitment }) => commitment);
     const digests = hashed([long], [list]);
@@ -96,7 +102,7 @@ describe('a hashed message', () => {
     expect(suite.aggregate(key, list, digests, all)).toEqual({ ok: false, culprits: [2] });
   });
 
-  it('is not signed by altered signatures, keys or bytes', () => {
+  it('does not verify with an altered signature, key or content', () => {
     const commits = [2, 3].map((i) => suite.commit(shares[i - 1]!, systemRandom));
     const list = commits.map(({ commitment }) => commitment);
     const parts = new Map(
@@ -120,14 +126,15 @@ describe('a hashed message', () => {
     expect(verifies([long], response)).toBe(false);
     expect(verifies([long], signature, makeKey(suite, 2, 3).key.groupKey)).toBe(false);
     expect(verifies([long], signature.slice(0, 63))).toBe(false);
-    // z + L gives the same point: a second signature of the same message (RFC 8032 §5.1.7).
+    // z + L gives the same point, so accepting it would make signatures malleable (RFC 8032
+    // §5.1.7).
     const order = 2n ** 252n + 27742317777372353535851937790883648493n;
     const z = BigInt(`0x${toHex(signature.slice(32).reverse())}`) + order;
     const higher = Buffer.from(z.toString(16).padStart(64, '0'), 'hex').reverse();
     expect(verifies([long], new Uint8Array([...nonce, ...higher]))).toBe(false);
   });
 
-  it('is refused by suites that sign messages in memory only', () => {
+  it('is rejected by suites that only sign in-memory messages', () => {
     const other = suiteOf('secp256k1-tr');
     expect(other.streaming).toBeUndefined();
     const message = hashed([long], []);

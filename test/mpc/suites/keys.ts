@@ -1,4 +1,7 @@
-/** Keys for tests, made with the real key generation of a suite but without a network. */
+/**
+ * Test helpers that generate threshold keys and signature shares with a real suite, without a
+ * network.
+ */
 import { randomBytes } from 'node:crypto';
 import type { PeerId } from '../../../src/base/brands.ts';
 import type { Random } from '../../../src/base/ports.ts';

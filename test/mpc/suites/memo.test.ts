@@ -1,3 +1,4 @@
+/** Tests the cache of valid signatures. */
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { memoiseVerify } from '../../../src/mpc/suites/memo.ts';
@@ -9,8 +10,8 @@ const [key, message, good, bad] = ['key', 'message', 'good', 'bad'].map(utf8Byte
   Uint8Array,
 ];
 
-describe('the memory of valid signatures', () => {
-  it('saves repeated verifications, but only of valid signatures', () => {
+describe('memoiseVerify', () => {
+  it('caches only successful verifications', () => {
     let computed = 0;
     const verify = memoiseVerify((_key, _message, signature) => {
       computed++;
@@ -22,7 +23,7 @@ describe('the memory of valid signatures', () => {
     expect(computed).toBe(3);
   });
 
-  it('depends on key and message', () => {
+  it('includes the key and the message in the cache key', () => {
     const verify = memoiseVerify((k, m, s) => k === key && m === message && s === good);
     expect(verify(key, message, good)).toBe(true);
     expect(verify(message, key, good)).toBe(false);

@@ -1,4 +1,4 @@
-/** The arithmetic of rebuilding a lost share, for all suites. */
+/** Tests the arithmetic of share repair for all suites. */
 import { existsSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -13,11 +13,11 @@ if (missing) console.warn('skipped: no test vectors in ../shared/vectors beside 
 
 type Parts = ReadonlyMap<number, ReadonlyMap<number, Uint8Array>>;
 
-/** The parts of all helpers. */
+/** Computes every helper's deltas. */
 const deltasOf = (suite: Suite, { shares }: MadeKey, helpers: readonly number[], lost: number) =>
   new Map(helpers.map((i) => [i, suite.repairDeltas(shares[i - 1]!, helpers, lost, systemRandom)]));
 
-/** The sums of what each helper received. */
+/** Computes each helper's sigma from the deltas that it received. */
 const sigmasOf = (suite: Suite, deltas: Parts): Map<number, Uint8Array> =>
   new Map(
     [...deltas.keys()].map((to) => {
@@ -34,13 +34,13 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
     it.each([
       [2, [1, 3, 5]],
       [5, [1, 2, 3]],
-    ])('rebuilds exactly the share of party %i with the help of %j', (lost, helpers) => {
+    ])("reconstructs party %i's share with helpers %j", (lost, helpers) => {
       const sigmas = sigmasOf(suite, deltasOf(suite, made, helpers, lost));
       const share = suite.repairFinish(made.key, lost, sigmas);
       expect(share).toEqual(made.shares[lost - 1]);
     });
 
-    it('uses other random parts in each run, and none of them is a share', () => {
+    it('uses fresh random deltas in each run, none of which equals a share', () => {
       const helpers = [1, 3, 5];
       const seen = [1, 2].flatMap(() => {
         const deltas = deltasOf(suite, made, helpers, 2);
@@ -50,7 +50,7 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
       for (const { signingShare } of made.shares) expect(seen).not.toContain(toHex(signingShare));
     });
 
-    it('refuses wrong or missing parts, and too few helpers', () => {
+    it('rejects wrong or missing parts and too few helpers', () => {
       const helpers = [1, 3, 5];
       const sigmas = sigmasOf(suite, deltasOf(suite, made, helpers, 2));
       const refused = expect.objectContaining({ code: 'BAD_MESSAGE' });

@@ -1,4 +1,4 @@
-/** The arithmetic of refresh and reshare, for all suites. */
+/** Tests the arithmetic of refresh and resharing for all suites. */
 import { describe, expect, it } from 'vitest';
 import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { SUITE_TABLE } from '../../../src/mpc/suites/index.ts';
@@ -23,7 +23,7 @@ function deals(
   return new Map(made);
 }
 
-/** Reshares a key with all checks that its holders make. */
+/** Reshares a key, running every check that its holders would. */
 function reshare(
   suite: Suite,
   made: MadeKey,
@@ -77,7 +77,7 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
       expect(signs(suite, back, [1, 2])).toBe(true);
     });
 
-    it('makes old and new shares useless together', () => {
+    it('cannot sign with a mix of old and new shares', () => {
       const fresh = reshare(suite, old, [1, 2], 2, 3);
       const mixed = { key: fresh.key, shares: fresh.shares.with(0, old.shares[0]!) };
       const { list, parts } = sign(suite, mixed, [1, 2], message);
@@ -108,7 +108,7 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
       }
     });
 
-    it('refuses deals that do not add up to the group key', () => {
+    it('rejects deals that do not add up to the group key', () => {
       const dealt = deals(suite, old, [1, 3], 2, 3);
       const one = [dealt.get(1)!.commitments];
       expect(() => suite.resharePublic(old.key, 2, 3, one)).toThrow(/another key/);

@@ -1,3 +1,7 @@
+/**
+ * One generic test suite for all FROST ciphersuites: key generation, signing, input validation,
+ * import and export.
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash, createPublicKey } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -28,7 +32,7 @@ function codeOf(run: () => unknown): string {
   return 'none';
 }
 
-/** Scalars of the Edwards curve are little endian, the others big endian. */
+/** Curve25519 suites encode scalars as little-endian, the others as big-endian. */
 const isLittle = ({ name }: Suite): boolean => name === 'ed25519' || name === 'ristretto255';
 
 const scalar = (suite: Suite, n: bigint): Uint8Array => {
@@ -41,7 +45,7 @@ const order = (suite: Suite): bigint => {
   return (suite.name === 'p256' ? p256 : secp256k1).Point.Fn.ORDER;
 };
 
-/** Bytes of a public key and of a signature; no others have standard tools that verify them. */
+/** The sizes of each suite's public keys and signatures in bytes. */
 const SIZES: Readonly<Record<SuiteName, readonly [key: number, signature: number]>> = {
   ed25519: [32, 64],
   'secp256k1-tr': [32, 64],
@@ -50,7 +54,7 @@ const SIZES: Readonly<Record<SuiteName, readonly [key: number, signature: number
   ristretto255: [32, 64],
 };
 
-/** By the library, which shares no code with the verifier of the suite where that is our own. */
+/** Verifies a signature with noble-curves, which shares no code with the suite's own verifier. */
 function otherVerifier(
   suite: Suite,
   message: Uint8Array,
@@ -62,7 +66,7 @@ function otherVerifier(
   return schnorrOfRfc9591(suite, message, publicKey, signature);
 }
 
-/** RFC 9591, appendix B, with the library's curves and hashes. */
+/** Verifies as in RFC 9591 appendix B, using the curves and hashes of noble-curves. */
 function schnorrOfRfc9591(
   { name, pointBytes }: Suite,
   message: Uint8Array,
@@ -87,7 +91,7 @@ function schnorrOfRfc9591(
   return Point.BASE.multiply(Point.Fn.fromBytes(response)).equals(right);
 }
 
-/** Encodings that no honest party sends, by name. */
+/** Returns invalid point encodings by name. */
 function badPoints(suite: Suite): ReadonlyMap<string, Uint8Array> {
   if (suite.name === 'ed25519') {
     const torsion = fromHex('26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc05')!;
@@ -174,7 +178,7 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
     });
 
     it.each([[[1, 3, 5]], [[2, 3, 4]], [[5, 1, 2]], [[1, 2, 3, 4, 5]]])(
-      'makes a signature with parties %j that an independent verifier accepts',
+      'produces a signature from parties %j that an independent verifier accepts',
       (signers) => {
         const { list, parts } = sign(suite, made, signers, message);
         for (const [index, part] of parts) {
@@ -200,7 +204,7 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
       }
     });
 
-    it('finds the signers of invalid shares', () => {
+    it('identifies the signers of invalid shares', () => {
       const { list, parts } = sign(suite, made, [1, 3, 5], message);
       const bad = new Map(parts);
       bad.set(3, parts.get(5)!);
@@ -229,20 +233,20 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
       expect(() => suite.signShare(key, shares[2]!, c!.nonces, list, message)).toThrow(/used/);
     });
 
-    it('refuses to sign a package with another commitment in its place', () => {
+    it('refuses to sign a package in which its commitment was replaced', () => {
       const [a, b, c] = [1, 2, 3].map((i) => suite.commit(shares[i - 1]!, systemRandom));
       const other = suite.commit(shares[0]!, systemRandom);
       const list = [other, b!, c!].map(({ commitment }) => commitment);
       expect(() => suite.signShare(key, shares[0]!, a!.nonces, list, message)).toThrow();
     });
 
-    it('has no secret in the objects that callers get', () => {
+    it('exposes no secrets in the handles that it returns', () => {
       const { nonces } = suite.commit(shares[0]!, systemRandom);
       const { secret } = suite.dkgRound1(1, 2, 3, systemRandom);
       expect(JSON.stringify([nonces, secret])).toBe('[{"secret":"nonces"},{"secret":"dkg"}]');
     });
 
-    it('refuses every malformed point of other parties with BAD_MESSAGE', () => {
+    it('rejects every malformed point from another party with BAD_MESSAGE', () => {
       const good = round1(2);
       for (const [what, point] of badPoints(suite)) {
         const { hiding, binding } = suite.commit(shares[0]!, systemRandom).commitment;
@@ -264,7 +268,7 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
       }
     });
 
-    it('refuses invalid commitments, also after it has remembered valid ones', () => {
+    it('rejects invalid commitments even after caching valid ones', () => {
       const { commitment } = suite.commit(shares[0]!, systemRandom);
       const check = (change: Partial<NonceCommitment>): string =>
         codeOf(() => suite.checkCommitment({ ...commitment, ...change }));
@@ -275,7 +279,7 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
       }
     });
 
-    it('refuses a first-round message with a wrong index, threshold or proof', () => {
+    it('rejects a round 1 message with a wrong index, threshold or proof', () => {
       const good = round1(2);
       const check = (i: number, t: number, r: DkgRound1): string =>
         codeOf(() => suite.checkRound1(i, t, r));
@@ -294,7 +298,7 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
       }
     });
 
-    it('accepts a valid subshare and refuses others', () => {
+    it('accepts a valid subshare and rejects invalid ones', () => {
       const dealer = suite.dkgRound1(1, 2, 3, systemRandom);
       const others = new Map([2, 3].map((i) => [i, round1(i, 2)]));
       const dealt = suite.dkgRound2(dealer.secret, others);
@@ -315,7 +319,7 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
       }
     });
 
-    it('refuses a public key whose shares do not lie on its polynomial', () => {
+    it('rejects a public key whose verifying shares do not lie on its polynomial', () => {
       const check = (change: object): string =>
         codeOf(() => suite.checkPublic(3, 5, { ...key, ...change }));
       const [a, b] = key.verifyingShares;
@@ -327,7 +331,7 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
       expect(codeOf(() => suite.checkPublic(2, 5, key))).toBe('BAD_MESSAGE');
     });
 
-    it('returns false for malformed signatures, without an exception', () => {
+    it('returns false for malformed signatures instead of throwing', () => {
       const { list, parts } = sign(suite, made, [1, 2, 3], message);
       const result = suite.aggregate(key, list, message, parts);
       if (!result.ok) throw new Error('no signature');
@@ -356,12 +360,12 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
   },
 );
 
-describe('the export of public keys', () => {
+describe('public key export', () => {
   const ed = suiteOf('ed25519');
   const made = makeKey(ed, 2, 3);
   const { groupKey } = made.key;
 
-  it('writes PEM that node:crypto and openssl read, which accept a threshold signature', () => {
+  it('writes PEM with which node:crypto and openssl verify a threshold signature', () => {
     const pem = ed.exportKey(groupKey, 'pem', '');
     expect(createPublicKey(pem).export({ format: 'jwk' }).x).toBe(
       Buffer.from(groupKey).toString('base64url'),
@@ -383,7 +387,7 @@ describe('the export of public keys', () => {
     }
   });
 
-  it('writes a single SSH line in the format of RFC 8709, whatever the comment is', () => {
+  it('writes a single RFC 8709 SSH line, whatever the comment contains', () => {
     const [type, blob, comment] = ed.exportKey(groupKey, 'ssh', 'release\nssh-rsa x').split(' ');
     expect(type).toBe('ssh-ed25519');
     const bytes = Buffer.from(blob!, 'base64');
@@ -393,7 +397,7 @@ describe('the export of public keys', () => {
   });
 
   it.each(['secp256k1-tr', 'secp256k1', 'p256', 'ristretto255'])(
-    'is refused for %s keys, which have no standard format',
+    'fails for %s keys, which have no standard format',
     (name) => {
       const suite = suiteOf(name);
       const { key } = makeKey(suite, 2, 3);
@@ -403,14 +407,14 @@ describe('the export of public keys', () => {
     },
   );
 
-  it('refuses an unknown suite, with a list of the known ones', () => {
+  it('rejects an unknown suite and lists the supported ones', () => {
     expect(codeOf(() => suiteOf('ed448'))).toBe('UNSUPPORTED_SUITE');
     expect(codeOf(() => suiteOf('__proto__'))).toBe('UNSUPPORTED_SUITE');
   });
 });
 
-describe('the memory of decoded points', () => {
-  it('keeps the recently used points up to its limit, and no invalid ones', () => {
+describe('memoiseDecoding', () => {
+  it('caches recently used points up to its limit, but never invalid ones', () => {
     let calls = 0;
     const decode = memoiseDecoding(
       (bytes) => {
@@ -437,7 +441,7 @@ describe('the memory of decoded points', () => {
     expect(calls).toBe(6);
   });
 
-  it('returns bytes that the caller may change', () => {
+  it('returns bytes that the caller may modify', () => {
     const decode = memoiseDecoding((bytes) => ed25519.Point.fromBytes(bytes));
     const bytes = ed25519.Point.BASE.toBytes();
     decode(bytes).toBytes().fill(0);
@@ -446,18 +450,18 @@ describe('the memory of decoded points', () => {
   });
 });
 
-describe.each(SUITES)('a key of which only verifying shares are known: %s', (name) => {
+describe.each(SUITES)('a %s key imported from its verifying shares', (name) => {
   const suite = suiteOf(name);
   const { key } = makeKey(suite, 3, 5);
 
-  it('gets the same commitments as at its creation', () => {
+  it('recovers its original commitments', () => {
     const found = suite.publicOfShares(3, key.verifyingShares);
     expect(found.groupKey).toEqual(key.groupKey);
     expect(found.commitments).toEqual(key.commitments);
     suite.checkPublic(3, 5, found);
   });
 
-  it('is refused if a share or the threshold is wrong', () => {
+  it('is rejected if a share or the threshold is wrong', () => {
     const [one, two, ...rest] = key.verifyingShares;
     expect(codeOf(() => suite.publicOfShares(3, [two!, one!, ...rest]))).toBe('BAD_MESSAGE');
     expect(codeOf(() => suite.publicOfShares(2, key.verifyingShares))).toBe('BAD_MESSAGE');
@@ -473,7 +477,7 @@ describe('BIP 341 with the empty Merkle root', () => {
   it.each([
     ['even', 2],
     ['odd', 3],
-  ])('turns the sum of the commitments into the output key, also with %s Y', (_which, prefix) => {
+  ])('tweaks the summed commitments into the output key when Y is %s', (_which, prefix) => {
     const { Point } = secp256k1;
     const x = 'd6889cb081036e0faefa3a35157ad71086b123b2b144b649798b494c300a961d';
     const internal = Point.fromHex(`0${prefix}${x}`);

@@ -1,4 +1,7 @@
-/** Malicious parties for tests: they run the real machine, and alter the messages that it sends. */
+/**
+ * Test helpers for malicious DKG participants, which run the real state machine but alter its
+ * outgoing messages.
+ */
 import type { PeerId } from '../../../../src/base/brands.ts';
 import {
   openMessage,
@@ -10,18 +13,21 @@ import {
 } from '../../../../src/mpc/protocols/dkg/machine/messages.ts';
 import { CLUSTER, type Network, type Node } from './network.ts';
 
-/** The signed message in a packet. */
+/** Decodes the signed message in a packet. */
 export const openPacket = <K extends SignedKind>(node: Node, kind: K, packet: Uint8Array) =>
   openMessage(CLUSTER, node.deps.open, kind, unpack(packet).body);
 
-/** A packet with a message that a node signs. */
+/** Builds a packet that is signed by `node`. */
 export const signPacket = <K extends SignedKind>(
   node: Node,
   kind: K,
   payload: Payloads[K],
 ): Uint8Array => pack(kind, signMessage(CLUSTER, node.deps.signer, kind, payload));
 
-/** Changes one kind of message of one node; `to` is the receiver's place among the nodes, from 1. */
+/**
+ * Rewrites one node's messages of one kind. `to` is the receiver's 1-based position among the
+ * nodes.
+ */
 export function alterMessages<K extends SignedKind>(
   net: Network,
   liar: Node,
@@ -37,8 +43,8 @@ export function alterMessages<K extends SignedKind>(
 }
 
 /**
- * The liar sends its statement to `friend` alone, which then has the certificate, and a refusal to
- * all others. @returns the others.
+ * Makes the liar send its statement only to `friend`, which then has the certificate, and a refusal
+ * to everyone else. Returns those other nodes.
  */
 export function attestToOneOnly(net: Network, liar: Node, friend: Node): readonly Node[] {
   const deaf = (to: PeerId, packet: Uint8Array): boolean =>
@@ -55,7 +61,7 @@ export function attestToOneOnly(net: Network, liar: Node, friend: Node): readonl
   return refused;
 }
 
-/** Delivers the certificate that `friend` has after {@link attestToOneOnly} to all others. */
+/** After {@link attestToOneOnly}, delivers `friend`'s certificate to all other nodes. */
 export function deliverCertificate(net: Network, friend: Node): void {
   friend.twist = undefined;
   for (const { peerId } of net.nodes) {
@@ -65,6 +71,6 @@ export function deliverCertificate(net: Network, friend: Node): void {
   net.run();
 }
 
-/** The same bytes with the last bit inverted. */
+/** Returns a copy with the last bit flipped. */
 export const flipLastBit = (bytes: Uint8Array): Uint8Array =>
   bytes.with(bytes.length - 1, (bytes.at(-1) ?? 0) ^ 1);

@@ -1,4 +1,7 @@
-/** Key generation with a malicious party, which alters its messages. It is always party 3. */
+/**
+ * Tests the DKG state machine against a malicious participant, always party 3, that alters its
+ * messages.
+ */
 import { describe, expect, it } from 'vitest';
 import { encode } from '../../../../src/base/codec.ts';
 import { keygenDomain } from '../../../../src/mpc/certificate/statement.ts';
@@ -39,7 +42,7 @@ const toy = toyDkg();
 const network = (seed = 1, options: object = {}): Network =>
   new Network({ threshold: 2, parties: 4, suite: toy, seed, ...options });
 
-/** A packet of a kind by a party, taken from the wire. */
+/** Returns a captured packet of the given kind and author. */
 function wire(net: Network, kind: SignedKind, author: number): Uint8Array {
   const { peerId, deps } = net.node(author);
   const found = net.frames.find((frame) => {
@@ -52,7 +55,7 @@ function wire(net: Network, kind: SignedKind, author: number): Uint8Array {
 
 const body = (packet: Uint8Array): Uint8Array => unpack(packet).body;
 
-/** All honest parties name party 3 and nobody else as a culprit, and the key does not exist. */
+/** Asserts that all honest parties blame party 3 alone and that no key exists. */
 function expectCulprit(net: Network, honest: readonly number[] = [1, 2, 4]): void {
   for (const index of honest) {
     const { outcome, disk } = net.node(index);
@@ -64,7 +67,7 @@ function expectCulprit(net: Network, honest: readonly number[] = [1, 2, 4]): voi
   }
 }
 
-/** All parties complete with the same key, and nobody is named as a culprit. */
+/** Asserts that all parties complete with the same key and blame nobody. */
 function expectHarmless(net: Network): void {
   const ids = new Set(net.nodes.map((node) => keyInfoOf(node).keyId));
   expect(ids.size).toBe(1);
@@ -76,7 +79,7 @@ function expectHarmless(net: Network): void {
 
 describe('a malicious participant', () => {
   it.each(SEEDS)(
-    'is named by every party when it sends one of them a bad subshare (seed %i)',
+    'is blamed by every party if it sends one of them a bad subshare (seed %i)',
     (s) => {
       const net = network(s);
       alterMessages(net, net.node(3), 'round2', (payload, to) =>
@@ -88,7 +91,7 @@ describe('a malicious participant', () => {
     },
   );
 
-  it('is named by parties that get the complaint only as part of a refusal', () => {
+  it('is blamed by parties that receive the complaint only inside a refusal', () => {
     const net = network();
     alterMessages(net, net.node(3), 'round2', (payload, to) =>
       to === 1 ? { ...payload, subshare: flipLastBit(payload.subshare) } : payload,
@@ -98,7 +101,7 @@ describe('a malicious participant', () => {
     expectCulprit(net);
   });
 
-  it('is named when the complaint arrives after the session has ended', () => {
+  it('is blamed even if the complaint arrives after the session has ended', () => {
     const lying = network();
     alterMessages(lying, lying.node(3), 'round2', (payload, to) =>
       to === 1 ? { ...payload, subshare: flipLastBit(payload.subshare) } : payload,
@@ -119,42 +122,42 @@ describe('a malicious participant', () => {
     ['empty', new Uint8Array()],
     ['too long', new Uint8Array(33)],
     ['out of range', new Uint8Array(32).fill(255)],
-  ])('is named when it sends a subshare that is %s', (_what, subshare) => {
+  ])('is blamed if it sends a subshare that is %s', (_what, subshare) => {
     const net = network();
     alterMessages(net, net.node(3), 'round2', (payload) => ({ ...payload, subshare }));
     net.start().run();
     expectCulprit(net);
   });
 
+  it.each(SEEDS)('is blamed if it sends different commitments to two parties (seed %i)', (seed) => {
+    const net = network(seed);
+    const other = toy.dkgRound1(3, 2, 4, testRandom('second face')).round1;
+    alterMessages(net, net.node(3), 'round1', (payload, to) =>
+      to === 2 ? { ...payload, ...other } : payload,
+    );
+    net.start().run();
+    expectCulprit(net);
+  });
+
   it.each(SEEDS)(
-    'is named when it sends different commitments to two parties (seed %i)',
+    'can abort a session with a false echo, and nobody is blamed (seed %i)',
     (seed) => {
       const net = network(seed);
-      const other = toy.dkgRound1(3, 2, 4, testRandom('second face')).round1;
-      alterMessages(net, net.node(3), 'round1', (payload, to) =>
-        to === 2 ? { ...payload, ...other } : payload,
+      alterMessages(net, net.node(3), 'echo', (payload, to) =>
+        to === 1 ? { ...payload, hashes: payload.hashes.with(1, new Uint8Array(32)) } : payload,
       );
       net.start().run();
-      expectCulprit(net);
+      for (const index of [1, 2, 4]) {
+        // A party that learns of the expiry from a second-hand refusal reports `failed`.
+        const state = expect.stringMatching(/^(expired|failed)$/);
+        expect(net.node(index).outcome).toMatchObject({ state, culprits: [] });
+      }
+      const first = net.node(1).outcome;
+      expect(first).toMatchObject({ state: 'expired', silent: [net.node(3).peerId] });
     },
   );
 
-  it.each(SEEDS)('can stop a session with a false echo, and nobody is blamed (seed %i)', (seed) => {
-    const net = network(seed);
-    alterMessages(net, net.node(3), 'echo', (payload, to) =>
-      to === 1 ? { ...payload, hashes: payload.hashes.with(1, new Uint8Array(32)) } : payload,
-    );
-    net.start().run();
-    for (const index of [1, 2, 4]) {
-      // Those who first hear of the end from one who heard of it say that the session failed.
-      const state = expect.stringMatching(/^(expired|failed)$/);
-      expect(net.node(index).outcome).toMatchObject({ state, culprits: [] });
-    }
-    const first = net.node(1).outcome;
-    expect(first).toMatchObject({ state: 'expired', silent: [net.node(3).peerId] });
-  });
-
-  it('is named when it signs two different echoes', () => {
+  it('is blamed if it signs two different echoes', () => {
     const net = network();
     alterMessages(net, net.node(3), 'echo', (payload, to) =>
       to === 1 ? { ...payload, hashes: payload.hashes.with(1, new Uint8Array(32)) } : payload,
@@ -166,7 +169,7 @@ describe('a malicious participant', () => {
     expectCulprit(net);
   });
 
-  it("is named when it copies another party's commitments and proof", () => {
+  it("is blamed if it copies another party's commitments and proof", () => {
     const net = network();
     net.start(net.node(3)).settle();
     const stolen = openPacket(net.node(1), 'round1', wire(net, 'round1', 1)).payload;
@@ -180,7 +183,7 @@ describe('a malicious participant', () => {
     ['raises', 3],
     ['lowers', 1],
     ['raises over all bounds', 17],
-  ])('is named when it %s the threshold', (_what, degree) => {
+  ])('is blamed if it %s the threshold', (_what, degree) => {
     const net = network();
     const random = testRandom('another degree');
     alterMessages(net, net.node(3), 'round1', (payload) => {
@@ -192,14 +195,14 @@ describe('a malicious participant', () => {
   });
 
   it.each(SEEDS)(
-    'is named when it attests another key, and nobody loses a certified key (seed %i)',
+    'is blamed if it attests a different key, and no certified share is lost (seed %i)',
     (seed) => {
       const net = network(seed);
       alterMessages(net, net.node(3), 'statement', (payload) => ({
         ...payload,
         groupKey: flipLastBit(payload.groupKey),
       }));
-      // It has all correct statements, its own unsent one among them, and withholds the certificate.
+      // The liar has all the correct statements, including its own, and withholds the certificate.
       const twist = net.node(3).twist!;
       net.node(3).twist = (to, packet, node) =>
         unpack(packet).kind === 'certificate' ? [] : twist(to, packet, node);
@@ -211,33 +214,33 @@ describe('a malicious participant', () => {
         for (const { pending } of honest) expect(pending).toBe(false);
         return;
       }
-      // It could still send the certificate, so parties that attested keep their shares (K4).
+      // The certificate could still appear, so parties that attested keep their shares (K4).
       for (const { disk } of honest) expect(disk.share).toBeDefined();
       for (const node of honest) net.input(node, { type: 'certificate', certificate });
       for (const { outcome } of honest) expect(outcome?.state).toBe('completed');
     },
   );
 
-  it('does not prevent the key by a false statement to one party that has attested', () => {
+  it('cannot prevent the key by sending a false statement to one party that has attested', () => {
     const net = network(2);
     alterMessages(net, net.node(3), 'statement', (payload, to) =>
       to === 1 ? { ...payload, transcript: new Uint8Array(32) } : payload,
     );
     net.start().run(TTL_MS);
-    // All n correct statements exist, so the certificate does too, and it outweighs the complaint.
+    // All n correct statements exist, so the certificate exists and overrides the complaint.
     for (const index of [1, 2, 4]) expect(net.node(index).outcome?.state).toBe('completed');
     const named = [1, 2, 4].flatMap((i) => [...(net.node(i).state?.culprits ?? [])]);
     expect(new Set(named)).toEqual(new Set([3]));
   });
 
-  it('makes nobody drop its share by refusing after it attested (K4)', () => {
+  it('cannot make anyone drop a share by refusing after it attested (K4)', () => {
     const net = network();
     const [one, liar] = [net.node(1), net.node(3)];
     liar.twist = (to, packet) => {
       const { kind } = unpack(packet);
       return kind === 'certificate' || (kind === 'statement' && to !== one.peerId) ? [] : [packet];
     };
-    // Party 4 withholds its statement too; otherwise party 1 would have all and complete.
+    // Party 4 also withholds its statement, or party 1 would have them all and complete.
     net.node(4).twist = (_to, packet) =>
       ['statement', 'certificate'].includes(unpack(packet).kind) ? [] : [packet];
     net.start().settle();
@@ -262,7 +265,7 @@ describe('K4: a party that sends its statement to some and a refusal to others',
   it.each([
     [3, 2],
     [5, 3],
-  ])('makes none of %i parties lose its share', (parties, threshold) => {
+  ])('does not make any of %i parties lose its share', (parties, threshold) => {
     const net = new Network({ threshold, parties, suite: toy, seed: 4 });
     const friend = net.node(1);
     const refused = attestToOneOnly(net, net.node(3), friend);
@@ -271,7 +274,7 @@ describe('K4: a party that sends its statement to some and a refusal to others',
       expect(node.outcome).toMatchObject({ state: 'failed', culprits: [] });
       expect(node.disk.refusal).toBeDefined();
       expect(node.disk.share).toBeDefined();
-      // A restart in between must make no difference.
+      // A restart must not change the outcome.
       net.crash(node);
       net.restart(node);
     }
@@ -285,7 +288,7 @@ describe('K4: a party that sends its statement to some and a refusal to others',
 });
 
 describe('a false complaint', () => {
-  /** The liar withholds its statement, so that nobody completes, and sends a complaint. */
+  /** Sends a complaint from the liar, which withholds its statement so that nobody completes. */
   const accuse = (
     net: Network,
     kind: ComplaintKind,
@@ -350,7 +353,7 @@ describe('a false complaint', () => {
     },
   );
 
-  it('with first-round messages of two sessions makes the accuser the culprit', () => {
+  it('with round 1 messages from two sessions makes the accuser the culprit', () => {
     const before = network(1, { nonce: 7 }).start().settle();
     const net = network(3);
     accuse(net, 'two-round1', 1, () => [
@@ -384,8 +387,8 @@ function subshareFor(net: Network, dealer: number, receiver: number): Uint8Array
   return found;
 }
 
-describe('messages', () => {
-  it.each(SEEDS)('of another session change nothing and blame nobody (seed %i)', (seed) => {
+describe('DKG messages', () => {
+  it.each(SEEDS)('from another session are ignored without blame (seed %i)', (seed) => {
     const before = network(seed, { nonce: 7 }).start().run(TTL_MS);
     const net = network(seed).start();
     for (const frame of before.frames) {
@@ -395,7 +398,7 @@ describe('messages', () => {
     expectHarmless(net);
   });
 
-  it('of peers that are not parties change nothing', () => {
+  it('from non-participants are ignored', () => {
     const net = network().start();
     const stranger = toySigner(SIGNERS[6]!);
     const answered = new Set<string>();
@@ -430,7 +433,7 @@ describe('messages', () => {
     expect(answered).not.toContain(stranger.peerId);
   });
 
-  it('with invalid indices are refused, and change no prototype', () => {
+  it('with invalid indices are rejected and cause no prototype pollution', () => {
     const net = network().start();
     const liar = net.node(3);
     const { sid } = net.sealed;
@@ -461,7 +464,7 @@ describe('messages', () => {
     }
   });
 
-  it('that are empty, garbage, truncated or huge are refused', () => {
+  it('that are empty, garbage, truncated or oversized are rejected', () => {
     const net = network().start();
     net.settle();
     const good = wire(net, 'echo', 1);
@@ -480,10 +483,10 @@ describe('messages', () => {
     expectHarmless(again);
   });
 
-  it('that a party passes on for another one make neither of them a culprit', () => {
+  it('forwarded by another party make neither the author nor the forwarder a culprit', () => {
     const net = network();
     net.start(net.node(3)).settle();
-    // Party 3 passes on party 1's own signed message: that is what a dispute does, and harmless.
+    // Party 3 forwards party 1's signed message, as it would after an echo mismatch.
     for (const i of [2, 4]) {
       net.send(net.node(3).peerId, net.node(i).peerId, wire(net, 'round1', 1));
     }
@@ -493,7 +496,7 @@ describe('messages', () => {
   });
 });
 
-describe('key generation with real groups', () => {
+describe('key generation with real ciphersuites', () => {
   const run = (suite: Suite, change: (net: Network) => void): Network => {
     const net = new Network({ threshold: 2, parties: 4, suite, seed: 5, real: true });
     change(net);
@@ -501,7 +504,7 @@ describe('key generation with real groups', () => {
   };
 
   it.each(['ed25519', 'secp256k1-tr'] as const)(
-    '%s: names the dealer of a bad subshare',
+    '%s: blames the dealer of a bad subshare',
     (name) => {
       const net = run(suiteOf(name), (n) =>
         alterMessages(n, n.node(3), 'round2', (payload, to) =>
@@ -512,7 +515,7 @@ describe('key generation with real groups', () => {
     },
   );
 
-  it('names the dealer of a commitment outside the prime-order group', () => {
+  it('blames the dealer of a commitment outside the prime-order group', () => {
     const torsion = '26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc05';
     const net = run(suiteOf('ed25519'), (n) =>
       alterMessages(n, n.node(3), 'round1', (payload) => ({
@@ -523,7 +526,7 @@ describe('key generation with real groups', () => {
     expectCulprit(net);
   });
 
-  it("ignores messages that a party signed under another party's name", () => {
+  it('ignores messages that impersonate another party', () => {
     const suite = suiteOf('ed25519');
     const net = new Network({ threshold: 2, parties: 3, suite, real: true }).start();
     const { signer } = net.node(3).deps;
@@ -532,7 +535,7 @@ describe('key generation with real groups', () => {
       keygenDomain(CLUSTER, 'round1'),
       encode({ v: 1, sid: net.sealed.sid, ...forged }),
     );
-    // The signature of party 3 under the key of party 1.
+    // Combine party 3's signature with party 1's public key.
     const own = net.node(1).deps.signer.seal('x', new Uint8Array());
     const keyOf = (bytes: Uint8Array): Uint8Array => bytes.subarray(0, 38);
     const spliced = new Uint8Array([...keyOf(own), ...genuine.subarray(38)]);

@@ -1,4 +1,7 @@
-/** Crashes at every step of a key generation: there is one certificate or none, and no lost share. */
+/**
+ * Crashes a participant at every step of the DKG. The outcome must be atomic: either one
+ * certificate with no share lost, or no key at all.
+ */
 import { describe, expect, it } from 'vitest';
 import { equalBytes } from '../../../../src/base/bytes.ts';
 import {
@@ -14,14 +17,14 @@ import { CLUSTER, expectNoKey, keyInfoOf, Network, type Node, TTL_MS } from './n
 const suite = toyDkg();
 const LONG = 40 * TTL_MS;
 
-/** Checks the end state, after all parties are back and no message is on its way. */
+/** Checks the final state, once all parties have restarted and all messages have been delivered. */
 function expectOneEnd(net: Network, what: string): 'completed' | 'none' {
   const known = net.nodes.filter(({ state }) => state !== undefined);
   for (const { outcome, pending, state } of known) {
     expect(outcome, what).toBeDefined();
     expect(pending, what).toBe(false);
     expect(state?.phase, what).toBe('over');
-    // Crashes and lost messages alone blame nobody.
+    // Crashes and message loss alone must never produce a culprit.
     expect(state?.culprits.size, what).toBe(0);
   }
   const certified = net.nodes.filter(({ disk }) => disk.certificate !== undefined);
@@ -40,7 +43,7 @@ function expectOneEnd(net: Network, what: string): 'completed' | 'none' {
   return 'completed';
 }
 
-/** Crashes the party that executes the effect with this number. */
+/** Crashes whichever party executes effect number `at`. */
 function crashAt(net: Network, at: number, when: 'before' | 'after'): { victim?: Node } {
   const found: { victim?: Node } = {};
   net.onEffect = (node, _effect, now) => {
@@ -60,8 +63,8 @@ const restart = (net: Network, node: Node): void => {
 describe('a crash during key generation (K2, K4)', () => {
   const clean = new Network({ threshold: 2, parties: 3, suite });
   const all: number[] = [];
-  // Events are left out, because they change nothing. A crash after a write loses its answer; a
-  // crash after any other effect is the same as one before the next effect.
+  // Events change no state, so skip them. Only writes need a crash after the effect, which loses
+  // the acknowledgement. For other effects, that is the same as a crash before the next one.
   const writes: number[] = [];
   clean.onEffect = (_node, { type }, when) => {
     if (when === 'before' && type !== 'event') all.push(clean.executed);
@@ -90,13 +93,13 @@ describe('a crash during key generation (K2, K4)', () => {
         const end = expectOneEnd(net, `effect ${step} ${when}, back after ${later}`);
         ends.set(end, (ends.get(end) ?? 0) + 1);
       }
-      // Both ends occur, so the loop tried both sides of the point of no return.
+      // Both outcomes must occur, which shows that the loop crossed the commit point.
       expect(ends.get('completed')).toBeGreaterThan(0);
       expect(ends.get('none')).toBeGreaterThan(0);
     },
   );
 
-  it('of several parties, with lost and repeated messages, leaves one certificate or none', () => {
+  it('of several parties, with lost and duplicated messages, leaves one certificate or none', () => {
     const ends = new Map<string, number>();
     for (let seed = 1; seed <= 40; seed++) {
       const rng = createRng(seed * 7919);
@@ -124,7 +127,7 @@ describe('a crash during key generation (K2, K4)', () => {
     expect(ends.get('none')).toBeGreaterThan(0);
   });
 
-  it('of all parties after they attested does not keep the key from being completed', () => {
+  it('of all parties after they attested still completes the key', () => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     for (const node of net.nodes) {
       node.twist = (_to, packet) => (unpack(packet).kind === 'statement' ? [] : [packet]);
@@ -140,7 +143,7 @@ describe('a crash during key generation (K2, K4)', () => {
     expect(expectOneEnd(net, 'cold start')).toBe('completed');
   });
 
-  it('that loses the record of the session makes its party refuse at the next inquiry', () => {
+  it('that loses the session record makes the party refuse at the next inquiry', () => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     const amnesiac = net.node(3);
     net.onEffect = (node, effect) => {
@@ -163,7 +166,7 @@ describe('a party that restarts', () => {
     return [...new Set(net.frames.map((frame) => unpack(frame).kind))].sort();
   };
 
-  /** Party 2 has attested, and gets no statement or certificate of the others. */
+  /** Sets up a session in which party 2 has attested but receives no statement or certificate. */
   const waiting = (): { readonly net: Network; readonly node: Node } => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     for (const other of [1, 3]) {
@@ -174,7 +177,7 @@ describe('a party that restarts', () => {
     return { net, node: net.node(2) };
   };
 
-  it('before it attested stores and sends a refusal, and never takes part again', () => {
+  it('before attesting stores and sends a refusal and never rejoins', () => {
     const net = new Network({ threshold: 2, parties: 3, suite }).start();
     const node = net.node(2);
     net.run(TTL_MS, () => node.state?.phase !== 'accepting');
@@ -185,7 +188,7 @@ describe('a party that restarts', () => {
     expect(kindsAfter(net, node), 'again after the next restart').toEqual(['refusal']);
   });
 
-  it('after it attested sends the same statement with an inquiry, and never refuses', () => {
+  it('after attesting resends the same statement with an inquiry and never refuses', () => {
     const { net, node } = waiting();
     const before = node.state!.statements.get(2)!.bytes;
     for (const other of [1, 3]) net.crash(net.node(other));
@@ -197,7 +200,7 @@ describe('a party that restarts', () => {
     expect(node.pending).toBe(true);
   });
 
-  it('after it attested sends an inquiry to a party that reconnects, and to no other', () => {
+  it('after attesting sends an inquiry only to the party that reconnects', () => {
     const { net, node } = waiting();
     const { peerId } = net.node(3);
     const { effects } = stepKeygen(node.state!, { type: 'connected', peer: peerId }, node.deps);
@@ -210,13 +213,13 @@ describe('a party that restarts', () => {
     ]);
   });
 
-  it("K4: after another party's refusal passes that on, and keeps its attested share", () => {
+  it("K4: after another party's refusal forwards it and keeps its own attested share", () => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     net.node(3).broken.add('share');
     net.start().run(TTL_MS);
     const node = net.node(1);
     expect(kindsAfter(net, node)).toEqual(['refusal']);
-    // Its own refusal would contradict the statement that it may have sent.
+    // A refusal of its own would contradict the statement that it may have sent.
     for (const frame of net.frames) {
       const { author } = openMessage(CLUSTER, node.deps.open, 'refusal', unpack(frame).body);
       expect(author).toBe(net.node(3).peerId);
@@ -226,7 +229,7 @@ describe('a party that restarts', () => {
     expect(node.pending).toBe(false);
   });
 
-  it('with a certificate is completed, and answers inquiries with the certificate', () => {
+  it('with a certificate completes and answers inquiries with the certificate', () => {
     const net = new Network({ threshold: 2, parties: 3, suite }).start().run(TTL_MS);
     const node = net.node(1);
     expect(kindsAfter(net, node)).toEqual([]);
@@ -238,14 +241,14 @@ describe('a party that restarts', () => {
     expect(net.node(2).disk.certificate).toBeDefined();
   });
 
-  it('does not accept an invalid certificate from its own disk', () => {
+  it('rejects an invalid certificate on its own disk', () => {
     const net = new Network({ threshold: 2, parties: 3, suite }).start().run(TTL_MS);
     const { disk, deps } = net.node(1);
     const certificate = disk.certificate!.with(200, disk.certificate![200]! ^ 1);
     expect(() => resumeKeygen({ signed: net.sealed, certificate }, deps)).toThrow();
   });
 
-  it('reports a share on disk that differs from the attested one as corrupt (K1)', () => {
+  it('reports its stored share as corrupt if it does not match the attestation (K1)', () => {
     const net = new Network({ threshold: 2, parties: 3, suite }).start().run(TTL_MS);
     const { share, attestation } = net.node(1).disk.share!;
     const signingShare = share.signingShare.with(31, share.signingShare[31]! ^ 1);

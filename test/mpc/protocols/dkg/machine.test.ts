@@ -1,3 +1,7 @@
+/**
+ * Tests the DKG state machine with honest participants on an in-memory network, including timeouts,
+ * cancellation and disk failures.
+ */
 import { describe, expect, it } from 'vitest';
 import { equalBytes } from '../../../../src/base/bytes.ts';
 import {
@@ -19,7 +23,7 @@ const kindsOf = (net: Network): Map<string, number> => {
   return counts;
 };
 
-describe('key generation with real groups and signatures', () => {
+describe('key generation with real ciphersuites and signatures', () => {
   it.each([
     ['ed25519', 2, 3, [1, 3]],
     ['ed25519', 3, 5, [5, 1, 3]],
@@ -27,7 +31,7 @@ describe('key generation with real groups and signatures', () => {
     ['secp256k1-tr', 2, 3, [2, 3]],
     ['secp256k1-tr', 3, 5, [1, 3, 5]],
   ] as const)(
-    '%s %i of %i: all parties get the same key, and can sign with it',
+    '%s %i of %i: all parties get the same key and can sign with it',
     (name, t, n, signers) => {
       const suite = suiteOf(name);
       const net = new Network({ threshold: t, parties: n, suite, real: true, seed: n }).start();
@@ -41,13 +45,13 @@ describe('key generation with real groups and signatures', () => {
       const result = suite.aggregate(infos[0]!, signed.list, message, signed.parts);
       expect(result.ok && suite.verify(infos[0]!.groupKey, message, result.signature)).toBe(true);
       for (const node of net.nodes) {
-        // The bytes of the certificate and the cluster id are enough to verify the key.
+        // The certificate and the cluster id are enough to verify the key.
         expect(verifyCertificate(node.disk.certificate!, CLUSTER).keyInfo).toEqual(infos[0]);
       }
     },
   );
 
-  it('sends no share, and each subshare only to its receiver (K3)', () => {
+  it('never sends a share, and sends each subshare only to its receiver (K3)', () => {
     const suite = suiteOf('ed25519');
     const net = new Network({ threshold: 2, parties: 3, suite, real: true, seed: 9 });
     const sent: string[] = [];
@@ -73,7 +77,7 @@ describe('key generation with real groups and signatures', () => {
 describe('key generation', () => {
   const suite = toyDkg();
 
-  it('completes when messages are reordered and delivered twice', () => {
+  it('completes when messages are reordered and duplicated', () => {
     for (let seed = 1; seed <= 24; seed++) {
       const net = new Network({ threshold: 2, parties: 3, suite, seed, echoes: 0.5 }).start();
       net.run(TTL_MS);
@@ -102,7 +106,7 @@ describe('key generation', () => {
     }
   });
 
-  it('leaves no timer and no secret behind', () => {
+  it('leaves no timers or secrets behind', () => {
     const net = new Network({ threshold: 2, parties: 3, suite }).start().run(TTL_MS);
     for (const { timers, state } of net.nodes) {
       expect(timers.size).toBe(0);
@@ -112,7 +116,7 @@ describe('key generation', () => {
     }
   });
 
-  it('wipes its copy of the share once that is stored', () => {
+  it('wipes its copy of the share once the share is stored', () => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     const handed: Uint8Array[] = [];
     net.onEffect = (_node, effect) => {
@@ -125,7 +129,7 @@ describe('key generation', () => {
     for (const bytes of handed) expect(equalBytes(bytes, new Uint8Array(32))).toBe(true);
   });
 
-  it('sends the certificate to a proposer that is not a party', () => {
+  it('sends the certificate to a proposer that is not a participant', () => {
     const net = new Network({ threshold: 2, parties: 3, suite, proposer: 3 }).start();
     net.run(TTL_MS);
     expect(net.nodes).toHaveLength(4);
@@ -133,7 +137,7 @@ describe('key generation', () => {
     expect(net.node(4).disk.share).toBeUndefined();
   });
 
-  it('takes n (n - 1) messages in each round', () => {
+  it('sends n (n - 1) messages in each round', () => {
     const net = new Network({ threshold: 2, parties: 4, suite }).start().run(TTL_MS);
     const counts = kindsOf(net);
     for (const kind of ['round1', 'echo', 'round2', 'statement', 'certificate']) {
@@ -142,7 +146,7 @@ describe('key generation', () => {
     expect(counts.size).toBe(5);
   });
 
-  it('makes another key, at another address, in each session', () => {
+  it('produces a different key id in each session', () => {
     const ids = [1, 2].map((nonce) => {
       const net = new Network({ threshold: 2, parties: 3, suite, nonce }).start().run(TTL_MS);
       return keyInfoOf(net.node(1)).keyId;
@@ -185,7 +189,7 @@ describe('key generation that cannot complete', () => {
     expect(namers).toHaveLength(2);
   });
 
-  it('keeps an attested share after the deadline, and completes with the last statement (K4)', () => {
+  it('keeps an attested share past the deadline and completes on the last statement (K4)', () => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     let silent = true;
     net.node(3).twist = (_to, packet) =>
@@ -207,7 +211,7 @@ describe('key generation that cannot complete', () => {
     }
   });
 
-  it('K4: ends with a refusal, and keeps the shares that were attested', () => {
+  it('K4: ends on a refusal but keeps the attested shares', () => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     net.node(3).broken.add('share');
     net.start().run();
@@ -221,7 +225,7 @@ describe('key generation that cannot complete', () => {
     expect(net.nodes.filter(({ disk }) => disk.share !== undefined).length).toBeGreaterThan(0);
   });
 
-  it('can be cancelled by its proposer and by a party for itself, and by nobody else', () => {
+  it('can be cancelled only by the proposer, or by a party for itself', () => {
     const cancelled = new Network({ threshold: 2, parties: 3, suite }).start();
     const stranger = cancelled.node(3).peerId;
     const [one, two] = [cancelled.node(1), cancelled.node(2)];
@@ -243,7 +247,7 @@ describe('key generation that cannot complete', () => {
     expect(withdrawn.node(1).outcome?.state).toBe('failed');
   });
 
-  it('sends nothing when a party cannot even store that it takes part', () => {
+  it('sends nothing from a party that cannot store the session record', () => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     net.node(2).broken.add('accepted');
     net.start().run();
@@ -264,7 +268,7 @@ describe('key generation that cannot complete', () => {
     }
   });
 
-  it('K4: stores and sends a missing refusal at an inquiry, once the disk works again', () => {
+  it('K4: retries storing and sending its refusal on an inquiry once the disk has recovered', () => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     net.node(2).broken.add('share').add('refusal');
     net.start().run(TTL_MS);
@@ -278,7 +282,7 @@ describe('key generation that cannot complete', () => {
     }
   });
 
-  it('stores the certificate at a later attempt when the disk failed', () => {
+  it('retries storing the certificate after a disk failure', () => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     net.node(2).broken.add('certificate');
     net.start().run(TTL_MS);

@@ -1,6 +1,6 @@
 /**
- * Key generation machines in virtual time, with disks that survive a crash. A run can be crashed and
- * repeated at any effect of any party.
+ * An in-memory network of DKG state machines in virtual time. Each node has a simulated disk that
+ * survives crashes, and a test can crash any node at any effect.
  */
 import { expect } from 'vitest';
 import { z } from 'zod';
@@ -43,7 +43,7 @@ import { testKey, testRandom } from '../../../support/world.ts';
 export const CLUSTER = toHex(sha256(utf8Bytes('a cluster'))) as ClusterId;
 export const TTL_MS = 40_000;
 
-/** Real identities, made once: position i is the party of index i + 1; the last holds no share. */
+/** Real host identities. Position i belongs to party i + 1, and the last one holds no share. */
 export const SIGNERS: readonly Signer[] = await Promise.all(
   [1, 2, 3, 4, 5, 6, 7, 8].map(async (i) => createSigner(await testKey(`party ${i}`))),
 );
@@ -57,7 +57,7 @@ const toySchema = z.strictObject({
 const toyTag = (peer: string, domain: string, payload: Uint8Array): Uint8Array =>
   taggedHash('toy seal', utf8Bytes(peer), utf8Bytes(domain), payload);
 
-/** Seals without signatures: fast; tests that forge use the real ones. */
+/** A fast fake signer without cryptography. Forgery tests use the real signers. */
 export const toySigner = ({ peerId }: Signer): Signer => ({
   peerId,
   seal: (domain, payload) =>
@@ -74,14 +74,14 @@ export function toyOpen(domain: string, envelope: Uint8Array): OpenedEnvelope {
 
 interface Disk {
   sealed?: SignedProposal<DkgProposal>;
-  /** Of a seat without a share. */
+  /** The attestation of a witness, which has no share. */
   consent?: Attestation;
   share?: { readonly share: KeyShare; readonly attestation: Attestation };
   refusal?: Uint8Array;
   certificate?: Uint8Array;
 }
 
-/** What a party may do to its own messages: return other packets, or none. */
+/** Lets a node replace or drop its outgoing packets. */
 export type Twist = (to: PeerId, packet: Uint8Array, node: Node) => readonly Uint8Array[];
 
 export interface Node {
@@ -89,14 +89,14 @@ export interface Node {
   readonly deps: KeygenDeps;
   readonly disk: Disk;
   state: KeygenState | undefined;
-  /** Those of the process that runs now: what an earlier one waited for is void. */
+  /** The timers of the current process. A crash cancels them. */
   timers: Timers;
   outcome: KeygenOutcome | undefined;
   pending: boolean;
   ends: KeygenOutcome[];
   events: { readonly kind: string; readonly data: Readonly<Record<string, unknown>> }[];
   twist: Twist | undefined;
-  /** The disk fails writes of these names. */
+  /** Names of the `store` effects that fail on this node. */
   broken: Set<string>;
 }
 
@@ -104,17 +104,17 @@ export interface Options {
   readonly threshold: number;
   readonly parties: number;
   readonly suite: Suite;
-  /** Of what the network does. */
+  /** Seed for the network's random behaviour. */
   readonly seed?: number;
   readonly real?: boolean;
-  /** Index into SIGNERS of the proposer; 0 by default. */
+  /** The proposer's index in SIGNERS. Defaults to 0. */
   readonly proposer?: number;
-  /** Chance that a message is lost, and that it is delivered twice. */
+  /** Probabilities that a message is lost and that it is duplicated. */
   readonly loss?: number;
   readonly echoes?: number;
   readonly nonce?: number;
   readonly ttlMs?: number;
-  /** Another session than a key generation: its proposal, and what each seat deals. */
+  /** Runs a refresh or reshare instead. Supplies its proposal and each participant's dealing. */
   readonly other?: (used: readonly Signer[]) => {
     readonly sealed: SignedProposal<DkgProposal>;
     readonly dealing: (seat: number, deps: DealingDeps) => Dealing;
@@ -126,7 +126,7 @@ export class Network {
   readonly sealed: SignedProposal<DkgProposal>;
   readonly down = new Set<Node>();
   readonly frames: Uint8Array[] = [];
-  /** Effects executed so far; a crash is placed by this number. */
+  /** Number of effects executed so far. Tests use it to choose a crash point. */
   executed = 0;
   onEffect: ((node: Node, effect: KeygenEffect, when: 'before' | 'after') => void) | undefined;
   readonly #time = new VirtualTime(200_000);
@@ -181,7 +181,7 @@ export class Network {
       }));
   }
 
-  /** Whether envelopes are signed, and so the suite a real one. */
+  /** True if the network uses real signatures and a real suite. */
   get isReal(): boolean {
     return this.#options.real === true;
   }
@@ -190,7 +190,7 @@ export class Network {
     return this.nodes[index - 1]!;
   }
 
-  /** @param late gets its `start` from the test. */
+  /** Starts all nodes except `late`, which the test starts itself. */
   start(late?: Node): this {
     for (const node of this.nodes) {
       node.state = createKeygen(this.sealed, node.deps);
@@ -199,14 +199,14 @@ export class Network {
     return this;
   }
 
-  /** Loses everything but the disk. */
+  /** Discards all of a node's state except its disk. */
   crash(node: Node): void {
     node.timers.stop();
     const timers = new Timers(this.#time);
     Object.assign(node, { state: undefined, timers, outcome: undefined, pending: false });
   }
 
-  /** Comes back from the disk. A party that finds nothing knows of no session. */
+  /** Restarts a node from its disk. With an empty disk, it knows nothing of the session. */
   restart(node: Node): void {
     const { sealed, share, consent, refusal, certificate } = node.disk;
     const attestation = consent ?? share?.attestation;
@@ -226,18 +226,18 @@ export class Network {
     );
   }
 
-  /** Lets `ms` pass, or less if `done` says so; see {@link VirtualTime.run}. */
+  /** Advances time by `ms`, or until `done` returns true; see {@link VirtualTime.run}. */
   run(ms?: number, done?: () => boolean): this {
     this.#time.run(ms, done);
     return this;
   }
 
-  /** Lets all messages arrive, and those that answer them. No timer is as short. */
+  /** Delivers all messages and their replies. No timer is short enough to fire. */
   settle(): this {
     return this.run(1_000);
   }
 
-  /** Gives a machine an input behind all that is due now. */
+  /** Queues an input after everything that is currently due. */
   tell(node: Node, input: KeygenInput): void {
     this.#later(node, 0, () => this.input(node, input));
   }
@@ -260,13 +260,13 @@ export class Network {
       this.input(node, { type: 'message', from, envelope: packet });
       return;
     }
-    // A running node without a record of the session: only an inquiry tells it of one.
+    // A node with no record of the session learns of it only from an inquiry.
     if (node.disk.sealed !== undefined || this.down.has(node)) return;
     const sealed = readInquiry(packet, CLUSTER, node.deps.open);
     if (sealed !== undefined) this.#take(node, resumeKeygen({ signed: sealed }, node.deps));
   }
 
-  /** Plans `what` for a process; nothing comes of it if that dies before. */
+  /** Schedules a callback that is dropped if the node crashes first. */
   #later(node: Node, ms: number, what: () => void): void {
     const { timers } = node;
     this.#time.at(ms, () => {
@@ -274,7 +274,7 @@ export class Network {
     });
   }
 
-  /** Executes the effects of a step in order, then tells the machine what came of them. */
+  /** Executes a step's effects in order, then feeds their results back to the machine. */
   #take(node: Node, step: { state: KeygenState; effects: readonly KeygenEffect[] }): void {
     const { timers } = node;
     const results: KeygenInput[] = [];
@@ -370,13 +370,13 @@ function proposalOf(
   };
 }
 
-/** The author of the refusal that a node has on disk. */
+/** Returns the author of the refusal on a node's disk. */
 export const refuserOf = ({ deps, disk }: Node): PeerId | undefined =>
   disk.refusal && openMessage(CLUSTER, deps.open, 'refusal', disk.refusal).author;
 
 /**
- * No key came of the session. A share or a consent is left only where it was attested and another's
- * refusal ended the session: that one may have attested to others, so a certificate may come.
+ * Asserts that the session produced no key. A share or consent may remain only if the node attested
+ * it and another party's refusal ended the session, because a certificate could then still appear.
  */
 export function expectNoKey(node: Node, what = ''): void {
   const { disk, outcome, peerId } = node;
@@ -386,7 +386,7 @@ export function expectNoKey(node: Node, what = ''): void {
   expect([undefined, peerId], what).not.toContain(refuserOf(node));
 }
 
-/** The key a node completed with. */
+/** Returns the key that a node completed with. */
 export function keyInfoOf(node: Node): KeyInfo {
   if (node.outcome?.state !== 'completed') {
     throw new Error(`not completed: ${JSON.stringify(node.outcome)}`);

@@ -1,6 +1,6 @@
 /**
- * Dealers whose commitments add up to the identity make no key. test/mpc/suites/cancelling.test.ts
- * shows how they can do that.
+ * Tests a DKG in which the dealers' commitments sum to the identity, so that no key results.
+ * test/mpc/suites/cancelling.test.ts shows how a dealer can cause that.
  */
 import { expect, it } from 'vitest';
 import { BzzzError } from '../../../../src/base/errors.ts';
@@ -27,10 +27,10 @@ it('a session whose commitments cancel out fails without a culprit and leaves no
   expect(net.nodes.map(({ outcome }) => JSON.stringify(outcome)).join()).toContain('BAD_MESSAGE');
 });
 
-it('a complaint about a statement names no culprit while the outcome is unknown', () => {
+it('a complaint about a statement blames nobody while the outcome is unknown', () => {
   const net = network();
   const [accuser, accused] = [net.node(4), net.node(3)];
-  // The others wait for its subshares.
+  // Withhold its subshares, so that the others stay in round 2.
   accused.twist = (_to, packet) =>
     ['round1', 'echo'].includes(unpack(packet).kind) ? [packet] : [];
   net.start().settle();

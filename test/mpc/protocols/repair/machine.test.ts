@@ -1,4 +1,6 @@
-/** The repair of a lost share, with parties that are malicious, silent, or have a broken disk. */
+/**
+ * Tests the share repair state machine, including malicious and silent helpers and disk failures.
+ */
 import { describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId, SessionId } from '../../../../src/base/brands.ts';
 import { equalBytes, sha256, toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -28,7 +30,7 @@ const suite = suiteOf('ed25519');
 const random = testRandom('repair');
 const signers = await Promise.all([1, 2, 3, 4].map((i) => testSigner(`mender ${i}`)));
 
-/** A key of 2 of 4. */
+/** Creates a 2-of-4 key. */
 function dealKey(): { readonly key: KeyInfo; readonly shares: readonly KeyShare[] } {
   const dealt = signers.map((_, i) => suite.dkgRound1(i + 1, 2, 4, random));
   const rounds = new Map(dealt.map(({ round1 }, i) => [i + 1, round1]));
@@ -71,11 +73,11 @@ interface Member {
   outcome: RepairOutcome | undefined;
   stored: KeyShare | undefined;
   broken: boolean;
-  /** Changes what it sends; undefined drops it. */
+  /** Rewrites outgoing packets. Returning undefined drops the packet. */
   twist: ((kind: RepairKind, packet: Uint8Array) => Uint8Array | undefined) | undefined;
 }
 
-/** Helpers 1 and 3 rebuild the share of party 4; party 1 proposes. */
+/** Sets up a session, proposed by party 1, in which helpers 1 and 3 repair party 4's share. */
 function session(
   startOf: (index: number, start: RepairStart) => RepairStart = (_, start) => start,
 ) {
@@ -163,7 +165,7 @@ function session(
 
 type Session = ReturnType<typeof session>;
 
-/** Changes one kind of message of one member. */
+/** Rewrites one participant's messages of one kind. */
 function alterMessages<K extends RepairKind>(
   { member, sealed }: Session,
   index: number,
@@ -181,7 +183,7 @@ function alterMessages<K extends RepairKind>(
 const NO_SCALAR = new Uint8Array(32).fill(0xff);
 
 describe('a repair', () => {
-  it('rebuilds exactly the lost share, and only on the host that lost it', () => {
+  it('reconstructs the lost share exactly, and only on the host that lost it', () => {
     const net = session().run();
     for (const { outcome } of net.members.values()) expect(outcome?.state).toBe('completed');
     expect(equalBytes(net.member(4).stored!.signingShare, net.shares[3]!.signingShare)).toBe(true);
@@ -189,22 +191,19 @@ describe('a repair', () => {
     expect(net.member(3).stored).toBeUndefined();
   });
 
-  it.each(['delta', 'sigma'] as const)(
-    'S5: names the author of a malformed %s as culprit',
-    (kind) => {
-      const net = session();
-      alterMessages(net, 3, kind, (payload) => ({ ...payload, part: NO_SCALAR }));
-      net.run();
-      const culprit = signers[2]!.peerId;
-      for (const index of [1, 4]) {
-        expect(net.member(index).outcome).toMatchObject({ state: 'failed', culprits: [culprit] });
-      }
-      expect(net.member(4).stored).toBeUndefined();
-    },
-  );
+  it.each(['delta', 'sigma'] as const)('S5: blames the author of a malformed %s', (kind) => {
+    const net = session();
+    alterMessages(net, 3, kind, (payload) => ({ ...payload, part: NO_SCALAR }));
+    net.run();
+    const culprit = signers[2]!.peerId;
+    for (const index of [1, 4]) {
+      expect(net.member(index).outcome).toMatchObject({ state: 'failed', culprits: [culprit] });
+    }
+    expect(net.member(4).stored).toBeUndefined();
+  });
 
   it.each(['delta', 'sigma'] as const)(
-    'S5: fails with a reason after a wrong %s, and blames nobody',
+    'S5: fails with a reason but without blame after a wrong %s',
     (kind) => {
       const net = session();
       alterMessages(net, 3, kind, (payload) => ({
@@ -235,7 +234,7 @@ describe('a repair', () => {
     expect(net.member(4).outcome).toMatchObject({ state: 'failed', culprits: [] });
   });
 
-  it('S4: expires when a helper is silent, and lists that helper without blame', () => {
+  it('S4: expires if a helper is silent, and lists that helper without blaming it', () => {
     const net = session();
     net.member(3).twist = () => undefined;
     net.run();
@@ -246,7 +245,7 @@ describe('a repair', () => {
     expect(net.member(4).outcome).toMatchObject({ state: 'expired', culprits: [] });
   });
 
-  it('reports a disk error as the reason when the share cannot be stored', () => {
+  it('reports a disk error if the share cannot be stored', () => {
     const net = session();
     net.member(4).broken = true;
     net.run();
@@ -257,7 +256,7 @@ describe('a repair', () => {
     expect(net.member(1).outcome).toMatchObject({ state: 'failed', culprits: [] });
   });
 
-  it('sends no sigma if the helpers hold shares of different links', () => {
+  it('sends no sigma if the helpers hold shares from rival certificates', () => {
     const rival = 'ef'.repeat(32) as SessionId;
     const net = session((index, start) =>
       index === 3 ? { ...start, key: { ...start.key, sid: rival } } : start,
@@ -276,7 +275,7 @@ describe('a repair', () => {
     }
   });
 
-  it('sends no sigma above a threshold of 2 if a helper does not name its link', () => {
+  it('sends no sigma if a helper omits its link and the threshold is above 2', () => {
     const net = session((_, start) => ({ ...start, key: { ...start.key, threshold: 3 } }));
     alterMessages(net, 3, 'delta', ({ link: _, ...delta }) => delta);
     expect(net.run().member(1).outcome).toMatchObject({
@@ -296,7 +295,7 @@ describe('a repair', () => {
     expect(links).toEqual([undefined]);
   });
 
-  it('ignores messages of another session', () => {
+  it('ignores messages from another session', () => {
     const first = session();
     const taken: Uint8Array[] = [];
     first.member(3).twist = (_kind, packet) => {

@@ -1,4 +1,7 @@
-/** Holders that wait for their operators (policy `approve`): no share in the machine, no signature. */
+/**
+ * Tests the signing state machine with the `approve` policy. A holder's machine has no key share,
+ * and so cannot sign, until its operator approves.
+ */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -8,7 +11,7 @@ import { Net, peer } from './net.ts';
 const message = utf8Bytes('ask first');
 const ALL = [1, 2, 3, 4, 5].map(peer);
 
-/** Peer 1 asks; the holders in `waiting` have a machine without their share. */
+/** Starts a session proposed by peer 1. The holders in `waiting` start without their share. */
 function session(waiting: readonly PeerId[], ttlMs = 60_000) {
   const net = new Net({ threshold: 3, n: 5 });
   const sealed = net.proposal(peer(1), message, { ttlMs });
@@ -31,8 +34,8 @@ function session(waiting: readonly PeerId[], ttlMs = 60_000) {
   return { net, sid: sealed.sid, approve };
 }
 
-describe('holders that wait for their operators', () => {
-  it('neither sign, drive nor commit, whatever a driver asks', () => {
+describe('holders that are waiting for approval', () => {
+  it('never commit, sign or coordinate, whatever a coordinator requests', () => {
     const { net, sid } = session([2, 3, 4, 5].map(peer));
     net.run(20_000);
     for (const one of ALL) expect(net.outcomes(one, sid)).toEqual([]);
@@ -45,7 +48,7 @@ describe('holders that wait for their operators', () => {
     expect(net.named()).toEqual([]);
   });
 
-  it('sign as soon as the last operator needed has approved', () => {
+  it('sign as soon as the last required operator approves', () => {
     const { net, sid, approve } = session([2, 3, 4, 5].map(peer));
     approve(peer(4), 5_000);
     approve(peer(2), 9_000);
@@ -53,12 +56,12 @@ describe('holders that wait for their operators', () => {
     expect(net.completion(peer(1), sid).result.signers).toEqual([1, 2, 4].map(peer));
     expect(net.now).toBeLessThan(9_050);
     net.run();
-    // Nobody else has to answer any more: they end with the signature of the others.
+    // The remaining holders complete with the signature without ever being approved.
     for (const one of ALL) expect(net.outcomes(one, sid).at(-1)?.state).toBe('completed');
     expect(net.toy.liveNonces()).toBe(0);
   });
 
-  it("refuse with the operator's reason, and too many refusals end the session at once (S4)", () => {
+  it("refuse with the operator's reason, and enough refusals end the session at once (S4)", () => {
     const { net, sid } = session([2, 3, 4, 5].map(peer));
     for (const [i, who] of [2, 3, 4].map(peer).entries()) {
       const reason = `denied by an operator: not today ${i}`;
@@ -86,7 +89,7 @@ describe('holders that wait for their operators', () => {
     expect(outcome?.state === 'failed' && outcome.error.why).toContain('not today 1');
   });
 
-  it('S1: end at the deadline; a later approval does nothing and leaves no nonce', () => {
+  it('S1: expire at the deadline, after which an approval does nothing and leaves no nonce', () => {
     const { net, sid, approve } = session([2, 3, 4, 5].map(peer), 3_000);
     approve(peer(2), 4_000);
     approve(peer(3), 4_000);
@@ -99,7 +102,7 @@ describe('holders that wait for their operators', () => {
     expect(net.toy.liveNonces()).toBe(0);
   });
 
-  it('accept a share once, and only their own', () => {
+  it('accept only their own share, and only once', () => {
     const { net, sid, approve } = session([peer(2)]);
     net.wire = () => [];
     net.run(0);

@@ -1,4 +1,6 @@
-/** Choosing one of several sessions for the same request (S6). */
+/**
+ * Tests the arbiter, which uses leases to pick one of several sessions for the same request (S6).
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
@@ -21,7 +23,7 @@ const request = (n: number): RequestId => n.toString(16).padStart(64, 'e') as Re
 const BINDS_MS = 500;
 const coordinator = (n: number): PeerId => `coordinator ${n}` as PeerId;
 
-/** A node's sessions, with who stands back for whom as the machines were told. */
+/** Wraps an arbiter and records its latest decision for each session. */
 function desk() {
   let state: ArbiterState = NO_SESSIONS;
   const told = new Map<SessionId, Supersession | undefined>();
@@ -47,7 +49,7 @@ describe('the arbiter', () => {
     expect([...told]).toEqual([[sid(5), undefined]]);
   });
 
-  it('yields to the lower live session while no share is out', () => {
+  it('prefers the lowest session id until a share has been sent', () => {
     const { feed, told, by } = desk();
     feed('opened', 5);
     feed('opened', 3);
@@ -59,14 +61,14 @@ describe('the arbiter', () => {
     for (const n of [3, 5, 9]) expect(by(n)).toBe(sid(1));
   });
 
-  it('S3: prefers the newest epoch of the key, whose holders join no older session', () => {
+  it('S3: prefers the newest key epoch, because its holders join no older session', () => {
     const ask = { type: 'opened', requestId: request(1), now: millis(0) } as const;
     const old = stepArbiter(NO_SESSIONS, { ...ask, sid: sid(1) });
     const { decisions: rulings } = stepArbiter(old.state, { ...ask, sid: sid(2), epoch: 2 });
     expect(rulings).toEqual([{ sid: sid(1), supersession: { by: sid(2), leased: false } }]);
   });
 
-  it('S3: ranks a stuck session after the others', () => {
+  it('S3: ranks a stuck session last', () => {
     const { feed, by } = desk();
     feed('opened', 3);
     feed('stuck', 3);
@@ -80,7 +82,7 @@ describe('the arbiter', () => {
     expect(by(3)).toBeUndefined();
   });
 
-  it('continues with the next session when the lowest ends', () => {
+  it('resumes the next session when the lowest one ends', () => {
     const { feed, told, by, size } = desk();
     for (const n of [5, 3, 9]) feed('opened', n);
     feed('ended', 3);
@@ -92,7 +94,7 @@ describe('the arbiter', () => {
     expect(size()).toBe(0);
   });
 
-  it('stays for a while with the session that has a share, then yields', () => {
+  it('stays with a session until its lease expires, then yields', () => {
     const { feed, told, by, recheck } = desk();
     feed('opened', 5, 0);
     feed('released', 5, 100);
@@ -113,7 +115,7 @@ describe('the arbiter', () => {
     expect(recheck()).toBeUndefined();
   });
 
-  it('updates the sessions that stand back when the last bond ends', () => {
+  it('updates the superseded sessions when the last lease ends', () => {
     const { feed, told, recheck } = desk();
     feed('opened', 3, 0);
     feed('opened', 5, 0);
@@ -135,14 +137,14 @@ describe('the arbiter', () => {
     expect(by(5)).toBe(sid(3));
   });
 
-  it('decides for each request separately', () => {
+  it('arbitrates each request separately', () => {
     const { feed, told } = desk();
     feed('opened', 5, 0, 1);
     feed('opened', 3, 0, 2);
     expect([...told.values()]).toEqual([undefined, undefined]);
   });
 
-  it('has exactly one session at work per request, after any events', () => {
+  it('runs exactly one session per request after any sequence of events', () => {
     const events = fc.array(
       fc.record({
         type: fc.constantFrom('opened', 'released', 'gone', 'ended', 'tick'),
@@ -165,7 +167,7 @@ describe('the arbiter', () => {
             if (supersession !== undefined) expect(supersession.by).toBe(atWork[0]?.[0]);
           }
         }
-        // In the end, when all bonds ran out, the lowest is at work.
+        // Once all leases have expired, the lowest session must be running.
         for (let i = 0; i < 16 && told.size > 0; i++) {
           now += recheck() ?? 0;
           feed('tick', 1, now);

@@ -1,4 +1,7 @@
-/** Faulty parties: every honest party convicts them, and never an honest one (S5). */
+/**
+ * Tests identifiable abort in the signing state machine: faulty parties are blamed and honest ones
+ * never are (S5).
+ */
 import { describe, expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -19,7 +22,10 @@ function session(proposer = peer(1), threshold = 3) {
   return { net, sid: sealed.sid };
 }
 
-/** Everyone honest completed, named exactly `culprits`, and no nonce served twice. */
+/**
+ * Asserts that all honest parties completed and blamed exactly `culprits`, and that no nonce was
+ * reused.
+ */
 function expectSound(net: Net, sid: SessionId, culprits: readonly PeerId[], signers = true): void {
   for (const one of ALL.filter((id) => !culprits.includes(id))) {
     const { result, culprits: named } = net.completion(one, sid);
@@ -47,7 +53,7 @@ describe('a wrong signature share', () => {
       return [{ envelope: wrong, delayMs: 1 }];
     };
 
-  it.each([2, 3])('of signer %d: every party convicts it, and others sign', (n) => {
+  it.each([2, 3])('from signer %d is blamed by every party, and other holders sign', (n) => {
     const { net, sid } = session();
     net.wire = spoil(net, peer(n));
     net.run();
@@ -55,16 +61,16 @@ describe('a wrong signature share', () => {
     expect(net.completion(peer(1), sid).attempts).toBe(2);
   });
 
-  it('of the proposer: the signers detect it although the proposer does not report it', () => {
+  it('from the proposer is detected by the signers even though the proposer hides it', () => {
     const { net, sid } = session();
     net.wire = (sent) =>
-      // Without the shares of the others it makes no result, and gives away its own one.
+      // Without the others' shares the proposer cannot finish, so it sends its own share to them.
       sent.to === peer(1) && isShare(sent.message) ? [] : spoil(net, peer(1))(sent);
     net.run();
     expectSound(net, sid, [peer(1)]);
   });
 
-  it('sent to other signers only: the driver completes, and only its receivers may convict', () => {
+  it('sent only to other signers lets the coordinator complete, and only they may blame it', () => {
     const { net, sid } = session();
     net.wire = spoil(net, peer(2), (to) => to !== peer(1));
     net.run();
@@ -72,7 +78,7 @@ describe('a wrong signature share', () => {
     expect(net.named().every((one) => one === peer(2))).toBe(true);
   });
 
-  it('of two of five signers: both are convicted, and the other three sign', () => {
+  it('from two of five holders gets both blamed, and the other three sign', () => {
     const { net, sid } = session(peer(5));
     const [one, two] = [spoil(net, peer(1)), spoil(net, peer(2))];
     net.wire = (sent) => (sent.from === peer(1) ? one(sent) : two(sent));
@@ -81,7 +87,7 @@ describe('a wrong signature share', () => {
     expect(net.completion(peer(3), sid).result.signers).toEqual([3, 4, 5].map(peer));
   });
 
-  it('with too few others left: all parties end at once with the reason', () => {
+  it('fails the session at once, with a reason, if too few other holders remain', () => {
     const { net, sid } = session(peer(1), 5);
     net.wire = spoil(net, peer(2));
     net.runUntil(() => net.outcomes(peer(1), sid).length > 0);
@@ -94,7 +100,7 @@ describe('a wrong signature share', () => {
     expect(net.now).toBeLessThan(1_000);
   });
 
-  it('is reported to its author too: a faulty party learns that it was convicted (S4)', () => {
+  it('is also reported to its author (S4)', () => {
     const { net, sid } = session();
     net.wire = spoil(net, peer(2));
     net.run();
@@ -105,8 +111,8 @@ describe('a wrong signature share', () => {
   });
 });
 
-describe('a faulty driver', () => {
-  /** Replaces the packages of the proposer by others over the same commitments. */
+describe('a faulty coordinator', () => {
+  /** Replaces the proposer's packages with others built from the same commitments. */
   const repackage = (
     net: Net,
     change: (commitments: readonly Uint8Array[], to: PeerId) => readonly (readonly Uint8Array[])[],
@@ -120,7 +126,7 @@ describe('a faulty driver', () => {
       }));
     };
   };
-  /** Collects the commitments that came to the proposer, also those it did not use. */
+  /** Collects all commitments sent to the proposer, including the ones that it did not use. */
   const collect = (net: Net): Map<PeerId, Uint8Array> => {
     const found = new Map<PeerId, Uint8Array>();
     const before = net.beforeStep;
@@ -140,13 +146,14 @@ describe('a faulty driver', () => {
     return new Set(shares.map(({ share }) => Buffer.from(share).toString('hex')));
   };
 
-  it('that sends two packages for one commitment gets one share and is convicted (N1)', () => {
+  it('that sends two packages for one commitment gets one share and is blamed (N1)', () => {
     const { net, sid } = session();
     const seen = collect(net);
     net.wire = (sent) => {
       const { from, to, message: m } = sent;
       if (from === peer(1) && to === peer(2) && isPackage(m)) {
-        // When all commitments are in, the driver makes another set with the same one of peer 2.
+        // Once all commitments have arrived, build a second package that reuses peer 2's
+        // commitment.
         net.at(10, () => {
           const commitments = [1, 2, 5].map((i) => seen.get(peer(i)) ?? m.commitments[0]);
           const second = net.seal(from, sid, {
@@ -167,7 +174,7 @@ describe('a faulty driver', () => {
     expect(net.machine(peer(3), sid).state.culprits.get(peer(1))).toBe('twoPackages');
   });
 
-  it('that sends each signer another package gets no signature; no honest party is convicted', () => {
+  it('that sends each signer a different package gets no signature and frames nobody', () => {
     const { net, sid } = session();
     const seen = collect(net);
     net.wire = repackage(net, (commitments, to) => {
@@ -191,7 +198,7 @@ describe('a faulty driver', () => {
     ['a signer twice', (c: readonly Uint8Array[]) => [...c.slice(0, 2), ...c.slice(1, 2)]],
     ['unsorted signers', (c: readonly Uint8Array[]) => [...c].reverse()],
     ['bytes for a commitment', (c: readonly Uint8Array[]) => [...c.slice(0, 2), utf8Bytes('x')]],
-  ])('that packs %s is named; another one completes', (_, change) => {
+  ])('whose package has %s is blamed, and another coordinator completes', (_, change) => {
     const { net, sid } = session();
     net.wire = repackage(net, (commitments) => [change(commitments)]);
     net.run();
@@ -199,7 +206,7 @@ describe('a faulty driver', () => {
     expect(net.machine(peer(2), sid).state.culprits.get(peer(1))).toBe('badPackage');
   });
 
-  it('that uses a commitment of a party without a share is convicted', () => {
+  it('that uses a commitment from a non-holder is blamed', () => {
     const { net, sid } = session();
     const foreign = net.seal(peer(9), sid, {
       kind: 'commitment',
@@ -215,12 +222,12 @@ describe('a faulty driver', () => {
     expectSound(net, sid, [peer(1)], false);
   });
 
-  it('that uses a commitment for another attempt is convicted', () => {
+  it('that uses a commitment from another attempt is blamed', () => {
     const { net, sid } = session();
     const seen = collect(net);
     let first: Uint8Array | undefined;
     net.wire = (sent) => {
-      // The first attempt fails because the shares are lost.
+      // Drop the shares so that the first attempt fails.
       if (isShare(sent.message) && sent.now < 200) return [];
       return repackage(net, (c) => {
         first ??= seen.get(peer(2));
@@ -266,13 +273,13 @@ describe('a faulty driver', () => {
       const packed = net.seal(peer(1), sid, { ...body, commitments: list });
       net.inject(peer(1), peer(2), sid, packed);
     }
-    // The first package lacks the commitment of this run; by then its nonces are gone.
+    // The first package lacks the new commitment and consumes its nonces, so the second fails too.
     expect(sharesOf(net, peer(2)).size).toBe(0);
     expect(net.machine(peer(2), sid).ignored).toHaveLength(2);
     expect(net.named()).toEqual([]);
   });
 
-  it('that makes no real progress delays the others only briefly (S4)', () => {
+  it('that only pretends to make progress delays the others only briefly (S4)', () => {
     const { net, sid } = session();
     net.wire = (sent) => (sent.from === peer(1) ? [] : pass(sent));
     const pretend = (counter: number) => {
@@ -287,7 +294,7 @@ describe('a faulty driver', () => {
     expect(net.named()).toEqual([]);
   });
 
-  it('that keeps asking for commitments occupies one nonce pair at a time', () => {
+  it('that keeps requesting commitments ties up only one nonce pair at a time', () => {
     const { net, sid } = session();
     net.wire = () => [];
     net.run(1);
@@ -295,7 +302,7 @@ describe('a faulty driver', () => {
       const request = net.seal(peer(1), sid, { kind: 'commitRequest', boot: 1, counter });
       net.inject(peer(1), peer(2), sid, request);
     }
-    // The pair of the proposer's own attempt, and one of peer 2.
+    // One pair belongs to the proposer's own attempt and one to peer 2.
     expect(net.toy.liveNonces()).toBe(2);
     const before = net.sent.length;
     const old = net.seal(peer(1), sid, { kind: 'commitRequest', boot: 1, counter: 499 });
@@ -305,7 +312,7 @@ describe('a faulty driver', () => {
 });
 
 describe('a faulty holder', () => {
-  it('whose commitment has an invalid point is convicted and left out', () => {
+  it('whose commitment has an invalid point is blamed and excluded', () => {
     const { net, sid } = session();
     net.wire = (sent) => {
       const { message: m, from } = sent;
@@ -328,7 +335,7 @@ describe('a faulty holder', () => {
   });
 
   it.each([1, 2])(
-    '%d who commit and never sign are silent, not faulty; the others sign',
+    '%d that commit but never sign count as silent, not faulty, and the others sign',
     (count) => {
       const { net, sid } = session(peer(5));
       const lazy = ALL.slice(0, count);
@@ -340,7 +347,7 @@ describe('a faulty holder', () => {
     },
   );
 
-  it('that accuses an honest party with valid shares convicts nobody', () => {
+  it('that presents valid shares as evidence gets nobody blamed', () => {
     const { net, sid } = session();
     let packaged: Uint8Array | undefined;
     net.wire = (sent) => {
@@ -366,7 +373,7 @@ describe('a faulty holder', () => {
     expect(reasons.filter((reason) => reason.includes('without proof')).length).toBeGreaterThan(2);
   });
 
-  it('that sends shares for unknown packages occupies a bounded amount of memory', () => {
+  it('that sends shares for unknown packages uses bounded memory', () => {
     const { net, sid } = session();
     net.wire = () => [];
     net.run(1);
@@ -379,7 +386,7 @@ describe('a faulty holder', () => {
     expect([...early.values()].flat()).toHaveLength(4);
   });
 
-  it('that sends a result with a wrong signature changes nothing', () => {
+  it('that sends a result with an invalid signature is ignored', () => {
     const { net, sid } = session();
     const { key } = net.dealt;
     net.wire = () => [];

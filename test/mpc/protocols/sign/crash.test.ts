@@ -1,4 +1,7 @@
-/** SIGKILL at every step: as long as threshold-many holders live, the request completes (S3). */
+/**
+ * Kills parties at every step of a signing session. The request must complete as long as at least
+ * `threshold` holders survive (S3).
+ */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -9,7 +12,7 @@ const T = 3;
 const N = 5;
 const HOLDERS = [1, 2, 3, 4, 5].map(peer);
 
-/** Runs a session and kills `victims[i]` before the network's step `steps[i]`. */
+/** Runs a session and kills `victims[i]` just before step `steps[i]`. */
 function runWithKills(proposer: PeerId, victims: readonly PeerId[], steps: readonly number[]) {
   const net = new Net({ threshold: T, n: N });
   const sealed = net.proposal(proposer, message);
@@ -32,33 +35,33 @@ function expectCompleted({ net, sealed, living, tookMs }: ReturnType<typeof runW
   return tookMs;
 }
 
-/** Steps of a session without faults. */
+/** Number of steps in a session without faults. */
 const STEPS = (() => {
   const { net } = runWithKills(peer(1), [], []);
   return net.steps;
 })();
 
-describe('a party killed at any step', () => {
-  it('has steps to kill at', () => {
+describe('killing a party at any step', () => {
+  it('covers more than 20 steps', () => {
     expect(STEPS).toBeGreaterThan(20);
   });
 
-  it('the proposer, which holds a share: another driver completes (S3)', () => {
+  it('lets another coordinator complete if the victim is a proposer with a share (S3)', () => {
     let slowest = 0;
     for (let step = 1; step <= STEPS; step++) {
       slowest = Math.max(slowest, expectCompleted(runWithKills(peer(1), [peer(1)], [step])));
     }
-    // One rank without progress, and one exchange.
+    // Allow one takeover timeout and one share exchange.
     expect(slowest).toBeLessThan(1_500);
   });
 
-  it('the proposer, which holds no share: a holder completes (S3)', () => {
+  it('lets a holder complete if the victim is a proposer without a share (S3)', () => {
     for (let step = 1; step <= STEPS; step++) {
       expectCompleted(runWithKills(peer(9), [peer(9)], [step]));
     }
   });
 
-  it('any other holder: other signers complete within 1.5 s (S3)', () => {
+  it('lets other signers complete within 1.5 s if the victim is another holder (S3)', () => {
     for (const [i, victim] of HOLDERS.slice(1).entries()) {
       for (let step = 1 + (i % 2); step <= STEPS; step += 2) {
         const took = expectCompleted(runWithKills(peer(1), [victim], [step]));
@@ -67,7 +70,7 @@ describe('a party killed at any step', () => {
     }
   });
 
-  it('n - t parties at once, the proposer among them: the others complete (S3)', () => {
+  it('lets the rest complete if n - t parties die, including the proposer (S3)', () => {
     for (const other of HOLDERS.slice(1)) {
       for (let step = 1; step <= STEPS; step += 3) {
         const took = expectCompleted(runWithKills(peer(1), [peer(1), other], [step, step + 3]));
@@ -77,7 +80,7 @@ describe('a party killed at any step', () => {
   });
 });
 
-describe('a signer whose package came late', () => {
+describe('a signer whose package arrives late', () => {
   it('completes with the shares that arrived before the package', () => {
     const net = new Net({ threshold: T, n: N });
     const sealed = net.proposal(peer(1), message);
@@ -85,7 +88,7 @@ describe('a signer whose package came late', () => {
       { envelope, delayMs: kind === 'package' && to === peer(3) ? 200 : 1 },
     ];
     net.beginAll(sealed, message);
-    // By then the signers have told each other.
+    // By this time the signers have exchanged their shares.
     for (const i of [1, 2]) net.at(150, () => net.kill(peer(i)));
     net.run();
     for (const i of [3, 4, 5]) {
@@ -94,10 +97,10 @@ describe('a signer whose package came late', () => {
   });
 });
 
-describe('two signers whose driver falls silent, while the other holders know nothing', () => {
+describe('two signers whose coordinator falls silent before other holders know of the session', () => {
   const pairs = [2, 3, 4].flatMap((i) => [3, 4, 5].flatMap((j) => (i < j ? [[i, j]] : [])));
 
-  it.each(pairs)('%i and %i take over in turn, whatever their ranks', (...pair) => {
+  it.each(pairs)('%i and %i take over first, whatever their ranks', (...pair) => {
     const net = new Net({ threshold: T, n: N });
     const sealed = net.proposal(peer(1), message);
     const told: readonly string[] = ['commitRequest', 'package'];
@@ -108,13 +111,13 @@ describe('two signers whose driver falls silent, while the other holders know no
       net.machine(one, sealed.sid).events.some(({ kind }) => kind === 'driving');
     net.run(10);
     net.runUntil(() => pair.map(peer).some(drives));
-    // The package comes after a round of commitments; then one wait.
+    // Allow one commitment round and one takeover timeout.
     expect(net.now).toBeLessThan(800);
   });
 });
 
-describe('fewer than threshold-many left', () => {
-  it('end at the deadline, name the silent parties and blame none (S1, S4, S5)', () => {
+describe('fewer than t surviving holders', () => {
+  it('expire at the deadline and list the silent parties without blame (S1, S4, S5)', () => {
     const net = new Net({ threshold: T, n: N });
     for (const i of [3, 4, 5]) net.kill(peer(i));
     const sealed = net.proposal(peer(1), message);
@@ -131,16 +134,16 @@ describe('fewer than threshold-many left', () => {
       });
       expect(net.machine(peer(i), sealed.sid).state.timers.size).toBe(0);
     }
-    // Asking again backs off: a minute of waiting is no flood.
+    // Retries back off, so a minute of waiting does not flood the network.
     expect(net.sent.length).toBeLessThan(400);
   });
 });
 
 describe('a restarted party', () => {
-  it('commits to new nonces and signs; no nonce is used twice (N1)', () => {
+  it('commits to new nonces and signs without reusing a nonce (N1)', () => {
     const all = HOLDERS.slice(0, 3);
     for (const victim of all) {
-      // A session of three has fewer steps than one of five; the last ones come after its end.
+      // A three-party session has fewer steps, so the last iterations restart after it has ended.
       for (let step = 1; step <= 20; step++) {
         const net = new Net({ threshold: 3, n: 3 });
         const sealed = net.proposal(peer(1), message);

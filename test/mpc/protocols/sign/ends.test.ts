@@ -1,4 +1,7 @@
-/** Refusal, withdrawal and cancellation; an ended session holds nothing any more. */
+/**
+ * Tests refusal, withdrawal and cancellation in the signing state machine, and that an ended
+ * session releases its resources.
+ */
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -16,7 +19,7 @@ function session(proposer = peer(1)) {
   return { net, sid: sealed.sid };
 }
 
-/** Nothing is left of an ended session but its result. */
+/** Asserts that an ended session retains nothing but its result. */
 function expectNothingHeld({ net, sid }: ReturnType<typeof session>, nodes = ALL): void {
   for (const one of nodes) {
     const { state, timers } = net.machine(one, sid);
@@ -28,7 +31,7 @@ function expectNothingHeld({ net, sid }: ReturnType<typeof session>, nodes = ALL
 }
 
 describe('refusals', () => {
-  it('of n - t + 1 holders end the session at once, and all reasons are reported (S4)', () => {
+  it('from n - t + 1 holders end the session at once and report every reason (S4)', () => {
     const run = session(peer(1));
     const { net, sid } = run;
     net.wire = ({ envelope }) => [{ envelope, delayMs: 5 }];
@@ -54,7 +57,7 @@ describe('refusals', () => {
     expectNothingHeld(run);
   });
 
-  it('that answer the proposal itself count the same', () => {
+  it('of the proposal itself count like any other', () => {
     const { net, sid } = session();
     net.wire = () => [];
     net.run(0);
@@ -69,7 +72,7 @@ describe('refusals', () => {
     expect(net.outcomes(peer(1), sid)[0]).toMatchObject({ error: { code: 'REFUSED_BY_POLICY' } });
   });
 
-  it('that a driver missed are repeated when it asks again (S4)', () => {
+  it('are repeated to a coordinator that missed them and asks again (S4)', () => {
     const { net, sid } = session();
     for (const i of [2, 3, 4]) {
       net.at(0, () => net.input(peer(i), sid, { type: 'withdraw', code: 'REFUSED_BY_POLICY' }));
@@ -81,14 +84,14 @@ describe('refusals', () => {
     }
   });
 
-  it('of n - t holders leave signing to the others; none counts as silent or faulty', () => {
+  it('from n - t holders let the others sign, and nobody counts as silent or faulty', () => {
     const { net, sid } = session();
     for (const i of [2, 3]) {
       net.at(0, () => net.input(peer(i), sid, { type: 'withdraw', code: 'REFUSED_BY_POLICY' }));
     }
     net.run();
     expect(net.completion(peer(1), sid).result.signers).toEqual([1, 4, 5].map(peer));
-    // Those who refused learn the result all the same.
+    // The holders that refused still learn the result.
     for (const i of [2, 3]) {
       expect(net.outcomes(peer(i), sid).map(({ state }) => state)).toEqual(['failed', 'completed']);
     }
@@ -97,7 +100,7 @@ describe('refusals', () => {
 });
 
 describe('cancellation', () => {
-  it('by the proposer ends it everywhere', () => {
+  it('by the proposer ends the session on every node', () => {
     const run = session();
     const { net, sid } = run;
     net.wire = ({ envelope, message: { kind } }) =>
@@ -113,7 +116,7 @@ describe('cancellation', () => {
     expectNothingHeld(run);
   });
 
-  it("by another party is refused; on that party's own node it withdraws that node", () => {
+  it("by another party is ignored, and only withdraws that party's own node", () => {
     const { net, sid } = session();
     net.wire = () => [];
     net.run(0);
@@ -129,7 +132,7 @@ describe('cancellation', () => {
 });
 
 describe('an ended session', () => {
-  it('holds no timer, attempt or nonce, checked for a hundred sessions', () => {
+  it('holds no timers, attempts or nonces, across 100 different deadlines', () => {
     for (let i = 0; i < 100; i++) {
       const net = new Net({ threshold: 2, n: 2 });
       const sealed = net.proposal(peer(1), message, { ttlMs: 5 + i * 5, salt: i });
@@ -143,7 +146,7 @@ describe('an ended session', () => {
     }
   });
 
-  it('does not change, whatever messages arrive (S1)', () => {
+  it('is unaffected by any further message (S1)', () => {
     const { net, sid } = session();
     net.run();
     const before = net.machine(peer(2), sid).state;
@@ -163,7 +166,7 @@ describe('an ended session', () => {
 });
 
 describe('nonces', () => {
-  it('are in no state, effect, event or message (N3)', () => {
+  it('never appear in a state, effect, event or message (N3)', () => {
     const canary = 'canary-of-a-nonce';
     const inner = toySuite();
     const marked = new WeakMap<SigningNonces, SigningNonces>();

@@ -1,4 +1,7 @@
-/** Messages that no host keeps in memory: each group commitment costs a pass over the file. */
+/**
+ * Tests the signing state machine with messages that are too large for memory, where every group
+ * commitment costs a hashing pass over the file.
+ */
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { SIGNING_TIMING, withHashTime } from '../../../../src/mpc/protocols/sign/machine/timing.ts';
@@ -26,22 +29,25 @@ function expectSound(net: Net): void {
 const passes = (net: Net, n: number): number =>
   net.hashed.filter(({ peerId }) => peerId === peer(n)).length;
 
-describe('a message that is hashed in parts', () => {
-  it.each([1, 9])('is signed after one pass on each host, proposer %d (S1)', (proposer) => {
-    const { net } = setUp();
-    const sealed = net.proposal(peer(proposer), message);
-    net.beginAll(sealed, message);
-    net.run();
-    for (const one of ALL) {
-      const { attempts, result } = net.completion(one, sealed.sid);
-      expect(attempts).toBe(1);
-      expect(net.suite.verify(net.dealt.key.groupKey, message, result.signature)).toBe(true);
-    }
-    for (const n of [1, 2, 3, 4, 5]) expect(passes(net, n)).toBe(1);
-    expectSound(net);
-  });
+describe('a large message', () => {
+  it.each([1, 9])(
+    'is signed with one hashing pass per host when peer %d proposes (S1)',
+    (proposer) => {
+      const { net } = setUp();
+      const sealed = net.proposal(peer(proposer), message);
+      net.beginAll(sealed, message);
+      net.run();
+      for (const one of ALL) {
+        const { attempts, result } = net.completion(one, sealed.sid);
+        expect(attempts).toBe(1);
+        expect(net.suite.verify(net.dealt.key.groupKey, message, result.signature)).toBe(true);
+      }
+      for (const n of [1, 2, 3, 4, 5]) expect(passes(net, n)).toBe(1);
+      expectSound(net);
+    },
+  );
 
-  it('is signed with commitments that were exchanged ahead', () => {
+  it('is signed with preprocessed commitments', () => {
     const pools = new Pools();
     const { net, sealed, sid } = setUp({ nonces: pools.portOf });
     pools.issue(net, peer(1), 2);
@@ -52,7 +58,7 @@ describe('a message that is hashed in parts', () => {
     expectSound(net);
   });
 
-  it('is signed by others when a signer sends a wrong share (S5)', () => {
+  it('is signed by other holders if a signer sends a wrong share (S5)', () => {
     const { net, sealed, sid } = setUp();
     net.wire = ({ from, envelope, message: m }) => {
       if (from !== peer(2) || m.kind !== 'share') return [{ envelope, delayMs: 1 }];
@@ -68,7 +74,7 @@ describe('a message that is hashed in parts', () => {
     expectSound(net);
   });
 
-  it('is signed through lost messages and killed hosts, no nonce twice (N1)', () => {
+  it('is signed despite message loss and crashes, without nonce reuse (N1)', () => {
     for (let seed = 0; seed < 15; seed++) {
       const rng = createRng(seed);
       const weather = { drop: 0.1, duplicate: 0.3, delay: 20, straggle: 0.1, straggleMs: 3_000 };
@@ -86,7 +92,7 @@ describe('a message that is hashed in parts', () => {
     }
   });
 
-  it('costs a bounded number of passes, however many attempts a driver makes', () => {
+  it('costs a bounded number of passes however many attempts a coordinator makes', () => {
     const { net, sealed, sid } = setUp();
     net.begin(peer(2), sealed, message);
     net.at(10, () => {

@@ -1,6 +1,7 @@
 /**
- * A network of signing machines under a virtual clock. Each node does what a shell must do: it feeds
- * every effect's outcome back, asks the arbiter, shares results between the sessions of one request.
+ * An in-memory network of signing state machines in virtual time. Each node has a minimal shell
+ * that runs the effects, feeds back their results, consults the arbiter and shares results among
+ * the sessions of one request.
  */
 import { generateKeyPairFromSeed } from '@libp2p/crypto/keys';
 import { z } from 'zod';
@@ -62,7 +63,7 @@ for (let i = 0; i < 16; i++) {
   peerIds.push(key.publicKey.toString() as PeerId);
 }
 
-/** Peer `n` of the tests, from 1. */
+/** Returns test peer `n`, counting from 1. */
 export function peer(n: number): PeerId {
   const id = peerIds[n - 1];
   if (id === undefined) throw new Error(`no peer ${n}`);
@@ -77,7 +78,9 @@ const toyEnvelope = z.strictObject({
 const toyTag = (signer: PeerId, domain: string, payload: Uint8Array): Uint8Array =>
   taggedHash(`toy seal of ${signer}`, utf8Bytes(domain), payload);
 
-/** A stand-in for Ed25519 envelopes; only the test that plays a peer seals for it. */
+/**
+ * A fast fake for Ed25519 envelopes. It is forgeable, so tests sign only for peers that they play.
+ */
 export const toySigner = (peerId: PeerId): Signer => ({
   peerId,
   seal: (domain, payload) =>
@@ -128,10 +131,10 @@ export function toyKey(threshold: number, n: number, suite: Suite): DealtKey {
   return { key: keyInfo(threshold, n, suite, dealt), shares };
 }
 
-/** A message, or the result that travels as it is. */
+/** A decoded session message or a result record. */
 export type Heard = SigningMessage | { readonly kind: 'result'; readonly record: Uint8Array };
 
-/** Who gets which message of a sender; what a faulty party or network does. */
+/** Decides what a receiver gets for each sent message. Models faulty parties and networks. */
 export type Wire = (sent: {
   readonly from: PeerId;
   readonly to: PeerId;
@@ -141,7 +144,7 @@ export type Wire = (sent: {
   readonly now: number;
 }) => readonly { readonly envelope: Uint8Array; readonly delayMs: number }[];
 
-/** Loses, doubles and delays messages of every kind. */
+/** Returns a wire that drops, duplicates and delays messages at random. */
 export function badWire(rng: Rng, plan: Weather): Wire {
   const lines = new Lines({ rng, plan, peaceful: false });
   return ({ envelope }) => lines.copies().map((delayMs) => ({ envelope, delayMs }));
@@ -150,16 +153,16 @@ export function badWire(rng: Rng, plan: Weather): Wire {
 export interface NetOptions {
   readonly threshold: number;
   readonly n: number;
-  /** Delay in ms, by default 1. */
+  /** By default, every message is delivered after 1 ms. */
   readonly wire?: Wire;
   readonly suite?: ToySuite;
-  /** Toy envelopes unless a test brings real ones. */
+  /** Defaults to fake envelopes. */
   readonly signerOf?: (peerId: PeerId) => Signer;
   readonly open?: (domain: string, envelope: Uint8Array) => OpenedEnvelope;
-  /** What a node has exchanged ahead. */
+  /** Supplies a node's preprocessed nonces and commitments. */
   readonly nonces?: (net: Net, peerId: PeerId) => NoncePort | undefined;
   readonly real?: { readonly suite: Suite; readonly dealt: DealtKey };
-  /** No node keeps messages in memory; so many ms to hash one. */
+  /** If set, messages are treated as too large for memory, and hashing one takes this long. */
   readonly hashMs?: number;
 }
 
@@ -168,7 +171,7 @@ const streamingOf = ({ streaming }: Suite) => {
   return streaming;
 };
 
-/** A message as a host has it that does not keep it in memory. */
+/** Converts a message to the hashed form that is used for large messages. */
 export function hashedMessage(suite: Suite, message: Uint8Array): HashedMessage {
   const hash = streamingOf(suite).h4();
   hash.update(message);
@@ -182,7 +185,7 @@ export function hashedMessage(suite: Suite, message: Uint8Array): HashedMessage 
   };
 }
 
-/** One machine on one node. */
+/** One session's machine on one node. */
 export interface Machine {
   state: SigningState;
   readonly outcomes: SigningOutcome[];
@@ -199,7 +202,7 @@ interface Node {
   random: Random;
   arbiter: ArbiterState;
   readonly sessions: Map<SessionId, Machine>;
-  /** Messages of sessions whose proposal has not come yet, as a shell keeps them. */
+  /** Messages that arrived before their session's proposal. */
   readonly waiting: Map<SessionId, { readonly from: PeerId; readonly envelope: Uint8Array }[]>;
 }
 
@@ -208,17 +211,17 @@ export class Net extends VirtualTime {
   readonly toy: ToySuite;
   readonly dealt: DealtKey;
   readonly nodes = new Map<PeerId, Node>();
-  /** Every envelope that was sent, for canaries and replays. */
+  /** Every envelope sent so far, for leak checks and replays. */
   readonly sent: { from: PeerId; to: PeerId; sid: SessionId; envelope: Uint8Array }[] = [];
   wire: Wire;
-  /** Inputs that machines have taken. */
+  /** Number of inputs processed by all machines. */
   steps = 0;
-  /** Called before every input of a machine. */
+  /** Called before each input is processed. */
   beforeStep: (net: Net, peerId: PeerId, input: SigningInput) => void = () => {};
   onEvent: (peerId: PeerId, event: Machine['events'][number]) => void = () => {};
-  /** How long the sessions of a node wait for what. */
+  /** Returns a node's timeouts. */
   timing: (peerId: PeerId) => SigningTiming = () => SIGNING_TIMING;
-  /** Passes over messages, by node and group commitment. */
+  /** The hashing passes made so far, with their node and group commitment. */
   readonly hashed: { readonly peerId: PeerId; readonly groupCommitment: string }[] = [];
   readonly #messages = new Map<SessionId, Uint8Array>();
   readonly #options: NetOptions;
@@ -296,7 +299,7 @@ export class Net extends VirtualTime {
     );
   }
 
-  /** What a node begins a session with. */
+  /** Builds a node's inputs for a session. */
   startOf(peerId: PeerId, sealed: SignedProposal<SignProposal>, message: Uint8Array): SigningStart {
     const share = this.dealt.shares.get(peerId);
     const { boot } = this.node(peerId);
@@ -316,7 +319,7 @@ export class Net extends VirtualTime {
     };
   }
 
-  /** Opens a session on one node after a delay, as the proposal arrives. */
+  /** Opens a session on one node after a delay, as if the proposal had just arrived. */
   begin(
     peerId: PeerId,
     sealed: SignedProposal<SignProposal>,
@@ -360,12 +363,14 @@ export class Net extends VirtualTime {
     return machine;
   }
 
-  /** How the session ended on a node, so far; nothing where it has none. */
+  /**
+   * Returns the outcomes that a node has reported so far. Empty if it does not have the session.
+   */
   outcomes(peerId: PeerId, sid: SessionId): readonly SigningOutcome[] {
     return this.node(peerId).sessions.get(sid)?.outcomes ?? [];
   }
 
-  /** The completion on a node. */
+  /** Returns a node's `completed` outcome, or throws. */
   completion(peerId: PeerId, sid: SessionId) {
     const last = this.outcomes(peerId, sid).at(-1);
     if (last?.state !== 'completed') {
@@ -374,7 +379,7 @@ export class Net extends VirtualTime {
     return last;
   }
 
-  /** Everyone whom any node named, over all sessions. */
+  /** Returns every peer that any node has blamed in any session. */
   named(): readonly PeerId[] {
     const all = [...this.nodes.values()].flatMap(({ sessions }) =>
       [...sessions.values()].flatMap(({ state }) => [...state.culprits.keys()]),
@@ -388,7 +393,7 @@ export class Net extends VirtualTime {
     node.sessions.clear();
   }
 
-  /** Comes back without sessions and nonces, with the next boot counter. */
+  /** Restarts a node with no sessions or nonces and an incremented boot counter. */
   restart(peerId: PeerId): void {
     const node = this.node(peerId);
     node.alive = true;

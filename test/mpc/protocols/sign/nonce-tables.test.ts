@@ -1,4 +1,7 @@
-/** The tables of nonces that were exchanged in advance: a holder's stock and a driver's pool. */
+/**
+ * Tests the two tables of FROST preprocessing: a holder's nonce store and a coordinator's
+ * commitment pool.
+ */
 import { describe, expect, it } from 'vitest';
 import type { KeyId } from '../../../../src/base/brands.ts';
 import { CommitmentPool } from '../../../../src/mpc/protocols/sign/nonces/pool.ts';
@@ -34,8 +37,8 @@ const pooled = (holder: number, seq: number, holderBoot = 1): PooledCommitment =
   holderBoot,
 });
 
-describe("N1: a holder's stock", () => {
-  it('returns a pair once, and only for its driver, key and epoch', () => {
+describe('N1: the nonce store', () => {
+  it('returns a pair only once, and only for its coordinator, key and epoch', () => {
     const { stock } = makeStock();
     const one = pair();
     const seq = stock.add(keyEpoch(), peer(1), 1, one);
@@ -47,7 +50,7 @@ describe("N1: a holder's stock", () => {
     expect(stock.take(keyEpoch(), peer(1), seq)).toBeUndefined();
   });
 
-  it('never uses a pair number again, even after all pairs were wiped', () => {
+  it('never reuses a sequence number, even after all pairs were wiped', () => {
     const { stock } = makeStock();
     const seqs = [1, 2, 1].map((n) => stock.add(keyEpoch(n), peer(n), 1, pair()));
     stock.clear();
@@ -56,7 +59,7 @@ describe("N1: a holder's stock", () => {
     for (const seq of [1, 2, 3]) expect(stock.take(keyEpoch(), peer(1), seq)).toBeUndefined();
   });
 
-  it('wipes the pairs of a driver that was restarted', () => {
+  it('wipes the pairs of a coordinator that restarted', () => {
     const { stock, wiped } = makeStock();
     const old = pair();
     const seq = stock.add(keyEpoch(), peer(1), 1, old);
@@ -78,8 +81,8 @@ describe("N1: a holder's stock", () => {
   });
 });
 
-describe("a driver's pool", () => {
-  it('draws its own commitment and those of holders with the most left, each once', () => {
+describe('the commitment pool', () => {
+  it('draws its own commitment and those of the best-supplied holders, each only once', () => {
     const pool = new CommitmentPool(LIMITS);
     pool.add(
       keyEpoch(),
@@ -111,7 +114,7 @@ describe("a driver's pool", () => {
     expect(draw(2)).toBeUndefined();
   });
 
-  it('N1: ignores repeated commitments, and those of an earlier run of the holder', () => {
+  it("N1: ignores duplicate commitments and those from before a holder's restart", () => {
     const pool = new CommitmentPool(LIMITS);
     const batch = [1, 2].map((seq) => pooled(2, seq));
     pool.add(keyEpoch(), peer(2), batch);

@@ -1,4 +1,7 @@
-/** Signatures with commitments that were exchanged ahead: one exchange, and every way it fails. */
+/**
+ * Tests one-round FROST signing with preprocessed (pooled) nonce commitments, and its failure
+ * modes.
+ */
 import { describe, expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -31,7 +34,7 @@ const pairOf = ({ author, holderBoot, seq, hiding, binding }: PooledCommitment) 
   binding,
 });
 
-/** A package with one issued commitment of each of `holders`, as its driver would sign it. */
+/** Builds the package that a coordinator would sign, with one issued commitment per holder. */
 function packageOf(
   issued: readonly PooledCommitment[],
   holders: readonly PeerId[],
@@ -56,7 +59,7 @@ describe('a pooled attempt', () => {
     [2, 3],
     [3, 5],
     [7, 10],
-  ])('completes after one exchange, %d of %d, without a round of commitments', (t, n) => {
+  ])('completes in one round trip with %d of %d signers, skipping round one', (t, n) => {
     const { net, pools, sealed, sid, kinds } = setUp(t, n);
     pools.issue(net, peer(1), 2);
     net.beginAll(sealed, message, 0);
@@ -69,18 +72,21 @@ describe('a pooled attempt', () => {
   it.each([
     [2, 3],
     [7, 10],
-  ])('costs each other signer of %d of %d a package and a share, each holder a result', (t, n) => {
-    const { net, pools, sealed, sid } = setUp(t, n);
-    pools.issue(net, peer(1), 2);
-    net.beginAll(sealed, message, 0);
-    net.run();
-    const heard = net.sent.map(({ envelope }) => net.heard(sid, envelope).kind);
-    const count = (kind: string) => heard.filter((one) => one === kind).length;
-    expect([count('pooled'), count('share'), count('result')]).toEqual([t - 1, t - 1, n - 1]);
-    expectClean(net, pools);
-  });
+  ])(
+    'with %d of %d sends one package and share per other signer, one result per holder',
+    (t, n) => {
+      const { net, pools, sealed, sid } = setUp(t, n);
+      pools.issue(net, peer(1), 2);
+      net.beginAll(sealed, message, 0);
+      net.run();
+      const heard = net.sent.map(({ envelope }) => net.heard(sid, envelope).kind);
+      const count = (kind: string) => heard.filter((one) => one === kind).length;
+      expect([count('pooled'), count('share'), count('result')]).toEqual([t - 1, t - 1, n - 1]);
+      expectClean(net, pools);
+    },
+  );
 
-  it("S3: sends the driver's share to the signers when none of theirs arrived", () => {
+  it("S3: sends the coordinator's share to the signers if none of theirs arrive", () => {
     const { net, pools, sealed, sid } = setUp();
     pools.issue(net, peer(1), 2);
     net.wire = ({ to, envelope, message: { kind } }) =>
@@ -93,7 +99,7 @@ describe('a pooled attempt', () => {
     expectClean(net, pools);
   });
 
-  it('asks for commitments while the pool has too few, and uses the pool again afterwards', () => {
+  it('falls back to round one while the pool is short, then uses the pool again', () => {
     const { net, pools, sealed, kinds } = setUp();
     net.beginAll(sealed, message);
     net.run();
@@ -106,7 +112,7 @@ describe('a pooled attempt', () => {
     expectClean(net, pools);
   });
 
-  it('N1: a restarted signer reports its lost pair, is not blamed, and others sign', () => {
+  it('N1: lets a restarted signer report its lost pair without blame, and others sign', () => {
     const { net, pools, sealed, sid, kinds } = setUp();
     pools.issue(net, peer(1), 1);
     for (const one of PARTIES.slice(1)) net.restart(one);
@@ -118,7 +124,7 @@ describe('a pooled attempt', () => {
     expectClean(net, pools);
   });
 
-  it('replaces a signer at once when its stream closes, without waiting for a timer', () => {
+  it('replaces a signer as soon as its stream closes, without waiting for a timeout', () => {
     const { net, pools, sealed, sid } = setUp();
     pools.issue(net, peer(1), 2);
     net.beginAll(sealed, message, 0);
@@ -138,7 +144,7 @@ describe('a pooled attempt', () => {
     expect(net.named()).toEqual([]);
   });
 
-  it('S3: has a new driver soon after the stream to the old one closed', () => {
+  it('S3: gets a new coordinator soon after the old one disconnects', () => {
     const { net, pools, sealed, sid } = setUp();
     pools.issue(net, peer(1), 1);
     net.beginAll(sealed, message, 0);
@@ -151,7 +157,7 @@ describe('a pooled attempt', () => {
     expect(net.named()).toEqual([]);
   });
 
-  it('S5: convicts the signer of a wrong share', () => {
+  it('S5: blames the signer of a wrong share', () => {
     const { net, pools, sealed, sid } = setUp();
     pools.issue(net, peer(1), 2);
     let culprit: PeerId | undefined;
@@ -169,7 +175,7 @@ describe('a pooled attempt', () => {
   });
 });
 
-describe('N1, N2: a nonce pair makes one share', () => {
+describe('N1, N2: a nonce pair yields at most one share', () => {
   it('when a package arrives twice, in any session state', () => {
     const { net, pools, sealed, sid } = setUp();
     pools.issue(net, peer(1), 1);
@@ -186,7 +192,7 @@ describe('N1, N2: a nonce pair makes one share', () => {
     expectClean(net, pools);
   });
 
-  it('when another driver names it: that driver gets no share, and is informed', () => {
+  it('when another coordinator names it, which gets a `spent` reply instead', () => {
     const { net, pools, sealed, sid } = setUp();
     const issued = pools.issue(net, peer(1), 1);
     pools.of(net, peer(1)).pool.prune(() => true);
@@ -200,7 +206,7 @@ describe('N1, N2: a nonce pair makes one share', () => {
     expectClean(net, pools);
   });
 
-  it('S5: when two sessions of one driver name it: the second gets no share and blames nobody', () => {
+  it('S5: when two sessions of one coordinator name it, and nobody is blamed', () => {
     const { net, pools } = setUp();
     const issued = pools.issue(net, peer(1), 1);
     pools.of(net, peer(1)).pool.prune(() => true);
@@ -227,7 +233,7 @@ describe('N1, N2: a nonce pair makes one share', () => {
     expectClean(net, pools);
   });
 
-  it('S5: and a report of earlier versions that it was used twice convicts nobody', () => {
+  it("S5: and an older release's report of double use blames nobody", () => {
     const { net, pools, sealed, sid } = setUp();
     const issued = pools.issue(net, peer(1), 1);
     const signers = [1, 2, 3].map(peer);
@@ -243,7 +249,7 @@ describe('N1, N2: a nonce pair makes one share', () => {
     expect(state.culprits.size).toBe(0);
   });
 
-  it('when the driver swaps its points: the pair is gone and nothing is signed', () => {
+  it('when the coordinator swaps its points, which consumes the pair without signing', () => {
     const { net, pools, sealed, sid } = setUp();
     const issued = pools.issue(net, peer(1), 1);
     net.wire = ({ envelope, message: m, to }) => {
@@ -270,8 +276,8 @@ describe('N1, N2: a nonce pair makes one share', () => {
   });
 });
 
-describe('a bad network with pools', () => {
-  it('N1, S1, S5: with random kills and restarts, all complete and no nonce serves twice', () => {
+describe('pooled signing on a lossy network', () => {
+  it('N1, S1, S5: completes despite random kills and restarts, without nonce reuse', () => {
     for (let seed = 0; seed < 40; seed++) {
       const rng = createRng(seed);
       const { net, pools, sealed, sid } = setUp();

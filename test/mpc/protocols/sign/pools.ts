@@ -1,4 +1,7 @@
-/** Stocks and pools of the nodes of a {@link Net}, as the shell keeps them. */
+/**
+ * Gives each node of a {@link Net} a nonce store and a commitment pool, for tests of FROST
+ * preprocessing.
+ */
 import type { PeerId } from '../../../../src/base/brands.ts';
 import { CommitmentPool } from '../../../../src/mpc/protocols/sign/nonces/pool.ts';
 import { NonceStore } from '../../../../src/mpc/protocols/sign/nonces/store.ts';
@@ -16,10 +19,10 @@ interface Halves {
   readonly pool: CommitmentPool;
 }
 
-/** All nodes of one net. Pairs are issued at once when `issue` is called, over no network. */
+/** The tables of all nodes. `issue` fills them directly, without any messages. */
 export class Pools {
   readonly #halves = new Map<PeerId, Halves>();
-  /** Told by the machines. */
+  /** The holders that the machines reported as lost or slow. */
   readonly lost: PeerId[] = [];
   readonly slow: PeerId[] = [];
 
@@ -40,12 +43,12 @@ export class Pools {
     };
   };
 
-  /** A restarted node has nothing of its earlier run. */
+  /** Returns a node's tables, which are empty after a restart. */
   of(net: Net, peerId: PeerId): Halves {
     const { boot } = net.node(peerId);
     const known = this.#halves.get(peerId);
     if (known?.boot === boot) return known;
-    // The memory of the earlier run is gone.
+    // A restart loses all nonces.
     known?.stock.clear();
     const wipe = ({ nonces }: TakenPair): void => net.suite.wipeNonces(nonces);
     const fresh = {
@@ -57,7 +60,7 @@ export class Pools {
     return fresh;
   }
 
-  /** `count` pairs of every holder for one driver. */
+  /** Issues `count` pairs from every holder to one coordinator. */
   issue(net: Net, driver: PeerId, count: number): readonly PooledCommitment[] {
     const { key, shares } = net.dealt;
     const keyEpoch = { keyId: key.keyId, epoch: key.epoch };
@@ -77,7 +80,7 @@ export class Pools {
     return all;
   }
 
-  /** What no session used. */
+  /** Wipes all unused pairs. */
   clear(): void {
     for (const { stock } of this.#halves.values()) stock.clear();
   }

@@ -1,4 +1,7 @@
-/** Signing machines on real suites and real envelopes. */
+/**
+ * Builds a test network of signing state machines with real ciphersuites and real envelope
+ * signatures.
+ */
 import { generateKeyPairFromSeed } from '@libp2p/crypto/keys';
 import type { PeerId } from '../../../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -16,14 +19,14 @@ for (let i = 0; i < 16; i++) {
   const signer = createSigner(key);
   signers.set(signer.peerId, signer);
 }
-/** The key of a peer of the tests. */
+/** Returns a test peer's signer. */
 export const signerOf = (id: PeerId): Signer => {
   const signer = signers.get(id);
   if (signer === undefined) throw new Error(`no signer ${id}`);
   return signer;
 };
 
-/** Key generation without a network. */
+/** Runs the DKG locally, without a network. */
 function generate(suite: Suite, threshold: number, n: number, random: Random): DealtKey {
   const indexes = Array.from({ length: n }, (_, i) => i + 1);
   const first = new Map(indexes.map((i) => [i, suite.dkgRound1(i, threshold, n, random)]));
@@ -48,7 +51,6 @@ function generate(suite: Suite, threshold: number, n: number, random: Random): D
   return { key: keyInfo(threshold, n, suite, parts), shares };
 }
 
-/** A network of machines on a real suite. */
 export function realNet(
   name: string,
   threshold: number,

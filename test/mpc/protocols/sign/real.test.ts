@@ -1,4 +1,7 @@
-/** The machine on real suites and envelopes: standard tools accept its signatures. */
+/**
+ * Tests the signing state machine with real cryptography, and checks its signatures with standard
+ * tools.
+ */
 import { schnorr } from '@noble/curves/secp256k1.js';
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -9,7 +12,7 @@ import { realNet as net } from './real-net.ts';
 
 const message = utf8Bytes('real bytes');
 
-/** By an implementation that is none of ours. */
+/** Verifies a signature with a third-party implementation. */
 function acceptedByTools(suite: Suite, groupKey: Uint8Array, signature: Uint8Array): boolean {
   const publicKey = suite.publicKeyBytes(groupKey);
   if (suite.name === 'secp256k1-tr') return schnorr.verify(signature, message, publicKey);
@@ -20,7 +23,7 @@ describe.each(['ed25519', 'secp256k1-tr'])('%s', (name) => {
   it.each([
     [2, 3, []],
     [3, 5, [2, 4]],
-  ])('%d of %d signs, without %j, what standard tools accept', (t, n, dead) => {
+  ])('%d of %d with %j dead produces a signature that standard tools accept', (t, n, dead) => {
     const run = net(name, t, n);
     for (const i of dead) run.kill(peer(i));
     const sealed = run.proposal(peer(1), message);
@@ -34,7 +37,7 @@ describe.each(['ed25519', 'secp256k1-tr'])('%s', (name) => {
     expect(acceptedByTools(run.suite, run.dealt.key.groupKey, wrong)).toBe(false);
   });
 
-  it('names the signer of a wrong share and signs without it', () => {
+  it('blames the signer of a wrong share and signs without it', () => {
     const run = net(name, 2, 3);
     run.wire = ({ from, sid, envelope, message: m }) => {
       if (from !== peer(2) || m.kind !== 'share') return [{ envelope, delayMs: 1 }];
@@ -53,7 +56,7 @@ describe.each(['ed25519', 'secp256k1-tr'])('%s', (name) => {
     expect(run.named()).toEqual([peer(2)]);
   });
 
-  it('names the author of a commitment with an invalid point', () => {
+  it('blames the author of a commitment with an invalid point', () => {
     const run = net(name, 2, 3);
     run.wire = ({ from, sid, envelope, message: m }) => {
       if (from !== peer(2) || m.kind !== 'commitment') return [{ envelope, delayMs: 1 }];
@@ -67,7 +70,7 @@ describe.each(['ed25519', 'secp256k1-tr'])('%s', (name) => {
     expect(run.named()).toEqual([peer(2)]);
   });
 
-  it('survives the death of the proposer after its package went out', () => {
+  it('completes if the proposer dies after sending its package', () => {
     const run = net(name, 2, 3);
     const sealed = run.proposal(peer(1), message);
     run.wire = ({ from, envelope, message: m }) => {

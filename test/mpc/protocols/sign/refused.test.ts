@@ -1,4 +1,7 @@
-/** Strangers, garbage and replays: refused, and nobody is blamed for them (S2, S5). */
+/**
+ * Tests that the signing state machine ignores garbage, replays and messages from outsiders without
+ * blaming anyone (S2, S5).
+ */
 import { describe, expect, it } from 'vitest';
 import type { SessionId } from '../../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -17,8 +20,8 @@ function session(proposer = peer(1), threshold = 3) {
   return { net, sid: sealed.sid };
 }
 
-describe('what is refused without blame', () => {
-  /** Feeds an envelope to a running machine that hears nothing else. */
+describe('the signing machine', () => {
+  /** Feeds one envelope to an isolated running machine and asserts that it is ignored. */
   function refused(make: (net: Net, sid: SessionId) => Uint8Array, from = peer(1)): void {
     const { net, sid } = session();
     net.wire = () => [];
@@ -34,12 +37,12 @@ describe('what is refused without blame', () => {
   const commitment = { boot: 1, counter: 1, holderBoot: 1, hiding: scalarBytes(1n) };
   const request = { kind: 'commitRequest', boot: 1, counter: 1 } as const;
 
-  it('bytes that are not an envelope, and oversized ones', () => {
+  it('ignores malformed and oversized envelopes', () => {
     refused(() => utf8Bytes('garbage'));
     refused(() => new Uint8Array(65_537));
   });
 
-  it('`__proto__` as a driver, and nothing of the prototype changes', () => {
+  it('ignores `__proto__` as a coordinator, without prototype pollution', () => {
     refused((_, sid) =>
       toySigner(peer(1)).seal(
         signingDomain(CLUSTER),
@@ -56,7 +59,7 @@ describe('what is refused without blame', () => {
     expect(Object.keys(Object.prototype)).toEqual([]);
   });
 
-  it('an unknown kind, an unknown field that must be known, another version', () => {
+  it('ignores an unknown kind, an unknown required field and an unknown version', () => {
     const raw = (value: object) => (_: Net, sid: SessionId) =>
       toySigner(peer(1)).seal(signingDomain(CLUSTER), encode({ v: 1, sid, ...value }));
     refused(raw({ kind: 'hello' }));
@@ -65,7 +68,7 @@ describe('what is refused without blame', () => {
     refused(raw({ ...request, counter: 0 }));
   });
 
-  it('a message of another session or another cluster', () => {
+  it('ignores a message for another session or cluster', () => {
     refused((net) => net.seal(peer(1), 'c'.repeat(64) as SessionId, request));
     refused((_, sid) =>
       toySigner(peer(1)).seal(
@@ -75,12 +78,12 @@ describe('what is refused without blame', () => {
     );
   });
 
-  it('a message of a stranger, or sent by a peer that is not its author', () => {
+  it('ignores a message from an outsider, or relayed by a peer other than its author', () => {
     refused((net, sid) => net.seal(peer(9), sid, request), peer(9));
     refused((net, sid) => net.seal(peer(1), sid, request), peer(2));
   });
 
-  it('an unexpected commitment, and a share of a holder outside the signer set', () => {
+  it('ignores an unsolicited commitment and a share from outside the signer set', () => {
     refused((net, sid) =>
       net.seal(peer(1), sid, {
         kind: 'commitment',
@@ -91,7 +94,7 @@ describe('what is refused without blame', () => {
     );
   });
 
-  it('everything of one session, replayed into another of the same request', () => {
+  it('ignores a whole session replayed into another session of the same request', () => {
     const { net, sid } = session();
     net.run();
     const again = net.proposal(peer(1), message, { salt: 1, fresh: true });

@@ -1,4 +1,7 @@
-/** Several sessions for one request: one result while connected, and one answer for readers (S6). */
+/**
+ * Tests concurrent signing sessions for the same request. Connected nodes produce one signature,
+ * and readers always agree on one (S6).
+ */
 import { describe, expect, it } from 'vitest';
 import type { SessionId } from '../../../../src/base/brands.ts';
 import { toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -16,7 +19,7 @@ const signaturesOf = (net: Net, sids: readonly SessionId[], nodes = ALL): Set<st
     nodes.flatMap((one) => sids.map((sid) => toHex(net.completion(one, sid).result.signature))),
   );
 
-/** The answer of a reader who sees every record that any node stored. */
+/** Returns the signature that a reader would pick from all nodes' stored results. */
 function answer(net: Net): string | undefined {
   const records = [...net.nodes.values()].flatMap(({ sessions }) =>
     [...sessions.values()].flatMap((machine) => machine.records),
@@ -29,8 +32,8 @@ function answer(net: Net): string | undefined {
   return chosen && toHex(chosen.record.signature);
 }
 
-describe('two nodes with the same request at the same time', () => {
-  it('get one signature, in both sessions and on every node (S6)', () => {
+describe('two nodes that make the same request concurrently', () => {
+  it('get the same signature in both sessions and on every node (S6)', () => {
     let superseded = 0;
     for (let seed = 0; seed < 20; seed++) {
       const rng = createRng(seed);
@@ -56,7 +59,7 @@ describe('two nodes with the same request at the same time', () => {
     expect(superseded).toBeGreaterThan(50);
   });
 
-  it('get one signature also when neither holds a share', () => {
+  it('get the same signature even if neither holds a share', () => {
     const net = new Net({ threshold: 2, n: 3 });
     const a = net.proposal(peer(8), message);
     const b = net.proposal(peer(9), message);
@@ -70,7 +73,7 @@ describe('two nodes with the same request at the same time', () => {
     expect(new Set(both).size).toBe(1);
   });
 
-  it('get two during a partition, and all readers choose the same one afterwards (S6)', () => {
+  it('get two signatures during a partition, and all readers later pick the same one (S6)', () => {
     for (let seed = 0; seed < 10; seed++) {
       const net = new Net({ threshold: 2, n: 5 });
       const left = [1, 2, 3].map(peer);
@@ -84,7 +87,7 @@ describe('two nodes with the same request at the same time', () => {
       const here = net.completion(peer(1), a.sid);
       const there = net.completion(peer(4), b.sid);
       expect(toHex(here.result.signature)).not.toBe(toHex(there.result.signature));
-      // The records meet; each machine that is told takes the smaller and keeps it.
+      // After the partition heals, each machine gets the other result and keeps the smaller CID.
       net.input(peer(1), a.sid, { type: 'result', record: there.record });
       net.input(peer(4), b.sid, { type: 'result', record: here.record });
       const states = [net.machine(peer(1), a.sid).state, net.machine(peer(4), b.sid).state];
@@ -94,14 +97,14 @@ describe('two nodes with the same request at the same time', () => {
   });
 });
 
-describe('a session that stands back', () => {
-  it('neither drives nor answers drivers, and continues when the other session ends', () => {
+describe('a superseded session', () => {
+  it('neither coordinates nor signs, and resumes when the other session ends', () => {
     const net = new Net({ threshold: 3, n: 5 });
     const [low, high] = [0, 1]
       .map((salt) => net.proposal(peer(1 + salt), message, { salt }))
       .sort((a, b) => (a.sid < b.sid ? -1 : 1));
     if (low === undefined || high === undefined) throw new Error('two proposals');
-    // The lower one cannot complete: its packages are lost.
+    // Drop the lower session's packages so that it cannot complete.
     net.wire = ({ sid, envelope, message: { kind } }) =>
       sid === low.sid && kind === 'package' ? [] : [{ envelope, delayMs: 1 }];
     net.beginAll(low, message);
@@ -130,7 +133,7 @@ describe('a session that stands back', () => {
     expect(net.toy.violations).toEqual([]);
   });
 
-  it('releases no share for a package that it has just sent', () => {
+  it('does not send its own share for a package that it has just sent', () => {
     const net = new Net({ threshold: 2, n: 3 });
     const sealed = net.proposal(peer(1), message);
     const by = '0'.repeat(64) as SessionId;
@@ -147,7 +150,7 @@ describe('a session that stands back', () => {
     expect(kinds).not.toContain('share');
   });
 
-  it('informs a driver why it does not sign, which is not a refusal', () => {
+  it('tells a coordinator that it is superseded, which does not count as a refusal', () => {
     const net = new Net({ threshold: 2, n: 3 });
     const sealed = net.proposal(peer(1), message);
     net.beginAll(sealed, message, 0);
@@ -161,8 +164,8 @@ describe('a session that stands back', () => {
   });
 });
 
-describe('a request that has a result', () => {
-  it('completes at once with that result, sends it to the proposer, and signs nothing', () => {
+describe('a request that already has a result', () => {
+  it('completes at once with that result, forwards it to the proposer and signs nothing', () => {
     const net = new Net({ threshold: 2, n: 3 });
     const first = net.proposal(peer(1), message);
     net.beginAll(first, message);
@@ -170,7 +173,7 @@ describe('a request that has a result', () => {
     const { record, result } = net.completion(peer(2), first.sid);
     const later = net.proposal(peer(9), message, { salt: 7 });
     const sentBefore = net.sent.length;
-    // The proposer does not know the result; one holder does.
+    // One holder knows the result, but the proposer does not.
     net.wire = ({ from, envelope }) => (from === peer(9) ? [] : [{ envelope, delayMs: 1 }]);
     net.begin(peer(9), later, message);
     net.begin(peer(2), later, message, 0, { result: record });
@@ -184,14 +187,14 @@ describe('a request that has a result', () => {
     expect(kinds).toEqual(['result']);
   });
 
-  it('S6: is completed by its driver on all hosts that it asked, and no other party drives', () => {
+  it('S6: is completed by the coordinator on every host it contacted, with no takeover', () => {
     const net = new Net({ threshold: 2, n: 5 });
     const first = net.proposal(peer(1), message);
     net.beginAll(first, message);
     net.run();
     const { record } = net.completion(peer(2), first.sid);
     const later = net.proposal(peer(3), message, { salt: 7 });
-    // Who knows the result answers before anybody signs.
+    // Drop commitments, so that the known result arrives before anyone signs.
     net.wire = ({ envelope, message: { kind } }) => {
       return kind === 'commitment' ? [] : [{ envelope, delayMs: 1 }];
     };
@@ -201,7 +204,7 @@ describe('a request that has a result', () => {
     for (const one of ALL) net.completion(one, later.sid);
   });
 
-  it('is signed again when a fresh signature is asked for', () => {
+  it('is signed again if a fresh signature is requested', () => {
     const net = new Net({ threshold: 2, n: 3 });
     const first = net.proposal(peer(1), message);
     net.beginAll(first, message);
@@ -229,7 +232,7 @@ describe('a late result', () => {
   it.each(['expired', 'cancelled', 'failed'] as const)('turns %s into completed (S1)', (end) => {
     const net = new Net({ threshold: 3, n: 5 });
     const sealed = net.proposal(peer(1), message, { ttlMs: 5_000 });
-    // Peer 5 hears nothing of the session but its own start.
+    // Peer 5 starts the session but receives no messages.
     net.wire = ({ to, envelope }) => (to === peer(5) ? [] : [{ envelope, delayMs: 1 }]);
     net.beginAll(sealed, message);
     if (end === 'cancelled') {
@@ -248,12 +251,12 @@ describe('a late result', () => {
     const late = packResult(record);
     net.inject(peer(2), peer(5), sealed.sid, late);
     expect(net.outcomes(peer(5), sealed.sid).map(({ state }) => state)).toEqual([end, 'completed']);
-    // Once more changes nothing.
+    // A duplicate changes nothing.
     net.inject(peer(2), peer(5), sealed.sid, late);
     expect(net.outcomes(peer(5), sealed.sid)).toHaveLength(2);
   });
 
-  it('reaches a party that missed it, once that party drives', () => {
+  it('reaches a party that missed it once that party starts to coordinate', () => {
     const net = new Net({ threshold: 3, n: 5 });
     const sealed = net.proposal(peer(1), message);
     net.wire = ({ to, envelope, message: { kind }, now }) =>

@@ -1,4 +1,4 @@
-/** Result records: their checks, and the choice among several. */
+/** Tests the validation of signature result records and the choice among several results. */
 import { describe, expect, it } from 'vitest';
 import type { ClusterId, KeyId, PeerId, RequestId } from '../../../../src/base/brands.ts';
 import { sha256, toHex, utf8Bytes } from '../../../../src/base/bytes.ts';
@@ -38,7 +38,7 @@ const badMessage = expect.objectContaining({ code: 'BAD_MESSAGE' });
 const verify = (change: Partial<ResultRecord>, author: PeerId = peer(2)) =>
   verifyResult(openResult(seal(change, author), CLUSTER, toyOpen), context);
 
-/** Seals a changed record; the request id is made to fit, unless it is what changes. */
+/** Signs a modified record. The request id is recomputed unless the test overrides it. */
 function seal(change: Partial<ResultRecord>, author: PeerId = peer(2)): Uint8Array {
   const changed = { ...record, ...change };
   const requestId = change.requestId ?? requestIdOf(changed);
@@ -53,7 +53,7 @@ describe('the request id', () => {
     messageHash: sha256(message),
   };
 
-  it('is the same for the same request and another for any other', () => {
+  it('is equal for identical requests and differs for all others', () => {
     const all = [
       parts,
       { ...parts, clusterId: 'c'.repeat(64) as ClusterId },
@@ -66,7 +66,7 @@ describe('the request id', () => {
     expect(all[0]).toMatch(/^[0-9a-f]{64}$/);
   });
 
-  it('fits into an address as a name of 52 characters', () => {
+  it('is encoded in an address as 52 characters', () => {
     const id = requestIdOf(parts);
     expect(requestName(id)).toMatch(/^[a-z2-7]{52}$/);
     const address = parse(resultAddress('lab', id));
@@ -107,15 +107,15 @@ describe('a result', () => {
     ['unsorted signers', { signers: [peer(2), peer(1)] }],
     ['a signer without a share', { signers: [peer(1), peer(9)] }],
     ['too many signers', { signers: [peer(1), peer(2), peer(3)] }],
-  ])('for %s is refused', (_, change) => {
+  ])('for %s is rejected', (_, change) => {
     expect(() => verify(change)).toThrowError(badMessage);
   });
 
-  it('of an author without a share is refused by readers', () => {
+  it('from a non-holder is rejected by readers', () => {
     expect(() => verify({}, peer(9))).toThrowError(badMessage);
   });
 
-  it('of new holders ends a session that began before the key was theirs', () => {
+  it('from the new holders completes a session that began before the reshare', () => {
     const [, second, third] = context.key.parties;
     const fourth = { ...third!, peerId: peer(4), index: 4 };
     const later = { ...context.key, epoch: 1, parties: [second!, third!, fourth] };
@@ -130,7 +130,7 @@ describe('a result', () => {
     expect(end([context.key])).toBe('running');
   });
 
-  it('with a wrong signature is verified once, however many epochs its author held the key', () => {
+  it('with an invalid signature is verified only once, however many epochs match', () => {
     let verified = 0;
     const verify = () => ++verified < 0;
     const epochs = [2, 1, 0].map((epoch) => ({ ...context.key, epoch }));
@@ -141,7 +141,7 @@ describe('a result', () => {
     expect(verified).toBe(1);
   });
 
-  it('of former holders does not answer a request for a fresh signature', () => {
+  it('from former holders does not satisfy a request for a fresh signature', () => {
     const [, second, third] = context.key.parties;
     const fourth = { ...third!, peerId: peer(4), index: 4 };
     const key = { ...context.key, epoch: 1, parties: [second!, third!, fourth] };
@@ -153,12 +153,12 @@ describe('a result', () => {
       const sealedAgain = seal({ sid: fresh.sid, ...change }, author);
       return stepSigning(state, { type: 'result', record: sealedAgain }, deps).state.phase;
     };
-    // The old signature, sealed anew as if it were of this session.
+    // Wrap the old signature in a new record that claims to be from this session.
     expect(end({}, peer(1))).toBe('running');
     expect(end({ signers: [peer(2), peer(3)] }, peer(3))).toBe('completed');
   });
 
-  it('is refused by every store: wrong request id, other cluster, other domain, garbage, too big', () => {
+  it('is rejected for a wrong request id, cluster or domain, or if malformed or too large', () => {
     const open = (bytes: Uint8Array) => () => openResult(bytes, CLUSTER, toyOpen);
     expect(open(seal({ requestId: 'd'.repeat(64) as RequestId }))).toThrowError(badMessage);
     expect(open(seal({ clusterId: 'd'.repeat(64) as ClusterId }))).toThrowError(badMessage);
@@ -175,7 +175,7 @@ describe('a result', () => {
 });
 
 describe('several results', () => {
-  it('have one answer: the valid one with the smallest CID, whatever their order (S6)', () => {
+  it('resolve to the valid one with the smallest CID in any order (S6)', () => {
     const good = [1, 2, 3].map((i) => seal({}, peer(i)));
     const bad = [seal({}, peer(9)), seal({ signature: new Uint8Array(64) }), utf8Bytes('x')];
     const byCid = (a: Uint8Array, b: Uint8Array) =>
@@ -190,8 +190,8 @@ describe('several results', () => {
   });
 });
 
-describe('the record kind', () => {
-  it('accepts a result only at its own address, and returns its author', async () => {
+describe('the DHT record type', () => {
+  it('accepts a result only at its own address and returns its author', async () => {
     const signer = await testSigner('holder');
     const real = signResult(record, signer);
     const kind = resultKind('lab', CLUSTER);

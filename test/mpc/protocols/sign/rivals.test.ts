@@ -1,6 +1,7 @@
 /**
- * A node falls silent in the middle of a signature, and two others are asked for the same: how long
- * their clients wait, and whether they get the same answer (S3, S6).
+ * Tests competing sessions for one request. A node falls silent in the middle of signing while two
+ * others receive the same request. Checks how long their clients wait and that they get the same
+ * signature (S3, S6).
  */
 import { describe, expect, it } from 'vitest';
 import { quantiles } from '../../../../bench/stats.ts';
@@ -15,31 +16,31 @@ import { Pools } from './pools.ts';
 
 const message = utf8Bytes('asked of three');
 const ASKED = [2, 3].map(peer);
-/** Of a cluster whose attempts take a few ms. */
+/** The timeouts of a cluster whose attempts take a few ms. */
 const PACED = withLatency(SIGNING_TIMING, [10]);
 
 interface Case {
   readonly seed: number;
-  /** Which of the five falls silent, and when; in ms. */
+  /** Which of the five peers falls silent, and when (in ms). */
   readonly victim: number;
   readonly silentAt: number;
-  /** When the others are asked, behind the first request. */
+  /** Delay from the first request until the other two nodes receive theirs. */
   readonly askedAt: number;
 }
 
-/** The result that a node has, of whatever session. */
+/** Returns a node's result from any of its sessions. */
 function resultOf(net: Net, one: PeerId): { readonly result?: Uint8Array } {
   const all = [...net.node(one).sessions.values()].flatMap(({ outcomes }) => outcomes);
   const found = all.find((end) => end.state === 'completed');
   return found?.state === 'completed' ? { result: found.record } : {};
 }
 
-/** Opens a session as the shell does: with the result, if the node has one by then. */
+/** Opens a session like the real shell does, passing in the node's result if it has one. */
 function open(net: Net, one: PeerId, sealed: SignedProposal<SignProposal>, delayMs = 0): void {
   net.at(delayMs, () => void net.begin(one, sealed, message, 0, resultOf(net, one)));
 }
 
-/** A net in which everybody has pairs of everybody. */
+/** Creates a network in which every node has preprocessed commitments from every holder. */
 function pairedNet(threshold = 3, n = 5): Net {
   const pools = new Pools();
   const net = new Net({ threshold, n, nonces: pools.portOf });
@@ -48,7 +49,7 @@ function pairedNet(threshold = 3, n = 5): Net {
   return net;
 }
 
-/** Proposals travel with the first message to a node, as the shell sends them. */
+/** Runs one case. As in the real shell, a proposal reaches a node with the first message. */
 function run({ seed, victim, silentAt, askedAt }: Case) {
   const rng = createRng(seed);
   const net = pairedNet();
@@ -78,7 +79,8 @@ function run({ seed, victim, silentAt, askedAt }: Case) {
   const answers = sids.map((sid, i) => toHex(net.completion(ASKED[i]!, sid).result.signature));
   expect(net.toy.violations).toEqual([]);
   expect(net.named()).toEqual([]);
-  // A result that only some heard of before the network tore may have a twin; readers agree later.
+  // If the victim finished just before falling silent, a second signature is allowed. Readers agree
+  // later.
   const heard = victim === 1 && net.outcomes(silent, first).length > 0;
   const torn = new Set(answers).size > 1 && !heard;
   return { tookMs: net.now - askedAt, torn };
@@ -86,7 +88,7 @@ function run({ seed, victim, silentAt, askedAt }: Case) {
 
 const SEEDS = Array.from({ length: 150 }, (_, seed) => seed);
 
-describe('two nodes that get a request that a third one has as well', () => {
+describe('two nodes that receive a request that a third is already signing', () => {
   it.each([
     ['nobody falls silent: after a round of messages or two', 0, 50],
     ['the first falls silent: after one wait for a driver', 1, 2 * PACED.takeoverMs],
@@ -110,7 +112,7 @@ describe('two nodes that get a request that a third one has as well', () => {
   });
 });
 
-/** Two requests of the same, where `first` has the lower session. */
+/** Creates two proposals for the same request, where `first` gets the lower session id. */
 function rivals(first: number, second: number, net = pairedNet()) {
   for (let salt = 0; ; salt++) {
     const low = net.proposal(peer(first), message, { salt });
@@ -124,12 +126,15 @@ const kindsOf = (net: Net, from: number, sid: SessionId): readonly string[] =>
     .filter((one) => one.from === peer(from) && one.sid === sid)
     .map(({ envelope }) => net.heard(sid, envelope).kind);
 
-describe('a driver whose share went to a session with a lower id', () => {
-  /** 2 and 3 sign for the high session, whose driver 1 has signed for the low one by then. */
+describe('a coordinator that has sent its share to a session with a lower id', () => {
+  /**
+   * Peers 2 and 3 sign for the high session after its coordinator, peer 1, has signed for the low
+   * one.
+   */
   function held() {
     const { net, low, high } = rivals(5, 1);
     net.wire = ({ from, to, sid, envelope }) => {
-      // Nobody but 1 hears of the low session, and its driver hears nothing.
+      // Only peer 1 receives the low session's messages, and its replies are dropped.
       if (sid === low.sid) return to === peer(1) ? [{ envelope, delayMs: 1 }] : [];
       return [{ envelope, delayMs: from === peer(1) ? 1 : 20 }];
     };
@@ -143,7 +148,7 @@ describe('a driver whose share went to a session with a lower id', () => {
     return { net, low, high };
   }
 
-  it('makes no second signature while that session may still complete (S6)', () => {
+  it('produces no second signature while that session may still complete (S6)', () => {
     const { net, high } = held();
     net.run(PACED.leaseMs - 60);
     expect(net.outcomes(peer(1), high.sid)).toEqual([]);
@@ -151,17 +156,17 @@ describe('a driver whose share went to a session with a lower id', () => {
     net.completion(peer(1), high.sid);
   });
 
-  it('makes one at once when that session ends without a signature', () => {
+  it('completes as soon as that session ends without a signature', () => {
     const { net, low, high } = held();
     net.input(peer(1), low.sid, { type: 'withdraw', code: 'REFUSED_BY_POLICY' });
     net.completion(peer(1), high.sid);
   });
 });
 
-describe('a driver whose signers stand back for a session with a lower id', () => {
-  it('asks them again soon, whichever party drives the other session', () => {
+describe('a coordinator whose signers yield to a session with a lower id', () => {
+  it('retries them soon, no matter who coordinates the other session', () => {
     const { net, low, high } = rivals(1, 2);
-    // The low one is known, and nobody drives it.
+    // The holders know the low session, but nobody coordinates it.
     for (const i of [3, 4, 5]) net.begin(peer(i), low, message);
     for (const i of [2, 3, 4, 5]) net.begin(peer(i), high, message, 1);
     net.run(10);
@@ -173,8 +178,8 @@ describe('a driver whose signers stand back for a session with a lower id', () =
   });
 });
 
-describe('a signer that always stands back', () => {
-  it.each(['0', 'f'])('delays others no longer than a bond lasts, for session %s...', (digit) => {
+describe('a signer that always claims to be superseded', () => {
+  it.each(['0', 'f'])('delays the others by at most one lease (session %s...)', (digit) => {
     const { net, low: sealed } = rivals(1, 2, pairedNet(9, 10));
     const by = digit.repeat(64) as SessionId;
     const lie = net.seal(peer(2), sealed.sid, { kind: 'superseded', by });
@@ -192,7 +197,7 @@ describe('a signer that always stands back', () => {
 });
 
 describe('a holder that takes over', () => {
-  it('signs without the earlier drivers', () => {
+  it('picks signers other than the earlier coordinators', () => {
     const { net, low } = rivals(1, 2);
     net.wire = ({ from, to, envelope }) => {
       const cut = net.now > 1 && [from, to].includes(peer(1));

@@ -1,4 +1,6 @@
-/** The nonce vault: each pair serves one slot, once (N1, N2). */
+/**
+ * Tests that a signing session's nonce pairs are each bound to one attempt and used once (N1, N2).
+ */
 import { describe, expect, it } from 'vitest';
 import {
   type CommittedNonces,
@@ -18,8 +20,8 @@ function make() {
   return { vault, wiped, entry };
 }
 
-describe('the nonce vault', () => {
-  it('returns each pair once', () => {
+describe('SessionNonces', () => {
+  it('returns each pair only once', () => {
     const { vault, entry } = make();
     const one = entry(1, 1);
     vault.put(one);
@@ -28,7 +30,7 @@ describe('the nonce vault', () => {
     expect(vault.commitmentFor(one.slot)).toBeUndefined();
   });
 
-  it('returns a pair only for its own driver, run and attempt', () => {
+  it('returns a pair only for the matching coordinator, boot counter and attempt', () => {
     const { vault, entry } = make();
     vault.put(entry(1, 2, 5));
     for (const { slot } of [entry(2, 2, 5), entry(1, 1, 5), entry(1, 3, 5), entry(1, 2, 4)]) {
@@ -37,7 +39,7 @@ describe('the nonce vault', () => {
     expect(vault.take(entry(1, 2, 5).slot)).toBeDefined();
   });
 
-  it('never opens a slot again, whether it was used, replaced or wiped', () => {
+  it('never reopens a slot that was used, replaced or wiped', () => {
     const { vault, entry } = make();
     const [used, later] = [entry(1, 1), entry(1, 2)];
     expect(vault.isOpen(used.slot)).toBe(true);
@@ -48,13 +50,13 @@ describe('the nonce vault', () => {
     vault.wipe();
     expect(vault.isOpen(used.slot)).toBe(false);
     expect(vault.isOpen(later.slot)).toBe(false);
-    // A later run of the driver begins again, an earlier one is over.
+    // A higher boot counter opens new slots, and a lower one stays closed.
     expect(vault.isOpen(entry(1, 1, 2).slot)).toBe(true);
     expect(vault.isOpen(entry(1, 9, 0).slot)).toBe(false);
     expect(vault.isOpen(entry(2, 1).slot)).toBe(true);
   });
 
-  it('keeps one pair per driver and wipes the one before', () => {
+  it('keeps one pair per coordinator and wipes the previous one', () => {
     const { vault, wiped, entry } = make();
     const [one, two, other] = [entry(1, 1), entry(1, 2), entry(2, 1)];
     for (const each of [one, other, two]) vault.put(each);

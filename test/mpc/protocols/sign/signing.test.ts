@@ -1,4 +1,7 @@
-/** Sessions without a faulty party: they complete everywhere, with one valid signature. */
+/**
+ * Tests the signing state machine without faults. Every node must complete with the same valid
+ * signature.
+ */
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { hashRequest } from '../../../../src/mpc/policy/request.ts';
@@ -16,7 +19,7 @@ describe('a signing session', () => {
     [4, 7],
     [7, 10],
     [16, 16],
-  ])('completes on every holder with one signature, %d of %d (S1)', (t, n) => {
+  ])('completes on every holder with the same signature, %d of %d (S1)', (t, n) => {
     const net = new Net({ threshold: t, n });
     const sealed = net.proposal(peer(1), message);
     net.beginAll(sealed, message);
@@ -46,7 +49,7 @@ describe('a signing session', () => {
     expect(net.toy.liveNonces()).toBe(0);
   });
 
-  it('completes with the signers 1, 3 and 5 of a 3-of-5 key, as identifiers of key generation', () => {
+  it('completes with signers 1, 3 and 5 of a 3-of-5 key, using their DKG identifiers', () => {
     const net = new Net({ threshold: 3, n: 5 });
     net.kill(peer(2));
     net.kill(peer(4));
@@ -57,7 +60,7 @@ describe('a signing session', () => {
     expect(outcome.result.signers).toEqual([peer(1), peer(3), peer(5)]);
   });
 
-  it('completes with every threshold-sized set of holders', () => {
+  it('completes with every set of t holders', () => {
     for (let mask = 0; mask < 32; mask++) {
       const alive = [1, 2, 3, 4, 5].filter((i) => mask & (1 << (i - 1)));
       if (alive.length !== 3) continue;
@@ -72,7 +75,7 @@ describe('a signing session', () => {
     }
   });
 
-  it('can be driven by a proposer without a share; a holder seals the result', () => {
+  it('can be coordinated by a proposer without a share, and a holder signs the result', () => {
     const net = new Net({ threshold: 2, n: 3 });
     const proposer = peer(9);
     const sealed = net.proposal(proposer, message);
@@ -84,12 +87,12 @@ describe('a signing session', () => {
     expect(net.sent.some(({ from }) => from === proposer)).toBe(true);
   });
 
-  it('takes two round trips and a broadcast, without waiting for a timer', () => {
+  it('takes two round trips and a broadcast, without any timeout', () => {
     const net = new Net({ threshold: 3, n: 5 });
     const sealed = net.proposal(peer(1), message);
     net.beginAll(sealed, message, 0);
     net.runUntil(() => net.outcomes(peer(1), sealed.sid).length > 0);
-    // Request, commitment, package, share: 1 ms each.
+    // The request, commitment, package and share take 1 ms each.
     expect(net.now).toBe(4);
   });
 
@@ -104,7 +107,7 @@ describe('a signing session', () => {
     expect(net.completion(peer(2), sealed.sid).attempts).toBe(1);
   });
 
-  it('does not change the state that a step gets', () => {
+  it('does not mutate the state that is passed to a step', () => {
     const net = new Net({ threshold: 2, n: 3 });
     const sealed = net.proposal(peer(1), message);
     net.beginAll(sealed, message);
@@ -122,7 +125,7 @@ describe('a signing session', () => {
     for (const { before, text } of seen) expect(show(before)).toBe(text);
   });
 
-  it('ranks every holder but the proposer, in another order for another request', () => {
+  it('ranks all holders except the proposer, in an order that depends on the request', () => {
     const holders = [1, 2, 3, 4, 5].map(peer);
     const net = new Net({ threshold: 3, n: 5 });
     const orders = new Set<string>();
@@ -137,7 +140,7 @@ describe('a signing session', () => {
   });
 });
 
-describe('what the proposal binds (S2)', () => {
+describe('proposal binding (S2)', () => {
   const net = new Net({ threshold: 2, n: 3 });
   const open = (extra: object, text = message) => {
     const sealed = net.proposal(peer(1), message, extra);
@@ -151,19 +154,19 @@ describe('what the proposal binds (S2)', () => {
     ['another suite', { suite: 'secp256k1-tr' }, message],
     ['another key', { keyId: 'a'.repeat(64) }, message],
     ['another epoch of the key', { keyEpoch: 1 }, message],
-  ])('refuses %s', (_, extra, text) => {
+  ])('rejects %s', (_, extra, text) => {
     open(extra, text)();
     expect(() => net.run()).toThrowError(expect.objectContaining({ code: 'BAD_MESSAGE' }));
   });
 
-  it('refuses a message over the limit with the advice to sign a digest', () => {
+  it('rejects an oversized message and suggests signing a digest', () => {
     const big = new Uint8Array(1_048_577);
     const sealed = net.proposal(peer(1), big);
     net.begin(peer(2), sealed, big);
     expect(() => net.run()).toThrowError(expect.objectContaining({ code: 'TOO_LARGE' }));
   });
 
-  it('refuses a share of another party, and a node without any part in it', () => {
+  it("rejects another party's share, and a node that is neither holder nor proposer", () => {
     const sealed = net.proposal(peer(1), message);
     const share = net.dealt.shares.get(peer(3));
     net.begin(peer(2), sealed, message, 0, share === undefined ? {} : { share });

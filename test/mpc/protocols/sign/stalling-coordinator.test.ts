@@ -1,6 +1,6 @@
 /**
- * A faulty holder keeps on asking others for shares with attempts of its own, and finishes none. It
- * holds up the honest ones for a moment at most (S3, S4).
+ * Tests a faulty holder that keeps starting attempts to collect leases but never finishes one. It
+ * must delay the honest holders only briefly (S3, S4).
  */
 import { expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
@@ -8,7 +8,7 @@ import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { Net, peer } from './net.ts';
 import { Pools } from './pools.ts';
 
-/** Asks holders for commitments, and has them sign packages that it makes of them. */
+/** A coordinator that requests commitments and shares but never aggregates. */
 class Greedy {
   readonly #net: Net;
   readonly #self: PeerId;
@@ -43,7 +43,7 @@ class Greedy {
     return heard.kind;
   }
 
-  /** Sends a package for the last commitment of a holder. */
+  /** Sends a holder a package built from its latest commitment. */
   pack(to: PeerId): void {
     const net = this.#net;
     const last = this.#got.get(to);
@@ -61,7 +61,7 @@ class Greedy {
 }
 
 it.each([0, 1, 2, 3, 4, 5])(
-  'S3, S4: two of four sign beside a dead proposer and an earlier driver that never finishes, %i',
+  'S3, S4: two of four sign despite a dead proposer and a stalling coordinator (salt %i)',
   (salt) => {
     const net = new Net({ threshold: 2, n: 4 });
     const message = utf8Bytes(`request ${salt}`);
@@ -77,7 +77,7 @@ it.each([0, 1, 2, 3, 4, 5])(
       if (from === dead || to === dead) return [];
       if (to !== faulty) return [{ envelope, delayMs: 1 }];
       const kind = greedy.hear(from, envelope);
-      // Just when an honest holder begins to drive, it gets a package.
+      // Send an honest holder a package just as it starts to coordinate.
       if (kind === 'commitRequest') net.at(1, () => greedy.pack(from));
       if (kind === 'share') net.at(2, () => greedy.ask(honest));
       return [];
@@ -89,7 +89,7 @@ it.each([0, 1, 2, 3, 4, 5])(
   },
 );
 
-it('S3: the third holder is free for the proposer soon, whatever a faulty one asks of it', () => {
+it("S3: a faulty holder's requests keep the third holder from the proposer only briefly", () => {
   const pools = new Pools();
   const net = new Net({ threshold: 2, n: 3, nonces: pools.portOf });
   const [proposer, faulty, third] = [peer(1), peer(2), peer(3)];
@@ -104,7 +104,7 @@ it('S3: the third holder is free for the proposer soon, whatever a faulty one as
   };
   net.begin(proposer, sealed, message);
   net.begin(third, sealed, message);
-  // Just after the proposal, and again shortly before each pledge runs out.
+  // Strike just after the proposal, and again shortly before each lease expires.
   for (const at of [1, 380, 760]) {
     net.at(at, () => greedy.ask([third]));
     net.at(at + 6, () => greedy.pack(third));

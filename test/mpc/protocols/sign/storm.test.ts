@@ -1,4 +1,7 @@
-/** A network that drops, delays, repeats and reorders, by seeds. A failing seed is in the message. */
+/**
+ * Randomized signing tests on a network that drops, delays, duplicates and reorders messages. A
+ * failure reports its seed.
+ */
 import { describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { createRng } from '../../../sim/random.ts';
@@ -12,30 +15,27 @@ function storm(seed: number, drop: number): Net {
   return new Net({ threshold: 3, n: 5, wire: badWire(createRng(seed), weather) });
 }
 
-describe('a bad network', () => {
-  it.each([0, 0.1, 0.3])(
-    'with %d of the messages lost: all complete, nobody is blamed (S5)',
-    (drop) => {
-      for (let seed = 0; seed < SEEDS; seed++) {
-        const net = storm(seed, drop);
-        const proposer = peer(seed % 2 === 0 ? 1 + (seed % 5) : 9);
-        const sealed = net.proposal(proposer, message, { salt: seed });
-        net.beginAll(sealed, message);
-        net.run();
-        const parties = [...new Set([proposer, ...[1, 2, 3, 4, 5].map(peer)])];
-        for (const one of parties) {
-          const outcome = net.outcomes(one, sealed.sid).at(-1);
-          expect(outcome?.state, `seed ${seed}`).toBe('completed');
-          expect(net.machine(one, sealed.sid).state.timers.size, `seed ${seed}`).toBe(0);
-        }
-        expect(net.toy.violations, `seed ${seed}`).toEqual([]);
-        expect(net.toy.liveNonces(), `seed ${seed}`).toBe(0);
-        expect(net.named(), `seed ${seed}`).toEqual([]);
+describe('signing on a lossy network', () => {
+  it.each([0, 0.1, 0.3])('completes everywhere without blame at a loss rate of %d (S5)', (drop) => {
+    for (let seed = 0; seed < SEEDS; seed++) {
+      const net = storm(seed, drop);
+      const proposer = peer(seed % 2 === 0 ? 1 + (seed % 5) : 9);
+      const sealed = net.proposal(proposer, message, { salt: seed });
+      net.beginAll(sealed, message);
+      net.run();
+      const parties = [...new Set([proposer, ...[1, 2, 3, 4, 5].map(peer)])];
+      for (const one of parties) {
+        const outcome = net.outcomes(one, sealed.sid).at(-1);
+        expect(outcome?.state, `seed ${seed}`).toBe('completed');
+        expect(net.machine(one, sealed.sid).state.timers.size, `seed ${seed}`).toBe(0);
       }
-    },
-  );
+      expect(net.toy.violations, `seed ${seed}`).toEqual([]);
+      expect(net.toy.liveNonces(), `seed ${seed}`).toBe(0);
+      expect(net.named(), `seed ${seed}`).toEqual([]);
+    }
+  });
 
-  it('with kills and restarts at random: completes while a threshold lives, no nonce twice (N1)', () => {
+  it('survives random kills and restarts while t holders live, without nonce reuse (N1)', () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const rng = createRng(~seed);
       const net = storm(seed, 0.1);

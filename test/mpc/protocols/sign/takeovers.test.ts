@@ -1,6 +1,7 @@
 /**
- * The host that asked for a signature dies, and clients ask two others for the same. Both may take
- * over at the same moment, on hosts that stand still now and then: their clients get one signature.
+ * Tests simultaneous takeovers. The proposer dies, and clients send the same request to two other
+ * hosts. Even if both take over at once and processes pause at random, the clients must get the
+ * same signature.
  */
 import { expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../../src/base/brands.ts';
@@ -15,7 +16,7 @@ import { Pools } from './pools.ts';
 const message = utf8Bytes('asked of three');
 const ASKED = [2, 3].map(peer);
 
-/** When a host stands still, as a process does that gets no processor. */
+/** The intervals in which a host is paused, like a process that is starved of CPU. */
 class Standstills {
   readonly #all: readonly { readonly from: number; readonly to: number }[];
 
@@ -29,7 +30,7 @@ class Standstills {
     this.#all = all;
   }
 
-  /** When something that is due at `time` is done. */
+  /** Returns when work that is due at `time` actually runs. */
   after = (time: number): number =>
     this.#all.find(({ from, to }) => time >= from && time < to)?.to ?? time;
 }
@@ -37,12 +38,12 @@ class Standstills {
 interface Case {
   readonly n: number;
   readonly threshold: number;
-  /** Whether commitments were exchanged ahead. */
+  /** True to use preprocessed commitments. */
   readonly pooled: boolean;
   readonly longestMs: number;
 }
 
-/** @returns what the two clients got. */
+/** Runs one case and returns the two clients' responses. */
 function answersOf(seed: number, { n, threshold, pooled, longestMs }: Case): readonly string[] {
   const rng = createRng(seed);
   const pools = new Pools();
@@ -78,7 +79,7 @@ function answersOf(seed: number, { n, threshold, pooled, longestMs }: Case): rea
   const input = net.input.bind(net);
   net.input = (one, sid, what) => {
     const waitMs = doneAt(one, net.now) - net.now;
-    // A process that goes on looks at its timers first.
+    // A resumed process handles its timers before its messages.
     const behindMs = what.type === 'message' ? 0.01 : 0;
     if (waitMs === 0) input(one, sid, what);
     else net.at(waitMs + behindMs, () => input(one, sid, what));
@@ -93,12 +94,13 @@ function answersOf(seed: number, { n, threshold, pooled, longestMs }: Case): rea
   const first = ask(dead);
   let sids: readonly SessionId[] = [];
   net.at(rng.between(0, 60), () => {
-    // A host that knows of a session of the request waits for its end.
+    // A host that already has a session for the request waits for it instead of starting another.
     sids = ASKED.map((one) => (net.node(one).sessions.has(first) ? first : ask(one)));
   });
   const ends = () => sids.map((sid, i) => net.outcomes(ASKED[i] as PeerId, sid)[0]);
   net.runUntil(() => sids.length > 0 && !ends().includes(undefined));
-  // A signature that the dead host made, and told only one of them, has no such promise.
+  // There is no guarantee if the dead host finished a signature and delivered it to only one of
+  // them.
   if (net.outcomes(dead, first).length > 0) return ['lost'];
   return ends().map((end) =>
     end?.state === 'completed' ? toHex(end.result.signature) : `${end?.state}`,
@@ -113,7 +115,7 @@ it.each<Case>([
   { n: 3, threshold: 2, pooled: true, longestMs: 600 },
   { n: 5, threshold: 3, pooled: false, longestMs: 300 },
 ])(
-  'S6: two hosts give one answer: $threshold of $n, pairs: $pooled, stops of $longestMs ms',
+  'S6: two hosts return the same signature: $threshold of $n, pooled: $pooled, pauses of $longestMs ms',
   (each) => {
     const answers = SEEDS.map((seed) => answersOf(seed, each));
     const torn = SEEDS.filter((seed) => new Set(answers[seed]).size > 1);

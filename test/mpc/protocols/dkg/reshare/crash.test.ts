@@ -1,4 +1,7 @@
-/** Crashes at every step of a refresh and a reshare: all parties end in the same epoch. */
+/**
+ * Crashes a participant at every step of a refresh and a reshare. All parties must end up in the
+ * same epoch.
+ */
 import { describe, expect, it } from 'vitest';
 import { equalBytes } from '../../../../../src/base/bytes.ts';
 import { checkPending } from '../../../../../src/mpc/protocols/dkg/machine/index.ts';
@@ -8,7 +11,7 @@ import { handOn, makeKey, suite, type Wish } from './support.ts';
 const held = makeKey(2, 3);
 const LONG = 40 * TTL_MS;
 
-/** Checks the end state, after all parties are back and no message is on its way. */
+/** Checks the final state, once all parties have restarted and all messages have been delivered. */
 function expectOneEpoch(net: Network, what: string): 'old' | 'new' {
   const seated = net.nodes.filter(({ deps }) => deps.dealing!.participants.includes(deps.self));
   for (const { state, outcome, pending } of seated) {
@@ -77,7 +80,7 @@ describe.each([
         const end = expectOneEpoch(net, `effect ${step} ${when}, back after ${later}`);
         ends.set(end, (ends.get(end) ?? 0) + 1);
       }
-      // Both ends occur, so the loop tried both sides of the point of no return.
+      // Both outcomes must occur, which shows that the loop crossed the commit point.
       expect(ends.get('new')).toBeGreaterThan(0);
       expect(ends.get('old')).toBeGreaterThan(0);
     },

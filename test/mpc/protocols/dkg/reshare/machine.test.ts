@@ -1,4 +1,4 @@
-/** Refresh and reshare with honest and with malicious parties. */
+/** Tests refresh and reshare on the DKG state machine, with honest and malicious participants. */
 import { describe, expect, it } from 'vitest';
 import { equalBytes } from '../../../../../src/base/bytes.ts';
 import { verifyCertificate } from '../../../../../src/mpc/certificate/certificate.ts';
@@ -24,7 +24,10 @@ const SEEDS = Array.from({ length: 6 }, (_, i) => i + 1);
 const two3 = makeKey(2, 3);
 const verify = (bytes: Uint8Array) => verifyCertificate(bytes, CLUSTER, certificateDeps);
 
-/** All seats have completed the next epoch of the same key, and all parties have a share. */
+/**
+ * Asserts that all participants completed the key's next epoch and that every new holder has a
+ * share.
+ */
 function expectHandedOn(held: Held, net: Network): void {
   const { groupKey, keyId, epoch } = held.certified.keyInfo;
   const seated = net.nodes.filter(({ deps }) => deps.dealing!.participants.includes(deps.self));
@@ -41,7 +44,7 @@ function expectHandedOn(held: Held, net: Network): void {
   }
 }
 
-/** Nobody has a new certificate, so the old epoch stays in use. */
+/** Asserts that nobody has a new certificate, so the old epoch stays in use. */
 function expectNothing(net: Network): void {
   for (const node of net.nodes) expectNoKey(node);
 }
@@ -57,7 +60,7 @@ describe('a refresh', () => {
     }
   });
 
-  it('can be repeated for years without a larger certificate', () => {
+  it('can be repeated without growing the certificate', () => {
     let held = two3;
     const sizes: number[] = [];
     for (let year = 1; year <= 5; year++) {
@@ -100,7 +103,7 @@ describe.each([
   ['refresh', { threshold: 2, parties: [0, 1, 2] }],
   ['reshare', { threshold: 3, parties: [1, 2, 3, 4] }],
 ] as const)('a malicious participant in a %s', (_name, wish) => {
-  /** A session, and one of its dealers as the malicious one. */
+  /** Sets up a session and picks one dealer as the malicious participant. */
   const session = (seed = 1) => {
     const net = handOn(two3, { ...wish, seed });
     const { dealing } = net.node(1).deps;
@@ -117,7 +120,7 @@ describe.each([
     expectNothing(net);
   };
 
-  it.each(SEEDS)('S5: is named when it sends a bad subshare (seed %i)', (seed) => {
+  it.each(SEEDS)('S5: is blamed if it sends a bad subshare (seed %i)', (seed) => {
     const { net, liar } = session(seed);
     alterMessages(net, liar, 'round2', (p, to) =>
       to === 2 ? { ...p, subshare: flipLastBit(p.subshare) } : p,
@@ -126,7 +129,7 @@ describe.each([
     expectCulprit(net, liar);
   });
 
-  it('S5: is named when it deals another secret than its share, which would change the key', () => {
+  it('S5: is blamed if it deals a secret other than its share, which would change the key', () => {
     const { net, liar } = session();
     alterMessages(net, liar, 'round1', (p) => ({
       ...p,
@@ -136,7 +139,7 @@ describe.each([
     expectCulprit(net, liar);
   });
 
-  it('S5: is named when it raises the threshold', () => {
+  it('S5: is blamed if it raises the threshold', () => {
     const { net, liar } = session();
     alterMessages(net, liar, 'round1', (p) => ({
       ...p,
@@ -146,7 +149,7 @@ describe.each([
     expectCulprit(net, liar);
   });
 
-  it('S5: is named when it sends different commitments to different parties', () => {
+  it('S5: is blamed if it sends different commitments to different parties', () => {
     const { net, liar } = session();
     alterMessages(net, liar, 'round1', (p, to) =>
       to % 2 === 1
@@ -157,7 +160,7 @@ describe.each([
     expectCulprit(net, liar);
   });
 
-  it('S5: can stop the session with a subshare for the wrong receiver, and nobody is blamed', () => {
+  it('S5: can abort the session with a misaddressed subshare, and nobody is blamed', () => {
     const { net, liar } = session();
     alterMessages(net, liar, 'round2', (p, to) => (to === 2 ? { ...p, receiver: 5 } : p));
     net.start().run();
@@ -165,7 +168,7 @@ describe.each([
     expectNothing(net);
   });
 
-  it('K2: cannot keep parties in the old epoch by sending its statement to one of them only', () => {
+  it('K2: cannot strand parties in the old epoch by sending its statement to only one', () => {
     const { net, liar } = session();
     const [one] = net.nodes.filter(({ peerId }) => peerId !== liar.peerId);
     liar.twist = (to, packet) => {
@@ -188,13 +191,13 @@ describe.each([
       expect(outcome).toMatchObject({ state: 'expired', culprits: [] });
       expect(pending).toBe(true);
     }
-    // Now it sends the statement after all.
+    // The liar finally sends its statement.
     liar.twist = undefined;
     net.run(40 * TTL_MS);
     expectHandedOn(two3, net);
   });
 
-  it('K2, K4: makes nobody lose its new share by a statement to one and refusals to others', () => {
+  it('K2, K4: cannot destroy new shares by attesting to one party and refusing to the rest', () => {
     const { net, liar } = session();
     const friend = net.nodes.find(({ peerId }) => peerId !== liar.peerId)!;
     for (const { outcome } of attestToOneOnly(net, liar, friend)) {
@@ -205,7 +208,7 @@ describe.each([
     expectHandedOn(two3, net);
   });
 
-  it('cannot use messages of another session', () => {
+  it('cannot replay messages from another session', () => {
     const { net: before } = session();
     before.start().run();
     const net = handOn(two3, { ...wish, nonce: 99, seed: 2 });
@@ -229,7 +232,7 @@ describe('the certificate of the next epoch', () => {
   const extend = (certificate: Uint8Array, bytes: Uint8Array) =>
     extendCertificate(certificate, bytes, CLUSTER, certificateDeps);
 
-  it('S3: needs the statements of all seats, including old holders without a new share', () => {
+  it('S3: needs statements from all participants, including the witnesses', () => {
     const { dealing } = net.node(1).deps;
     expect(dealing!.participants).toHaveLength(statements + 1);
     const own = (seat: number) => {
@@ -246,7 +249,7 @@ describe('the certificate of the next epoch', () => {
     }
   });
 
-  it('can only follow the certificate that it names', () => {
+  it('can only extend the certificate that it links to', () => {
     const other = next(
       two3,
       handOn(two3, { threshold: 2, parties: [0, 1, 2] })
@@ -271,7 +274,7 @@ describe('the certificate of the next epoch', () => {
       }),
     ],
     ['follows another', (p: ReshareProposal) => ({ ...p, previous: new Uint8Array(32) })],
-  ])('is refused where %s', (why, change) => {
+  ])('is rejected if %s', (why, change) => {
     const forged = handOn(two3, { threshold: 3, parties: [1, 2, 3, 4], change });
     const seats = forged.node(1).deps.dealing!.participants;
     const { payload } = openPacket(

@@ -1,3 +1,4 @@
+/** Tests the planning and validation of refresh and reshare proposals. */
 import { describe, expect, it } from 'vitest';
 import type { Epoch, PeerId } from '../../../../../src/base/brands.ts';
 import { BzzzError } from '../../../../../src/base/errors.ts';
@@ -79,19 +80,19 @@ describe('the rules for refresh and reshare', () => {
     expect(verdict(wanted)).toBe(expected);
   });
 
-  it('K2: refuse a proposal for an older epoch with STALE_EPOCH', () => {
+  it('K2: reject a proposal for an older epoch with STALE_EPOCH', () => {
     const key = { ...made, epoch: 1 };
     expect(verdict(proposal({}, peers, [], made), key)).toBe('STALE_EPOCH');
   });
 
-  it('count the majority among those holders that are still members', () => {
+  it('count the majority among the holders that are still members', () => {
     const wanted = proposal({}, [a, b], [c, d, e]);
     expect(verdict(wanted, made, [a, b, c])).toBe('allowed');
     expect(verdict(wanted, made, [a, b, c, d])).toBe('majority');
   });
 
   it.each(['auto', 'approve'] as const)(
-    'refuse new holders for a key with policy %s without consent',
+    'reject new holders without consent for a key with policy %s',
     (policy) => {
       const key: KeyInfo = { ...made, policy };
       expect(verdict(proposal(), key, peers, false)).toBe('allowed');
@@ -101,13 +102,13 @@ describe('the rules for refresh and reshare', () => {
     },
   );
 
-  it('replace the requesters by the new holders only if they were the old holders', () => {
+  it('make the new holders the requesters only if the old holders were the requesters', () => {
     expect(proposal({}, [a, b, c]).requesters).toEqual([a, b, c].sort());
     const key: KeyInfo = { ...made, requesters: [stranger] };
     expect(proposal({}, [a, b, c], [], key).requesters).toEqual([stranger]);
   });
 
-  it('choose no dealer that was proven to have dealt badly', () => {
+  it('never choose a dealer that was proven faulty', () => {
     const wish = { threshold: 2, parties: seats(peers) };
     const [first, second] = planReshare(made, wish, () => true).dealers as [PeerId, PeerId];
     const { dealers } = planReshare(made, wish, () => true, new Set([first]));

@@ -1,4 +1,4 @@
-/** Refresh and reshare of a key in tests, on the in-memory network of the key generation tests. */
+/** Test helpers that create, refresh and reshare keys on the in-memory DKG network. */
 import type { Epoch } from '../../../../../src/base/brands.ts';
 import type { Signer } from '../../../../../src/base/ports.ts';
 import {
@@ -16,15 +16,15 @@ import { CLUSTER, Network, type Options, TTL_MS, toyOpen } from '../network.ts';
 export const suite = toyDkg();
 export const certificateDeps = { open: toyOpen, suites: new Map([[suite.name, suite]]) };
 
-/** The certificate and all shares of a key. */
+/** A key's certificate and all its shares. */
 export interface Held {
   readonly certificate: Uint8Array;
   readonly certified: VerifiedCertificate;
-  /** By position in SIGNERS. */
+  /** Keyed by position in SIGNERS. */
   readonly shares: ReadonlyMap<number, KeyShare>;
 }
 
-/** Real envelopes and suites, or the toys of these tests. */
+/** Selects real or fake cryptography to match the network. */
 const depsOf = (net: Network): Parameters<typeof verifyCertificate>[2] =>
   net.isReal ? {} : certificateDeps;
 
@@ -36,7 +36,7 @@ const heldOf = (certificate: Uint8Array, net: Network): Held => ({
   ),
 });
 
-/** A key of `threshold` of the first `parties` signers. */
+/** Creates a `threshold`-of-`parties` key on the first signers. */
 export function makeKey(threshold: number, parties: number, more: Partial<Options> = {}): Held {
   const net = new Network({ threshold, parties, suite, ...more }).start().run();
   return heldOf(net.node(1).disk.certificate!, net);
@@ -45,16 +45,16 @@ export function makeKey(threshold: number, parties: number, more: Partial<Option
 /** The refresh or reshare to run. */
 export interface Wish {
   readonly threshold: number;
-  /** New parties, by position in SIGNERS. */
+  /** The new parties, as positions in SIGNERS. */
   readonly parties: readonly number[];
-  /** Old holders that are away, by position. */
+  /** The old holders that are offline, as positions in SIGNERS. */
   readonly away?: readonly number[];
   readonly change?: (proposal: ReshareProposal) => ReshareProposal;
   readonly seed?: number;
   readonly nonce?: number;
 }
 
-/** The session of a refresh or reshare. Its nodes have the order of SIGNERS. */
+/** Sets up a refresh or reshare session. Its nodes are in SIGNERS order. */
 export function handOn(held: Held, wish: Wish, more: Partial<Options> = {}): Network {
   const { keyInfo: key, hash } = held.certified;
   const { nonce = 7, seed = 1, change = (p: ReshareProposal) => p } = wish;
@@ -104,7 +104,7 @@ export function handOn(held: Held, wish: Wish, more: Partial<Options> = {}): Net
   });
 }
 
-/** The key in its next epoch. */
+/** Returns the key after the session, in its next epoch. */
 export function next(held: Held, net: Network): Held {
   const link = net.nodes.find(({ disk }) => disk.certificate !== undefined)!.disk.certificate!;
   return heldOf(extendCertificate(held.certificate, link, CLUSTER, depsOf(net)), net);
