@@ -7,7 +7,7 @@
 import type { ClusterId, KeyId, RequestId } from '../base/brands.ts';
 import { taggedHash, toHex, utf8Bytes } from '../base/bytes.ts';
 
-/** The values that identify a request: two requests with the same ones are equal. */
+/** The values that identify a signing request. */
 export interface RequestParts {
   readonly clusterId: ClusterId;
   readonly keyId: KeyId;
@@ -16,7 +16,7 @@ export interface RequestParts {
   readonly messageHash: Uint8Array;
 }
 
-/** The id of a request: tagged SHA-256 of its parts, in hex. */
+/** Returns the tagged SHA-256 of the parts, in hex. */
 export function requestIdOf({ clusterId, keyId, purpose, messageHash }: RequestParts): RequestId {
   const parts = [utf8Bytes(clusterId), utf8Bytes(keyId), utf8Bytes(purpose), messageHash];
   return toHex(taggedHash('bzzz/request/1', ...parts)) as RequestId;

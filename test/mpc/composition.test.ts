@@ -60,7 +60,7 @@ describe('checkComposition', () => {
     ['17 parties', { threshold: 2, parties: 17 }, 'INVALID_COMPOSITION'],
     ['fractional parties', { threshold: 2, parties: 2.5 }, 'INVALID_COMPOSITION'],
     [
-      'participants unlike parties',
+      'participant count differs from parties',
       { threshold: 2, parties: 3, participants: peers(2) },
       'INVALID_COMPOSITION',
     ],

@@ -221,7 +221,7 @@ describe.skipIf(missing)('BIP 340 vectors', () => {
     expect(new Set(rows.map((row) => row[6]))).toEqual(new Set(['TRUE', 'FALSE']));
   });
 
-  it.each(rows)('%s', (_index, _secret, publicKey, _aux, message, signature, expected) => {
+  it.each(rows)('vector %s', (_index, _secret, publicKey, _aux, message, signature, expected) => {
     const groupKey = new Uint8Array([2, ...hex(publicKey!)]);
     const verified = suiteOf('secp256k1-tr').verify(groupKey, hex(message!), hex(signature!));
     expect(verified).toBe(expected === 'TRUE');

@@ -8,7 +8,7 @@ export const ROWS = {
   threshold: 'raising the threshold',
   identifiers: 'identifier 0, q, i+q, duplicates, over n, __proto__',
   badShare: 'a bad share',
-  twoTales: 'telling different parties different things',
+  twoTales: 'equivocation',
   split: 'splitting a refresh or reshare (some commit, some do not)',
   partOfRoster: 'refreshing with part of the roster',
   changedKey: 'changing the key while resharing',
@@ -31,7 +31,7 @@ export type Protocol = (typeof PROTOCOLS)[number];
 export const SIZES = [3, 5] as const;
 export type Size = (typeof SIZES)[number];
 
-const noDealing = { signing: 'nothing is dealt', pooled: 'nothing is dealt' };
+const noDealing = { signing: 'signing deals no shares', pooled: 'signing deals no shares' };
 const noSigning = (why: string) => ({ keygen: why, refresh: why, reshare: why });
 
 /** The cells where the attack does not apply, with the reason. */
@@ -39,23 +39,23 @@ export const EXCUSED: { readonly [R in Row]?: { readonly [P in Protocol]?: strin
   rogue: noDealing,
   badShare: { signing: 'see: a wrong signature share', pooled: 'see: a wrong signature share' },
   split: {
-    keygen: 'there is no old epoch to be split from; see: different things',
+    keygen: 'there is no old epoch; see: equivocation',
     signing: 'no epoch changes',
     pooled: 'no epoch changes',
   },
   partOfRoster: {
-    signing: 'any threshold-many holders may sign',
-    pooled: 'any threshold-many holders may sign',
+    signing: 'any t holders may sign',
+    pooled: 'any t holders may sign',
   },
   changedKey: { keygen: 'there is no key yet', ...noDealing },
   ros: noSigning('nothing is signed'),
   swapped: noSigning('there is no message, and no set of signers'),
   wrongShare: noSigning('nothing is signed; see: a bad share'),
-  purpose: noSigning('the key is used for no purpose; its own is bound in the proposal'),
+  purpose: noSigning('the key is not used, and the proposal binds its purpose'),
   twoSessions: {
-    keygen: 'every session makes a key of its own',
-    signing: 'sessions may run side by side: a commitment serves one package of one session',
-    pooled: 'sessions may run side by side: a commitment serves one package of one session',
+    keygen: 'every session creates a separate key',
+    signing: 'concurrent sessions are allowed: each commitment is used in one package',
+    pooled: 'concurrent sessions are allowed: each commitment is used in one package',
   },
 };
 
@@ -72,7 +72,7 @@ export function attack(
 ): void {
   for (const protocol of protocols) {
     const cell = cellOf(row, protocol);
-    if (cases.has(cell)) throw new Error(`${cell} is tried twice`);
+    if (cases.has(cell)) throw new Error(`${cell} is registered twice`);
     cases.set(cell, (size) => run(protocol, size));
   }
 }

@@ -11,7 +11,7 @@ import { makeKey, systemRandom } from './keys.ts';
 
 const suite = suiteOf('ed25519');
 const { streaming } = suite;
-if (streaming === undefined) throw new Error('ed25519 hashes in parts');
+if (streaming === undefined) throw new Error('ed25519 must support streaming');
 
 const long = new Uint8Array(100_000).map((_, i) => i * 31);
 const made = makeKey(suite, 2, 3);
@@ -57,9 +57,9 @@ const halves = (message: Uint8Array): readonly Uint8Array[] => [
 
 describe('a hashed message', () => {
   it.each([
-    ['of no bytes', new Uint8Array()],
-    ['of a few bytes', utf8Bytes('a message')],
-    ['of many bytes', long],
+    ['that is empty', new Uint8Array()],
+    ['that is short', utf8Bytes('a message')],
+    ['that is long', long],
   ])('%s gets a valid signature for the original message', (_name, message) => {
     const signers = [1, 3];
     const commits = signers.map((i) => suite.commit(shares[i - 1]!, systemRandom));

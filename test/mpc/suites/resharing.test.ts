@@ -97,10 +97,10 @@ describe.each([...SUITE_TABLE.values()].map((suite) => [suite.name, suite] as co
       const stranger = makeKey(suite, 2, 3);
       const other = suite.deal(stranger.shares[0]!, dealers, 2, 3, systemRandom);
       for (const [what, run] of [
-        ['the share of another', () => check(foreign.commitments)],
+        ['another holder’s share', () => check(foreign.commitments)],
         ['a share of another key', () => check(other.commitments)],
-        ['among other dealers', () => check(right.commitments, [1, 2])],
-        ['in the name of another', () => check(right.commitments, dealers, 3)],
+        ['with another set of dealers', () => check(right.commitments, [1, 2])],
+        ['as another dealer', () => check(right.commitments, dealers, 3)],
         ['a higher threshold', () => check(right.commitments, dealers, 1, 3)],
         ['a malformed point', () => check(right.commitments.with(1, new Uint8Array(4)))],
       ] as const) {

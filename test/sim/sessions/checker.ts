@@ -1,6 +1,7 @@
 /**
- * What must hold, checked whenever something leaves a process, reaches a disk or is told; by names
- * of the project's invariants. The checker reads frames and disks, and asks no machine.
+ * The invariant checker of the session simulator. It runs whenever a process sends a message, emits
+ * an event or crashes, and reports violations by invariant id (K1, S5 and so on). It inspects
+ * messages, events and disks rather than the internals of the state machines.
  */
 import { decode } from '@ipld/dag-cbor';
 import type { KeyId, PeerId, SessionId } from '../../../src/base/brands.ts';
@@ -29,28 +30,31 @@ export interface Stats {
   failures: number;
 }
 
-/** Kinds of packets that are looked into, as they stand in the frame. */
+/** The packet kinds that the checker inspects, as they appear in an encoded frame. */
 const WATCHED = ['statement', 'refusal'].map((word) => Buffer.from(word));
 
 const ENDS = ['completed', 'failed', 'expired', 'cancelled'];
 
 export class Checker {
   readonly stats: Stats = { crashes: 0, keys: 0, refusals: 0, signatures: 0, failures: 0 };
-  /** Identities whose memory was set back or doubled: they may be named, and may lose shares. */
+  /**
+   * Identities that were restored from an old disk or cloned. They may be blamed and may lose
+   * shares.
+   */
   readonly suspects = new Set<PeerId>();
-  /** Who refused which session, as another heard it. */
+  /** Session and peer of each refusal that another host has seen. */
   readonly refusals = new Set<string>();
   readonly losses: Losses;
   readonly #world: World;
-  /** Sessions that each disk attested. */
+  /** The sessions that each host has attested. */
   readonly #attested = new Map<Host, Set<SessionId>>();
-  /** How sessions ended, by process. */
+  /** Each process's reported session outcomes. */
   readonly #ends = new WeakMap<Process, Map<string, string>>();
-  /** The one key of each session. */
+  /** The key that each session certified. */
   readonly #keys = new Map<SessionId, KeyInfo>();
-  /** What each change of a key was to make of it. */
+  /** The epoch and parties that each refresh or reshare was meant to produce. */
   readonly #changes = new Map<SessionId, Pick<KeyInfo, 'keyId' | 'epoch' | 'parties'>>();
-  /** Sessions that give a key other holders. They need not wait for another session's end. */
+  /** Sessions that change a key's holders. These need not wait for another session to end. */
   readonly #reshares = new Set<SessionId>();
   readonly #seen = new WeakSet<Uint8Array>();
 
@@ -61,7 +65,7 @@ export class Checker {
 
   fail(invariant: Invariant, message: string): never {
     const violation = new Violation(invariant, `${message} (at ${this.#world.now.toFixed(1)} ms)`);
-    // Also for a caller that is stopped by it, but inside the code under test.
+    // Record the violation too, in case the code under test catches the exception.
     this.#world.caught(violation);
     throw violation;
   }
@@ -70,20 +74,23 @@ export class Checker {
     return this.#keys;
   }
 
-  /** Every epoch of a key that some disk knows, the newest last. */
+  /** Returns every epoch of a key that is on some disk, oldest first. */
   epochs(keyId: KeyId): readonly KeyInfo[] {
     this.disks();
     const all = [...this.#keys.values()].filter((key) => key.keyId === keyId);
     return all.sort((a, b) => a.epoch - b.epoch);
   }
 
-  // -- what leaves a process
+  // Outgoing messages
 
   sent(process: Process, frame: Sent): void {
     this.#inside(() => this.#sent(process, frame));
   }
 
-  /** What is found inside the code under test is not thrown there: it could not be caught. */
+  /**
+   * Runs a check that was called from the code under test. Violations are recorded rather than
+   * thrown into it.
+   */
   #inside(look: () => void): void {
     try {
       look();
@@ -93,12 +100,12 @@ export class Checker {
   }
 
   #sent(process: Process, { topic, body }: Sent): void {
-    // Most frames are of no interest; to read each would cost more than the machines do.
+    // Skip irrelevant frames cheaply. Decoding them all would take longer than the protocols do.
     const text = Buffer.from(body.buffer, body.byteOffset, body.byteLength);
     if (topic !== TOPICS.message || !WATCHED.some((word) => text.includes(word))) return;
     const { sid, envelope } = wire.readMessage(body);
     const { host } = process;
-    // A repair has refusals of its own; they promise nothing.
+    // A repair's refusals make no promise about attesting.
     const sealed = process.deps?.sessions.get(sid)?.signed;
     if (sealed?.proposal.kind === 'repair') return;
     if (sealed !== undefined && isReshare(sealed)) {
@@ -112,38 +119,40 @@ export class Checker {
     if (packet?.kind === 'refusal') this.#refuses(host, sid, packet.body);
   }
 
-  /** K1: the share is synced before anybody hears that it is there. */
+  /** K1: a host must sync its share to disk before it sends its statement. */
   #states(process: Process, sid: SessionId, body: Uint8Array): void {
     const { host } = process;
     const { author } = this.#open('statement', body);
     if (author !== host.id) return;
     if (!this.#holds(host, sid)) {
-      this.fail('K1', `${host.name} states that its key is ready, and its disk has no share`);
+      this.fail('K1', `${host.name} sent its statement without a share on disk`);
     }
     const all = this.#attested.get(host) ?? new Set();
     if (!all.has(sid)) this.#agrees(process, sid);
     this.#attested.set(host, all.add(sid));
   }
 
-  /** K4: who knows the next epoch of a key agrees to no other one. */
+  /** K4: a host that knows a key's next epoch must not attest a rival one. */
   #agrees({ host, deps }: Process, sid: SessionId): void {
     const change = this.#changes.get(sid);
     if (change === undefined || this.suspects.has(host.id)) return;
     const known = deps?.keyring.byId(change.keyId)?.key;
     if (known === undefined || known.epoch < change.epoch || known.sid === sid) return;
-    this.fail('K4', `${host.name} agrees to epoch ${change.epoch}, and knows another one`);
+    this.fail('K4', `${host.name} attested a rival of epoch ${change.epoch}`);
   }
 
-  /** A refusal is durable before it is said, and who attested never refuses. */
+  /**
+   * K4: a refusal must be durable before it is sent, and a host that attested must never refuse.
+   */
   #refuses(host: Host, sid: SessionId, body: Uint8Array): void {
     const { author } = this.#open('refusal', body);
     if (author !== host.id) return;
     this.stats.refusals++;
     if (!host.disk.isSynced(`sessions!r/${sid}`)) {
-      this.fail('K4', `${host.name} refuses, and its disk does not know`);
+      this.fail('K4', `${host.name} sent a refusal that is not on disk`);
     }
     if (this.#attested.get(host)?.has(sid) === true && !this.suspects.has(host.id)) {
-      this.fail('K4', `${host.name} refuses what it attested`);
+      this.fail('K4', `${host.name} refused a session that it attested`);
     }
   }
 
@@ -151,13 +160,15 @@ export class Checker {
     return openMessage(this.#world.clusterId, openEnvelope, kind, body);
   }
 
-  // -- what disks have
+  // Disk contents
 
-  /** A share of a session: pending under its id, or active under the key's, in its epoch. */
+  /**
+   * True if the host's disk has the session's share, either pending or as the key's active share.
+   */
   #holds({ disk, id }: Host, sid: SessionId): boolean {
     if (disk.isSynced(`shares!p/${sid}`)) return true;
     const key = this.#keys.get(sid);
-    // A seat without a share attests that it agrees.
+    // A witness has no share and stores only its consent.
     if (key === undefined) return disk.isSynced(`sessions!k/${sid}`);
     if (key.parties.every(({ peerId }) => peerId !== id)) return true;
     const name = `shares!a/${key.keyId}`;
@@ -165,14 +176,14 @@ export class Checker {
     return record !== undefined && disk.isSynced(name) && claimedEpoch(record, name) === key.epoch;
   }
 
-  /** Whether a later epoch of the key is certified: then this one's shares have done their work. */
+  /** True if a later epoch of the key is certified, so this epoch's shares may be erased. */
   #isPast({ keyId, epoch }: KeyInfo): boolean {
     return [...this.#keys.values()].some((key) => key.keyId === keyId && key.epoch > epoch);
   }
 
   /**
-   * Whether another session took the place of this one, and the host owes it nothing: it was refused,
-   * so that it is never certified, or it gave the host no share.
+   * True if a rival session replaced this one and the host need not keep anything of it, because
+   * this one was refused or gave the host no share.
    */
   #isReplaced({ id }: Host, sid: SessionId): boolean {
     const change = this.#changes.get(sid);
@@ -184,7 +195,7 @@ export class Checker {
     );
   }
 
-  /** K2, K4: looks at every disk. */
+  /** Checks K2 and K4 on every disk. */
   disks(): void {
     for (const host of this.#world.list) this.#certificates(host);
     for (const [host, sids] of this.#attested) {
@@ -198,7 +209,7 @@ export class Checker {
     for (const key of rows) this.#certified(host, key);
   }
 
-  /** A key exists: nobody knows another one of its session. */
+  /** Verifies a stored certificate and checks that it conflicts with no other known key. */
   #certified({ disk }: Host, key: string): void {
     const bytes = disk.contents.get(key);
     if (bytes === undefined || this.#seen.has(bytes)) return;
@@ -225,8 +236,9 @@ export class Checker {
   }
 
   /**
-   * A majority of the holders agrees to a change, and who agreed to one agrees to no other. When
-   * the memory of all that are in both majorities was set back, nobody is left who could know.
+   * True if two rival epochs are excusable. Each needs a majority of the holders, and a holder
+   * agrees to only one. That protection fails if every host in both majorities was restored or
+   * cloned.
    */
   #isForgotten(one: SessionId, other: SessionId): boolean {
     const attested = (sid: SessionId): readonly PeerId[] =>
@@ -236,7 +248,7 @@ export class Checker {
     return both.length > 0 && both.every((peer) => this.suspects.has(peer));
   }
 
-  /** K2, K4: what was attested is kept, whatever others refuse. */
+  /** K2, K4: a host must keep a share that it attested, even if others refuse. */
   #keeps(host: Host, sid: SessionId): void {
     if (this.suspects.has(host.id) || this.#holds(host, sid) || this.#isReplaced(host, sid)) return;
     const key = this.#keys.get(sid);
@@ -244,7 +256,7 @@ export class Checker {
     this.fail('K2', `${host.name} has lost the share that it attested`);
   }
 
-  /** K2, K4: the newest epoch of a key has all its shares. */
+  /** K2, K4: every holder must have its share of a key's latest epoch. */
   #shared(sid: SessionId, key: KeyInfo): void {
     if (key.parties.some(({ peerId }) => this.suspects.has(peerId)) || this.#isPast(key)) return;
     for (const { peerId } of key.parties) {
@@ -254,7 +266,7 @@ export class Checker {
     }
   }
 
-  // -- what is told
+  // Emitted events
 
   told(process: Process, kind: string, data: Readonly<Record<string, unknown>>): void {
     this.#inside(() => this.#told(process, kind, data));
@@ -264,7 +276,7 @@ export class Checker {
     const { host } = process;
     if (this.#world.traces) this.#world.say(host, `   ${kind} ${JSON.stringify(data)}`);
     this.#named(host, kind, data);
-    // A later certificate may leave this epoch out.
+    // Record this epoch now, because a later certificate may omit it.
     if (kind === 'key.refreshed') this.#certificates(host);
     if (kind === 'key.repaired') this.losses.mended(process, String(data.keyId) as KeyId);
     if (data.event === 'refused') this.refusals.add(`${data.sessionId} ${data.peerId}`);
@@ -279,31 +291,31 @@ export class Checker {
     this.#ends.set(process, ends.set(String(data.sessionId), end));
   }
 
-  /** S5: nobody is named who did nothing. */
+  /** S5: an honest host must never be blamed. */
   #named(host: Host, kind: string, data: Readonly<Record<string, unknown>>): void {
     const culprits = Array.isArray(data.culprits) ? data.culprits.map(String) : [];
     if (data.event === 'culprit') culprits.push(String(data.peerId ?? data.party));
     if (kind === 'party.faulty' || kind === 'party.reported') culprits.push(host.id);
     for (const culprit of culprits) {
       if (this.suspects.has(culprit as PeerId)) continue;
-      this.fail('S5', `${host.name} hears ${culprit.slice(-4)} named, who is honest (${kind})`);
+      this.fail('S5', `${host.name} blames honest host ${culprit.slice(-4)} (${kind})`);
     }
   }
 
-  /** The service wants an operator to look: only faults of disks and copies may bring it there. */
+  /** Fails on an error-level log entry, unless a disk fault, restore or clone explains it. */
   alarmed({ host }: Process, message: string, fields: object): void {
     const code = 'code' in fields ? fields.code : undefined;
     if (this.suspects.size > 0 || code === 'DISK_FAILED') return;
     if ('keyId' in fields && this.losses.list.some((loss) => loss.host === host)) return;
     this.#inside(() => {
-      this.fail('ANSWER', `${host.name} raises the alarm: ${message} ${JSON.stringify(fields)}`);
+      this.fail('ANSWER', `${host.name} logged an error: ${message} ${JSON.stringify(fields)}`);
     });
   }
 
   died(host: Host): void {
     this.stats.crashes++;
     this.disks();
-    this.#world.say(host, '   (disks looked at)');
+    this.#world.say(host, '   (disks checked)');
   }
 }
 

@@ -1,7 +1,7 @@
 /**
- * Stands in for `src/base/envelope.ts` in the simulator, under the same names; see hooks.ts. A seal
- * is a hash, so nothing is secret; but it binds author, domain and payload as a signature does, and
- * nobody in the simulator makes one for another.
+ * The simulator's fast replacement for `src/base/envelope.ts`, installed by hooks.ts. It uses a
+ * hash in place of a signature. The hash is forgeable, but it binds author, domain and payload as a
+ * signature does, and no simulated host forges one.
  */
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import type { PeerId } from '../../../src/base/brands.ts';
@@ -34,7 +34,7 @@ export function createSigner({ publicKey }: Ed25519PrivateKey): Signer {
   };
 }
 
-/** Who sealed what; every envelope is opened by several hosts, and once is enough to check. */
+/** Caches the authors of verified envelopes, because several hosts open each one. */
 const sealed = new Map<string, PeerId>();
 
 function remember(name: string, author: PeerId): void {
@@ -54,7 +54,7 @@ export function openEnvelope(domain: string, bytes: Uint8Array): Opened {
   if (known !== undefined) return { signer: known, payload };
   const author = bytes.subarray(1, end);
   if (!equalBytes(bytes.subarray(end, end + TAG), tagOf(author, domain, payload))) {
-    throw new BzzzError('BAD_MESSAGE', 'toy envelope is not sealed for this domain');
+    throw new BzzzError('BAD_MESSAGE', 'toy envelope is not signed for this domain');
   }
   const signer = Buffer.from(author).toString() as PeerId;
   remember(name, signer);

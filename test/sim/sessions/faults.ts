@@ -1,4 +1,7 @@
-/** What happens to a cluster while its sessions run. */
+/**
+ * Fault injection and workload for the session simulator: crashes, partitions, disk faults, cloned
+ * hosts and client requests.
+ */
 
 import { Disk } from '../disk.ts';
 import { pickWeighted } from '../random.ts';
@@ -8,7 +11,7 @@ import type { Process } from './process.ts';
 import { askKey, askRefresh, askRepair, askReshare, askSignature, messageOf } from './requests.ts';
 import type { World } from './world.ts';
 
-/** Puts the plan's faults and requests on the agenda. */
+/** Schedules the plan's faults and client requests. */
 export function unleash(world: World): void {
   const { plan, rng } = world;
   world.peaceful = false;
@@ -16,8 +19,8 @@ export function unleash(world: World): void {
     world.at(at, () => strike(world, pickWeighted(rng, plan.faults)));
     at += rng.exponential(plan.everyMs);
   }
-  // Copies do harm to a key that is being made when they are there from its beginning.
-  if (plan.faults.some(([fault]) => fault === 'twin')) world.at(1, () => twin(world));
+  // Start a clone early, because it endangers a key generation only if it is there from the start.
+  if (plan.faults.some(([fault]) => fault === 'clone')) world.at(1, () => twin(world));
   for (let i = 0; i < plan.keygens; i++) {
     world.at(rng.between(80, 80 + plan.chaosMs / 4), () => wishKey(world));
   }
@@ -39,7 +42,7 @@ export function unleash(world: World): void {
   }
 }
 
-/** The processes that answer requests. */
+/** Returns the processes that can currently serve requests. */
 const serving = (world: World): readonly Process[] =>
   world.list.flatMap(({ process }) =>
     process?.party !== undefined && process.runs ? [process] : [],
@@ -50,7 +53,7 @@ function wishKey(world: World): void {
   const all = serving(world);
   if (all.length === 0) return;
   const { host } = rng.pick(all);
-  // Two hosts of one identity cannot both hold a share.
+  // Pick only original hosts, because a clone has the same identity.
   const parties = rng.shuffled(list.slice(0, plan.hosts)).slice(0, plan.holders);
   const proposer = parties.includes(host) || rng.chance(0.3) ? host : rng.pick(parties);
   if (proposer.process?.party === undefined || !proposer.runs) return;
@@ -92,7 +95,7 @@ function wishReshare(world: World): void {
   askReshare(world, process, key, threshold, originals.slice(0, count));
 }
 
-/** The share of a holder is gone from its disk; enough others have theirs. */
+/** Deletes one holder's share from its disk, provided that enough other holders remain. */
 function rob(world: World): void {
   const { rng, plan, list, checker } = world;
   if (plan.holders === plan.threshold || checker.suspects.size > 0) return;
@@ -161,7 +164,7 @@ function strike(world: World, fault: Fault): void {
     case 'restore':
       restore(world);
       return;
-    case 'twin':
+    case 'clone':
       twin(world);
       return;
   }
@@ -173,7 +176,7 @@ function cut(world: World, is: (from: number, to: number) => boolean): void {
   world.at(rng.exponential(800), () => net.heal());
 }
 
-/** The first host's disk as it is now comes back later, in the place of what it has by then. */
+/** Snapshots the first host's disk and restores the snapshot later. */
 function restore(world: World): void {
   const host = world.list[0] as Host;
   const old = new Map(host.disk.contents);
@@ -182,17 +185,20 @@ function restore(world: World): void {
     host.kill(false);
     host.disk = new Disk(old);
     world.checker.suspects.add(host.id);
-    world.say(host, 'has its old disk back');
+    world.say(host, 'was restored from an old disk');
   });
 }
 
-/** A copy of the first host runs beside it, on a copy of its disk. Some hear this, some that. */
+/**
+ * Starts a clone of the first host on a copy of its disk. Usually each of the two reaches half of
+ * the peers.
+ */
 function twin(world: World): void {
   if (world.checker.suspects.size > 0) return;
   const host = world.list[0] as Host;
   world.checker.suspects.add(host.id);
   const copy = world.addHost(host.signer, new Disk(host.disk.contents));
-  world.say(copy, `is a copy of ${host.name}`);
+  world.say(copy, `is a clone of ${host.name}`);
   copy.start();
   const others = world.rng.shuffled(world.list.filter(({ id }) => id !== host.id));
   const near = new Set(others.filter((_, i) => i % 2 === 0).map(({ index }) => index));

@@ -1,7 +1,7 @@
 /**
- * Import this before anything else: the simulator's stand-in takes the place of `base/envelope`,
- * in every file that imports it. Whole clusters sign and open some hundred envelopes a seed, and
- * Ed25519 would be nearly all that a campaign does.
+ * A module hook that replaces `base/envelope` with the simulator's fake signatures. Import it
+ * before anything else. A cluster signs and verifies hundreds of envelopes per seed, so real
+ * Ed25519 would dominate the run time.
  */
 import { registerHooks } from 'node:module';
 

@@ -1,4 +1,4 @@
-/** One machine: an identity, a disk, a clock, and the process that runs there, if one does. */
+/** A simulated host: an identity, a disk, a skewed clock and at most one running process. */
 import type { PeerId } from '../../../src/base/brands.ts';
 import { encode } from '../../../src/base/codec.ts';
 import type { Signer } from '../../../src/base/ports.ts';
@@ -12,7 +12,7 @@ export class Host {
   readonly signer: Signer;
   disk: Disk;
   process: Process | undefined;
-  /** It stays down. */
+  /** If true, the host is never restarted. */
   buried = false;
   readonly rate: number;
   readonly wallOffset: number;
@@ -49,7 +49,7 @@ export class Host {
       this.world.at(50, () => this.start());
       return;
     }
-    // Restored disks bring an old counter back; the real one is durable in the same way.
+    // Keep the boot counter on disk like the real one, so restoring a disk rolls it back.
     const boot = 1 + this.disk.keys('boot!').length;
     const process = new Process(this, boot);
     this.process = process;
@@ -60,14 +60,14 @@ export class Host {
       .put(`${boot}`, encode(boot), { sync: true })
       .then(() => process.start())
       .catch((thrown: unknown) => {
-        // A disk that is full keeps the daemon from starting; its supervisor tries again.
+        // A full disk prevents the daemon from starting, and its supervisor retries.
         if (process.dead) return;
         if (this.disk.full) this.kill(false);
         else this.world.caught(thrown);
       });
   }
 
-  /** SIGKILL, or the power fails: then writes that were not synced are gone. */
+  /** Kills the process. With `power`, writes that were not synced are lost too. */
   kill(power: boolean): void {
     const { process, world } = this;
     if (process === undefined) return;
@@ -80,13 +80,13 @@ export class Host {
 
   pause(): void {
     if (!this.runs) return;
-    this.world.say(this, 'is stopped');
+    this.world.say(this, 'is paused');
     this.process?.pause();
   }
 
   resume(): void {
     if (this.process?.paused !== true) return;
-    this.world.say(this, 'goes on');
+    this.world.say(this, 'resumes');
     this.process.resume();
   }
 }

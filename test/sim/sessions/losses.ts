@@ -1,4 +1,7 @@
-/** Shares that a disk has lost, and whether what others rebuilt is them. */
+/**
+ * Tracks the shares that the simulator deletes from disks, and checks that a repair restores
+ * exactly those shares.
+ */
 import type { KeyId } from '../../../src/base/brands.ts';
 import { equalBytes } from '../../../src/base/bytes.ts';
 import { claimedEpoch, wipe } from '../../../src/mpc/keys/sharefile.ts';
@@ -23,12 +26,12 @@ export class Losses {
     this.#world = world;
   }
 
-  /** Those that are not back. */
+  /** The shares that have not been repaired yet. */
   get list(): readonly Loss[] {
     return this.#list;
   }
 
-  /** Takes a share from the disk of a host whose process is dead. */
+  /** Deletes a share from the disk of a host that is down. */
   rob(host: Host): void {
     const [name] = host.disk.keys(ACTIVE);
     const record = name === undefined ? undefined : host.disk.contents.get(name);
@@ -45,7 +48,10 @@ export class Losses {
     );
   }
 
-  /** A host that died between a rebuilt share and its word for it has the share, and says nothing. */
+  /**
+   * Notices repairs that were never reported because the host crashed right after storing the
+   * share.
+   */
   settle(process: Process): void {
     for (const { host, keyId } of this.#list) {
       if (host === process.host && host.disk.isSynced(`${ACTIVE}${keyId}`)) {
@@ -54,11 +60,13 @@ export class Losses {
     }
   }
 
-  /** K1, K2: a share that is said to be back is on the disk, and is the one that was lost. */
+  /**
+   * K1, K2: a share that is reported as repaired must be on disk and must be the one that was lost.
+   */
   mended({ host, deps }: Process, keyId: KeyId): void {
     const { checker, suites } = this.#world;
     if (!host.disk.isSynced(`${ACTIVE}${keyId}`)) {
-      checker.fail('K1', `${host.name} says that its share is back, and its disk has none`);
+      checker.fail('K1', `${host.name} reported a repaired share that is not on disk`);
     }
     this.#list = this.#list.filter((loss) => loss.host !== host || loss.keyId !== keyId);
     const look = async (): Promise<void> => {
@@ -70,7 +78,7 @@ export class Losses {
       const point = suites.get(key.suite)?.verifyingShareOf(share);
       const isOurs = key.parties[share.index - 1]?.peerId === host.id;
       if (expected === undefined || point === undefined || !equalBytes(point, expected)) {
-        checker.fail('K2', `${host.name} takes a share that is not its own for the lost one`);
+        checker.fail('K2', `${host.name} accepted a wrong share as its repaired one`);
       }
       if (!isOurs) checker.fail('K2', `${host.name} has the share of another party`);
       wipe(share.signingShare);

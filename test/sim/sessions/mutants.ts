@@ -1,6 +1,7 @@
 /**
- * Ways to break the session machines on purpose, one rule each; see ../mutants.ts. The replacements
- * are never type-checked, so they may keep what they need where it does not belong.
+ * Mutation tests for the session simulator. Each mutant patches the source to break one safety
+ * rule, and the simulator must detect it. The replacement text is not type-checked, so it can stash
+ * state in fields that do not exist.
  */
 import type { Edit } from '../mutants.ts';
 import type { Invariant } from '../violation.ts';
@@ -8,9 +9,9 @@ import type { Invariant } from '../violation.ts';
 export interface SessionMutant {
   readonly name: string;
   readonly edits: readonly Edit[];
-  /** Of these one must be found broken. */
+  /** The simulator must report a violation of one of these invariants. */
   readonly expects: readonly Invariant[];
-  /** The first seed that finds it, where that is not 1; see ../mutate.ts. */
+  /** The first seed that detects the mutant. Defaults to 1. */
   readonly seed?: number;
 }
 
@@ -33,7 +34,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     seed: 190,
   },
   {
-    name: 'two drivers are served with one commitment',
+    name: 'two coordinators get the same commitment',
     edits: [
       {
         file: 'src/mpc/protocols/sign/machine/commit.ts',
@@ -45,7 +46,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     seed: 15,
   },
   {
-    name: 'nobody compares echoes',
+    name: 'echoes are not compared',
     edits: [
       {
         file: 'src/mpc/protocols/dkg/machine/machine.ts',
@@ -79,7 +80,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     seed: 90,
   },
   {
-    name: 'the old epoch is dropped before the new one is certified',
+    name: 'the old share is deleted before the new one is certified',
     edits: [
       {
         file: 'src/mpc/protocols/dkg/dealt-session.ts',
@@ -92,7 +93,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     seed: 41,
   },
   {
-    name: 'two changes of one epoch are agreed to',
+    name: 'a holder agrees to two changes of one epoch',
     edits: [
       {
         file: 'src/mpc/protocols/dkg/reshare-session.ts',
@@ -104,7 +105,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     seed: 115,
   },
   {
-    name: 'a repair takes any sum for the share',
+    name: 'a repaired share is not verified',
     edits: [
       {
         file: 'test/support/toy-dkg.ts',
@@ -133,7 +134,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     seed: 217,
   },
   {
-    name: 'a share is attested before it is on the disk',
+    name: 'a share is attested before it is on disk',
     edits: [
       {
         file: 'src/mpc/protocols/dkg/machine/finish.ts',
@@ -144,7 +145,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     expects: ['K1'],
   },
   {
-    name: 'a refusal is said before it is on the disk',
+    name: 'a refusal is sent before it is on disk',
     edits: [
       {
         file: 'src/mpc/protocols/dkg/machine/refusal.ts',
@@ -168,7 +169,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     seed: 4,
   },
   {
-    name: "an attested share is wiped for another's refusal",
+    name: "an attested share is wiped on another party's refusal",
     edits: [
       {
         file: 'src/mpc/protocols/dkg/machine/refusal.ts',
@@ -180,7 +181,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     seed: 10,
   },
   {
-    name: 'nobody ends a session that others run',
+    name: 'observed sessions never expire',
     edits: [
       {
         file: 'src/mpc/runtime/watchdog.ts',
@@ -191,7 +192,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     expects: ['S1'],
   },
   {
-    name: 'nobody takes over from a driver that died',
+    name: 'nobody takes over from a dead coordinator',
     edits: [
       {
         file: 'src/mpc/protocols/sign/machine/machine.ts',

@@ -1,6 +1,7 @@
 /**
- * Streams and gossip between processes. A message of `Direct` is tried again until its time is over,
- * as the real one is; notes and gossip that are lost on the way are lost.
+ * The simulated network of the session simulator: streams and gossip between processes. As in the
+ * real transport, a `Direct` message is retransmitted until its TTL expires, while lost notes and
+ * gossip stay lost.
  */
 import type { PeerId } from '../../../src/base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../src/base/errors.ts';
@@ -16,15 +17,15 @@ export interface Sent extends Frame {
   readonly to: PeerId;
 }
 
-/** A message on its way until it is answered or its time is over. */
+/** A message in flight, until it is acknowledged or its TTL expires. */
 interface Parcel {
   readonly source: Process;
   readonly frame: Sent;
   readonly answered: (target: Process, answer: Uint8Array | undefined) => void;
   readonly failed: (target: Process, error: BzzzError) => void;
-  /** Who took it ran no more before it answered. */
+  /** Called on timeout, or if the receiver died before it responded. */
   readonly lost: () => void;
-  /** Who has got it, and gets it no second time. */
+  /** The processes that have received the message, for deduplication. */
   readonly heardBy: Set<Process>;
   over: boolean;
 }
@@ -32,10 +33,10 @@ interface Parcel {
 const REMEMBERED = 150;
 
 export class Network extends Lines<Host> {
-  /** What was sent, newest last; for replays. */
+  /** Recently sent frames, oldest first, for replay faults. */
   readonly frames: Sent[] = [];
   readonly #world: World;
-  /** Not acknowledged yet: they go again whenever a stream comes up. */
+  /** Unacknowledged messages. They are retransmitted whenever a stream opens. */
   #underway: Parcel[] = [];
 
   constructor(world: World) {
@@ -43,9 +44,9 @@ export class Network extends Lines<Host> {
     this.#world = world;
   }
 
-  // -- links
+  // Links
 
-  /** Cuts the directions for which `is` says so, and mends all others. */
+  /** Cuts each direction for which `shouldCut` returns true, and heals all others. */
   cut(is: (from: number, to: number) => boolean, noticed: boolean): void {
     const { list } = this.#world;
     for (const a of list) {
@@ -63,7 +64,7 @@ export class Network extends Lines<Host> {
     this.#flush();
   }
 
-  /** Both ends learn that the stream between them is gone. */
+  /** Closes the stream between two hosts and notifies both. */
   part(a: Host, b: Host): void {
     if (!this.isOpen(a, b)) return;
     this.setOpen(a, b, false);
@@ -102,16 +103,16 @@ export class Network extends Lines<Host> {
     }
   }
 
-  /** A dead process's streams close; whoever does not notice takes them for open. */
+  /** Closes a dead process's streams. If `noticed` is false, its peers still consider them open. */
   died(host: Host, noticed: boolean): void {
     for (const other of this.#world.list) {
       if (other !== host && noticed) this.part(host, other);
     }
   }
 
-  // -- messages
+  // Messages
 
-  /** What a process reaches the others by; it may die at each call. */
+  /** Creates a process's network endpoint. Every call on it is a possible crash point. */
   endpointOf(process: Process): Endpoint {
     const { host } = process;
     const world = this.#world;
@@ -123,7 +124,7 @@ export class Network extends Lines<Host> {
     const deliver: Carrier['deliver'] = async (to, topic, body, ttlMs) => {
       if (process.dies('send')) return process.lives().then(() => undefined);
       if (topic === TOPICS.nonces && !world.plan.pools) {
-        throw new BzzzError('PEER_UNREACHABLE', 'this seed is about signing without a pool');
+        throw new BzzzError('PEER_UNREACHABLE', 'this seed disables preprocessing');
       }
       const frame = send(to, topic, body);
       this.#remember(frame);
@@ -164,7 +165,7 @@ export class Network extends Lines<Host> {
     return endpoint;
   }
 
-  /** Delivers a frame of before once more. */
+  /** Delivers an old frame again. */
   replay(frame: Sent): void {
     for (const { id, process } of this.#world.list) {
       if (id !== frame.to) continue;
@@ -211,7 +212,7 @@ export class Network extends Lines<Host> {
     for (const target of this.#targets(parcel.source, parcel.frame.to)) {
       if (parcel.heardBy.has(target)) continue;
       if (this.loses()) {
-        // The stream is reset, and what was not acknowledged goes again with the next one.
+        // The stream was reset. Unacknowledged messages are retransmitted on the next one.
         parcel.source.later(200, () => this.#try(parcel));
         continue;
       }
@@ -244,7 +245,7 @@ export class Network extends Lines<Host> {
     source.refusals.add(`${sid} ${frame.to}`);
   }
 
-  /** The answer's way back; it too goes again until it arrives. */
+  /** Delivers a response, retransmitting it until it arrives. */
   #back(parcel: Parcel, target: Process, what: () => void): void {
     if (this.isCut(target.host, parcel.source.host) || this.loses()) {
       if (!parcel.over) target.later(200, () => this.#back(parcel, target, what));

@@ -1,11 +1,12 @@
 /**
- * What one seed is about: which keys, how many requests, what network, disks and clocks do to
- * them, and which faults it is aimed at. Everything is drawn before the run begins.
+ * The randomly generated scenario for one seed of the session simulator: the keys, the requests,
+ * the behaviour of network, disks and clocks, and the faults to inject. It is fixed before the run
+ * starts.
  */
 import type { Weather } from '../lines.ts';
 import type { Rng } from '../random.ts';
 
-/** Instants at which a process may die. */
+/** The points at which a process may crash. */
 export type Moment =
   | 'write'
   | 'written'
@@ -17,7 +18,7 @@ export type Moment =
   | 'asked'
   | 'answer';
 
-/** Disturbances; their weights are the seed's character. */
+/** The kinds of fault. Each seed picks a profile that weights them. */
 export type Fault =
   | 'crash'
   | 'power'
@@ -29,45 +30,45 @@ export type Fault =
   | 'full-disk'
   | 'replay'
   | 'cancel'
-  /** An old copy of the disk comes back. */
+  /** The disk is restored from an old snapshot. */
   | 'restore'
-  /** A copy of the disk runs beside the original, under the same identity. */
-  | 'twin';
+  /** A clone with the same identity runs on a copy of the disk. */
+  | 'clone';
 
 export interface Plan extends Weather {
   readonly hosts: number;
   readonly threshold: number;
-  /** The first so many hosts hold the first key. */
+  /** The first `holders` hosts hold the initial key. */
   readonly holders: number;
-  /** Key generations during the faults. */
+  /** Number of key generations during the fault phase. */
   readonly keygens: number;
-  /** Times that the first key is refreshed during the faults. */
+  /** Number of refreshes of the initial key during the fault phase. */
   readonly refreshes: number;
-  /** Times that it is given to other parties, or another threshold. */
+  /** Number of reshares to other parties or another threshold. */
   readonly reshares: number;
-  /** A holder loses its share, and others rebuild it. */
+  /** Number of shares that are lost and must be repaired. */
   readonly repairs: number;
-  /** The first host helps with parts that are not of its share. */
+  /** If true, the first host sends wrong deltas when it helps with a repair. */
   readonly liar: boolean;
-  /** Requests for signatures during the faults. */
+  /** Number of signing requests during the fault phase. */
   readonly requests: number;
-  /** Different messages among them; few of them make requests meet. */
+  /** Number of distinct messages. Fewer messages mean more duplicate requests. */
   readonly messages: number;
   readonly ttlMs: number;
-  /** How far the rates of clocks are from 1. */
+  /** Maximum deviation of a clock's rate from 1. */
   readonly skew: number;
-  /** Hosts exchange nonce commitments ahead; else every signature takes two exchanges. */
+  /** If true, hosts preprocess nonce commitments. Otherwise every signature takes two rounds. */
   readonly pools: boolean;
-  /** Events come between the steps of one computation. */
+  /** If true, other events can interleave whenever the service yields to the event loop. */
   readonly turns: boolean;
-  /** Share of gossip that arrives; it is only news. */
+  /** Fraction of gossip that is delivered. The protocols must not depend on it. */
   readonly gossip: number;
-  /** Share of writes that take time, and how long at most. */
+  /** Fraction of writes that are slow. They take up to `diskMs`. */
   readonly disk: number;
   readonly diskMs: number;
-  /** Share of deaths and cuts that peers notice at once. */
+  /** Fraction of crashes and partitions that peers detect immediately. */
   readonly notice: number;
-  /** Mean time that a dead process stays dead. */
+  /** Mean time until a crashed process restarts. */
   readonly awayMs: number;
   readonly hazards: Readonly<Partial<Record<Moment, number>>>;
   readonly faults: readonly (readonly [Fault, number])[];
@@ -82,7 +83,7 @@ interface Character {
   readonly aims: readonly (readonly Moment[])[];
 }
 
-/** Where crashes are aimed: few places in one seed, so that each is hit often. */
+/** Sets of crash points. A seed uses one small set, so that each point is hit often. */
 const AIMS: Character['aims'] = [
   ...[[], [], []],
   ['sync', 'synced'],
@@ -98,7 +99,7 @@ const CHARACTERS: readonly Character[] = [
   { faults: { replay: 4, loss: 1, crash: 1, power: 1 }, aims: [[]] },
   { faults: { 'full-disk': 3, power: 2, crash: 1 }, aims: [[], ['synced']] },
   { faults: { restore: 3, crash: 1, replay: 1 }, aims: [[]] },
-  { faults: { twin: 1, loss: 1 }, aims: [[]] },
+  { faults: { clone: 1, loss: 1 }, aims: [[]] },
   {
     faults: {
       crash: 2,
@@ -125,15 +126,18 @@ const SIZES = [
   [3, 5],
 ] as const;
 
-/** What becomes of a key that is not refreshed. */
+/** The possible changes to a key that is not refreshed. */
 const CHANGES = ['none', 'reshare', 'repair'] as const;
 
-/** @param more draws of its own for what came to the plan later: seeds keep their character. */
+/**
+ * @param more a separate generator for reshares and repairs, so that they do not disturb a seed's
+ * other choices.
+ */
 export function planOf(rng: Rng, more: Rng): Plan {
   const { faults, aims } = rng.pick(CHARACTERS);
   const [threshold, holders] = rng.pick(SIZES);
   const lossy = rng.chance(0.5);
-  const makesKeys = rng.chance(0.4) || 'twin' in faults;
+  const makesKeys = rng.chance(0.4) || 'clone' in faults;
   const spare = rng.chance(0.2);
   const refreshed = !makesKeys && rng.chance(0.3);
   const change = makesKeys || refreshed ? 'none' : more.pick(CHANGES);

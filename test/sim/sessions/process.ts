@@ -1,7 +1,7 @@
 /**
- * One process on one host: a party service on ports of the simulator. It may die at every call of
- * a port; from then on none of them does or answers anything, so what is left of its code runs into
- * the void, as that of a killed process does.
+ * A simulated process: the real party service running on the simulator's clock, disk and network.
+ * It can crash at any I/O call. After that its I/O calls have no effect and never return, so its
+ * remaining code is as inert as that of a killed process.
  */
 import { type Millis, millis } from '../../../src/base/brands.ts';
 import type { Cancel, Clock, Logger } from '../../../src/base/ports.ts';
@@ -21,7 +21,7 @@ import type { Moment } from './plan.ts';
 import type { World } from './world.ts';
 
 const NEVER = new Promise<never>(() => {});
-/** Wall clocks of hosts differ by up to ten minutes. */
+/** The base wall-clock time. Hosts' offsets from it differ by up to ten minutes. */
 const WALL = Date.UTC(2026, 0, 1);
 
 export class Process {
@@ -29,16 +29,19 @@ export class Process {
   readonly world: World;
   readonly boot: number;
   readonly endpoint: Endpoint;
-  /** Set when it answers requests. */
+  /** Set once the service has started. */
   party: Party | undefined;
   deps: PartyServiceDeps | undefined;
   dead = false;
   paused = false;
-  /** The world's clock at its start, for deadlines that begin anew. */
+  /** The simulation time at which this process started. */
   readonly since: number;
-  /** Signing sessions that began in this process. */
+  /** The signing sessions that started in this process. */
   readonly machines = new Set<string>();
-  /** Sessions whose proposal this process brought, and who refused: that may be on its way yet. */
+  /**
+   * Session and peer of each refusal of a proposal sent by this process, including refusals in
+   * flight.
+   */
   readonly refusals = new Set<string>();
   #backlog: (() => void)[] = [];
 
@@ -54,7 +57,10 @@ export class Process {
     return !this.dead && !this.paused;
   }
 
-  /** Runs `what` after `ms` of world time, when the process lives and is not stopped. */
+  /**
+   * Runs a callback after `ms` of simulation time. It is dropped after a crash and deferred during
+   * a pause.
+   */
   later(ms: number, what: () => void): void {
     this.world.at(ms, () => {
       if (this.dead) return;
@@ -72,12 +78,12 @@ export class Process {
     for (const what of this.#backlog.splice(0)) this.later(0, what);
   }
 
-  /** Never resolves for a dead process. */
+  /** Resolves immediately, or never if the process is dead. */
   lives(): Promise<void> {
     return this.dead ? NEVER : Promise.resolve();
   }
 
-  /** A call of a port: it may take time, and the process may die of it. */
+  /** Marks an I/O call, which may be slow and at which the process may crash. */
   async passes(moment: Moment): Promise<void> {
     if (this.dies(moment)) return NEVER;
     const { plan, rng } = this.world;
@@ -88,10 +94,10 @@ export class Process {
     return this.lives();
   }
 
-  /** Whether the process is dead, perhaps since this instant. */
+  /** Possibly crashes the process at this point. Returns true if it is dead. */
   dies(moment: Moment): boolean {
     if (!this.dead && this.world.strikes(moment)) {
-      this.world.say(this.host, `is struck: ${moment}`);
+      this.world.say(this.host, `crashes at: ${moment}`);
       this.host.kill(this.world.rng.chance(0.5));
     }
     return this.dead;
@@ -114,7 +120,7 @@ export class Process {
     };
   }
 
-  /** What the daemon does at its start, on this host's disk. */
+  /** Opens the stores on this host's disk and starts the service, as the daemon does. */
   async start(): Promise<void> {
     const { host, world } = this;
     const { signer } = host;
@@ -183,16 +189,16 @@ export class Process {
     for (const peer of deps.direct.connected()) party.peerConnected(peer);
   }
 
-  /** Operators of honest hosts agree to what is asked, a moment later. */
+  /** Approves a key change after a short delay, as an operator would. */
   #consent({ sessionId, state }: Readonly<Record<string, unknown>>): void {
     if (state !== 'open') return;
     this.later(5, () => {
-      // The change may be over by then.
+      // The change may have ended by then.
       this.party?.sessions.approve(String(sessionId)).catch(() => {});
     });
   }
 
-  /** Something else may happen meanwhile, in the seeds that are about it. */
+  /** Yields to the event loop. Other events run in between if the plan enables that. */
   #turn(): Promise<void> {
     if (!this.world.plan.turns) return this.lives();
     return new Promise((resolve) => this.later(0.01, resolve));

@@ -1,6 +1,6 @@
 /**
- * Where results and certificates stand: every host keeps what it published and what reached it, and
- * reads what it can reach. The real stores are tested elsewhere.
+ * A simplified DHT for signature results and key certificates. Each host keeps the records that it
+ * published or received, and can read those of reachable hosts. The real DHT has its own tests.
  */
 import type { RecordsPort } from '../../../src/mpc/runtime/ports.ts';
 import type { Host } from './host.ts';
@@ -48,7 +48,7 @@ export class Records {
     };
   }
 
-  /** What a repair does when two meet: each gets what the other has. */
+  /** Anti-entropy between two hosts that connect: each gets the other's records. */
   meet(a: Host, b: Host): void {
     for (const [from, to] of [
       [a, b],

@@ -1,4 +1,7 @@
-/** What clients ask the hosts for, and what they are answered. */
+/**
+ * Simulated client requests (sign, create, refresh, reshare and repair), with checks on their
+ * responses.
+ */
 import { sha256, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { toBzzzError } from '../../../src/base/errors.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
@@ -6,7 +9,6 @@ import type { Host } from './host.ts';
 import type { Process } from './process.ts';
 import type { World } from './world.ts';
 
-/** One request of one client. */
 export interface Wish {
   readonly what: string;
   readonly host: Host;
@@ -16,15 +18,15 @@ export interface Wish {
   readonly message: Uint8Array | undefined;
   readonly fresh: boolean;
   readonly abort: AbortController;
-  /** Hex, or the id of the new key. */
+  /** The result: a signature in hex, or a key id. */
   answer: string | undefined;
-  /** Code of the refusal or failure. */
+  /** The error code if the request failed. */
   error: string | undefined;
 }
 
 export const messageOf = (n: number): Uint8Array => utf8Bytes(`message ${n}`);
 
-/** A client asks for a signature; it hears of it in `wish`. */
+/** Requests a signature. The outcome is recorded in the returned object. */
 export function askSignature(
   world: World,
   process: Process,
@@ -42,7 +44,7 @@ export function askSignature(
   return follow(world, wish, work);
 }
 
-/** A client asks for a key of the first `parties` hosts, or of those after them. */
+/** Requests a new key held by `parties`. */
 export function askKey(
   world: World,
   process: Process,
@@ -62,7 +64,7 @@ export function askKey(
   return follow(world, wish, work);
 }
 
-/** A client asks for new shares of a key: of the same holders, with the same threshold. */
+/** Requests new shares for the same holders and threshold. */
 export function askRefresh(world: World, process: Process, key: KeyInfo): Wish {
   const wish = newWish(process, `refresh of ${key.name} by`, undefined, undefined, false);
   const request = { key: key.keyId, timeoutMs: world.plan.ttlMs };
@@ -74,7 +76,7 @@ export function askRefresh(world: World, process: Process, key: KeyInfo): Wish {
   );
 }
 
-/** A client asks for a key to be handed to other parties, or for another threshold. */
+/** Requests a reshare to other parties or another threshold. */
 export function askReshare(
   world: World,
   process: Process,
@@ -98,7 +100,7 @@ export function askReshare(
   );
 }
 
-/** A client asks for the share that a host has lost. */
+/** Requests the repair of a host's lost share. */
 export function askRepair(world: World, process: Process, key: KeyInfo, loser: Host): Wish {
   const what = `repair of ${key.name} on ${loser.name} by`;
   const wish = newWish(process, what, undefined, undefined, false);
@@ -153,7 +155,9 @@ function follow(world: World, wish: Wish, work: Promise<string> | undefined): Wi
   return wish;
 }
 
-/** What leaves as a signature is one: of this message, under this key, by its holders (S2). */
+/**
+ * S2: a returned signature must be valid for this message and key, and come from the key's holders.
+ */
 function judge(world: World, wish: Wish, signature: string, signers: readonly string[]): void {
   const { key, message } = wish;
   if (key === undefined || message === undefined) return;
@@ -164,8 +168,8 @@ function judge(world: World, wish: Wish, signature: string, signers: readonly st
     return holders.length === threshold && signers.length === threshold;
   };
   const valid = suite?.verify(key.groupKey, message, bytes) === true;
-  // The key may have changed hands since it was asked for.
+  // The key may have been reshared since the request was made.
   if (valid && (isSet(key) || world.checker.epochs(key.keyId).some(isSet))) return;
   const hash = toHex(sha256(message)).slice(0, 8);
-  world.checker.fail('S2', `what is answered for ${hash} is no signature of key ${key.name}`);
+  world.checker.fail('S2', `the response for ${hash} is not a signature by key ${key.name}`);
 }

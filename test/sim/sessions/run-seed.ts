@@ -1,4 +1,8 @@
-/** One seed: a key in peace, then faults, then peace again, and what must have come of it. */
+/**
+ * Runs one seed of the deterministic session simulator. It creates a key, injects faults while
+ * clients make requests, and then heals the cluster and checks liveness: sessions end, requests
+ * complete and hosts agree.
+ */
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import type { SessionResponse } from '../../../src/mpc/api/documents.ts';
 import { isReshare } from '../../../src/mpc/proposal.ts';
@@ -14,16 +18,18 @@ import type { Process } from './process.ts';
 import { askKey, askRepair, askSignature, messageOf, type Wish } from './requests.ts';
 import { asViolation, World } from './world.ts';
 
-/** A request in peace is answered within this, whoever died before. */
+/** After the faults have ended, a request must complete within this time. */
 const PATIENCE_MS = 1_500;
-/** Its witnesses bring a result to all within this when its author died. */
+/** Time for other hosts to spread a result whose author has died. */
 const WITNESSED_MS = 3_500;
-/** Sessions that others run, and those from before a restart, end so much after their time. */
+/**
+ * Grace period after a session's deadline, for observed sessions and those from before a restart.
+ */
 const LATE_MS = 4_000;
-/** A request waits for the session of another host, and then begins its own: in peace, too. */
+/** Even without faults, a request may wait for another host's session before starting its own. */
 const SESSIONS_IN_A_ROW = 3;
 
-/** Runs one seed; never rejects for what the code under test does. */
+/** Runs one seed. A failure of the code under test is returned as a violation, never thrown. */
 export async function runSeed(seed: number, trace: boolean): Promise<SeedResult<Stats>> {
   const world = new World(seed, trace);
   let violation: Violation | undefined;
@@ -41,7 +47,7 @@ export async function runSeed(seed: number, trace: boolean): Promise<SeedResult<
   return { seed, violation, events, ms: now, stats: world.checker.stats, lines };
 }
 
-/** Signatures need a key. In a seed that is about making keys, the faults may come before it. */
+/** Starts the hosts, on disks that already hold a key if the plan has signing requests. */
 async function firstKey(world: World): Promise<void> {
   const { plan, list } = world;
   const size = `${plan.threshold} of ${plan.holders} on ${plan.hosts}`;
@@ -63,7 +69,7 @@ const isReady = ({ list }: World): boolean =>
 
 type Contents = ReadonlyMap<string, Uint8Array>;
 
-/** What the disks of a cluster of one size have after it has made a key: the same for all seeds. */
+/** Caches each cluster size's disks after the initial key generation, for reuse by all seeds. */
 const firstDisks = new Map<string, readonly Contents[]>();
 
 async function makeDisks(size: string): Promise<readonly Contents[]> {
@@ -79,7 +85,7 @@ async function makeDisks(size: string): Promise<readonly Contents[]> {
   if (first?.process === undefined) throw new Error('no host to make a key');
   const wish = askKey(world, first.process, plan.threshold, list.slice(0, plan.holders));
   await world.run(plan.ttlMs, () => wish.answer !== undefined);
-  if (wish.answer === undefined) world.checker.fail('S4', 'no key can be made in peace');
+  if (wish.answer === undefined) world.checker.fail('S4', 'key generation fails without faults');
   await world.run(200);
   const disks = list.map(({ disk }) => new Map(disk.contents));
   firstDisks.set(size, disks);
@@ -90,7 +96,7 @@ async function peace(world: World): Promise<void> {
   const { plan, checker } = world;
   const there = survivors(world);
   const settledAt = world.now + WITNESSED_MS;
-  world.say(undefined, `peace among ${there.map(({ name }) => name).join()}`);
+  world.say(undefined, `faults end; surviving hosts: ${there.map(({ name }) => name).join()}`);
   world.calm();
   for (const host of world.list) {
     if (there.includes(host)) continue;
@@ -108,7 +114,7 @@ async function peace(world: World): Promise<void> {
   for (const one of owed) stillOpen(world, one);
   await agree(world, there, settledAt);
   await mended(world, there);
-  // Who was restarted gives a session its whole time once more.
+  // A restarted host gives a session its full TTL again.
   const lives = there.flatMap(({ process }) => openOnes(process).map(lifeOf));
   await world.run(Math.max(plan.ttlMs, ...lives) * (1 + plan.skew) + LATE_MS);
   for (let i = 0; i < SESSIONS_IN_A_ROW; i++) await world.run(timeLeft(world, there));
@@ -117,7 +123,9 @@ async function peace(world: World): Promise<void> {
   checker.disks();
 }
 
-/** Whoever is up from here on: everybody, or at least threshold-many holders. No copies. */
+/**
+ * Picks the hosts that stay up after the faults: all of them, or at least t holders. Never a clone.
+ */
 function survivors(world: World): readonly Host[] {
   const { plan, rng } = world;
   const originals = world.list.slice(0, plan.hosts);
@@ -132,7 +140,10 @@ interface Owed {
   readonly key: string | undefined;
 }
 
-/** S3: signing sessions that must complete, because threshold-many of their holders can go on. */
+/**
+ * S3: returns the signing sessions that must complete, because at least t of their holders can
+ * sign.
+ */
 function openSessions(world: World, there: readonly Host[]): readonly Owed[] {
   if (world.checker.suspects.size > 0) return [];
   return there.flatMap((host) => {
@@ -156,15 +167,15 @@ function openSessions(world: World, there: readonly Host[]): readonly Owed[] {
   });
 }
 
-/** Its machine began in this process, and was not given up because the disk took no record of it. */
+/** True if the session started in this process and was not dropped because of a failed write. */
 const runsMachine = ({ machines, deps }: Process, sid: string): boolean =>
   machines.has(sid) && deps?.sessions.get(sid as SessionId)?.participating === true;
 
-/** It has its share of every key: sessions name theirs only by its id. */
+/** True if the host has lost no share of any key. A session gives only its key's id. */
 const holdsShare = ({ checker }: World, host: Host, keys: readonly KeyInfo[]): boolean =>
   keys.every((key) => !checker.losses.has(host, key));
 
-/** It takes part now, or may be asked to: it has neither refused nor ended the session. */
+/** True if the host has neither refused nor ended the session. */
 function couldSign({ id, process }: Host, sid: string): boolean {
   const known = process?.party?.sessions.list().find(({ sessionId }) => sessionId === sid);
   const own = known?.parties.find(({ peerId }) => peerId === id)?.state;
@@ -178,13 +189,16 @@ function stillOpen(world: World, { host, sid, key }: Owed): void {
   const session = host.process?.party?.sessions.list().find(({ sessionId }) => sessionId === sid);
   const state = session?.state ?? 'forgotten';
   if (state === 'completed' || state === 'cancelled') return;
-  // Holders refuse to sign with the shares of an epoch that is over, or have them no more.
+  // After a refresh or reshare, holders no longer sign with the old epoch's shares.
   const keys = [...world.checker.keys.values()];
   if (keys.some(({ keyId, epoch }) => keyId === key && epoch > 0)) return;
-  world.checker.fail('S3', `session ${sid.slice(0, 8)} is ${state} at ${host.name} in peace`);
+  world.checker.fail(
+    'S3',
+    `session ${sid.slice(0, 8)} is ${state} at ${host.name} after the faults`,
+  );
 }
 
-/** S3, S6: every request is answered in peace, and everybody has the same answer. */
+/** S3, S6: without faults every request completes, and all hosts return the same signature. */
 async function agree(world: World, there: readonly Host[], settledAt: number): Promise<void> {
   const { checker, plan, rng } = world;
   if (checker.suspects.size > 0) return;
@@ -197,12 +211,12 @@ async function agree(world: World, there: readonly Host[], settledAt: number): P
   }
 }
 
-/** Of each key the last epoch that one of these hosts knows: they all learn of it. */
+/** Returns each key's latest epoch that any of these hosts knows. The others will learn it. */
 function newest({ checker }: World, there: readonly Host[]): readonly KeyInfo[] {
   const found = new Map<string, KeyInfo>();
   for (const key of checker.keys.values()) {
     const { keyId, epoch } = key;
-    // Who has it may be dead: then the others have their shares, and wait for it.
+    // If only dead hosts have the certificate, the others keep their shares and wait.
     const known = there.some(({ process }) => {
       const own = process?.deps?.keyring.byId(keyId)?.key.epoch;
       return own !== undefined && own >= epoch;
@@ -212,14 +226,16 @@ function newest({ checker }: World, there: readonly Host[]): readonly KeyInfo[] 
   return [...found.values()];
 }
 
-/** Who can sign with a key. */
+/** Returns the hosts that have a share of the key. */
 const holdersOf = (world: World, key: KeyInfo, there: readonly Host[]): readonly Host[] =>
   there.filter(
     (host) =>
       key.parties.some(({ peerId }) => peerId === host.id) && !world.checker.losses.has(host, key),
   );
 
-/** K2: in peace, others rebuild a lost share when enough of them have theirs. */
+/**
+ * K2: without faults a lost share can be repaired, provided that enough other holders have theirs.
+ */
 async function mended(world: World, there: readonly Host[]): Promise<void> {
   const { checker, plan } = world;
   if (checker.suspects.size > 0 || plan.liar) return;
@@ -232,9 +248,9 @@ async function mended(world: World, there: readonly Host[]): Promise<void> {
     if (helpers.length < key.threshold || process.party === undefined) continue;
     const wish = askRepair(world, process, key, loss.host);
     await world.run(plan.ttlMs, () => (wish.answer ?? wish.error) !== undefined);
-    // Another repair, asked for during the faults, may have been the one.
+    // A repair that was requested during the faults may have succeeded instead.
     if (!checker.losses.has(loss.host, key)) continue;
-    checker.fail('K2', `${wish.what} is ${wish.error ?? 'not answered'} in peace`);
+    checker.fail('K2', `${wish.what} is ${wish.error ?? 'not answered'} after the faults`);
   }
 }
 
@@ -255,12 +271,12 @@ async function sameAnswer(
   await world.run(PATIENCE_MS, over);
   for (const wish of wishes) {
     if (wish.answer !== undefined) continue;
-    world.checker.fail('S3', `${wish.what} is ${wish.error ?? 'not answered'} in peace`);
+    world.checker.fail('S3', `${wish.what} is ${wish.error ?? 'not answered'} after the faults`);
   }
-  // Two that ask at once may be answered by two sessions; when both are through, all read alike.
+  // Concurrent requests may be served by two sessions. Once both end, all hosts must agree.
   await world.run(Math.max(100, settledAt - world.now));
   const read = new Set<string>();
-  // Who handed the key on meanwhile may ask no more.
+  // A host that gave up its share in a reshare may no longer be a requester.
   const now = newest(world, holders).find(({ keyId }) => keyId === key.keyId) ?? key;
   for (const { process } of holdersOf(world, now, holders).slice(0, 2)) {
     if (process?.party === undefined) continue;
@@ -269,11 +285,11 @@ async function sameAnswer(
     read.add(wish.answer ?? `no answer: ${wish.error}`);
   }
   if (read.size > 1) {
-    world.checker.fail('S6', `${read.size} answers to one request of key ${key.name}`);
+    world.checker.fail('S6', `${read.size} signatures for one request to key ${key.name}`);
   }
 }
 
-/** So long until the last session that is open has had its time. */
+/** Returns the time until the last open session must have ended. */
 function timeLeft(world: World, there: readonly Host[]): number {
   const left = there.flatMap(({ process }) =>
     openOnes(process).map((session) => timeOf(session, process, world)),
@@ -284,30 +300,33 @@ function timeLeft(world: World, there: readonly Host[]): number {
 const lifeOf = ({ createdAt, expiresAt }: SessionResponse): number =>
   Date.parse(expiresAt) - Date.parse(createdAt);
 
-/** Until a session must have ended on a host whose clock may go wrong, ms. */
+/** Returns the time in ms until a session must have ended, allowing for clock skew. */
 function timeOf(session: SessionResponse, process: Process | undefined, { plan }: World): number {
   const late = LATE_MS + plan.skew * lifeOf(session);
   return Date.parse(session.expiresAt) + late - (process?.deps?.clock.wallMs() ?? 0);
 }
 
-/** A change of a key stays open for a day, and its holders begin sessions by themselves. */
+/**
+ * Returns the open sessions. Key changes are excluded: they stay open for a day and start their own
+ * sessions.
+ */
 const openOnes = (process: Process | undefined): readonly SessionResponse[] =>
   (process?.party?.sessions.list() ?? []).filter(
     ({ change, state }) => change === undefined && !isOver(state),
   );
 
-/** S1, S4: every session has ended in its time everywhere, and every client has its answer. */
+/** S1, S4: every session has ended on time on every host, and every client has a response. */
 function ended(world: World, there: readonly Host[]): void {
   for (const { process, name, id } of there) {
-    // What two hosts say under one name is no chain.
+    // The events of two hosts with one identity do not form a valid chain.
     if (world.checker.suspects.has(id)) continue;
     for (const session of openOnes(process)) {
       const { sessionId, state, kind, initiator } = session;
-      // One that holders have begun since may still have time.
+      // A session that the holders started later may still have time left.
       if (timeOf(session, process, world) > 0) continue;
       if (world.checker.suspects.has(initiator as PeerId)) continue;
       const which = `${kind} session ${sessionId.slice(0, 8)}`;
-      world.checker.fail('S1', `${which} is still ${state} at ${name} after its time`);
+      world.checker.fail('S1', `${which} is still ${state} at ${name} after its deadline`);
     }
   }
   for (const { what, process, answer, error } of world.wishes) {
@@ -316,7 +335,7 @@ function ended(world: World, there: readonly Host[]): void {
   }
 }
 
-/** Whether another session made the epoch that this session was for. */
+/** True if another session produced the epoch that this one was meant to produce. */
 function isRival(sid: SessionId, deps: PartyDeps | undefined): boolean {
   const signed = deps?.sessions.get(sid)?.signed;
   if (signed === undefined || !isReshare(signed)) return false;
@@ -326,9 +345,9 @@ function isRival(sid: SessionId, deps: PartyDeps | undefined): boolean {
 }
 
 /**
- * K4: when all parties of a key generation are there, either all hold the key or nobody does. A
- * share beside another's refusal waits for nothing; it is kept in case that one lied. Nor does the
- * share of a rival session, which stays until the key has a later epoch.
+ * K4: once all parties are up, either all hold the key or none does, so no share stays pending.
+ * There are two exceptions. A share is kept after another party's refusal, in case that party lied.
+ * A rival session's share is kept until the key has a later epoch.
  */
 async function settled(world: World, there: readonly Host[]): Promise<void> {
   const { checker } = world;
@@ -345,6 +364,6 @@ async function settled(world: World, there: readonly Host[]): Promise<void> {
   // Inquiries are up to 30 s apart.
   await world.run(70_000, () => pending().length === 0);
   if (pending().length > 0) {
-    checker.fail('K4', `shares wait for ever: ${pending().join().slice(0, 80)}`);
+    checker.fail('K4', `shares stay pending: ${pending().join().slice(0, 80)}`);
   }
 }

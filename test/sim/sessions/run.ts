@@ -1,4 +1,4 @@
-/** The command line of the simulator of sessions: `runCommand` in ../seeds.ts has its options. */
+/** Command-line entry point of the session simulator. `runCommand` defines the options. */
 import './hooks.ts';
 import { runCommand } from '../seeds.ts';
 
@@ -9,6 +9,6 @@ await runCommand({
   none: { crashes: 0, keys: 0, refusals: 0, signatures: 0, failures: 0 },
   runSeed,
   tell: ({ stats: { keys, refusals, signatures, failures, crashes } }) =>
-    `${keys} keys made, ${refusals} refusals, ${signatures} signatures answered, ` +
+    `${keys} keys made, ${refusals} refusals, ${signatures} signatures returned, ` +
     `${failures} requests failed with a reason, ${crashes} crashes`,
 });

@@ -1,6 +1,7 @@
 /**
- * The toy suite of a world, and the ledger of its nonces: what each pair was used for. All hosts
- * share it, so a pair that travels with a copied disk, or survives a crash, is found too (N1).
+ * The simulator's fast toy ciphersuite, wrapped with a ledger that detects nonce reuse (N1, N2).
+ * All hosts share the ledger, so it also catches a pair that survives a crash or is copied with a
+ * disk.
  */
 import { toHex } from '../../../src/base/bytes.ts';
 import type { NonceCommitment, SigningNonces, Suite } from '../../../src/mpc/suites/types.ts';
@@ -14,7 +15,7 @@ export function ledgerSuite(fail: Spend): Suite {
   const signing = toySuite();
   const commitments = new WeakMap<SigningNonces, NonceCommitment>();
   const spent = new WeakSet<SigningNonces>();
-  /** By the public half of a pair: the share that left, and for what. */
+  /** The signature share that each nonce commitment produced. */
   const shares = new Map<string, string>();
   return {
     ...signing,
@@ -57,7 +58,7 @@ export function ledgerSuite(fail: Spend): Suite {
   };
 }
 
-/** The suite of a host whose help is of no use: its parts are scalars, and not of its share. */
+/** Wraps a suite so that its repair deltas are valid scalars that do not add up to its share. */
 export const lying = (suite: Suite): Suite => ({
   ...suite,
   repairDeltas(share, helpers, lost, random) {

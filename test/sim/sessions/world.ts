@@ -1,4 +1,7 @@
-/** One cluster of party services under one seed: time, hosts, and what is written down. */
+/**
+ * The world of the deterministic session simulator: one cluster of party services for one seed,
+ * with virtual time, hosts, network and a trace.
+ */
 import type { ClusterId, Epoch, PeerId, Term } from '../../../src/base/brands.ts';
 import { sha256, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import type { Random, Signer } from '../../../src/base/ports.ts';
@@ -20,7 +23,7 @@ import type { Wish } from './requests.ts';
 import { ledgerSuite, lying } from './suite.ts';
 
 const MAX_CRASHES = 12;
-/** A run that has more events than this does not end by itself. */
+/** A run that exceeds this number of events is considered stuck. */
 const MAX_EVENTS = 40_000;
 
 const SIGNERS: readonly Signer[] = await Promise.all(
@@ -39,19 +42,19 @@ export class World {
   readonly roster: RosterView;
   readonly list: Host[] = [];
   readonly lines: string[] = [];
-  /** Everything that was asked, oldest first. */
+  /** All client requests, oldest first. */
   readonly wishes: Wish[] = [];
   readonly #seed: number;
   readonly traces: boolean;
   readonly #time = new VirtualTime(MAX_EVENTS);
-  /** Nothing dies, nothing is lost or late. */
+  /** True while no faults are injected. */
   peaceful = true;
   #crashes = 0;
   #unique = 0;
-  /** What a callback threw: the run ends with it. */
+  /** The first error thrown by a callback. It ends the run. */
   #thrown: { readonly what: unknown } | undefined;
 
-  /** @param trace writes down what happens; slow. */
+  /** @param trace record a trace of the run, which is slow. */
   constructor(seed: number, trace: boolean) {
     this.#seed = seed;
     this.traces = trace;
@@ -74,7 +77,7 @@ export class World {
     return host;
   }
 
-  /** What the processes of a host compute with. */
+  /** Returns the ciphersuites that a host uses. The liar's are faulty. */
   suitesOf({ index }: Host): Suites {
     return this.plan.liar && index === 0 ? this.#liars : this.suites;
   }
@@ -91,7 +94,7 @@ export class World {
     }));
   }
 
-  /** Every process draws its own numbers, also when it runs on a copied disk. */
+  /** Gives each process its own random stream, even if it runs on a copied disk. */
   randomOf(process: Process): Random {
     const host = process.host.index;
     const rng = createRng(this.#seed * 1_000_003 + host * 10_007 + this.unique());
@@ -102,7 +105,7 @@ export class World {
     return ++this.#unique;
   }
 
-  // -- time
+  // Time
 
   get now(): number {
     return this.#time.now;
@@ -116,10 +119,10 @@ export class World {
     this.#time.at(ms, what);
   }
 
-  /** Lets `ms` pass, or less if `done` says so; it is asked after every event. */
+  /** Advances time by `ms`, or until `done` returns true. `done` is checked after every event. */
   async run(ms: number, done: () => boolean = () => false): Promise<boolean> {
     const until = this.now + ms;
-    // All that hangs on an event runs before the next: nothing here waits for a real clock.
+    // Let all promise callbacks run between events. Nothing in the simulation waits on real time.
     await turn();
     while (this.#time.step(until)) {
       await turn();
@@ -129,12 +132,12 @@ export class World {
     return done();
   }
 
-  /** Ends the run with what somebody threw where nobody could catch it. */
+  /** Ends the run with an error that was thrown where it could not propagate. */
   caught(thrown: unknown): void {
     this.#thrown ??= { what: thrown };
   }
 
-  // -- faults
+  // Faults
 
   strikes(moment: Moment): boolean {
     if (this.peaceful || this.#crashes >= MAX_CRASHES) return false;
@@ -149,7 +152,7 @@ export class World {
     this.at(this.rng.exponential(this.plan.awayMs), () => host.start());
   }
 
-  /** Ends every fault. */
+  /** Heals the network and disks, and stops injecting faults. */
   calm(): void {
     this.peaceful = true;
     this.net.loss = 0;
@@ -157,7 +160,7 @@ export class World {
     this.net.heal();
   }
 
-  // -- the trace
+  // Tracing
 
   say(host: Host | undefined, text: string): void {
     if (!this.traces) return;
@@ -189,7 +192,7 @@ export class World {
 
 const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
-/** What a run that threw has found. */
+/** Converts an error from a run to a violation. */
 export function asViolation(thrown: unknown): Violation {
   if (thrown instanceof Violation) return thrown;
   const text = thrown instanceof Error ? (thrown.stack ?? thrown.message) : String(thrown);

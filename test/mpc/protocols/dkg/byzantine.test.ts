@@ -182,7 +182,7 @@ describe('a malicious participant', () => {
   it.each([
     ['raises', 3],
     ['lowers', 1],
-    ['raises over all bounds', 17],
+    ['greatly raises', 17],
   ])('is blamed if it %s the threshold', (_what, degree) => {
     const net = network();
     const random = testRandom('another degree');
@@ -313,9 +313,9 @@ describe('a false complaint', () => {
     number,
     (net: Network) => Uint8Array[],
   ])[] = [
-    ['a good first round', 'round1', 1, (net) => [body(wire(net, 'round1', 1))]],
+    ['a valid round 1 message', 'round1', 1, (net) => [body(wire(net, 'round1', 1))]],
     [
-      'a good subshare',
+      'a valid subshare',
       'subshare',
       1,
       (net) => [body(wire(net, 'round1', 1)), body(subshareFor(net, 1, 3))],
@@ -327,14 +327,14 @@ describe('a false complaint', () => {
       (net) => [body(wire(net, 'round1', 1)), body(subshareFor(net, 1, 2))],
     ],
     [
-      'one first round given as two',
+      'the same round 1 message twice',
       'two-round1',
       1,
       (net) => [body(wire(net, 'round1', 1)), body(wire(net, 'round1', 1))],
     ],
-    ['a right statement', 'statement', 2, (net) => [body(wire(net, 'statement', 2))]],
-    ["a third party's first round", 'round1', 1, (net) => [body(wire(net, 'round1', 2))]],
-    ['its own first round', 'round1', 1, (net) => [body(wire(net, 'round1', 3))]],
+    ['a correct statement', 'statement', 2, (net) => [body(wire(net, 'statement', 2))]],
+    ["a third party's round 1 message", 'round1', 1, (net) => [body(wire(net, 'round1', 2))]],
+    ['its own round 1 message', 'round1', 1, (net) => [body(wire(net, 'round1', 3))]],
     ['garbage', 'round1', 1, () => [new Uint8Array([1, 2, 3])]],
     ['a missing second envelope', 'two-echo', 1, (net) => [body(wire(net, 'echo', 1))]],
     ['a party that does not exist', 'round1', 16, (net) => [body(wire(net, 'round1', 1))]],

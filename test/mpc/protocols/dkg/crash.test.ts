@@ -90,7 +90,7 @@ describe('a crash during key generation (K2, K4)', () => {
         expect(crashed.victim, `effect ${step}`).toBeDefined();
         restart(net, crashed.victim!);
         net.run(LONG);
-        const end = expectOneEnd(net, `effect ${step} ${when}, back after ${later}`);
+        const end = expectOneEnd(net, `effect ${step} ${when}, restart after ${later}`);
         ends.set(end, (ends.get(end) ?? 0) + 1);
       }
       // Both outcomes must occur, which shows that the loop crossed the commit point.

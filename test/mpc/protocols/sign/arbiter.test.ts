@@ -35,8 +35,7 @@ function desk() {
     ({ state, recheckMs } = step);
     if (type === 'opened' && !told.has(sid(n))) told.set(sid(n), undefined);
     if (type === 'ended') told.delete(sid(n));
-    for (const { sid: ruled, supersession: supersession } of step.decisions)
-      told.set(ruled, supersession);
+    for (const { sid: ruled, supersession } of step.decisions) told.set(ruled, supersession);
   };
   const by = (n: number): SessionId | undefined => told.get(sid(n))?.by;
   return { feed, told, by, recheck: () => recheckMs, size: () => state.size };
@@ -102,7 +101,7 @@ describe('the arbiter', () => {
     expect(told.get(sid(3))).toEqual({ by: sid(5), leased: true });
     expect(by(5)).toBeUndefined();
     expect(recheck()).toBe(BINDS_MS - 100);
-    // Another share for the same coordinator does not renew the bond; one for another coordinator binds.
+    // A second share does not renew a lease, but another coordinator gets its own.
     feed('released', 5, 400);
     expect(recheck()).toBe(BINDS_MS - 300);
     feed('released', 5, 450, 1, 2);
@@ -126,7 +125,7 @@ describe('the arbiter', () => {
     expect(told.get(sid(5))).toEqual({ by: sid(3), leased: false });
   });
 
-  it('is free at once when the coordinator with the share disconnects', () => {
+  it('ends a lease immediately when its coordinator disconnects', () => {
     const { feed, by } = desk();
     feed('opened', 5, 0);
     feed('released', 5, 0);

@@ -195,9 +195,9 @@ describe('a faulty coordinator', () => {
   it.each([
     ['too few signers', (c: readonly Uint8Array[]) => c.slice(1)],
     ['too many signers', (c: readonly Uint8Array[]) => [...c, ...c.slice(0, 1)]],
-    ['a signer twice', (c: readonly Uint8Array[]) => [...c.slice(0, 2), ...c.slice(1, 2)]],
+    ['a duplicate signer', (c: readonly Uint8Array[]) => [...c.slice(0, 2), ...c.slice(1, 2)]],
     ['unsorted signers', (c: readonly Uint8Array[]) => [...c].reverse()],
-    ['bytes for a commitment', (c: readonly Uint8Array[]) => [...c.slice(0, 2), utf8Bytes('x')]],
+    ['garbage as a commitment', (c: readonly Uint8Array[]) => [...c.slice(0, 2), utf8Bytes('x')]],
   ])('whose package has %s is blamed, and another coordinator completes', (_, change) => {
     const { net, sid } = session();
     net.wire = repackage(net, (commitments) => [change(commitments)]);

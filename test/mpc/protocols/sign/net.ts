@@ -76,7 +76,7 @@ const toyEnvelope = z.strictObject({
   tag: field.bytes(32),
 });
 const toyTag = (signer: PeerId, domain: string, payload: Uint8Array): Uint8Array =>
-  taggedHash(`toy seal of ${signer}`, utf8Bytes(domain), payload);
+  taggedHash(`toy signature of ${signer}`, utf8Bytes(domain), payload);
 
 /**
  * A fast fake for Ed25519 envelopes. It is forgeable, so tests sign only for peers that they play.

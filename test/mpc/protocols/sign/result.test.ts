@@ -103,7 +103,7 @@ describe('a result', () => {
     ['another suite', { suite: 'secp256k1-tr' as const }],
     ['a wrong signature', { signature: new Uint8Array(64).fill(1) }],
     ['too few signers', { signers: [peer(1), peer(1)].slice(0, 1) }],
-    ['a signer twice', { signers: [peer(1), peer(1)] }],
+    ['a duplicate signer', { signers: [peer(1), peer(1)] }],
     ['unsorted signers', { signers: [peer(2), peer(1)] }],
     ['a signer without a share', { signers: [peer(1), peer(9)] }],
     ['too many signers', { signers: [peer(1), peer(2), peer(3)] }],

@@ -90,9 +90,9 @@ const SEEDS = Array.from({ length: 150 }, (_, seed) => seed);
 
 describe('two nodes that receive a request that a third is already signing', () => {
   it.each([
-    ['nobody falls silent: after a round of messages or two', 0, 50],
-    ['the first falls silent: after one wait for a driver', 1, 2 * PACED.takeoverMs],
-    ['a signer falls silent: after one wait for a signer', 4, 1.25 * PACED.sharesMs],
+    ['respond within two round trips if nobody falls silent', 0, 50],
+    ['respond after one takeover if the first node falls silent', 1, 2 * PACED.takeoverMs],
+    ['respond after one timeout if a signer falls silent', 4, 1.25 * PACED.sharesMs],
   ] as const)('%s', (what, victim, limitMs) => {
     const runs = SEEDS.map((seed) => {
       const rng = createRng(~seed);
@@ -106,7 +106,7 @@ describe('two nodes that receive a request that a third is already signing', () 
     });
     const took = quantiles(runs.map(({ tookMs }) => tookMs));
     const torn = runs.filter((one) => one.torn).length;
-    console.log(`${what}: ${JSON.stringify(took)}, ${torn} times two answers`);
+    console.log(`${what}: ${JSON.stringify(took)}, ${torn} runs with two signatures`);
     expect(torn).toBe(0);
     expect(took.max).toBeLessThan(limitMs);
   });

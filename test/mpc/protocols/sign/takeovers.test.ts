@@ -119,7 +119,7 @@ it.each<Case>([
   (each) => {
     const answers = SEEDS.map((seed) => answersOf(seed, each));
     const torn = SEEDS.filter((seed) => new Set(answers[seed]).size > 1);
-    expect(torn, 'seeds with two answers').toEqual([]);
+    expect(torn, 'seeds with two signatures').toEqual([]);
     expect(
       answers.flat().filter((answer) => /^[0-9a-f]{64,}$/.test(answer)).length,
     ).toBeGreaterThan(20);

@@ -77,7 +77,7 @@ describe.each([
         expect(victim, `effect ${step}`).toBeDefined();
         restart(net, victim!);
         net.run(LONG);
-        const end = expectOneEpoch(net, `effect ${step} ${when}, back after ${later}`);
+        const end = expectOneEpoch(net, `effect ${step} ${when}, restart after ${later}`);
         ends.set(end, (ends.get(end) ?? 0) + 1);
       }
       // Both outcomes must occur, which shows that the loop crossed the commit point.

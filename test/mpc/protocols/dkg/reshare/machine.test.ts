@@ -77,10 +77,10 @@ describe('a refresh', () => {
 
 describe('a reshare', () => {
   it.each([
-    ['2 of 3 to 3 of 5 others', 3, [3, 4, 5, 6, 7], []],
-    ['2 of 3 to 2 of 2 of them', 2, [0, 2], []],
-    ['2 of 3 to 3 of 4, one is away', 3, [0, 1, 4, 5], [2]],
-    ['2 of 3 in another order', 2, [2, 0, 1], []],
+    ['2-of-3 to 3-of-5 on other hosts', 3, [3, 4, 5, 6, 7], []],
+    ['2-of-3 to 2-of-2 on the same hosts', 2, [0, 2], []],
+    ['2-of-3 to 3-of-4 with one holder offline', 3, [0, 1, 4, 5], [2]],
+    ['2-of-3 to 2-of-3 with other indices', 2, [2, 0, 1], []],
   ] as const)('K2, K5: moves the key from %s', (_, threshold, parties, away) => {
     const net = handOn(two3, { threshold, parties, away });
     for (const i of away) net.crash(net.nodes[i]!);
@@ -267,7 +267,7 @@ describe('the certificate of the next epoch', () => {
   it.each([
     ['a holder is left out', (p: ReshareProposal) => ({ ...p, witnesses: [] })],
     [
-      'not as many dealers',
+      'the number of dealers is wrong',
       (p: ReshareProposal) => ({
         ...p,
         dealers: two3.certified.keyInfo.parties.map(({ peerId }) => peerId).sort(),

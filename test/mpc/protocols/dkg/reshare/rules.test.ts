@@ -64,18 +64,22 @@ describe('the rules for refresh and reshare', () => {
   it.each([
     ['a refresh by a holder', 'allowed', proposal()],
     ['a refresh by any member', 'allowed', proposal({ proposer: stranger })],
-    ['a reshare that was agreed', 'allowed', proposal({}, [a, b, c])],
-    ['the same, begun by another host', 'allowed', proposal({ proposer: stranger }, [a, b, c])],
+    ['a reshare with consent', 'allowed', proposal({}, [a, b, c])],
+    [
+      'the same reshare proposed by another host',
+      'allowed',
+      proposal({ proposer: stranger }, [a, b, c]),
+    ],
     ['a minority of the holders', 'majority', proposal({}, [a, b], [c, d, e])],
     ['a majority of the holders', 'allowed', proposal({}, [a, b, c], [d, e])],
     ['a rival link of the epoch', 'STALE_EPOCH', proposal({ previous: new Uint8Array(32) })],
-    ['an epoch to come', 'NOT_FOUND', proposal({ keyEpoch: 1 })],
-    ['a holder that is not named', 'BAD_MESSAGE', proposal({ witnesses: [] }, [a, b, c])],
+    ['a future epoch', 'NOT_FOUND', proposal({ keyEpoch: 1 })],
+    ['an unlisted holder', 'BAD_MESSAGE', proposal({ witnesses: [] }, [a, b, c])],
     ['a witness that held no share', 'BAD_MESSAGE', proposal({ witnesses: [stranger] })],
     ['too many dealers', 'BAD_MESSAGE', proposal({ dealers: [a, b, c].sort() })],
     ['a dealer that holds no share', 'BAD_MESSAGE', proposal({ dealers: [a, stranger].sort() })],
     ['other requesters', 'BAD_MESSAGE', proposal({ requesters: [a] })],
-    ['a party that is no member', 'NOT_A_MEMBER', proposal({}, [a, b, stranger])],
+    ['a party that is not a member', 'NOT_A_MEMBER', proposal({}, [a, b, stranger])],
   ])('%s: %s', (_what, expected, wanted) => {
     expect(verdict(wanted)).toBe(expected);
   });
