@@ -39,16 +39,16 @@ describe('signing', () => {
   it.each([2, 120, 300, 500])(
     'succeeds on the first attempt with a round-trip time of %i ms',
     (ms) => {
-      for (const pace of [undefined, [ms + 10]]) {
+      for (const attemptTimes of [undefined, [ms + 10]]) {
         const net = new Net({ threshold: 3, n: 5 });
-        net.timing = () => withLatency(withRoundTrip(SIGNING_TIMING, ms), pace, ms);
+        net.timing = () => withLatency(withRoundTrip(SIGNING_TIMING, ms), attemptTimes, ms);
         net.wire = ({ envelope }) => [{ envelope, delayMs: ms / 2 }];
         const message = utf8Bytes('far away');
         const sealed = net.proposal(peer(1), message);
         net.beginAll(sealed, message, ms / 2);
         net.run();
         expect(net.completion(peer(1), sealed.sid).attempts).toBe(1);
-        const kinds = net.sent.map(({ sid, envelope }) => net.heard(sid, envelope).kind);
+        const kinds = net.sent.map(({ sid, envelope }) => net.decode(sid, envelope).kind);
         // Expect one commitment request per other holder and one package per other signer.
         expect(kinds.filter((kind) => kind === 'commitRequest')).toHaveLength(4);
         expect(kinds.filter((kind) => kind === 'package')).toHaveLength(2);

@@ -33,7 +33,7 @@ const caught = (fn: () => unknown): BzzzError => {
 
 describe('party selection', () => {
   it('never picks a member that is stale, not ready, draining or of another role', () => {
-    const unfit = [
+    const ineligible = [
       party('f', { fresh: false }),
       party('g', { ready: false }),
       party('h', { draining: true }),
@@ -41,7 +41,7 @@ describe('party selection', () => {
       party('j', { role: 'delegate' }),
       party('k', { suites: [] }),
     ];
-    const pool = staticPool([...unfit, ...five]);
+    const pool = staticPool([...ineligible, ...five]);
     for (let i = 0; i < 50; i++) {
       const chosen = selectParties(composition(2, 3), 'ed25519', pool, utf8Bytes(`${i}`));
       for (const { peerId } of chosen) expect('abcde').toContain(peerId);

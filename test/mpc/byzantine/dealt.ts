@@ -32,36 +32,36 @@ import {
   type Node,
   TTL_MS,
 } from '../protocols/dkg/network.ts';
-import { type Held, handOn, makeKey } from '../protocols/dkg/reshare/support.ts';
+import { makeKey, reshareNetwork, type TestKey } from '../protocols/dkg/reshare/support.ts';
 import { attack, type Protocol, type Size } from './rows.ts';
 
-const DEALT = ['keygen', 'refresh', 'reshare'] as const satisfies readonly Protocol[];
-const HANDED_ON = ['refresh', 'reshare'] as const satisfies readonly Protocol[];
+const DKG_PROTOCOLS = ['keygen', 'refresh', 'reshare'] as const satisfies readonly Protocol[];
+const RESHARE_PROTOCOLS = ['refresh', 'reshare'] as const satisfies readonly Protocol[];
 
 const real = { suite: suiteOf('ed25519'), real: true } as const;
 const thresholdOf = (size: Size): number => (size + 1) / 2;
-const keys = new Map<Size, Held>();
-function keyOf(size: Size): Held {
+const keys = new Map<Size, TestKey>();
+function keyOf(size: Size): TestKey {
   const held = keys.get(size) ?? makeKey(thresholdOf(size), size, real);
   keys.set(size, held);
   return held;
 }
 
-interface Scene {
+interface Scenario {
   readonly net: Network;
   readonly liar: Node;
   readonly honest: readonly Node[];
-  readonly held: Held | undefined;
+  readonly held: TestKey | undefined;
 }
 
 /**
  * Sets up a session with `size` parties. In a reshare, one old holder leaves and a new one joins.
  */
-function scene(
+function scenario(
   protocol: Protocol,
   size: Size,
   more: { nonce?: number; change?: (p: ReshareProposal) => ReshareProposal } = {},
-): Scene {
+): Scenario {
   const threshold = thresholdOf(size);
   if (protocol === 'keygen') {
     const net = new Network({ threshold, parties: size, ...real, ...more });
@@ -71,16 +71,18 @@ function scene(
   const held = keyOf(size);
   const from = protocol === 'refresh' ? 0 : 1;
   const parties = Array.from({ length: size }, (_, i) => i + from);
-  const net = handOn(held, { threshold, parties, ...more }, real);
-  const { dealers, participants: seats } = net.node(1).deps.dealing!;
-  const liar = net.nodes.findLast(({ peerId }) => dealers.includes(seats.indexOf(peerId) + 1))!;
+  const net = reshareNetwork(held, { threshold, parties, ...more }, real);
+  const { dealers, participants } = net.node(1).deps.dealing!;
+  const liar = net.nodes.findLast(({ peerId }) =>
+    dealers.includes(participants.indexOf(peerId) + 1),
+  )!;
   return { net, liar, honest: net.nodes.filter((node) => node !== liar), held };
 }
 
 /**
  * Asserts that all honest parties fail and blame the liar, and that no key or epoch was created.
  */
-function expectCulprit({ net, liar, honest }: Scene): void {
+function expectCulprit({ net, liar, honest }: Scenario): void {
   for (const node of honest) {
     expect(node.outcome).toMatchObject({ state: 'failed', culprits: [liar.peerId] });
   }
@@ -88,7 +90,7 @@ function expectCulprit({ net, liar, honest }: Scene): void {
 }
 
 /** Asserts that all honest parties complete with the same key and blame nobody. */
-function expectHarmless({ honest, held }: Scene): void {
+function expectHarmless({ honest, held }: Scenario): void {
   const infos = honest.map(keyInfoOf);
   expect(new Set(infos.map(({ keyId }) => keyId)).size).toBe(1);
   for (const [i, { state, outcome }] of honest.entries()) {
@@ -102,10 +104,10 @@ function expectHarmless({ honest, held }: Scene): void {
 
 /** Runs a session in which the liar alters its messages of one kind. */
 function runAltered<K extends SignedKind>(
-  one: Scene,
+  one: Scenario,
   kind: K,
   change: (payload: Payloads[K], to: number) => Payloads[K] | undefined,
-): Scene {
+): Scenario {
   alterMessages(one.net, one.liar, kind, change);
   one.net.start().run(TTL_MS);
   return one;
@@ -128,8 +130,8 @@ export const BAD_SCALARS = [
   new Uint8Array(31),
 ];
 
-attack('rogue', DEALT, (protocol, size) => {
-  const one = scene(protocol, size);
+attack('rogue', DKG_PROTOCOLS, (protocol, size) => {
+  const one = scenario(protocol, size);
   const { net, liar } = one;
   // The liar waits for another dealer's round 1 message and sends a copy as its own.
   net.start(liar).settle();
@@ -138,18 +140,18 @@ attack('rogue', DEALT, (protocol, size) => {
     return [openPacket(liar, 'round1', frame).payload];
   })[0]!;
   alterMessages(net, liar, 'round1', () => stolen);
-  net.tell(liar, { type: 'start' });
+  net.enqueue(liar, { type: 'start' });
   net.run(TTL_MS);
   expectCulprit(one);
 });
 
-attack('threshold', DEALT, (protocol, size) => {
+attack('threshold', DKG_PROTOCOLS, (protocol, size) => {
   for (const change of [
     (list: readonly Uint8Array[]) => [...list, list[1]!],
     (list: readonly Uint8Array[]) => list.slice(0, -1),
   ]) {
     expectCulprit(
-      runAltered(scene(protocol, size), 'round1', (p) => ({
+      runAltered(scenario(protocol, size), 'round1', (p) => ({
         ...p,
         commitments: change(p.commitments),
       })),
@@ -157,11 +159,11 @@ attack('threshold', DEALT, (protocol, size) => {
   }
 });
 
-attack('identifiers', DEALT, (protocol, size) => {
-  const one = scene(protocol, size);
+attack('identifiers', DKG_PROTOCOLS, (protocol, size) => {
+  const one = scenario(protocol, size);
   const { net, liar, honest } = one;
   net.start();
-  const { sid } = net.sealed;
+  const { sid } = net.signed;
   const forge = (kind: SignedKind, payload: object): Uint8Array =>
     pack(kind, liar.deps.signer.seal(keygenDomain(CLUSTER, kind), encode(payload)));
   const subshare = new Uint8Array(32);
@@ -182,16 +184,16 @@ attack('identifiers', DEALT, (protocol, size) => {
   expect(Object.hasOwn(Object.prototype, 'polluted')).toBe(false);
 });
 
-attack('badShare', DEALT, (protocol, size) => {
+attack('badShare', DKG_PROTOCOLS, (protocol, size) => {
   expectCulprit(
-    runAltered(scene(protocol, size), 'round2', (p, to) =>
+    runAltered(scenario(protocol, size), 'round2', (p, to) =>
       to === 2 ? { ...p, subshare: p.subshare.with(0, p.subshare[0]! ^ 1) } : p,
     ),
   );
 });
 
-attack('twoTales', DEALT, (protocol, size) => {
-  const one = scene(protocol, size);
+attack('twoTales', DKG_PROTOCOLS, (protocol, size) => {
+  const one = scenario(protocol, size);
   // Every second party gets commitments to a different, equally valid polynomial.
   const { dealing } = one.net.node(1).deps;
   const { random, suite } = one.liar.deps;
@@ -202,7 +204,9 @@ attack('twoTales', DEALT, (protocol, size) => {
       : {
           commitments: suite.deal(
             { ...share, signingShare: share.signingShare.slice() },
-            dealing!.dealers.map((seat) => heldIndex(one, seat)).sort((a, b) => a - b),
+            dealing!.dealers
+              .map((participant) => oldIndexOf(one, participant))
+              .sort((a, b) => a - b),
             thresholdOf(size),
             size,
             random,
@@ -213,13 +217,13 @@ attack('twoTales', DEALT, (protocol, size) => {
 });
 
 /** Returns a participant's index in the old epoch. */
-const heldIndex = ({ net, held }: Scene, seat: number): number => {
-  const peer = net.node(1).deps.dealing!.participants[seat - 1];
+const oldIndexOf = ({ net, held }: Scenario, participant: number): number => {
+  const peer = net.node(1).deps.dealing!.participants[participant - 1];
   return held!.certified.keyInfo.parties.find(({ peerId }) => peerId === peer)!.index;
 };
 
-attack('split', HANDED_ON, (protocol, size) => {
-  const one = scene(protocol, size);
+attack('split', RESHARE_PROTOCOLS, (protocol, size) => {
+  const one = scenario(protocol, size);
   const friend = one.honest[0]!;
   for (const { outcome } of attestToOneOnly(one.net, one.liar, friend)) {
     expect(outcome).toMatchObject({ state: 'failed', culprits: [] });
@@ -227,23 +231,23 @@ attack('split', HANDED_ON, (protocol, size) => {
   deliverCertificate(one.net, friend);
   expectHarmless(one);
   for (const { disk, deps } of one.honest) {
-    const seat = deps.dealing!.participants.indexOf(deps.self) + 1;
-    if (seat <= size) expect(disk.share).toBeDefined();
+    const participant = deps.dealing!.participants.indexOf(deps.self) + 1;
+    if (participant <= size) expect(disk.share).toBeDefined();
   }
 });
 
-attack('partOfRoster', DEALT, (protocol, size) => {
-  const one = scene(protocol, size);
+attack('partOfRoster', DKG_PROTOCOLS, (protocol, size) => {
+  const one = scenario(protocol, size);
   one.net.start().run(TTL_MS);
   expectHarmless(one);
-  const { sealed } = one.net;
-  const seats = one.honest[0]!.state!.dealing.participants;
-  const words = seats.map((peer, i) => {
+  const { signed } = one.net;
+  const participants = one.honest[0]!.state!.dealing.participants;
+  const words = participants.map((peer, i) => {
     const { state } = one.net.nodes.find(({ peerId }) => peerId === peer)!;
     return state!.statements.get(i + 1)!.envelope;
   });
   const read = (statements: readonly Uint8Array[]) => {
-    const certificate = encodeCertificate(sealed.envelope, statements);
+    const certificate = encodeCertificate(signed.envelope, statements);
     return one.held === undefined
       ? verifyCertificate(certificate, CLUSTER, {})
       : extendCertificate(one.held.certificate, certificate, CLUSTER, {});
@@ -256,41 +260,41 @@ attack('partOfRoster', DEALT, (protocol, size) => {
   if (one.held === undefined || protocol !== 'reshare') return;
   // The proposal omits an old holder without listing it as a witness or as removed.
   const { keyInfo: key, hash } = one.held.certified;
-  const proposal = sealed.proposal as ReshareProposal;
-  const members = new Map(seats.map((peerId) => [peerId, { peerId, role: 'persistent' }]));
+  const proposal = signed.proposal as ReshareProposal;
+  const members = new Map(participants.map((peerId) => [peerId, { peerId, role: 'persistent' }]));
   const quiet = { ...proposal, witnesses: [] };
   expect(() => checkReshare(quiet, { key, linkHash: hash }, { members } as never, true)).toThrow();
 });
 
-attack('changedKey', HANDED_ON, (protocol, size) => {
+attack('changedKey', RESHARE_PROTOCOLS, (protocol, size) => {
   const other = makeKey(2, 3, { ...real, nonce: 99 }).certified.keyInfo;
   expectCulprit(
-    runAltered(scene(protocol, size), 'round1', (p) => ({
+    runAltered(scenario(protocol, size), 'round1', (p) => ({
       ...p,
       commitments: p.commitments.with(0, other.groupKey),
     })),
   );
 });
 
-attack('malformed', DEALT, (protocol, size) => {
+attack('malformed', DKG_PROTOCOLS, (protocol, size) => {
   for (const point of BAD_POINTS) {
     expectCulprit(
-      runAltered(scene(protocol, size), 'round1', (p) => ({
+      runAltered(scenario(protocol, size), 'round1', (p) => ({
         ...p,
         commitments: p.commitments.with(1, point),
       })),
     );
   }
   for (const subshare of BAD_SCALARS) {
-    expectCulprit(runAltered(scene(protocol, size), 'round2', (p) => ({ ...p, subshare })));
+    expectCulprit(runAltered(scenario(protocol, size), 'round2', (p) => ({ ...p, subshare })));
   }
 });
 
-attack('replay', DEALT, (protocol, size) => {
-  const before = scene(protocol, size, { nonce: 41 });
+attack('replay', DKG_PROTOCOLS, (protocol, size) => {
+  const before = scenario(protocol, size, { nonce: 41 });
   before.net.start().run(TTL_MS);
   expectHarmless(before);
-  const one = scene(protocol, size, { nonce: 42 });
+  const one = scenario(protocol, size, { nonce: 42 });
   one.net.start();
   const replay = (frames: readonly Uint8Array[]): void => {
     for (const frame of frames) {
@@ -308,11 +312,11 @@ attack('replay', DEALT, (protocol, size) => {
   for (const { ends } of one.honest) expect(ends).toHaveLength(1);
 });
 
-attack('hashing', DEALT, (protocol, size) => {
-  const one = scene(protocol, size);
+attack('hashing', DKG_PROTOCOLS, (protocol, size) => {
+  const one = scenario(protocol, size);
   const { net, liar, honest } = one;
   net.start().settle();
-  const again = scene(protocol, size);
+  const again = scenario(protocol, size);
   again.net.start();
   // Present messages that were signed as another kind, or for another cluster.
   for (const frame of net.frames) {
@@ -323,7 +327,7 @@ attack('hashing', DEALT, (protocol, size) => {
     }
   }
   const elsewhere = keygenDomain('ab'.repeat(32) as typeof CLUSTER, 'refusal');
-  const { sid } = again.net.sealed;
+  const { sid } = again.net.signed;
   const refusal = encode({ v: 1, sid, reason: 'culprit', complaint: null });
   for (const { peerId } of honest) {
     again.net.send(liar.peerId, peerId, pack('refusal', liar.deps.signer.seal(elsewhere, refusal)));
@@ -332,24 +336,27 @@ attack('hashing', DEALT, (protocol, size) => {
   expectHarmless(again);
 });
 
-attack('twoSessions', HANDED_ON, (protocol, size) => {
-  const [one, two] = [scene(protocol, size, { nonce: 51 }), scene(protocol, size, { nonce: 52 })];
+attack('twoSessions', RESHARE_PROTOCOLS, (protocol, size) => {
+  const [one, two] = [
+    scenario(protocol, size, { nonce: 51 }),
+    scenario(protocol, size, { nonce: 52 }),
+  ];
   for (const { net } of [one, two]) net.start().run(TTL_MS);
   const { certificate } = one.held!;
-  const link = ({ honest }: Scene): Uint8Array => honest[0]!.disk.certificate!;
+  const link = ({ honest }: Scenario): Uint8Array => honest[0]!.disk.certificate!;
   const next = extendCertificate(certificate, link(one), CLUSTER, {});
   // Both links replace the same epoch, so one cannot follow the other.
   expect(() => extendCertificate(next, link(two), CLUSTER, {})).toThrow();
 });
 
-attack('output', DEALT, (protocol, size) => {
-  const one = scene(protocol, size);
+attack('output', DKG_PROTOCOLS, (protocol, size) => {
+  const one = scenario(protocol, size);
   alterMessages(one.net, one.liar, 'statement', (p) => ({
     ...p,
     groupKey: flipLastBit(p.groupKey),
   }));
-  const twist = one.liar.twist!;
-  one.liar.twist = (to, packet, node) =>
+  const twist = one.liar.tamper!;
+  one.liar.tamper = (to, packet, node) =>
     unpack(packet).kind === 'certificate' ? [] : twist(to, packet, node);
   one.net.start().run(TTL_MS);
   const named = one.honest.flatMap(({ outcome, disk }) => {

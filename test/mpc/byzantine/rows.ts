@@ -35,7 +35,7 @@ const noDealing = { signing: 'signing deals no shares', pooled: 'signing deals n
 const noSigning = (why: string) => ({ keygen: why, refresh: why, reshare: why });
 
 /** The cells where the attack does not apply, with the reason. */
-export const EXCUSED: { readonly [R in Row]?: { readonly [P in Protocol]?: string } } = {
+export const EXEMPTIONS: { readonly [R in Row]?: { readonly [P in Protocol]?: string } } = {
   rogue: noDealing,
   badShare: { signing: 'see: a wrong signature share', pooled: 'see: a wrong signature share' },
   split: {
@@ -78,5 +78,5 @@ export function attack(
 }
 
 /** Returns a cell's test, if it has one. */
-export const triedAt = (row: Row, protocol: Protocol): Run | undefined =>
+export const testOf = (row: Row, protocol: Protocol): Run | undefined =>
   cases.get(cellOf(row, protocol));

@@ -5,13 +5,13 @@
 import { describe, expect, it } from 'vitest';
 import './dealt.ts';
 import './signing.ts';
-import { EXCUSED, PROTOCOLS, ROWS, type Row, SIZES, triedAt } from './rows.ts';
+import { EXEMPTIONS, PROTOCOLS, ROWS, type Row, SIZES, testOf } from './rows.ts';
 
 const rows = Object.keys(ROWS) as Row[];
 
 describe.each(rows)('%s', (row) => {
   for (const protocol of PROTOCOLS) {
-    const run = triedAt(row, protocol);
+    const run = testOf(row, protocol);
     if (run === undefined) continue;
     it.each(SIZES)(`S5: ${ROWS[row]}: ${protocol}, %i parties`, (size) => run(size));
   }
@@ -23,8 +23,8 @@ describe('the attack matrix', () => {
     const holes: string[] = [];
     for (const row of rows) {
       const cells = PROTOCOLS.map((protocol) => {
-        const excuse = EXCUSED[row]?.[protocol];
-        const tried = triedAt(row, protocol) !== undefined;
+        const excuse = EXEMPTIONS[row]?.[protocol];
+        const tried = testOf(row, protocol) !== undefined;
         if (tried === (excuse !== undefined)) holes.push(`${row}/${protocol}`);
         return (tried ? SIZES.join('+') : '-').padEnd(8);
       });
@@ -33,7 +33,7 @@ describe('the attack matrix', () => {
     const head = PROTOCOLS.map((protocol) => protocol.padEnd(8)).join(' ');
     console.log([head, ...lines].join('\n'));
     for (const row of rows) {
-      for (const [protocol, why] of Object.entries(EXCUSED[row] ?? {})) {
+      for (const [protocol, why] of Object.entries(EXEMPTIONS[row] ?? {})) {
         console.log(`- ${ROWS[row]}, ${protocol}: ${why}`);
       }
     }

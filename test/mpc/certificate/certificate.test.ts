@@ -30,7 +30,7 @@ const net = new Network({ threshold: 2, parties: 3, suite }).start().run(TTL_MS)
 const other = new Network({ threshold: 2, parties: 3, suite, nonce: 2 }).start().run(TTL_MS);
 const info = keyInfoOf(net.node(1));
 const certificate = net.node(1).disk.certificate!;
-const proposal = net.sealed.envelope;
+const proposal = net.signed.envelope;
 
 const statements = (network: Network): Uint8Array[] =>
   [1, 2, 3].map((i) => network.node(i).state!.statements.get(i)!.envelope);
@@ -58,10 +58,10 @@ describe('a key certificate', () => {
   it('yields the key and its rules without any other data', () => {
     const { keyInfo, proposal: sealed } = verifyCertificate(certificate, CLUSTER, deps);
     expect(keyInfo).toEqual(info);
-    expect(sealed.sid).toBe(net.sealed.sid);
+    expect(sealed.sid).toBe(net.signed.sid);
     expect(keyInfo).toMatchObject({ name: 'release', threshold: 2, epoch: 0, policy: 'auto' });
     expect(keyInfo.parties.map(({ index }) => index)).toEqual([1, 2, 3]);
-    expect(keyInfo.keyId).toBe(keyIdOf(net.sealed.sid, keyInfo.groupKey));
+    expect(keyInfo.keyId).toBe(keyIdOf(net.signed.sid, keyInfo.groupKey));
     expect(why(encodeCertificate(proposal, mine))).toBe('valid');
   });
 
@@ -82,7 +82,7 @@ describe('a key certificate', () => {
         ),
     ],
     ['the statements are of another session', () => encodeCertificate(proposal, statements(other))],
-    ['the proposal is of another session', () => encodeCertificate(other.sealed.envelope, mine)],
+    ['the proposal is of another session', () => encodeCertificate(other.signed.envelope, mine)],
     [
       'the key id is wrong',
       () =>
@@ -96,7 +96,7 @@ describe('a key certificate', () => {
       () =>
         encodeCertificate(
           proposal,
-          restated(() => ({ sid: other.sealed.sid })),
+          restated(() => ({ sid: other.signed.sid })),
         ),
     ],
     [
@@ -167,7 +167,7 @@ describe('a key certificate', () => {
       'x',
       encode({
         v: 1,
-        sid: net.sealed.sid,
+        sid: net.signed.sid,
         keyId: info.keyId,
         transcript: sha256(mine[0]!),
         ...outcome,

@@ -21,7 +21,7 @@ import { keyConfigOf, withKeyConfig } from '../../../src/mpc/key-config.ts';
 import type { KeyConfig, KeygenProposal, KeyInfo } from '../../../src/mpc/types.ts';
 import { amendCertificate, extendCertificate } from '../../support/certificates.ts';
 import { CLUSTER, type Network, SIGNERS, toySigner } from '../protocols/dkg/network.ts';
-import { certificateDeps, handOn, makeKey } from '../protocols/dkg/reshare/support.ts';
+import { certificateDeps, makeKey, reshareNetwork } from '../protocols/dkg/reshare/support.ts';
 
 const held = makeKey(2, 3);
 const made = held.certified.keyInfo;
@@ -121,7 +121,7 @@ describe('rule changes in a certificate', () => {
 });
 
 describe('holder changes in a certificate', () => {
-  const net = handOn(held, { threshold: 2, parties: [1, 2, 3] });
+  const net = reshareNetwork(held, { threshold: 2, parties: [1, 2, 3] });
   const link = linkOf(net.start().run());
   const extend = (change?: AgreedChange): VerifiedCertificate =>
     verify(extendCertificate(held.certificate, link, CLUSTER, certificateDeps, change));

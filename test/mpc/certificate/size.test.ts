@@ -9,24 +9,35 @@ import { currentLink } from '../../../src/mpc/certificate/history.ts';
 import { createEntry, type KeyMetadata } from '../../../src/mpc/keys/key-entry.ts';
 import type { SignedProposal } from '../../../src/mpc/types.ts';
 import type { Network } from '../protocols/dkg/network.ts';
-import { type Held, handOn, makeKey, next, type Wish } from '../protocols/dkg/reshare/support.ts';
+import {
+  makeKey,
+  next,
+  type ReshareOptions,
+  reshareNetwork,
+  type TestKey,
+} from '../protocols/dkg/reshare/support.ts';
 
-const proposalOf = ({ sealed }: Network): SignedProposal<never> => sealed as SignedProposal<never>;
+const proposalOf = ({ signed: sealed }: Network): SignedProposal<never> =>
+  sealed as SignedProposal<never>;
 
-const check = (held: Held, net: Network): void => {
+const check = (held: TestKey, net: Network): void => {
   checkReshareFits(createEntry(held.certified.chain, {} as KeyMetadata), proposalOf(net));
 };
 
-const newestOf = ({ certified }: Held): Uint8Array => currentLink(certified.chain).bytes;
+const newestOf = ({ certified }: TestKey): Uint8Array => currentLink(certified.chain).bytes;
 
 /**
  * Reshares until the certificate is full.
  * @returns the last key and the number of reshares.
  */
-function fill(held: Held, wishes: readonly Wish[], most: number): { held: Held; count: number } {
+function fill(
+  held: TestKey,
+  wishes: readonly ReshareOptions[],
+  most: number,
+): { held: TestKey; count: number } {
   for (let count = 0; count < most; count++) {
     const wish = wishes[count % wishes.length]!;
-    const net = handOn(held, { ...wish, nonce: count % 256 });
+    const net = reshareNetwork(held, { ...wish, nonce: count % 256 });
     try {
       check(held, net);
     } catch (error) {

@@ -6,11 +6,11 @@ import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { memoryKeyValue, quietLogger } from '../../support/world.ts';
 import { CLUSTER, SIGNERS, toySigner } from '../protocols/dkg/network.ts';
-import { certificateDeps, handOn, makeKey } from '../protocols/dkg/reshare/support.ts';
+import { certificateDeps, makeKey, reshareNetwork } from '../protocols/dkg/reshare/support.ts';
 
 const held = makeKey(2, 3);
 const { keyInfo: key } = held.certified;
-const refresh = handOn(held, { threshold: 2, parties: [0, 1, 2] })
+const refresh = reshareNetwork(held, { threshold: 2, parties: [0, 1, 2] })
   .start()
   .run();
 const link = refresh.nodes.find(({ disk }) => disk.certificate)?.disk.certificate as Uint8Array;

@@ -1,4 +1,7 @@
-/** The runner of session machines, and messages that arrive before their session. */
+/**
+ * Tests the actor that runs a session's state machine, and the buffer for messages that arrive
+ * before their session.
+ */
 
 import { describe, expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
@@ -12,7 +15,10 @@ interface Input {
 }
 type Effect = 'store' | 'quick' | 'throw' | 'follow';
 
-/** A machine whose inputs name the effects they want, as in `store+quick`. */
+/**
+ * Creates an actor around a fake machine. Each input lists the effects to produce, as in
+ * `store+quick`.
+ */
 function setup(beforeTimer?: () => Promise<void>) {
   const clock = testClock();
   const log: string[] = [];
@@ -45,7 +51,7 @@ function setup(beforeTimer?: () => Promise<void>) {
 }
 
 describe('session actor', () => {
-  it('runs effects in order, awaits each store, and handles its outcome before waiting inputs', async () => {
+  it("runs effects in order and handles each store's outcome before queued inputs", async () => {
     const { actor, log, stores, settle } = setup();
     actor.feed({ type: 'quick+store+quick' });
     actor.feed({ type: 'later' });
@@ -57,7 +63,7 @@ describe('session actor', () => {
     expect(actor.state).toBe(3);
   });
 
-  it('handles an urgent input before all that wait, the outcome of an effect among them', async () => {
+  it("handles an urgent input before all queued ones, including an effect's outcome", async () => {
     const { actor, log, stores, settle } = setup();
     actor.feed({ type: 'store' });
     actor.feed({ type: 'later' });
@@ -73,7 +79,7 @@ describe('session actor', () => {
     expect(log).toEqual(['step follow+quick', 'follow', 'quick', 'step followed']);
   });
 
-  it('handles messages that arrived before a timer ran out, and they may still clear it', async () => {
+  it('handles messages that arrived before a timer fired first, so they can still clear it', async () => {
     let read = (): void => {};
     const { actor, clock, log, settle } = setup(
       () =>
@@ -96,7 +102,7 @@ describe('session actor', () => {
     expect(log).toHaveLength(3);
   });
 
-  it('holds nothing after its end: timers, waiting inputs, effects of a store', async () => {
+  it('drops its timers, queued inputs and pending effects when it ends', async () => {
     const { actor, clock, log, stores, crashes, settle } = setup();
     actor.setTimer('a', 10);
     actor.setTimer('b', 20);
@@ -117,7 +123,7 @@ describe('session actor', () => {
     expect(crashes).toEqual([]);
   });
 
-  it('feeds a timer once, by its name', () => {
+  it('delivers each timer once, by name', () => {
     const { actor, clock, log } = setup();
     actor.setTimer('a', 10);
     clock.advance(30);
@@ -137,7 +143,7 @@ describe('session actor', () => {
     }
   });
 
-  it('P3: bounds waiting inputs, and counts dropped ones', () => {
+  it('P3: bounds the input queue and counts dropped inputs', () => {
     const { actor } = setup();
     actor.feed({ type: 'store' });
     for (let i = 0; i < 1_030; i++) actor.feed({ type: 'more' });
@@ -149,7 +155,7 @@ describe('early messages', () => {
   const sid = (n: number) => n.toString(16).padStart(64, '0') as SessionId;
   const message = { from: 'a' as PeerId, envelope: new Uint8Array(1) };
 
-  it('ask once for a missing proposal, and not for one that arrives', () => {
+  it('trigger one request for a missing proposal, and none if it arrives in time', () => {
     const clock = testClock();
     const asked: SessionId[] = [];
     const early = new EarlyMessages(clock, (id) => asked.push(id));
@@ -163,7 +169,7 @@ describe('early messages', () => {
     expect(early.take(sid(1))).toEqual([]);
   });
 
-  it('ask every sender, because one of them may have died since', () => {
+  it('trigger a request to every sender, because some may have died', () => {
     const clock = testClock();
     const asked: PeerId[] = [];
     const early = new EarlyMessages(clock, (_id, from) => asked.push(from));
@@ -183,7 +189,7 @@ describe('early messages', () => {
     expect(early.timers).toBe(0);
   });
 
-  it('P3: are bounded for each session and in total', () => {
+  it('P3: are bounded per session and in total', () => {
     const early = new EarlyMessages(testClock(), () => {});
     for (let i = 0; i < 100; i++) early.add(sid(0), message);
     expect(early.take(sid(0))).toHaveLength(64);

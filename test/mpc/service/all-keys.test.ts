@@ -1,11 +1,11 @@
-/** What is kept of all keys at once, and when it is not true any more. */
+/** Tests the invalidation of the cached key summaries. */
 import { afterEach, expect, it } from 'vitest';
 import { TestCluster } from './cluster.ts';
 
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-it('is derived again only after a key or its share changed', async () => {
+it('recomputes the summaries only after a key or its share has changed', async () => {
   cluster = await TestCluster.start(3);
   const { party, deps } = cluster.node(0);
   const make = async (name: string): Promise<string> => {

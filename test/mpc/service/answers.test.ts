@@ -1,4 +1,7 @@
-/** Equal requests get the same signature even after its result left every store. */
+/**
+ * Tests that a repeated request gets the same signature even after its result was evicted from the
+ * DHT.
+ */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { RequestId, SessionId } from '../../../src/base/brands.ts';
 import { Answers } from '../../../src/mpc/protocols/sign/answers.ts';
@@ -10,13 +13,13 @@ const ask = { key: 'k', message: Buffer.from('m'), fresh: false };
 const sign = (node: TestNode, fresh = false) => node.party.sign({ ...ask, fresh }, forever());
 const isOf = (name: string) => (key: string) => key.startsWith(name);
 
-describe('a request whose result was dropped', () => {
+describe('a request whose result was evicted', () => {
   let cluster: TestCluster;
   let given: Awaited<ReturnType<typeof sign>>;
 
   /**
-   * Three holders and one other host; no store and no memory has the result. The newest signature
-   * is a fresh one, which did not become the answer.
+   * Sets up three holders and one other host, none of which has the result in the DHT or in memory.
+   * The latest signature is a fresh one that lost to the earlier result.
    */
   beforeEach(async () => {
     cluster = await TestCluster.start(4);
@@ -25,14 +28,14 @@ describe('a request whose result was dropped', () => {
     await cluster.node(0).party.createKey(wish, forever());
     await keyEverywhere(cluster);
     await sign(cluster.node(0));
-    // Which of two results stands is chance; until then the newest is the answer.
+    // The smaller CID wins, which is random, so repeat until the newest signature loses.
     let newest: typeof given;
     do {
       newest = await sign(cluster.node(0), true);
       given = await sign(cluster.node(0));
     } while (given.signature === newest.signature);
     const { nodes, records } = cluster;
-    await until('nothing is on its way', () =>
+    await until('nothing is in flight', () =>
       nodes.every(({ disk }) => ![...disk.keys()].some(isOf('results'))),
     );
     for (const node of nodes) await cluster.kill(node);
@@ -44,7 +47,7 @@ describe('a request whose result was dropped', () => {
     for (const node of cluster.nodes) await cluster.boot(node);
   };
 
-  it('gets the same signature from any host, and its result is published again', async () => {
+  it('gets the same signature from any host, which republishes the result', async () => {
     await everybodyStarts();
     const { parties } = cluster.node(0).party.key('k');
     const holds = ({ peerId }: TestNode) => parties.some((party) => party.peerId === peerId);
@@ -56,10 +59,12 @@ describe('a request whose result was dropped', () => {
       expect(again.sessionId).toBe(given.sessionId);
       expect(again.signers).toEqual(given.signers);
     }
-    await until('it stands again', () => cluster.records.byAddress.has(given.address ?? ''));
+    await until('the result is republished', () =>
+      cluster.records.byAddress.has(given.address ?? ''),
+    );
   });
 
-  it('is signed again when the holders have forgotten the signature', async () => {
+  it('is signed again if the holders have also forgotten the signature', async () => {
     for (const { disk } of cluster.nodes) {
       for (const key of disk.keys()) if (isOf('answers')(key)) disk.delete(key);
     }
@@ -70,7 +75,7 @@ describe('a request whose result was dropped', () => {
   });
 });
 
-it('remembers the newest answers, also across restarts', async () => {
+it('keeps the most recent signatures across restarts', async () => {
   const signers = [(await testSigner('ada')).peerId, (await testSigner('ben')).peerId];
   const idOf = (i: number) => `${i}`.repeat(64) as RequestId;
   const recordOf = (i: number) => {

@@ -1,4 +1,7 @@
-/** What the yes and the no of an operator count for, from one session of a request to the next. */
+/**
+ * Tests how an operator's approval or denial carries over between the sessions of one signing
+ * request.
+ */
 import { afterEach, expect, it } from 'vitest';
 import type { PeerId, RequestId } from '../../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
@@ -45,7 +48,7 @@ const ask = (node: TestNode, signal = forever(), timeoutMs = 3_000, fresh = fals
     .then(({ signature }): Answer => ({ signature }))
     .catch(({ code }: BzzzError): Answer => ({ code }));
 
-/** The newest session of a node in this state of the operator's answer. */
+/** Waits for a node's latest session to reach the given approval state. */
 async function inState(node: TestNode, state: string, ...not: readonly string[]): Promise<string> {
   const found = () =>
     node.party.sessions
@@ -56,9 +59,11 @@ async function inState(node: TestNode, state: string, ...not: readonly string[])
 }
 
 const quiet = () =>
-  until('all has ended', () => cluster.nodes.every(({ party }) => party.liveSessions === 0));
+  until('all sessions have ended', () =>
+    cluster.nodes.every(({ party }) => party.liveSessions === 0),
+  );
 
-/** A request that has the yes of `by`, and that its client withdrew. */
+/** Starts a request, has `by` approve it, and then withdraws it on the client's side. */
 async function withdrawn(asker: TestNode, by: TestNode): Promise<string> {
   const client = new AbortController();
   const answer = ask(asker, client.signal);
@@ -70,7 +75,7 @@ async function withdrawn(asker: TestNode, by: TestNode): Promise<string> {
   return sid;
 }
 
-it('an id leads to no other message than the one that it shows', async () => {
+it('a session id cannot approve a message other than the one that it shows', async () => {
   const [a, b] = await start(2);
   const { key } = a.deps.keyring.get('pay');
   const of = (text: string) => ({
@@ -107,7 +112,7 @@ it('an id leads to no other message than the one that it shows', async () => {
   expect(known()).toMatchObject([{ requestId: own }]);
 });
 
-it('a no by the id of the first request counts when it was asked anew', async () => {
+it("a denial by the first session's id applies to a repeated request", async () => {
   const [a, b, c] = await start(3);
   const first = await withdrawn(a, b);
   await expect(b.party.sessions.cancel(first)).rejects.toMatchObject({
@@ -124,7 +129,7 @@ it('a no by the id of the first request counts when it was asked anew', async ()
   expect(await answer).toEqual({ code: 'REFUSED_BY_POLICY' });
 });
 
-it('a no counts that comes while the next session is being opened', async () => {
+it('a denial applies even if it arrives while the next session is opening', async () => {
   const [a, b, c] = await start(3);
   const first = await withdrawn(a, b);
   const opening = Promise.withResolvers<void>();
@@ -139,12 +144,12 @@ it('a no counts that comes while the next session is being opened', async () => 
   await b.party.sessions.deny(first, 'a mistake');
   gate.resolve();
   await c.party.sessions.approve(await inState(c, 'waiting'));
-  // The request was asked anew, so the operator is.
+  // This is a new client request, so the operator is asked again.
   await inState(b, 'waiting');
   expect(await answer).toEqual({ code: 'SESSION_EXPIRED' });
 });
 
-it('a holder that cancels a session takes its yes back', async () => {
+it("cancelling a session on a holder revokes that holder's approval", async () => {
   const [a, b, c] = await start(3);
   const answer = ask(a);
   const sid = await inState(b, 'waiting');
@@ -161,7 +166,7 @@ it('a holder that cancels a session takes its yes back', async () => {
   expect(await again).toEqual({ code: 'SESSION_EXPIRED' });
 });
 
-it('an operator learns that a no did not reach the disk, and can say it again', async () => {
+it('a denial that cannot be stored is reported to the operator and can be repeated', async () => {
   let isFull = false;
   const failing = (inner: KeyValue): KeyValue => ({
     ...inner,
@@ -181,7 +186,7 @@ it('an operator learns that a no did not reach the disk, and can say it again', 
   isFull = true;
   const denied = b.party.sessions.deny(sid, 'a mistake');
   await expect(denied).rejects.toMatchObject({ code: 'DISK_FAILED' });
-  // It has withdrawn all the same.
+  // The holder has withdrawn from the session anyway.
   expect(await answer).toEqual({ code: 'REFUSED_BY_POLICY' });
   isFull = false;
   await b.party.sessions.deny(sid, 'a mistake');
@@ -193,7 +198,7 @@ it('an operator learns that a no did not reach the disk, and can say it again', 
   expect(await again).toEqual({ code: 'SESSION_EXPIRED' });
 });
 
-it('an old request of a host that somebody sends again is no yes of its operator', async () => {
+it("a replay of a host's own old request does not count as its operator's approval", async () => {
   const [a, b, c] = await start(2);
   const backup = new Map([...a.disk].map(([key, value]) => [key, value.slice()]));
   await cluster.kill(c);
@@ -207,7 +212,7 @@ it('an old request of a host that somebody sends again is no yes of its operator
     ({ topic, from, to }) => topic === TOPICS.propose && from === a.peerId && to === b.peerId,
   );
   const { first: _first, ...body } = wire.readPropose(sent?.body ?? new Uint8Array());
-  // The host remembers no session that is newer than its backup.
+  // After the restore, the host has no sessions newer than its backup.
   await cluster.kill(a);
   putBack(a, backup);
   await cluster.boot(a);
@@ -219,7 +224,7 @@ it('an old request of a host that somebody sends again is no yes of its operator
   });
 });
 
-it('a requester that the rules of the key no longer name gets no signature', async () => {
+it('a requester that was removed from the key gets no signature', async () => {
   cluster = await TestCluster.start(4);
   const [a, b, c, d] = cluster.nodes as unknown as readonly [...Nodes, TestNode];
   const participants = [a, b, c].map(({ peerId }) => peerId);
@@ -237,7 +242,7 @@ it('a requester that the rules of the key no longer name gets no signature', asy
   await b.party.sessions.approve(sid);
   await changeTo([a.peerId]);
   expect(await answer).toEqual({ code: 'REFUSED_BY_POLICY' });
-  // A host that may ask again has to be approved again.
+  // A requester that is added back needs a new approval.
   await changeTo(requesters);
   const again = ask(d, forever(), 1_000);
   await inState(b, 'waiting');
@@ -258,7 +263,7 @@ it('a requester that was removed from the roster gets no signature', async () =>
   await answer;
 });
 
-it('a yes to --fresh makes one signature', async () => {
+it('approving a --fresh request produces one signature', async () => {
   const [a, b, c] = await start(3);
   const one = ask(a, forever(), 8_000, true);
   const first = await inState(b, 'waiting');
@@ -272,11 +277,11 @@ it('a yes to --fresh makes one signature', async () => {
   expect(await other).toEqual({ code: 'SESSION_EXPIRED' });
 });
 
-it('a requester gets no second signature for one yes to --fresh by opening two sessions', async () => {
+it('a requester cannot get two signatures from one --fresh approval by opening two sessions', async () => {
   const [a, b, c] = await start(2);
   const { key } = a.deps.keyring.get('pay');
   await cluster.kill(a);
-  // The requester's program was replaced.
+  // Play a compromised requester.
   const { direct } = cluster.net.join(a.peerId);
   const message = utf8Bytes('100 to Ann');
   const { keyId, purpose } = key;

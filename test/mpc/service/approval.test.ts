@@ -1,4 +1,7 @@
-/** Keys with policy `approve`: an operator on each holder approves or denies. */
+/**
+ * Tests keys with the `approve` policy in a cluster, where each holder's operator approves or
+ * denies a signature.
+ */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { sha256, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { forever, TestCluster, until } from './cluster.ts';
@@ -8,7 +11,7 @@ beforeAll(async () => {
   cluster = await TestCluster.start(3, { options: { signPolicy: 'approve' } });
   const common = { suite: 'ed25519', threshold: 2, parties: 3, purpose: 'payments' };
   const made = await cluster.node(0).party.createKey({ name: 'pay', ...common }, forever());
-  // BZZZ_SIGN_POLICY stands in for a policy that is not named.
+  // BZZZ_SIGN_POLICY is the default when the request names no policy.
   expect(made.policy).toBe('approve');
   await until('everywhere', () => cluster.nodes.every((n) => n.party.keys().length === 1));
 });
@@ -45,7 +48,7 @@ describe('a key with policy approve', () => {
       messageSize: 10,
       what: { form: 'raw', text: expect.any(String), fields: expect.any(Object) },
     });
-    // The requester's own operator has said yes by asking.
+    // Making the request counts as approval by the requester's own operator.
     expect(waiting(0)).toEqual([]);
     expect([0, 1].map((i) => cluster.node(i).party.questions)).toEqual([0, 1]);
     await new Promise((resolve) => setTimeout(resolve, 700));
@@ -67,7 +70,7 @@ describe('a key with policy approve', () => {
     expect(states).toEqual(['waiting', 'approved']);
   });
 
-  it('a denial reaches the requester with its reason, and is final', async () => {
+  it('reports a denial to the requester with its reason, and the denial is final', async () => {
     const answer = ask('100 to Ben');
     const sid = await asked(1);
     await asked(2);
@@ -75,9 +78,9 @@ describe('a key with policy approve', () => {
     const known = (i: number) => cluster.node(i).party.sessions.get(sid);
     expect(known(0).needs).toBe(1);
     await cluster.node(1).party.sessions.deny(sid, 'Ben is not on the list');
-    // Before the last operator has answered.
+    // The last operator has not decided yet.
     for (const i of [0, 2]) {
-      await until(`node ${i} hears the no`, () => known(i).refusals !== undefined);
+      await until(`node ${i} learns of the denial`, () => known(i).refusals !== undefined);
       expect(known(i)).toMatchObject({
         refusals: [{ peerId: b, rule: 'approval', reason: 'Ben is not on the list' }],
         waitingFor: [c],
@@ -107,7 +110,7 @@ describe('a key with policy approve', () => {
     expect(cluster.node(1).party.sessions.get(sid).approval?.state).toBe('denied');
   });
 
-  it('S1: without an answer the session ends at its deadline on every holder', async () => {
+  it('S1: expires on every holder at the deadline if no operator decides', async () => {
     const answer = ask('100 to nobody', 600);
     const sid = await asked(1);
     const hint = expect.stringContaining(`bzzz session show ${sid.slice(0, 16)}`);
@@ -120,7 +123,7 @@ describe('a key with policy approve', () => {
     });
   });
 
-  it('after a restart the operator is asked again, and the answer still counts', async () => {
+  it('asks the operator again after a restart and accepts the decision', async () => {
     const answer = ask('invoice 100');
     const sid = await asked(1);
     await cluster.kill(cluster.node(1));
@@ -130,7 +133,7 @@ describe('a key with policy approve', () => {
     expect(await answer).toHaveProperty('signed');
   });
 
-  it('the requesting host lists the operators that have not answered', async () => {
+  it('lists the undecided operators on the requesting host', async () => {
     const terms = { suite: 'ed25519', threshold: 3, parties: 3, purpose: 'all' };
     const [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
     await a.party.createKey({ name: 'all', ...terms }, forever());
@@ -148,7 +151,7 @@ describe('a key with policy approve', () => {
     expect(await signed).toHaveProperty('signature');
   });
 
-  it('an error names holders that stopped the key, and the command that starts it again', async () => {
+  it('names the holders that stopped the key, and the command that starts it again', async () => {
     const others = [cluster.node(1), cluster.node(2)];
     for (const { party } of others) await party.stopKey('pay');
     const hint = expect.stringMatching(/type on those hosts: bzzz key start pay$/);
@@ -160,7 +163,7 @@ describe('a key with policy approve', () => {
     for (const { party } of others) await party.startKey('pay');
   });
 
-  it('no other kind of session waits for operators', async () => {
+  it('requires approval only for signing sessions', async () => {
     const [session] = cluster
       .node(1)
       .party.sessions.list()

@@ -1,4 +1,7 @@
-/** The arbiter on a clock: bonds run out, and end when their driver disconnects. */
+/**
+ * Tests the session arbiter with a clock: leases expire, and end when their coordinator
+ * disconnects.
+ */
 import { describe, expect, it } from 'vitest';
 import type { PeerId, RequestId, SessionId } from '../../../src/base/brands.ts';
 import { Arbitration } from '../../../src/mpc/protocols/sign/arbiter.ts';
@@ -7,7 +10,7 @@ import { testClock } from '../../support/world.ts';
 
 const driver = 'a driver' as PeerId;
 
-/** As much of a proposal as the arbiter looks at. */
+/** Builds a stub proposal with only the fields that the arbiter reads. */
 const session = (n: number, request = 1): SignedProposal<SignProposal> =>
   ({
     sid: `${n}` as SessionId,
@@ -23,8 +26,8 @@ function desk() {
   return { arbiter, clock, standBack };
 }
 
-describe('the arbiter of a node', () => {
-  it('frees it when the bond to a driver runs out', () => {
+describe("a node's arbiter", () => {
+  it('switches sessions when a lease expires', () => {
     const { arbiter, clock, standBack } = desk();
     arbiter.step({ type: 'opened' }, session(5));
     arbiter.step({ type: 'released', coordinator: driver, leaseMs: 300 }, session(5));
@@ -38,7 +41,7 @@ describe('the arbiter of a node', () => {
     expect(arbiter.timers).toBe(0);
   });
 
-  it('frees it of a driver that is gone, in all requests', () => {
+  it("ends a disconnected coordinator's leases in all requests", () => {
     const { arbiter, standBack } = desk();
     for (const request of [1, 2]) {
       const [low, high] = [session(request, request), session(request + 5, request)];

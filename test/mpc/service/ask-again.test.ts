@@ -1,4 +1,4 @@
-/** Which session follows when one ends without a signature. */
+/** Tests the retry policy for a signing request whose session ended without a signature. */
 import { describe, expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
 import { nextStep } from '../../../src/mpc/protocols/sign/ask-again.ts';
@@ -14,7 +14,7 @@ it.each([
   [11 * MINUTE, 5.5 * MINUTE],
   [24 * 60 * MINUTE, 10 * MINUTE],
   [0, 1],
-])('of %i ms, the next session gets %i', (leftMs, expected) => {
+])('with %i ms left, the next session gets %i ms', (leftMs, expected) => {
   expect(sessionMs(leftMs)).toBe(expected);
 });
 
@@ -32,7 +32,7 @@ describe('after a session that ended with', () => {
     ['REFUSED_BY_POLICY', { refused: [no, no] }, 'end', 'end'],
     ['REFUSED_BY_POLICY', { refused: [no, busy] }, 'end', 'later'],
     ['REFUSED_BY_POLICY', { refused: [no, no, { code: 'DRAINING' }] }, 'end', 'end'],
-  ])('%s %j: the first %s, a later one %s', (code, details, first, later) => {
+  ])('%s %j: %s after the first session, %s after a later one', (code, details, first, later) => {
     const error = new BzzzError(code, 'no signature', { details });
     expect(nextStep(error, key, false)).toBe(first);
     expect(nextStep(error, key, true)).toBe(later);

@@ -1,4 +1,4 @@
-/** The waits of sessions follow the latency of their key's last signatures. */
+/** Tests that signing timeouts adapt to the latency of a key's recent attempts. */
 import { describe, expect, it } from 'vitest';
 import { type KeyId, type Millis, millis, type PeerId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
@@ -10,7 +10,7 @@ import { Pools } from '../protocols/sign/pools.ts';
 
 const key = 'b2'.repeat(32) as KeyId;
 const message = utf8Bytes('on busy hosts');
-/** Of a key whose attempts are soon done. */
+/** The timeouts for a key whose attempts finish quickly. */
 const SOON = { ...SIGNING_TIMING, sharesMs: 240, leaseMs: 300, takeoverMs: 360 };
 
 function pacesAt() {
@@ -30,8 +30,8 @@ function pacesAt() {
   return { latency, pass, gather, waitMs: () => latency.timing(key).sharesMs };
 }
 
-describe('the latency of a key', () => {
-  it('shortens the waits of fast hosts down to a minimum', () => {
+describe('adaptive timeouts', () => {
+  it('shrink to a minimum on fast hosts', () => {
     const { latency, gather } = pacesAt();
     for (let i = 0; i < 20; i++) gather(20);
     expect(latency.timing(key)).toEqual(SOON);
@@ -41,7 +41,7 @@ describe('the latency of a key', () => {
   });
 
   it.each([0, 100, 120, 200, 300, 1_000])(
-    'lets a driver ask others while its signers are bound, and nobody drive yet, at %i ms',
+    'keep the order retry, lease expiry, takeover at a latency of %i ms',
     (ms) => {
       const { latency, gather } = pacesAt();
       gather(ms);
@@ -51,7 +51,7 @@ describe('the latency of a key', () => {
     },
   );
 
-  it('postpones extra work of busy hosts, for that key, until they are faster again', () => {
+  it('grow for one key while its hosts are busy, and shrink again afterwards', () => {
     const { latency, gather } = pacesAt();
     for (const ms of [20, 20, 20, 210, 190, 230, 210, 250, 210]) gather(ms);
     const { sharesMs, exchangeMs, leaseMs, takeoverMs, ...others } = latency.timing(key);
@@ -63,7 +63,7 @@ describe('the latency of a key', () => {
     expect(latency.timing(key)).toEqual(SOON);
   });
 
-  it('has a limit, so that a request still ends in time', () => {
+  it('are capped so that a request still ends in time', () => {
     const { latency, gather, waitMs } = pacesAt();
     for (let i = 0; i < 10; i++) gather(60_000);
     expect(waitMs()).toBe(600);
@@ -71,7 +71,7 @@ describe('the latency of a key', () => {
     expect(latency.longMs(key, 250)).toBe(2_000);
   });
 
-  it('is not affected by hosts that died or were stopped', () => {
+  it('ignore outliers from dead or paused hosts', () => {
     const { latency, gather } = pacesAt();
     for (const ms of [20, 30, 20, 30, 20]) gather(ms);
     for (const ms of [900, 60_000, 700, 20, 1_200, 30]) {
@@ -80,7 +80,7 @@ describe('the latency of a key', () => {
     }
   });
 
-  it('includes a late attempt, even when another one began meanwhile', () => {
+  it('count a late attempt even if another one has started since', () => {
     const { latency, pass, waitMs } = pacesAt();
     const read = latency.reader(key);
     read('package', { attempt: 'a', driver: peer(1) });
@@ -93,11 +93,11 @@ describe('the latency of a key', () => {
   });
 
   it.each([
-    ['the driver of its only attempt', [1], 1, 400],
-    ['another, after its driver', [1], 2, 300],
-    ['one of the attempts of a driver', [1, 1], 1, 300],
-    ['one of two drivers', [1, 2], 1, 300],
-  ])('is read off a result of %s', (_, drivers, author, expected) => {
+    ['the coordinator of the only attempt', [1], 1, 400],
+    ['another signer than the coordinator', [1], 2, 300],
+    ['a coordinator with several attempts', [1, 1], 1, 300],
+    ['one of two coordinators', [1, 2], 1, 300],
+  ])('are measured from a result by %s', (_, drivers, author, expected) => {
     const { latency, pass, waitMs } = pacesAt();
     const read = latency.reader(key);
     drivers.forEach((driver, i) => void read('package', { attempt: i, driver: peer(driver) }));
@@ -108,7 +108,7 @@ describe('the latency of a key', () => {
 });
 
 describe('machines on a slow network', () => {
-  /** Messages of `sessions` signatures in turn, one line each. */
+  /** Runs `sessions` signatures one after another and returns each one's message kinds. */
   function run(sessions: number, patient: boolean): readonly string[][] {
     const pools = new Pools();
     const net = new Net({ threshold: 7, n: 10, nonces: pools.portOf });
@@ -134,13 +134,13 @@ describe('machines on a slow network', () => {
       return sealed.sid;
     });
     return sids.map((sid) =>
-      net.sent.filter((one) => one.sid === sid).map((one) => net.heard(sid, one.envelope).kind),
+      net.sent.filter((one) => one.sid === sid).map((one) => net.decode(sid, one.envelope).kind),
     );
   }
   const count = (kinds: readonly string[] | undefined, kind: string): number =>
     (kinds ?? []).filter((one) => one === kind).length;
 
-  it('ask each signer once when its latency is known, and twice when it is not', () => {
+  it('ask each signer once if the latency is known, and twice if it is not', () => {
     const [first, ...others] = run(4, true);
     for (const hasty of [first, run(4, false).at(-1)]) {
       expect(count(hasty, 'commitRequest')).toBe(9);

@@ -1,4 +1,7 @@
-/** Attacks on keys by fewer members than the threshold, with old, forged or received data. */
+/**
+ * Tests that fewer than t members cannot take over, change or retire a key by using stale, forged
+ * or replayed data.
+ */
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { afterEach, expect, it } from 'vitest';
 import { toHex, utf8Bytes } from '../../../src/base/bytes.ts';
@@ -31,7 +34,7 @@ const DAY_MS = 86_400_000;
 const idsOf = (nodes: readonly TestNode[]) => nodes.map(({ peerId }) => peerId);
 const soon = (ms: number) => new Promise((done) => setTimeout(done, ms));
 
-/** A key of the first nodes, 2 sign, that everybody knows. */
+/** Creates a key with threshold 2 on the first nodes and waits until every node knows it. */
 async function world(
   count: number,
   holders: number,
@@ -48,12 +51,12 @@ const standing = ({ party }: TestNode): string => {
   const { status, epoch } = party.key('release');
   return `${status} ${epoch}`;
 };
-/** Much later, on every host. */
+/** Moves every host's wall clock forward. */
 const later = (ms: number): void => {
   for (const { clock } of cluster.nodes) clock.wallMs = () => Date.now() + ms;
 };
 
-/** A faulty host stores any certificate that it likes. */
+/** Makes a faulty host store an arbitrary certificate. */
 const adopt = ({ deps }: TestNode, certificate: Uint8Array) =>
   deps.keyring.trust(verifyCertificate(certificate, clusterId).chain);
 
@@ -63,8 +66,8 @@ const partiesOf = (nodes: readonly TestNode[]): readonly Party[] =>
   nodes.map(({ peerId }, i) => ({ peerId, index: i + 1, role: 'persistent' }));
 
 /**
- * Two hosts give a key to themselves. They need the secret of no share: 1 G, 2 G and 3 G lie on a
- * line.
+ * Forges a reshare in which two hosts give the key to themselves. They need no secret share,
+ * because G, 2 G and 3 G lie on a line.
  */
 function forgedLink(
   evil: readonly TestNode[],
@@ -137,13 +140,13 @@ it('former holders cannot replace epochs that they do not know', async () => {
   expect(now.map(standing)).toEqual(now.map(() => 'active 2'));
 });
 
-it('a holder that was left out keeps its share even when it gets the new certificate', async () => {
+it('a holder that was left out keeps its share even after receiving the new certificate', async () => {
   const [x, y, c] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
   const { certificate, linkHash: hash, key } = x.deps.keyring.get('release');
   const left = { keyEpoch: 0, previous: hash, removed: [c.peerId] };
   const { sealed, link } = forgedLink(inOrder([x, y]), key, left);
   await adopt(x, encode({ v: 2, links: [certificate, link] }));
-  // Whoever is asked to take part, or hears of the session, knows it from then on.
+  // Proposing the session to the holder makes it accept messages for that session.
   const asked = wire.propose({ proposal: sealed.envelope, token: new Uint8Array(), message: null });
   await x.deps.direct.request(c.peerId, TOPICS.propose, asked);
   const sent = wire.message(sealed.sid, pack('certificate', link));
@@ -152,7 +155,7 @@ it('a holder that was left out keeps its share even when it gets the new certifi
   expect(standing(c)).toBe('active 0');
 });
 
-it('a consent that is older than a day retires no key', async () => {
+it('a consent that is older than a day cannot retire a key', async () => {
   const [a, b, m] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
   await a.party.retireKey({ key: 'release' });
   await until('b is asked', () => b.party.key('release').changes !== undefined);
@@ -172,7 +175,7 @@ it('a consent that is older than a day retires no key', async () => {
   expect([a, b].map(standing)).toEqual(['active 0', 'active 0']);
 });
 
-it('an expired consent to other holders does not let them take the key', async () => {
+it('an expired consent to new holders does not let them take the key', async () => {
   const [a, b, faulty, outsider] = (await world(4, 3)) as [TestNode, TestNode, TestNode, TestNode];
   const { certificate, linkHash: hash, key } = a.deps.keyring.get('release');
   const evil = inOrder([faulty, outsider]);
@@ -192,20 +195,20 @@ it('an expired consent to other holders does not let them take the key', async (
   expect([a, b].map(standing)).toEqual(['active 0', 'active 0']);
 });
 
-it('an operator who starts a key again withdraws the consent to its end', async () => {
+it("starting a key again withdraws the operator's consent to retire it", async () => {
   const [a, b] = (await world(3, 3)) as [TestNode, TestNode];
   await a.party.retireKey({ key: 'release' });
   await until('b is asked', () => b.party.key('release').changes !== undefined);
   await a.party.startKey('release');
   const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
   const said = () => b.party.sessions.get(id).parties.find(({ peerId }) => peerId === a.peerId);
-  await until('b knows that a has taken it back', () => said()?.state === 'denied');
+  await until('b knows that a withdrew its consent', () => said()?.state === 'denied');
   await b.party.sessions.approve(id);
   await soon(200);
   expect([a, b].map(standing)).toEqual(['active 0', 'active 0']);
 });
 
-it('a change that was denied can be asked for again', async () => {
+it('a denied change can be requested again', async () => {
   const [a, b, c] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
   const isAsked = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
   const ask = () =>
@@ -224,7 +227,7 @@ it('a change that was denied can be asked for again', async () => {
   expect((await second).policy).toBe('approve');
 });
 
-it('changes that are over on arrival are neither stored nor passed on', async () => {
+it('changes that have already ended on arrival are neither stored nor forwarded', async () => {
   const [a, b, m] = (await world(4, 3)) as [TestNode, TestNode, TestNode];
   const { key } = m.deps.keyring.get('release');
   const told = (perMinute: number, isOpen: boolean): Uint8Array => {
@@ -243,7 +246,7 @@ it('changes that are over on arrival are neither stored nor passed on', async ()
   await soon(100);
   expect(passedOn()).toEqual([]);
   expect([...a.disk.keys()].filter((row) => row.startsWith('changes!'))).toEqual([]);
-  // Of those that stay open there are four, and one that is refused hides no other.
+  // Only four changes stay open, and a rejected one does not hide the others.
   for (let n = 30; n <= 40; n++) await m.deps.direct.request(a.peerId, CHANGE_TOPIC, told(n, true));
   expect(a.party.key('release').changes).toHaveLength(4);
   const { body, id } = createChange(key, 0, { ...keyConfigOf(key), policy: 'approve' });
@@ -254,7 +257,7 @@ it('changes that are over on arrival are neither stored nor passed on', async ()
   expect(a.party.key('release').changes?.map(({ sessionId }) => sessionId)).toContain(id);
 });
 
-it('a stopped key does not sign any more, even in a running session', async () => {
+it('a stopped key no longer signs, even in a running session', async () => {
   const [a, b] = (await world(2, 2)) as [TestNode, TestNode];
   const held: SeenFrame[] = [];
   let isHolding = true;
@@ -276,7 +279,7 @@ it('a stopped key does not sign any more, even in a running session', async () =
   expect(await outcome).toBe('not signed');
 });
 
-it('a stopped key does not sign a request that was admitted before', async () => {
+it('a stopped key does not sign a request that was admitted earlier', async () => {
   const [a, b] = (await world(2, 2)) as [TestNode, TestNode];
   const disk = Promise.withResolvers<void>();
   let isLooking = false;
@@ -296,18 +299,18 @@ it('a stopped key does not sign a request that was admitted before', async () =>
   expect(await outcome).toBe('not signed');
 });
 
-it('a repeated command consents once', async () => {
+it('repeating a command signs only one consent', async () => {
   const [a] = (await world(3, 3)) as [TestNode];
   const rules = { key: 'release', policy: 'approve', timeoutMs: 1 } as const;
   for (let i = 0; i < 5; i++) await a.party.changeRules(rules, forever()).catch(() => {});
   const said = cluster.net.frames
     .filter(({ topic, from }) => topic === CHANGE_TOPIC && from === a.peerId)
     .flatMap(({ body }) => decodeChanges(body).flatMap(({ consents }) => consents));
-  // Each would be later than the one before, and later than now: others leave such words out.
+  // Each new consent would need a later timestamp, and other hosts ignore future timestamps.
   expect(new Set(said.map(toHex)).size).toBe(1);
 });
 
-it('the statement of one host that a key is retired asks operators once', async () => {
+it("one host's retirement statement prompts the other operators only once", async () => {
   const [a, b, c] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
   const word = signRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
   const asked = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
@@ -321,7 +324,7 @@ it('the statement of one host that a key is retired asks operators once', async 
   expect(b.party.key('release').changes).toBeUndefined();
 });
 
-it('a change that is older than a day is not asked again, even when a host still sends it', async () => {
+it('a change older than a day prompts no operator, even if a host still sends it', async () => {
   const [a, , m] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
   const { key } = m.deps.keyring.get('release');
   const told = (perMinute: number, timeMs: number): Uint8Array => {
@@ -335,12 +338,12 @@ it('a change that is older than a day is not asked again, even when a host still
   expect(a.party.key('release').changes).toHaveLength(1);
 });
 
-it('one host cannot ask more questions by denying its own', async () => {
+it('a host cannot exceed its quota of changes by denying its own', async () => {
   const [a, m] = (await world(2, 2)) as [TestNode, TestNode];
   const ask = async (perMinute: number): Promise<string> => {
     const rules = { key: 'release', limits: { perMinute }, timeoutMs: 1 };
     const code = await m.party.changeRules(rules, forever()).catch(({ code }) => code);
-    // Without its own yes a key of two holders keeps its rules: the change is over.
+    // With two holders, the requester's own denial ends the change.
     const id = m.party.key('release').changes?.[0]?.sessionId;
     if (id !== undefined) await m.party.sessions.deny(id, '');
     return code;

@@ -1,4 +1,7 @@
-/** An answer that exists is given to whoever makes the same request, while the rules allow it. */
+/**
+ * Tests that an existing signature is returned for an identical request, but only while the key's
+ * rules allow it.
+ */
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { forever, TestCluster, type TestNode, until } from './cluster.ts';
@@ -6,7 +9,7 @@ import { forever, TestCluster, type TestNode, until } from './cluster.ts';
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-/** Three holders of one key or more. */
+/** Starts three holders and creates the given keys. */
 async function holdersOf(...keys: readonly (readonly [string, object])[]): Promise<TestNode[]> {
   cluster = await TestCluster.start(3);
   const wish = { suite: 'ed25519', threshold: 2, parties: 3 };
@@ -22,7 +25,7 @@ async function holdersOf(...keys: readonly (readonly [string, object])[]): Promi
 const sign = (node: TestNode, key: string, text: string) =>
   node.party.sign({ key, message: utf8Bytes(text), fresh: false }, forever());
 
-it('A6: another message, key or purpose is another request, and gets its own signature', async () => {
+it('A6: a different message, key or purpose gets its own signature', async () => {
   const [a] = (await holdersOf(
     ['release', { purpose: 'releases' }],
     ['other', { purpose: 'releases' }],
@@ -44,7 +47,7 @@ it('A6: another message, key or purpose is another request, and gets its own sig
   }
 });
 
-it('A6: whoever may ask no more gets no answer from before the rules were changed', async () => {
+it('A6: a removed requester gets no cached signature from before the change', async () => {
   const [a, b, c] = (await holdersOf(['release', {}])) as [TestNode, TestNode, TestNode];
   const first = await sign(a, 'release', 'a text that is signed');
   await until('the session is over everywhere', () =>

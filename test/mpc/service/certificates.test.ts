@@ -1,4 +1,4 @@
-/** How nodes learn the keys of the cluster from each other. */
+/** Tests how nodes pull key certificates from each other. */
 import { afterEach, expect, it } from 'vitest';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { verifyCertificate } from '../../../src/mpc/certificate/certificate.ts';
@@ -11,7 +11,7 @@ const random = testRandom('certificates');
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-/** A node starts again and knows more keys than before. */
+/** Restarts a node with `count` additional keys on its disk. */
 async function teach(node: TestNode, count: number): Promise<void> {
   const holders = cluster.nodes.map(({ signer }) => signer);
   await cluster.kill(node);
@@ -21,7 +21,7 @@ async function teach(node: TestNode, count: number): Promise<void> {
   await cluster.boot(node);
 }
 
-it('an answer has at most 512 KiB, and the rest is requested again', async () => {
+it('a response is at most 512 KiB, and the rest is fetched in further requests', async () => {
   cluster = await TestCluster.start(3);
   const [taught, asker] = cluster.nodes as [TestNode, TestNode];
   await teach(taught, 300);
@@ -37,7 +37,7 @@ it('an answer has at most 512 KiB, and the rest is requested again', async () =>
 }, 60_000);
 
 it.each(['keys/3', 'an earlier release'])(
-  'a refused certificate does not prevent others from being learned: %s',
+  'a rejected certificate does not block the others: %s',
   async (peer) => {
     const supports = (_peer: unknown, tag: string) => tag !== 'keys/3' || peer === 'keys/3';
     cluster = await TestCluster.start(3, { tags: () => ({ supports, allSupport: () => false }) });
@@ -45,7 +45,7 @@ it.each(['keys/3', 'an earlier release'])(
     await teach(taught, 300);
     const { keyring } = asker.deps;
     const add = keyring.add.bind(keyring);
-    // So many have no room here that an answer has nothing else.
+    // Reject enough certificates to fill a whole response.
     const unwanted = new Set(
       taught.deps.keyring
         .list()
@@ -63,7 +63,7 @@ it.each(['keys/3', 'an earlier release'])(
   60_000,
 );
 
-it('a pull ends at the first malformed certificate, with one line in the log', async () => {
+it('a pull stops at the first malformed certificate and logs one line', async () => {
   const certificates = Array.from({ length: 4_096 }, () => new Uint8Array(1));
   const junk = wire.certsAnswer({ certificates, retirements: [], more: true });
   cluster = await TestCluster.start(2);
@@ -78,7 +78,7 @@ it('a pull ends at the first malformed certificate, with one line in the log', a
   expect(warnings()).toEqual([expect.stringContaining('a member sent an invalid certificate')]);
 });
 
-it('a host pulls again when the announcement of a peer arrives after its stream opened', async () => {
+it("a host pulls again if a peer's announcement arrives after its stream opened", async () => {
   let isAnnounced = false;
   const tags = () => ({ supports: () => isAnnounced, allSupport: () => isAnnounced });
   cluster = await TestCluster.start(3, { tags });

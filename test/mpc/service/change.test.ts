@@ -1,4 +1,4 @@
-/** Refreshes, reshares, repairs and retirements in a cluster. */
+/** Tests refresh, reshare, share repair and key retirement in an in-process cluster. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
@@ -57,7 +57,7 @@ const failure = async (work: Promise<unknown>): Promise<BzzzError> => {
 };
 
 describe('a refresh', () => {
-  it('waits briefly for a holder that is connecting, and names those that are missing', async () => {
+  it('waits briefly for a connecting holder and lists the missing ones', async () => {
     const nodes = await start(3);
     const [a, , c] = nodes as [TestNode, TestNode, TestNode];
     await makeKey(a, 2, nodes);
@@ -73,17 +73,17 @@ describe('a refresh', () => {
     ]);
   });
 
-  it('reaches a node that its proposer could not reach', async () => {
+  it('reaches a node that the proposer could not reach', async () => {
     const nodes = await start(4);
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     await makeKey(a, 2, [a, b, c]);
     await until('all know it', () => nodes.every((node) => node.party.keys().length === 1));
     cluster.net.cut(a.peerId, d.peerId);
     await change(a);
-    await until('the others told of it', () => standing(d) === 'public 1');
+    await until('the others have sent the certificate', () => standing(d) === 'public 1');
   });
 
-  it('K2: gives every holder a new share of the same key, which continues to sign', async () => {
+  it('K2: gives every holder a new share of the same key, which still signs', async () => {
     const nodes = await start(3);
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     const key = await makeKey(a, 2, nodes);
@@ -98,7 +98,7 @@ describe('a refresh', () => {
     const share = `shares!a/${key.keyId}`;
     expect(a.disk.get(share)).not.toEqual(before.get(share));
     expect((await sign(c, 'after')).publicKey).toBe(key.publicKey);
-    // What was signed before stands.
+    // Earlier signatures stay valid.
     expect(await sign(c, 'before')).toMatchObject({ signature, cached: true });
     expect((await change(a)).epoch).toBe(2);
     await all(nodes, 'active 2');
@@ -107,7 +107,7 @@ describe('a refresh', () => {
     expect(byAddress.get(key.address)?.size).toBeGreaterThan(1);
   });
 
-  it('S5: whose certificate comes when the next one is certified is no fault of its sender', async () => {
+  it("S5: does not blame a peer whose certificate arrives after the next epoch's", async () => {
     const nodes = await start(3);
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     await makeKey(a, 2, nodes);
@@ -124,7 +124,7 @@ describe('a refresh', () => {
     expect(standing(c)).toBe('active 2');
   });
 
-  it('needs every holder, and names those that are missing', async () => {
+  it('needs every holder and lists the missing ones', async () => {
     const nodes = await start(3);
     await makeKey(cluster.node(0), 2, nodes);
     await cluster.kill(cluster.node(2));
@@ -140,7 +140,7 @@ describe('a refresh', () => {
     await all(nodes, 'active 0');
     const both = await Promise.allSettled([change(a), change(b), change(c)]);
     const done = both.filter(({ status }) => status === 'fulfilled');
-    // Each may refuse the others: then the epoch stays. Never are there two.
+    // The refreshes may all refuse each other, but they never produce two rival epochs.
     expect(done.length).toBeLessThan(3);
     await until('rest', () => nodes.every(({ party }) => party.liveSessions === 0), 20_000);
     const epoch = Math.max(...nodes.map(({ party }) => party.key('release').epoch));
@@ -153,13 +153,13 @@ describe('a refresh', () => {
 
 describe('a change that one host never finishes', () => {
   it('K4: does not block a reshare without that host', async () => {
-    // Those who deal are the first by their ids: d is none of them.
+    // The lowest peer ids are the dealers, so d is not one.
     const nodes = [...(await start(4))].sort((x, y) => (x.peerId < y.peerId ? -1 : 1));
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     await makeKey(a, 2, nodes);
     await all(nodes, 'active 0');
-    // What d attests, and every later word of its, is lost; then its disk burns. It may well have
-    // had the certificate, from everybody's statements and its own.
+    // Drop d's statement and everything after it, then destroy d. It may have had the certificate,
+    // built from the others' statements and its own.
     let silent = false;
     cluster.net.tamper = ({ from }) => {
       silent ||= onDisk(d, 'p') > 0;
@@ -175,7 +175,7 @@ describe('a change that one host never finishes', () => {
     const { epoch } = await change(a, wish);
     expect(epoch).toBe(1);
     await all([a, b, c], 'active 1');
-    // The unfinished session has the same epoch, so its share stays until the next one.
+    // The unfinished session has the same epoch, so its share is kept until the next epoch.
     for (const node of [a, b, c]) expect([onDisk(node, 'a'), onDisk(node, 'p')]).toEqual([1, 1]);
     await sign(c, 'the new epoch signs');
     await change(a);
@@ -184,7 +184,7 @@ describe('a change that one host never finishes', () => {
 });
 
 describe('a reshare', () => {
-  it('gives a 2-of-3 key to five other holders, and the old holders cannot sign any more', async () => {
+  it('moves a 2-of-3 key to five other holders, after which the old holders cannot sign', async () => {
     const nodes = await start(8);
     const old = nodes.slice(0, 3);
     const next = nodes.slice(3);
@@ -203,13 +203,13 @@ describe('a reshare', () => {
     const { publicKey, signers } = await sign(d, 'second');
     expect(publicKey).toBe(key.publicKey);
     expect(signers.every((peer) => ids(next).includes(peer as never))).toBe(true);
-    // Whoever takes a host off the roster learns which keys it holds, not which it held once.
+    // `keysHeldBy` lists only the keys that a host holds now.
     expect([a, d].map(({ peerId }) => d.party.keysHeldBy(peerId))).toEqual([[], ['release']]);
-    // The result of the old holders stands.
+    // The old holders' result is still valid.
     expect((await sign(d, 'first')).cached).toBe(true);
   });
 
-  it('leaves out a disconnected holder, and records that in the certificate', async () => {
+  it('leaves out a disconnected holder and records that in the certificate', async () => {
     const nodes = await start(4);
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     await makeKey(a, 2, [a, b, c]);
@@ -217,19 +217,19 @@ describe('a reshare', () => {
     await cluster.kill(c);
     await change(a, { participants: ids([a, b, d]) });
     await all([a, b, d], 'active 1');
-    // It comes back with its old share, learns that it is out, and wipes it.
+    // The holder returns with its old share, learns that it was removed, and wipes the share.
     await cluster.boot(c);
     await until('c has learned it', () => standing(c) === 'public 1' && onDisk(c, 'a') === 0);
     expect((await failure(sign(c, 'mine'))).code).toBe('REFUSED_BY_POLICY');
     await sign(d, 'ours');
   });
 
-  it('K2: leaves no share of the epoch before on a holder that missed both changes', async () => {
+  it('K2: erases the outdated shares on a holder that missed two changes', async () => {
     const nodes = await start(4);
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     await makeKey(a, 2, [a, b, c]);
     await all([a, b, c], 'active 0');
-    // It has a new share, and hears neither its certificate nor any other word about it.
+    // Once c has stored its new share, it receives nothing more, including the certificate.
     cluster.net.tamper = ({ to }) => (to === c.peerId && onDisk(c, 'p') > 0 ? 'drop' : 'pass');
     await change(a);
     expect([standing(c), onDisk(c, 'a'), onDisk(c, 'p')]).toEqual(['active 0', 1, 1]);
@@ -254,7 +254,7 @@ describe('a reshare', () => {
 });
 
 describe('a restored backup', () => {
-  it('K2: has a share of an older epoch, which is shown as stale and never signs', async () => {
+  it('K2: shows its share from an older epoch as stale and never signs with it', async () => {
     const nodes = await start(3);
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     await makeKey(a, 2, nodes);
@@ -269,7 +269,7 @@ describe('a restored backup', () => {
     await until('stale', () => standing(c) === 'stale 1');
     expect(c.events.some(({ kind }) => kind === 'key.stale')).toBe(true);
     const error = await failure(sign(a, 'with the old one', { timeoutMs: 1_500 }));
-    // It refused; it was not found out by a share that does not fit.
+    // The holder refused, rather than being blamed for an invalid signature share.
     const { culprits = [] } = error.details as { culprits?: unknown[] };
     expect(culprits).toEqual([]);
   });
@@ -282,7 +282,7 @@ const lose = async (node: TestNode): Promise<void> => {
 };
 
 describe('a holder that lost its share', () => {
-  it.each([0, 1, 2])('gets one from the others when holder %i asks for a refresh', async (lost) => {
+  it.each([0, 1, 2])('gets a new one when holder %i requests a refresh', async (lost) => {
     const nodes = await start(3);
     await makeKey(cluster.node(0), 2, nodes);
     await all(nodes, 'active 0');
@@ -297,7 +297,7 @@ describe('a repair', () => {
   const repair = (node: TestNode, lost: TestNode) =>
     node.party.repairKey({ key: 'release', peer: lost.peerId }, forever());
 
-  it('rebuilds a lost share for its holder, which signs again', async () => {
+  it('restores a lost share, and its holder signs again', async () => {
     const nodes = await start(3);
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     const key = await makeKey(a, 2, nodes);
@@ -311,13 +311,13 @@ describe('a repair', () => {
     const { signers, publicKey } = await sign(a, 'with the new one');
     expect(publicKey).toBe(key.publicKey);
     expect([...signers].sort()).toEqual(ids([a, c]).sort());
-    // It is on the disk, not in memory only.
+    // The repaired share must be on disk, not only in memory.
     await cluster.kill(c);
     await cluster.boot(c);
     expect(standing(c)).toBe('active 0');
   });
 
-  it('takes another helper when the first one has died unnoticed', async () => {
+  it('picks another helper if the first one has died unnoticed', async () => {
     const nodes = await start(4);
     const [a, , , d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     const { parties } = await makeKey(a, 2, nodes);
@@ -338,7 +338,7 @@ describe('a repair', () => {
     expect(unheard, 'it was asked').toBeGreaterThan(0);
   });
 
-  it('rebuilds a share that the disk lost while the node still has it in memory', async () => {
+  it('restores a share that is lost on disk but still in memory', async () => {
     const nodes = await start(3);
     const [a, , c] = nodes as [TestNode, TestNode, TestNode];
     await makeKey(a, 2, nodes);
@@ -367,7 +367,7 @@ describe('a repair', () => {
     await sign(c, 'again');
   });
 
-  it('is refused where nothing is lost, and without enough helpers', async () => {
+  it('is refused if no share is lost or there are too few helpers', async () => {
     const nodes = await start(3);
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     await makeKey(a, 2, nodes);
@@ -384,7 +384,7 @@ describe('a repair', () => {
 });
 
 describe('a retired key', () => {
-  it('signs on no holder any more, and shares stay until they are wiped', async () => {
+  it('no longer signs on any holder, but its shares remain until they are wiped', async () => {
     const nodes = await start(3);
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     await makeKey(a, 2, nodes);
@@ -401,26 +401,26 @@ describe('a retired key', () => {
       const error = await failure(sign(node, 'after'));
       expect(error).toMatchObject({ code: 'REFUSED_BY_POLICY', details: { rule: 'retired' } });
       expect((await failure(change(node))).code).toBe('REFUSED_BY_POLICY');
-      // Where it was typed, the share is put away.
+      // The host that ran the command no longer has an active share.
       expect(onDisk(node, 'a')).toBe(node === b ? 0 : 1);
     }
     await a.party.retireKey({ key: 'release', wipe: true });
     expect([onDisk(a, 'a'), onDisk(c, 'a')]).toEqual([0, 1]);
-    // It stands after a restart, and nothing is called lost.
+    // The retirement survives a restart, and the share is not reported as lost.
     await cluster.kill(a);
     await cluster.boot(a);
     expect(standing(a)).toBe('retired 0');
     expect(a.events.some(({ kind }) => kind === 'key.lost')).toBe(false);
   });
 
-  it('is retired only by hosts that may use it or made it', async () => {
+  it('can be retired only by its requesters or its creator', async () => {
     const nodes = await start(4);
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     await makeKey(a, 2, [a, b, c]);
     await until('d knows it', () => d.party.keys().length === 1);
     expect((await failure(d.party.retireKey({ key: 'release' }))).code).toBe('REFUSED_BY_POLICY');
     await sign(a, 'still in use');
-    // A forged statement is refused by every node that hears it.
+    // Every node must reject a forged statement.
     const entry = a.deps.keyring.get('release');
     const forged = signRetirement({ ...entry, creator: d.peerId }, 0, clusterId, d.signer);
     await expect(d.deps.direct.request(a.peerId, TOPICS.retire, forged)).rejects.toThrow();

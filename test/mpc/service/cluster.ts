@@ -1,4 +1,7 @@
-/** A cluster of party services in one process, with real suites and envelopes. */
+/**
+ * Test harness: a cluster of party services (the threshold-signing service of one host) in one
+ * process. It uses real ciphersuites and signatures, with an in-memory network, DHT and disks.
+ */
 import type { ClusterId, Epoch, PeerId, Term } from '../../../src/base/brands.ts';
 import type { Clock, KeyValue, Logger, Signer } from '../../../src/base/ports.ts';
 import type { TagSupport } from '../../../src/base/tags.ts';
@@ -25,7 +28,7 @@ import { allOfToday, memoryKeyValue, testRandom, testSigner } from '../../suppor
 
 export const clusterId = 'c1'.repeat(32) as ClusterId;
 
-/** A clock that counts the timers that run. */
+/** A clock that counts its pending timers, to detect leaks. */
 export interface CountingClock extends Clock {
   readonly running: () => number;
 }
@@ -60,9 +63,9 @@ export interface TestNode {
   readonly peerId: PeerId;
   readonly signer: Signer;
   readonly role: Role;
-  /** Whether it runs beside another process with its identity. */
+  /** True for a clone that runs alongside another process with the same identity. */
   readonly isTwin: boolean;
-  /** The disk: survives a restart. */
+  /** Survives restarts. */
   readonly disk: Map<string, Uint8Array>;
   readonly clock: CountingClock;
   readonly log: string[];
@@ -73,16 +76,16 @@ export interface TestNode {
   up: boolean;
 }
 
-/** One address space for all nodes; `reach` tells whether a node sees the network. */
+/** An in-memory fake of the DHT, shared by all nodes. */
 export class SharedRecords {
   readonly byAddress = new Map<string, Map<string, Uint8Array>>();
   readonly published: { readonly by: string; readonly address: string; readonly role: string }[] =
     [];
-  /** Addresses that a node looked for in the network. */
+  /** The addresses that nodes looked up on the network. */
   readonly sought: string[] = [];
-  /** A slow disk: what a node's look at its own store waits for. */
+  /** Awaited before a node reads its local store. Simulates a slow disk. */
   slow: (node: string) => Promise<void> = () => Promise.resolve();
-  /** A slow network: what a publication waits for. */
+  /** Awaited before a node publishes. Simulates a slow network. */
   far: (node: string) => Promise<void> = () => Promise.resolve();
 
   port(node: string): RecordsPort {
@@ -116,7 +119,7 @@ export class SharedRecords {
   }
 }
 
-/** A disk goes back to an earlier day. Only while its node is down. */
+/** Restores a node's disk from a backup. The node must be down. */
 export function putBack({ disk }: TestNode, backup: ReadonlyMap<string, Uint8Array>): void {
   disk.clear();
   for (const [key, value] of backup) disk.set(key, value);
@@ -125,21 +128,23 @@ export function putBack({ disk }: TestNode, backup: ReadonlyMap<string, Uint8Arr
 export interface ClusterOptions {
   readonly roles?: readonly Role[];
   readonly options?: Partial<PartyOptions>;
-  /** Each node's policy program. */
+  /** Returns each node's policy program. */
   readonly judge?: (name: string) => PolicyHook;
-  /** What a node knows of the versions of others. @default all are of today */
+  /**
+   * Returns the feature tags that a node believes its peers support. By default they support all.
+   */
   readonly tags?: (name: string) => TagSupport;
-  /** Whether a node's operator consents to changes of keys. @default all do */
+  /** Whether a node's operator consents to key changes. By default all do. */
   readonly consents?: (name: string) => boolean;
-  /** Changes the program of a node: what its party service sees of the node. */
+  /** Modifies a node's dependencies, for example to make it misbehave. */
   readonly doctor?: (name: string, deps: PartyServiceDeps) => PartyServiceDeps;
-  /** Room of each node for messages above 1 MiB. */
+  /** Each node's spool capacity for messages above 1 MiB. */
   readonly spoolBytes?: number;
-  /** Other suites than the real ones. */
+  /** Replaces the real ciphersuites. */
   readonly suites?: Suites;
   /** Constructs additional protocols for each node. */
   readonly kinds?: (context: ProtocolContext) => readonly SessionKind[];
-  /** Wraps a node's store; for disks that fail. */
+  /** Wraps a node's key-value store, for example to inject disk failures. */
   readonly kv?: (name: string, inner: KeyValue) => KeyValue;
 }
 
@@ -153,11 +158,11 @@ export class TestCluster {
   readonly #setup: ClusterOptions;
   #processes = 0;
   readonly unavailable = new Map<PeerId, Partial<AnnouncedParty>>();
-  /** Why discovery fails, on every node. */
+  /** If set, every node reports this discovery failure. */
   trouble: string | undefined;
-  /** Hosts that say that they cannot do their part. */
+  /** Hosts that announce themselves as not ready. */
   readonly unready = new Set<PeerId>();
-  /** A token told a node where a member is. */
+  /** Called when a node learns a member's addresses from a token. */
   sighted: (by: PeerId, peer: PeerId, addresses: readonly string[]) => void = () => {};
 
   constructor(setup: ClusterOptions = {}) {
@@ -215,14 +220,14 @@ export class TestCluster {
     };
   }
 
-  /** Starts a node on what its disk holds. */
+  /** Starts a node from the contents of its disk. */
   async boot(node: TestNode): Promise<void> {
     node.boot++;
     this.#processes++;
     const { name, signer, clock, peerId } = node;
     const inner = memoryKeyValue(node.disk);
     const kv = this.#setup.kv?.(name, inner) ?? inner;
-    // No two processes draw alike, also when a boot counter goes back.
+    // Give every process its own random stream, even if a boot counter is rolled back.
     const random = testRandom(`${name} process ${this.#processes}`);
     const logger = recordingLogger(node.log);
     const { direct, gossip } = node.isTwin ? this.net.joinTwin(peerId) : this.net.join(peerId);
@@ -301,16 +306,16 @@ export class TestCluster {
     for (const peer of direct.connected()) node.party.peerConnected(peer);
   }
 
-  /** The operator of a node is asked about a change of a key. */
+  /** Plays the operator when a key change needs consent. */
   #asked(node: TestNode, { sessionId, state }: Readonly<Record<string, unknown>>): void {
     if (state !== 'open' || !(this.#setup.consents?.(node.name) ?? true)) return;
     setImmediate(() => {
-      // It may be over, or this node down, by the time that its operator answers.
+      // The change may have ended, or the node may be down, by the time this runs.
       if (node.up) node.party.sessions.approve(String(sessionId)).catch(() => {});
     });
   }
 
-  /** Starts a second process on a copy of a node's disk, in the same run by its boot counter. */
+  /** Starts a clone on a copy of a node's disk, with the same boot counter. */
   async copy(node: TestNode): Promise<TestNode> {
     const disk = new Map([...node.disk].map(([key, value]) => [key, value.slice()]));
     const boot = node.boot - 1;
@@ -332,7 +337,7 @@ export class TestCluster {
     }));
   }
 
-  /** SIGKILL: nothing more leaves, nothing is tidied up but this process's timers. */
+  /** Simulates SIGKILL: the node sends nothing more, and only its timers are cleaned up. */
   async kill(node: TestNode): Promise<void> {
     if (node.isTwin) this.net.leaveTwin(node.peerId);
     else this.net.leave(node.peerId);
@@ -362,7 +367,7 @@ function recordingLogger(lines: string[]): Logger {
 
 export const forever = (): AbortSignal => new AbortController().signal;
 
-/** Waits until `check` holds. */
+/** Polls until `check` returns true. */
 export async function until(what: string, check: () => boolean, ms = 60_000): Promise<void> {
   const end = Date.now() + ms;
   while (!check()) {
@@ -371,7 +376,7 @@ export async function until(what: string, check: () => boolean, ms = 60_000): Pr
   }
 }
 
-/** Until every node has the certificate of one key. */
+/** Waits until every node has the key's certificate. */
 export const keyEverywhere = ({ nodes }: TestCluster): Promise<void> =>
   until('the key everywhere', () =>
     nodes.every(({ party }) => {

@@ -1,4 +1,6 @@
-/** Only the operators of a key's holders can give it away, change its rules or end it. */
+/**
+ * Tests that resharing, changing or retiring a key requires the consent of its holders' operators.
+ */
 import { afterEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
@@ -27,7 +29,7 @@ afterEach(() => cluster.stop());
 
 const idsOf = (nodes: readonly TestNode[]) => nodes.map(({ peerId }) => peerId);
 
-/** A key of the first `holders` nodes that everybody knows. */
+/** Creates a key on the first `holders` nodes and waits until every node knows it. */
 async function world(
   { count, holders, threshold }: { count: number; holders: number; threshold: number },
   setup: ClusterOptions = {},
@@ -71,7 +73,7 @@ const failure = async (work: Promise<unknown>): Promise<BzzzError> => {
   throw new Error(`no failure: ${error}`);
 };
 
-describe('a takeover', () => {
+describe('a hostile takeover', () => {
   it('fails for two holders of a 3-of-5 key', async () => {
     const setup = { consents: says('node3', 'node4') };
     const nodes = await world({ count: 5, holders: 5, threshold: 3 }, setup);
@@ -95,7 +97,7 @@ describe('a takeover', () => {
     await sign(r, 'all that it may');
   });
 
-  it('fails for a modified program that skips the consents: each holder refuses', async () => {
+  it('fails for a modified host that skips the consents, because each holder refuses', async () => {
     const nodes = await world({ count: 5, holders: 5, threshold: 3 }, { consents: () => false });
     const [a, b, c, x, y] = nodes as [TestNode, TestNode, TestNode, TestNode, TestNode];
     const entry = x.deps.keyring.get('release');
@@ -125,14 +127,14 @@ describe('a takeover', () => {
   });
 });
 
-describe('a change that its holders want', () => {
-  it('names the missing operators, and the same command on another host finds the consents', async () => {
+describe('a change that the holders agree to', () => {
+  it('lists the missing operators, and the same command on another host adds its consent', async () => {
     const nodes = await world({ count: 4, holders: 3, threshold: 2 }, { consents: () => false });
     const [a, b, , d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     expect((await failure(reshare(a, [b, a, d]))).hint).toContain('bzzz session approve');
     const [change] = b.party.key('release').changes ?? [];
     expect(change).toMatchObject({ state: 'open', retires: false });
-    // Typed on b in another order, it is the same wish, and with b's word it is agreed.
+    // The same participants in another order are the same change, and b's consent completes it.
     const { epoch } = await reshare(b, [d, b, a], 2, 20_000);
     expect(epoch).toBe(1);
     await all([a, b, d], 'active 1');
@@ -141,7 +143,7 @@ describe('a change that its holders want', () => {
     await sign(d, 'ours');
   });
 
-  it('is completed although the asking host is killed after the last consent', async () => {
+  it('completes even if the requesting host is killed after the last consent', async () => {
     const nodes = await world({ count: 4, holders: 3, threshold: 2 }, { consents: () => false });
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     await failure(reshare(a, [b, c, d], 2, 300));
@@ -154,19 +156,19 @@ describe('a change that its holders want', () => {
     await sign(d, 'ours');
   });
 
-  it('continues after all hosts were restarted', async () => {
+  it('continues after all hosts restart', async () => {
     const nodes = await world({ count: 4, holders: 3, threshold: 2 }, { consents: () => false });
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     await failure(reshare(a, [a, b, d], 2, 300));
     for (const node of nodes) await cluster.kill(node);
     for (const node of nodes) await cluster.boot(node);
-    await until('c has the question', () => c.party.key('release').changes !== undefined);
+    await until('c is prompted', () => c.party.key('release').changes !== undefined);
     const [change] = c.party.key('release').changes ?? [];
     await c.party.sessions.approve(change?.sessionId.slice(0, 16) ?? '');
     await all([a, b, d], 'active 1');
   });
 
-  it('is valid although a consent was withdrawn while the new shares were made', async () => {
+  it('stays valid if a consent is withdrawn while the new shares are being dealt', async () => {
     const nodes = await world({ count: 5, holders: 3, threshold: 2 }, { consents: () => false });
     const [a, b, , d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     const held: SeenFrame[] = [];
@@ -193,7 +195,7 @@ describe('a change that its holders want', () => {
     ]);
   });
 
-  it('does not take effect through a refresh while too few have consented', async () => {
+  it('does not take effect through a refresh while too few operators have consented', async () => {
     const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     const rules = { key: 'release', limits: { perMinute: 9 }, timeoutMs: 1 };
@@ -210,7 +212,7 @@ describe('a change that its holders want', () => {
     expect(nodes.map(({ party }) => party.key('release').limits)).toEqual([{}, {}, {}]);
   });
 
-  it('ends with the reason after too many denials', async () => {
+  it('fails with the reason after too many denials', async () => {
     const nodes = await world({ count: 4, holders: 3, threshold: 2 }, { consents: () => false });
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     const asked = failure(reshare(a, [a, b, d], 2, 20_000));
@@ -224,7 +226,7 @@ describe('a change that its holders want', () => {
     expect(standing(a)).toBe('active 0');
   });
 
-  it('gives a key other rules without new shares, also while a holder is away', async () => {
+  it("changes a key's rules without new shares, even while a holder is offline", async () => {
     const nodes = await world({ count: 4, holders: 3, threshold: 2 });
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     expect(await failure(sign(d, 'mine'))).toMatchObject({ code: 'REFUSED_BY_POLICY' });
@@ -237,7 +239,7 @@ describe('a change that its holders want', () => {
     expect(await failure(sign(a, 'ours'))).toMatchObject({ code: 'REFUSED_BY_POLICY' });
     await cluster.boot(c);
     await until('c too', () => c.party.key('release').requesters.includes(d.peerId));
-    // A refresh keeps them, and the next change follows the first.
+    // A refresh keeps the new rules, and the next change builds on them.
     await b.party.changeKey({ key: 'release' }, forever());
     await all([a, b, c], 'active 1');
     const back = { requesters: null, limits: { messageBytes: null } };
@@ -246,7 +248,7 @@ describe('a change that its holders want', () => {
     await sign(a, 'ours');
   });
 
-  it('is refused when its host has 4 changes of the key open, or 64 in total', async () => {
+  it('is refused if its host has 4 open changes for the key or 64 in total', async () => {
     const nodes = await world({ count: 2, holders: 2, threshold: 2 }, { consents: () => false });
     const [a, b] = nodes as [TestNode, TestNode];
     const ask = (key: string, perMinute: number) =>
@@ -261,13 +263,13 @@ describe('a change that its holders want', () => {
     }
     for (let i = 1; i <= 15; i++) for (let n = 1; n <= 4; n++) await ask(`key${i}`, n);
     expect(await ask('key16', 1)).toMatchObject({ code: 'BUSY' });
-    // Another host may still ask, also for one of those.
+    // Another host can still request a change, even an identical one.
     const same = { key: 'key1', limits: { perMinute: 1 } };
     await b.party.changeRules(same, forever());
     await until('a has it too', () => a.party.key('key1').limits.perMinute === 1);
   });
 
-  it('counts against the host that asked, not against one that heard of it', async () => {
+  it("counts against the requesting host's quota, not a forwarding host's", async () => {
     const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
     const [a, b, faulty] = nodes as [TestNode, TestNode, TestNode];
     const { key, changeCount: changes } = a.deps.keyring.get('release');
@@ -286,7 +288,7 @@ describe('a change that its holders want', () => {
     expect(a.party.key('release').limits.perMinute).toBe(50);
   });
 
-  it('is refused for rules that are in force, and for a host without a vote', async () => {
+  it('is refused if the rules are already in force or the host has no vote', async () => {
     const nodes = await world({ count: 4, holders: 3, threshold: 2 });
     const [a, , , d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     const same = a.party.changeRules({ key: 'release', policy: 'auto' }, forever());
@@ -299,8 +301,8 @@ describe('a change that its holders want', () => {
   });
 });
 
-describe('the end of a key', () => {
-  it("gets no consent from a replay of the host's own statement", async () => {
+describe('key retirement', () => {
+  it("does not take a replay of the host's own statement as consent", async () => {
     const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
     const [a, faulty] = nodes as [TestNode, TestNode];
     const own = signRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
@@ -308,14 +310,14 @@ describe('the end of a key', () => {
     expect(a.party.key('release').changes?.[0]?.waitingFor).toContain(a.peerId);
   });
 
-  it('is not decided by one host, not even with a statement of the first release', async () => {
+  it("cannot be decided by one host, even with a statement in the first release's format", async () => {
     const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     const entry = a.deps.keyring.get('release');
     const word = signRetirement(entry, Date.now(), clusterId, a.signer);
     await a.deps.direct.send(b.peerId, TOPICS.retire, word);
     await sign(b, 'in use');
-    // The question is put, as if a had asked.
+    // The statement prompts the operators as if a had requested the retirement.
     await until('asked', () => b.party.key('release').changes?.[0]?.retires === true);
     const here = await a.party.retireKey({ key: 'release' });
     expect([here.status, [...(here.waitingFor ?? [])].sort()]).toEqual([
@@ -324,7 +326,7 @@ describe('the end of a key', () => {
     ]);
     expect(await failure(sign(a, 'stopped here'))).toMatchObject({ details: { rule: 'stopped' } });
     await sign(c, 'in use elsewhere');
-    // Until others agree, `key start` takes it back.
+    // `key start` undoes the retirement until the others agree.
     expect((await a.party.startKey('release')).status).toBe('active');
     await sign(a, 'in use here again');
     await a.party.retireKey({ key: 'release' });
@@ -339,7 +341,7 @@ describe('the end of a key', () => {
 });
 
 describe('a key that is stopped on one host', () => {
-  it('neither signs nor deals there, also after a restart, until it is started', async () => {
+  it('neither signs nor deals there until it is started, even across a restart', async () => {
     const nodes = await world({ count: 3, holders: 3, threshold: 2 });
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     expect((await c.party.stopKey('release')).status).toBe('stopped');
@@ -356,7 +358,7 @@ describe('a key that is stopped on one host', () => {
       ),
     );
     await cluster.boot(b);
-    // A refresh would leave it without a share; the others can have the key to themselves.
+    // A refresh would leave c without a share, but the others can reshare without c.
     const refused = await failure(a.party.changeKey({ key: 'release' }, forever()));
     expect(refused).toMatchObject({ details: { rule: 'stopped', party: c.peerId } });
     await cluster.kill(b);

@@ -1,4 +1,6 @@
-/** Hosts with long round trips, among near hosts and on their own; hosts that are not ready. */
+/**
+ * Tests signer selection and key operations with high-latency hosts and hosts that are not ready.
+ */
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
@@ -15,7 +17,7 @@ async function setUp(threshold: number, parties: number): Promise<void> {
 const sign = (node: TestNode, text: string) =>
   node.party.sign({ key: 'release', message: utf8Bytes(text), fresh: false }, forever());
 
-/** Equal requests would get the signature that is there. */
+/** Makes each message unique, because a repeated request would get the cached signature. */
 let asked = 0;
 
 async function signInTurn(nodes: readonly TestNode[], rounds: number) {
@@ -32,7 +34,7 @@ async function signInTurn(nodes: readonly TestNode[], rounds: number) {
   return { signers, p50 };
 }
 
-it('near holders sign among themselves, all of them, and a far one asks and is asked', async () => {
+it('near holders share the signing, and a far holder can still request and sign', async () => {
   cluster = await TestCluster.start(5);
   await setUp(3, 5);
   const [far, ...near] = cluster.nodes as [TestNode, ...TestNode[]];
@@ -44,7 +46,7 @@ it('near holders sign among themselves, all of them, and a far one asks and is a
   );
   expect(signers.flat()).not.toContain(far.peerId);
   const shares = near.map(({ peerId }) => signers.flat().filter((one) => one === peerId).length);
-  // Four for its own clients, and its part of the others.
+  // Each signs four times for its own clients, plus its share of the other requests.
   expect(Math.min(...shares)).toBeGreaterThan(4);
   expect((await sign(far, 'from far away')).signers).toContain(far.peerId);
   for (const node of near.slice(0, 2)) await cluster.kill(node);
@@ -53,12 +55,12 @@ it('near holders sign among themselves, all of them, and a far one asks and is a
   expect((await sign(last, 'all that are left')).signers).toContain(far.peerId);
 });
 
-it('a holder that is not ready signs only when too few others are left', async () => {
+it('a holder that is not ready signs only if too few others are left', async () => {
   cluster = await TestCluster.start(4);
   await setUp(3, 4);
   const [unready, ...ready] = cluster.nodes as [TestNode, ...TestNode[]];
   cluster.unready.add(unready.peerId);
-  // The first ones use commitments that were exchanged before.
+  // The first signatures use commitments that were exchanged earlier.
   await signInTurn(ready, 4);
   const { signers } = await signInTurn(ready, 4);
   expect(signers.flat()).not.toContain(unready.peerId);
@@ -68,12 +70,15 @@ it('a holder that is not ready signs only when too few others are left', async (
   expect((await sign(last, 'all that are left')).signers).toContain(unready.peerId);
 });
 
-it.each([300, 500])('at %i ms round trip keys are made and changed', async (ms) => {
-  cluster = await TestCluster.start(3);
-  cluster.net.delayMs = ms / 2;
-  await setUp(2, 3);
-  await sign(cluster.node(1), 'the first');
-  const key = await cluster.node(0).party.changeKey({ key: 'release' }, forever());
-  expect(key.epoch).toBe(1);
-  await sign(cluster.node(0), 'with new shares');
-});
+it.each([300, 500])(
+  'keys can be created and changed with a round-trip time of %i ms',
+  async (ms) => {
+    cluster = await TestCluster.start(3);
+    cluster.net.delayMs = ms / 2;
+    await setUp(2, 3);
+    await sign(cluster.node(1), 'the first');
+    const key = await cluster.node(0).party.changeKey({ key: 'release' }, forever());
+    expect(key.epoch).toBe(1);
+    await sign(cluster.node(0), 'with new shares');
+  },
+);

@@ -1,4 +1,7 @@
-/** Keys that sign certain forms only: every holder checks that by itself. */
+/**
+ * Tests keys that may sign only certain message formats. Every holder enforces the rules
+ * independently.
+ */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
@@ -18,7 +21,7 @@ const create = (cluster: TestCluster, name: string, allow: readonly string[]) =>
 const sign = ({ party }: TestNode, key: string, message: Uint8Array) =>
   party.sign({ key, message, fresh: false, timeoutMs: 10_000 }, forever());
 
-/** A key ring to which no key has rules about what it signs. */
+/** Wraps a keyring so that its keys appear to have no format rules. */
 function careless(keyring: Keyring): Keyring {
   const free = (entry: KeyEntry | undefined): KeyEntry | undefined => {
     if (entry === undefined) return undefined;
@@ -36,7 +39,7 @@ function careless(keyring: Keyring): Keyring {
   });
 }
 
-describe('a key for certificates of one user, with eight hours at most', () => {
+describe('a key restricted to SSH certificates for one user and at most eight hours', () => {
   let cluster: TestCluster;
   let ca: Uint8Array;
   beforeAll(async () => {
@@ -58,7 +61,7 @@ describe('a key for certificates of one user, with eight hours at most', () => {
       ...wish,
     });
 
-  it('signs them for any host that may ask', async () => {
+  it('signs such certificates for any requester', async () => {
     for (const [i, node] of cluster.nodes.entries()) {
       const signed = await sign(node, 'ca', certificate({ until: nowS() + 7 * HOUR + i }));
       expect(signed).toMatchObject({ cached: false, address: expect.stringContaining('ucxl://') });
@@ -78,7 +81,7 @@ describe('a key for certificates of one user, with eight hours at most', () => {
     'a plain message': utf8Bytes('hello'),
   });
 
-  it('is refused anything else by every other holder, though the requester checks nothing', async () => {
+  it('makes every other holder refuse anything else, even if the requester skips its checks', async () => {
     const [b, c] = [cluster.node(1).peerId, cluster.node(2).peerId];
     const refused = [b, c].map((peerId: PeerId) =>
       expect.objectContaining({ peerId, code: 'REFUSED_BY_POLICY', rule: 'form' }),
@@ -95,7 +98,7 @@ describe('a key for certificates of one user, with eight hours at most', () => {
     }
   });
 
-  it('is refused without a word of it to members that hold no share', async () => {
+  it('reveals nothing about a refused message to members without a share', async () => {
     cluster.net.frames.length = 0;
     const secret = 'the door opens at nine';
     await sign(cluster.node(0), 'ca', utf8Bytes(secret)).catch(() => undefined);
@@ -103,14 +106,14 @@ describe('a key for certificates of one user, with eight hours at most', () => {
       cluster.net.frames
         .filter(({ to }) => to === undefined)
         .map(({ body }) => Buffer.from(body).toString('latin1'));
-    await until('both refusals are told', () => {
+    await until('both refusals are reported', () => {
       const told = gossip().join('').split('REFUSED_BY_POLICY').length - 1;
       return told >= 2;
     });
     expect(gossip().filter((body) => body.includes(secret))).toEqual([]);
   });
 
-  it('is refused at once where the requester checks', async () => {
+  it('refuses at once on a requester that checks the rules', async () => {
     for (const [what, message] of Object.entries(others())) {
       await expect(sign(cluster.node(1), 'ca', message), what).rejects.toMatchObject({
         code: 'REFUSED_BY_POLICY',
@@ -145,7 +148,7 @@ describe('logins and tokens', () => {
     (signature: string) =>
     (bytes: Uint8Array): boolean =>
       toHex(bytes).includes(signature);
-  /** Hosts with the signature on their disk, and addresses where it stands. */
+  /** Returns the hosts and DHT addresses that store the signature. */
   const kept = (signature: string): readonly string[] => [
     ...cluster.nodes.flatMap(({ name, disk }) =>
       [...disk.values()].some(has(signature)) ? [name] : [],
@@ -154,11 +157,11 @@ describe('logins and tokens', () => {
       [...all.values()].some(has(signature)) ? [address] : [],
     ),
   ];
-  /** Peers that a frame brought the signature; undefined for gossip. */
+  /** Returns the peers that were sent the signature. `undefined` stands for gossip. */
   const told = (signature: string): ReadonlySet<PeerId | undefined> =>
     new Set(cluster.net.frames.flatMap((one) => (has(signature)(one.body) ? [one.to] : [])));
 
-  it('are signed anew for each request, stored nowhere, and told to nobody else', async () => {
+  it('are signed again for each request, never stored and never sent to other members', async () => {
     const note = await sign(cluster.node(0), 'notes', utf8Bytes('hello'));
     await until('other signatures are kept', () => kept(note.signature).length > 3);
     const holders = [0, 1, 2].map((i) => cluster.node(i).peerId);
@@ -179,12 +182,12 @@ describe('logins and tokens', () => {
     }
   });
 
-  it('are given to parties that missed the end of a session, and to no other member', async () => {
+  it('are resent to parties that missed the end of the session, but not to other members', async () => {
     const { signature, sessionId, signers } = await sign(cluster.node(0), 'tokens', claims('late'));
     const sid = sessionId as SessionId;
     const to = signers.find((peer) => peer !== cluster.node(0).peerId) as PeerId;
     const there = cluster.nodes.find(({ peerId }) => peerId === to) as TestNode;
-    // So many bytes later nothing but the result is left of the session.
+    // Sign enough data to evict everything of the session except its result.
     for (let i = 0; i < 9; i++) await sign(there, 'notes', new Uint8Array(1_048_576).fill(i));
     const ask = (i: number): PeerId => {
       const { signer, peerId } = cluster.node(i);
@@ -203,14 +206,14 @@ describe('logins and tokens', () => {
     expect([...told(signature)]).toEqual([holder]);
   });
 
-  it('S3: are completed when the requester dies, and made anew when it comes back', async () => {
+  it('S3: complete if the requester dies, and are signed again when it returns', async () => {
     const asker = cluster.node(0);
     await asker.party.changeRules({ key: 'tokens', policy: 'approve' }, forever());
     const others = [cluster.node(1), cluster.node(2)];
     await until('all know', () =>
       others.every(({ party }) => party.key('tokens').policy === 'approve'),
     );
-    // Its client never hears of it.
+    // The client never gets a response.
     void sign(asker, 'tokens', claims('deploy')).catch(() => undefined);
     await until('both are asked', () => others.every(({ party }) => party.questions === 1));
     await cluster.kill(asker);

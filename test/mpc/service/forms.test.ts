@@ -1,17 +1,20 @@
-/** Holders read what they are asked to sign. */
+/**
+ * Tests how holders parse the messages that they are asked to sign, including preimages and format
+ * rules.
+ */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
 import { openPgpKey, userIdOf } from '../../../src/mpc/formats/files/openpgp-write.ts';
 import { forever, TestCluster, until } from './cluster.ts';
 
-describe('a request that shows what its message has the hash of', () => {
+describe('a request that includes the preimage of its message', () => {
   const shown = utf8Bytes('Origin: lab\nSuite: stable\n');
   const message = sha256(shown);
   let cluster: TestCluster;
   beforeAll(async () => {
     cluster = await TestCluster.start(3, {
-      // For node0, node2 runs an earlier version.
+      // node0 sees node2 as running an older version.
       tags: (name) => ({
         supports: (peer, tag) =>
           name !== 'node0' || peer !== cluster.node(2).peerId || tag !== 'forms/1',
@@ -23,7 +26,7 @@ describe('a request that shows what its message has the hash of', () => {
   });
   afterAll(() => cluster.stop());
 
-  it('brings it to the operators of all hosts that can read it', async () => {
+  it('shows the preimage to the operators of all hosts that support it', async () => {
     const request = { key: 'repo', message, shown, fresh: false };
     const signed = cluster.node(0).party.sign(request, forever());
     const asked = (i: number) =>
@@ -40,7 +43,7 @@ describe('a request that shows what its message has the hash of', () => {
     });
     await cluster.node(1).party.sessions.approve(sid);
     expect((await signed).signers).toHaveLength(2);
-    // Each operator's log says what was signed.
+    // Each host's events record what was signed.
     for (const i of [0, 1]) {
       await until(`node ${i} has it in its events`, () =>
         cluster
@@ -48,14 +51,14 @@ describe('a request that shows what its message has the hash of', () => {
           .events.some(({ kind, data }) => kind === 'session.completed' && 'what' in data),
       );
     }
-    // A daemon keeps thousands of events, and the fields can have thousands of names.
+    // Events must stay small: a daemon keeps thousands, and a message can list thousands of names.
     const told = cluster.nodes.flatMap(({ events }) =>
       events.flatMap(({ data }) => data.what ?? []),
     );
     for (const what of told) expect(Object.keys(what)).toEqual(['form', 'text']);
   });
 
-  it('keeps to 1 MiB, beside a message as long as those with a hash', async () => {
+  it('limits the preimage to 1 MiB and the message to the length of a digest', async () => {
     const ask = (length: number, beside: number) =>
       cluster.node(0).party.sign(
         {
@@ -74,7 +77,7 @@ describe('a request that shows what its message has the hash of', () => {
   });
 });
 
-describe('a key with rules about what it signs', () => {
+describe('a key with format rules', () => {
   let cluster: TestCluster;
   const outdated = new Set<string>();
   let lacked = 'forms/1';
@@ -104,7 +107,7 @@ describe('a key with rules about what it signs', () => {
       .node(i)
       .party.sign({ key, message: utf8Bytes(key), fresh: false, timeoutMs: 15_000 }, forever());
 
-  it('is held by hosts that check them; others are named with the way out', async () => {
+  it('needs holders that enforce them, and lists the others with a hint', async () => {
     const [a = '', b = '', c = ''] = [0, 1, 3].map((i): string => cluster.node(i).peerId);
     outdated.add(b);
     await expect(make('named', ['raw'], [a, b, c])).rejects.toMatchObject({
@@ -119,7 +122,7 @@ describe('a key with rules about what it signs', () => {
     outdated.clear();
   });
 
-  it('gets a newer limit only if its holders know that limit', async () => {
+  it('accepts a newer kind of limit only if its holders support it', async () => {
     const [a = '', b = '', c = ''] = [0, 1, 3].map((i): string => cluster.node(i).peerId);
     lacked = 'forms/2';
     outdated.add(b);
@@ -136,7 +139,7 @@ describe('a key with rules about what it signs', () => {
     outdated.clear();
   });
 
-  it('certifies no other OpenPGP user id than that of its export', async () => {
+  it('certifies only the OpenPGP user id of its own export', async () => {
     const { publicKey } = await make('pgp', ['openpgp']);
     const certify = (userId: string) => {
       const { preimage: shown } = openPgpKey(Buffer.from(publicKey, 'hex'), userId);
@@ -147,7 +150,7 @@ describe('a key with rules about what it signs', () => {
     await expect(certify(userIdOf('pgp', 'lab'))).resolves.toMatchObject({ cached: false });
   });
 
-  it('shows holders what they have to read, also before they have said what they know', async () => {
+  it('sends holders the required preimage even before they announce their features', async () => {
     await make('mini', ['minisign']);
     for (const { peerId } of cluster.nodes) outdated.add(peerId);
     const ask = (message: Uint8Array, shown?: Uint8Array) =>
@@ -164,13 +167,13 @@ describe('a key with rules about what it signs', () => {
     outdated.clear();
   });
 
-  it('takes one form at most of those whose messages look alike', async () => {
+  it('allows at most one of the formats that cannot be told apart', async () => {
     await expect(make('both', ['raw', 'minisign'])).rejects.toMatchObject({ code: 'BAD_REQUEST' });
     const many = Array.from({ length: 17 }, (_, i) => `ssh-sig:namespace=${i}`);
     await expect(make('many', many)).rejects.toMatchObject({ code: 'BAD_REQUEST' });
   });
 
-  it('has none that its suite cannot sign', async () => {
+  it('rejects a format that its suite cannot sign', async () => {
     const wish = { name: 'p', suite: 'p256', threshold: 2, parties: 3, allow: ['ssh'] } as const;
     await expect(cluster.node(0).party.createKey(wish, forever())).rejects.toThrow(
       'a p256 key signs no ssh',
@@ -186,7 +189,7 @@ describe('a key with rules about what it signs', () => {
     await expect(signing).resolves.toMatchObject({ cached: false });
   });
 
-  it('gets new ones with consents, also while a request waits for operators', async () => {
+  it('gets new rules by consent, even while a request is waiting for approval', async () => {
     await make('late', ['raw']);
     const { party } = cluster.node(0);
     const approving = { key: 'late', policy: 'approve' } as const;

@@ -1,4 +1,7 @@
-/** S5: nothing that a holder makes an honest driver do proves a fault of that driver. */
+/**
+ * Tests that a malicious holder cannot frame an honest coordinator, whatever it makes the
+ * coordinator do (S5).
+ */
 import { afterEach, expect, it } from 'vitest';
 import type { SessionId } from '../../../src/base/brands.ts';
 import { openEnvelope } from '../../../src/base/envelope.ts';
@@ -36,7 +39,7 @@ async function setUp(threshold: number, names: readonly string[]) {
   return { driver, other, liar };
 }
 
-/** The packages that a node sent, each once. */
+/** Returns the distinct signing packages that a node has sent. */
 function packagesOf(driver: TestNode): readonly Received<PackageMessage>[] {
   const found = new Map<string, Received<PackageMessage>>();
   for (const { from, topic, body } of cluster.net.frames) {
@@ -48,7 +51,7 @@ function packagesOf(driver: TestNode): readonly Received<PackageMessage>[] {
     try {
       received = openAny(envelope, { clusterId, open: openEnvelope });
     } catch {
-      // A message of a key generation.
+      // Skip DKG messages.
       continue;
     }
     const { message } = received;
@@ -58,7 +61,7 @@ function packagesOf(driver: TestNode): readonly Received<PackageMessage>[] {
   return [...found.values()];
 }
 
-/** The liar shows everybody what it has, and they judge it. */
+/** Broadcasts the liar's evidence and waits for the others to verify it. */
 async function accuse(
   liar: TestNode,
   sid: SessionId,
@@ -80,7 +83,7 @@ const expectHonest = (): void => {
   }
 };
 
-it('a holder that numbers its nonce pairs anew for each key', async () => {
+it('a holder cannot frame a coordinator by reusing nonce sequence numbers across keys', async () => {
   const { driver, liar } = await setUp(3, ['one', 'two']);
   liar.deps.direct.handle(TOPICS.nonces, async (from, body) => {
     const { keyId, epoch, count } = decodeNonceRequest(body);
@@ -117,7 +120,7 @@ it('a holder that numbers its nonce pairs anew for each key', async () => {
   expectHonest();
 }, 60_000);
 
-it('a holder that sends a request again when its proposer has forgotten it', async () => {
+it('a holder cannot frame a proposer by replaying a request that it has forgotten', async () => {
   const { driver, liar } = await setUp(2, ['one']);
   const sign = (text: string) =>
     driver.party.sign({ key: 'one', message: Buffer.from(text), fresh: true }, forever());
@@ -128,7 +131,7 @@ it('a holder that sends a request again when its proposer has forgotten it', asy
       openProposal(wire.readPropose(body).proposal, clusterId).sid === sid,
   );
   if (brought === undefined) throw new Error('no proposal was sent');
-  // So many sessions end that this one's machine is put away, and its record makes room for others.
+  // Run enough sessions to evict both this session's machine and its record.
   for (let i = 0; i < 70; i++) await sign(`later ${i}`);
   for (let i = 0; i < 12; i++) {
     const proposals = Array.from({ length: 100 }, () => strangeProposal(liar));
@@ -138,7 +141,7 @@ it('a holder that sends a request again when its proposer has forgotten it', asy
   const { topic, body } = brought;
   cluster.net.inject({ from: liar.peerId, to: driver.peerId, topic, body });
   const packagesHere = () => packagesOf(driver).filter(({ message }) => message.sid === sid);
-  await until('it drives again', () => packagesHere().length > 1);
+  await until('it coordinates again', () => packagesHere().length > 1);
   const packages = packagesHere();
   const slots = packages.map(({ message: { boot, counter } }) => `${boot}/${counter}`);
   expect(new Set(slots).size).toBe(slots.length);
@@ -147,7 +150,7 @@ it('a holder that sends a request again when its proposer has forgotten it', asy
   expectHonest();
 }, 120_000);
 
-/** A key generation that the liar tells of and never begins. */
+/** Builds a key generation proposal that the liar announces but never runs. */
 function strangeProposal(liar: TestNode): Uint8Array {
   const parties = cluster.nodes.slice(1).map(({ peerId }, i) => ({
     peerId,

@@ -1,4 +1,7 @@
-/** Tokens of keys that wait, and the table of who gets a seat. */
+/**
+ * Tests enrollment, in which a new key waits for its parties to join by token: the token format and
+ * the state machine that admits parties.
+ */
 import { describe, expect, it } from 'vitest';
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
 import {
@@ -35,17 +38,17 @@ const codeOf = (work: () => unknown): unknown => {
   }
 };
 
-describe('the token of a key that waits', () => {
-  it('names the waiting host, its addresses and the terms', () => {
+describe('an enrollment token', () => {
+  it('contains the waiting host, its addresses and the key parameters', () => {
     expect(openGatheringToken(text, here)).toEqual({ ...TERMS, proposer: signer.peerId });
   });
 
-  it('of another cluster: UNAUTHORISED', () => {
+  it('from another cluster fails with UNAUTHORISED', () => {
     const there = 'd2'.repeat(32) as ClusterId;
     expect(codeOf(() => openGatheringToken(text, there))).toBe('UNAUTHORISED');
   });
 
-  it('altered in any letter, cut off or too long: BAD_MESSAGE', () => {
+  it('that is altered, truncated or too long fails with BAD_MESSAGE', () => {
     for (let at = 0; at < text.length; at++) {
       const other = text[at] === 'a' ? 'b' : 'a';
       const altered = text.slice(0, at) + other + text.slice(at + 1);
@@ -59,7 +62,7 @@ describe('the token of a key that waits', () => {
     }
   });
 
-  it('signed by a stranger, or by this host itself: refused before anything is dialled', async () => {
+  it('signed by a non-member or by this host is rejected before dialling', async () => {
     const cluster = await TestCluster.start(2);
     const sighted: unknown[] = [];
     cluster.sighted = (...seen) => void sighted.push(seen);
@@ -80,7 +83,7 @@ describe('the token of a key that waits', () => {
   });
 });
 
-describe('the table of a gathering', () => {
+describe('the enrollment state machine', () => {
   const [a, b, c, d] = ['a', 'b', 'c', 'd'] as PeerId[] as [PeerId, PeerId, PeerId, PeerId];
   const open = newGathering(
     new Map([
@@ -105,7 +108,7 @@ describe('the table of a gathering', () => {
     ]),
   });
 
-  it('gives each peer one seat, accepts spares, and refuses other roles', () => {
+  it('admits each peer once, accepts spares and rejects other roles', () => {
     expect(
       said([
         { type: 'join', peer: a, role: 'persistent' },
@@ -118,7 +121,7 @@ describe('the table of a gathering', () => {
     ).toEqual(['seated', 'seated', 'seated', 'INVALID_COMPOSITION', 'NOT_A_MEMBER', 'seated']);
   });
 
-  it('completes once, and prefers peers that have a seat', () => {
+  it('completes once and prefers peers that have joined', () => {
     const joined = stepGathering(open, { type: 'join', peer: b, role: 'persistent' }).state;
     const few = stepGathering(joined, near([a, b, c], []));
     expect(few.effects).toEqual([]);
@@ -130,14 +133,14 @@ describe('the table of a gathering', () => {
     expect(late(a).effects).toMatchObject([{ type: 'refuse', error: { code: 'SESSION_EXPIRED' } }]);
   });
 
-  it('gives no seat after its end, and ends once', () => {
+  it('admits nobody after it has ended, and ends only once', () => {
     const end: GatheringInput = { type: 'end', reason: 'deadline' };
     expect(
       said([end, end, near([a, b], [c]), { type: 'join', peer: a, role: 'persistent' }]),
     ).toEqual(['ended', 'SESSION_EXPIRED']);
   });
 
-  it('does not replace a missing role by members of another one', () => {
+  it('does not substitute one role for another', () => {
     const eligible = new Map([['persistent', [a, b, c]]] as const);
     expect(countGathered(open.byRole, eligible)).toEqual({ need: 3, have: 2 });
   });

@@ -1,14 +1,17 @@
-/** A key waits for its parties while discovery itself fails, and only then. */
+/**
+ * Tests enrollment in a cluster. A new key waits for its parties to join by token, but only while
+ * peer discovery is failing.
+ */
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { forever, TestCluster, type TestNode, until } from './cluster.ts';
 
-const TROUBLE = 'mDNS, announcements and DHT say nothing of 2 missing members';
+const TROUBLE = 'mDNS, announcements and DHT cannot find 2 missing members';
 
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-/** Node 0 and the others do not see each other until a token tells an address. */
+/** Starts a cluster in which node 0 is unreachable until a token reveals its address. */
 async function apart(count: number, trouble: string | undefined): Promise<TestNode> {
   cluster = await TestCluster.start(count);
   cluster.trouble = trouble;
@@ -31,7 +34,7 @@ const create = (node: TestNode, change = {}, signal = forever()) =>
     signal,
   );
 
-/** The token of the key that waits on a node. */
+/** Returns the token of the enrollment that is waiting on a node. */
 async function tokenOf(node: TestNode, name = 'late'): Promise<string> {
   const find = () => node.party.gatherings().find((gathering) => gathering.name === name);
   await until(`${name} waits`, () => find() !== undefined);
@@ -45,8 +48,8 @@ const code = (work: Promise<unknown>): Promise<string> =>
     (error: { code: string }) => error.code,
   );
 
-describe('a key that waits while discovery fails', () => {
-  it('is created with the members that join by token when discovery is down', async () => {
+describe('an enrollment', () => {
+  it('creates the key with the members that join by token while discovery is down', async () => {
     const proposer = await apart(4, TROUBLE);
     const key = create(proposer);
     const token = await tokenOf(proposer);
@@ -67,7 +70,7 @@ describe('a key that waits while discovery fails', () => {
     });
     expect(proposer.party.gatherings()).toMatchObject([{ joined: [cluster.node(1).peerId] }]);
     expect(await join(cluster.node(1), token)).toMatchObject({ have: 2 });
-    // By its connection alone the key has all it needs; its ask comes after that.
+    // The connection alone completes the enrollment, before the join request arrives.
     expect(await join(cluster.node(3), token)).toMatchObject({ need: 3, have: 3 });
     const made = await key;
     const parties = [proposer, ...joiners].map(({ peerId }) => peerId).sort();
@@ -80,10 +83,10 @@ describe('a key that waits while discovery fails', () => {
       );
     }
     expect(await code(join(cluster.node(2), token))).toBe('SESSION_EXPIRED');
-    await until('no timers of it', () => proposer.party.liveSessions === 0);
+    await until('its timers are cleared', () => proposer.party.liveSessions === 0);
   });
 
-  it('does not wait when there are just too few members: the error comes at once', async () => {
+  it('does not start if discovery works and there are simply too few members', async () => {
     const proposer = await apart(3, undefined);
     expect(await code(create(proposer))).toBe('INSUFFICIENT_PERSISTENT_PARTIES');
     expect(proposer.party.gatherings()).toEqual([]);
@@ -91,10 +94,10 @@ describe('a key that waits while discovery fails', () => {
   });
 
   it.each([
-    ['more parties than the roster has members', { parties: 4 }],
-    ['a role that nobody has', { composition: { persistent: 2, delegate: 1 } }],
-    ['a request that names its participants', { parties: undefined, participants: 'all' }],
-  ])('discovery down, but %s: the error at once', async (_, change) => {
+    ['the roster has too few members', { parties: 4 }],
+    ['no member has the role', { composition: { persistent: 2, delegate: 1 } }],
+    ['the request names its participants', { parties: undefined, participants: 'all' }],
+  ])('fails at once, even with discovery down, if %s', async (_, change) => {
     const proposer = await apart(3, TROUBLE);
     const all = cluster.nodes.map(({ peerId }) => peerId);
     const asked = 'participants' in change ? { ...change, participants: all } : change;
@@ -102,7 +105,7 @@ describe('a key that waits while discovery fails', () => {
     expect(proposer.events).toEqual([]);
   });
 
-  it('a wrong request fails before anything waits', async () => {
+  it('does not start for an invalid request', async () => {
     const proposer = await apart(3, TROUBLE);
     const stranger = 'stranger';
     expect(await code(create(proposer, { requesters: [stranger] }))).toBe('NOT_A_MEMBER');
@@ -110,10 +113,10 @@ describe('a key that waits while discovery fails', () => {
     expect(proposer.party.gatherings()).toEqual([]);
   });
 
-  it('fails at the deadline with the reason why discovery does not work', async () => {
+  it('fails at the deadline with the reason for the discovery failure', async () => {
     const proposer = await apart(3, TROUBLE);
     const timers = proposer.clock.running();
-    // Long enough for a host to join on a machine that does other things too.
+    // Leave enough time for a host to join on a busy machine.
     const failure = create(proposer, { timeoutMs: 3_000 }).catch((thrown: unknown) => thrown);
     await join(cluster.node(1), await tokenOf(proposer));
     const error = await failure;
@@ -127,7 +130,7 @@ describe('a key that waits while discovery fails', () => {
     expect(proposer.clock.running()).toBe(timers);
   });
 
-  it('reserves its name while it waits, until the client leaves', async () => {
+  it("reserves the key's name until the client disconnects", async () => {
     const proposer = await apart(3, TROUBLE);
     const client = new AbortController();
     const timers = proposer.clock.running();
@@ -142,7 +145,7 @@ describe('a key that waits while discovery fails', () => {
     expect(await again).toBe('INSUFFICIENT_PERSISTENT_PARTIES');
   });
 
-  it('takes another member when one that joined has left', async () => {
+  it('takes another member if one that joined has left', async () => {
     const proposer = await apart(4, TROUBLE);
     const key = create(proposer);
     const token = await tokenOf(proposer);
@@ -162,7 +165,7 @@ describe('a key that waits while discovery fails', () => {
     expect(await key).toBe('DRAINING');
   });
 
-  it('is joined only with its own token when two keys wait', async () => {
+  it('can be joined only with its own token when two are waiting', async () => {
     const proposer = await apart(4, TROUBLE);
     const [early, late] = [create(proposer, { name: 'early', parties: 2 }), create(proposer)];
     const [a, b] = [await tokenOf(proposer, 'early'), await tokenOf(proposer)];
@@ -174,7 +177,7 @@ describe('a key that waits while discovery fails', () => {
     expect((await late).parties).toHaveLength(3);
   });
 
-  it('on an unreachable host cannot be joined: PEER_UNREACHABLE, and no timer is left', async () => {
+  it('on an unreachable host fails to join with PEER_UNREACHABLE and leaks no timer', async () => {
     const proposer = await apart(3, TROUBLE);
     cluster.sighted = () => {};
     const key = code(create(proposer, { timeoutMs: 300 }));

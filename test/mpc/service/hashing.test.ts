@@ -1,4 +1,7 @@
-/** A message may have 1 MiB: each host hashes it once, however many parts need the hash. */
+/**
+ * Tests that each host hashes a message of up to 1 MiB only once, however many components need the
+ * hash.
+ */
 import { createHash, type Hash } from 'node:crypto';
 import { afterEach, expect, it, vi } from 'vitest';
 import { forever, keyEverywhere, TestCluster, until } from './cluster.ts';
@@ -6,8 +9,8 @@ import { forever, keyEverywhere, TestCluster, until } from './cluster.ts';
 const SIZE = 1_048_576;
 
 /**
- * Counts how often each host's copy of the message goes through SHA-256. What the suites compute
- * is left out: SHA-512 for the signature, and tagged hashes that know a verified one again.
+ * Counts the SHA-256 passes over each host's copy of the message. Ignores the suites' own hashing:
+ * SHA-512 for the signature and the tagged hashes of the verification cache.
  */
 function countHashes(): ReadonlyMap<ArrayBufferLike, number> {
   const counts = new Map<ArrayBufferLike, number>();
@@ -35,7 +38,7 @@ afterEach(async () => {
   await cluster.stop();
 });
 
-it('hashes a message once on the host that asks, and once on each holder', async () => {
+it('hashes a message once on the requester and once on each holder', async () => {
   cluster = await TestCluster.start(3);
   const { party } = cluster.node(0);
   const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };

@@ -1,4 +1,4 @@
-/** A member that breaks the rules, against honest holders. */
+/** Tests honest holders against a member that violates the protocol. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { KeyId, PeerId, RequestId } from '../../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
@@ -25,7 +25,7 @@ let direct: Direct;
 let key: KeyInfo;
 let victim: PeerId;
 
-/** Node 3 is a member whose program was replaced by this test. */
+/** The test plays node 3, a compromised member. */
 beforeAll(async () => {
   cluster = await TestCluster.start(4, {
     roles: ['persistent', 'persistent', 'persistent', 'observer'],
@@ -88,10 +88,10 @@ const propose = async (
 };
 const live = () => cluster.nodes.slice(0, 3).map((n) => n.party.liveSessions);
 
-describe('a member that breaks the rules', () => {
-  it('every honest holder refuses it by its own policy, with the reason', async () => {
+describe('a malicious member', () => {
+  it("is refused, with a reason, by each honest holder's own policy", async () => {
     const cases: [string, Partial<SignProposal>, string][] = [
-      ['no requester of the key', {}, 'REFUSED_BY_POLICY'],
+      ['not a requester of the key', {}, 'REFUSED_BY_POLICY'],
       ['unknown key', { keyId: 'ee'.repeat(32) as KeyId }, 'NOT_FOUND'],
     ];
     for (const [what, change, code] of cases) {
@@ -100,7 +100,7 @@ describe('a member that breaks the rules', () => {
     expect(live()).toEqual([0, 0, 0]);
   });
 
-  it('a key that breaks the composition rules is refused by the party', async () => {
+  it('cannot make a party join a key with an invalid composition', async () => {
     const parties = [
       { peerId: victim, index: 1, role: 'persistent' as const },
       { peerId: evil.peerId, index: 2, role: 'persistent' as const },
@@ -128,12 +128,12 @@ describe('a member that breaks the rules', () => {
     expect(answer?.message).toContain('observer');
   });
 
-  it('cannot pass on a proposal of others, nor use a stolen or missing token', async () => {
+  it("cannot relay another host's proposal or use a stolen or missing token", async () => {
     const proposer = cluster.node(0).signer;
     const real = signProposal(signing({ proposer: proposer.peerId }), proposer);
     const frame = (token: Uint8Array) => wire.propose({ proposal: real.envelope, token, message });
     const good = tokenFor(real, victim, proposer);
-    // evil is no party: what it brings is refused although everything in it is genuine.
+    // The sender is not a party, so even a genuine proposal from it is refused.
     const brought = wire.readAnswer(await direct.request(victim, TOPICS.propose, frame(good)));
     expect(brought).toMatchObject({ code: 'UNAUTHORISED' });
     const inside = cluster.node(0).deps.direct;
@@ -156,7 +156,7 @@ describe('a member that breaks the rules', () => {
     expect(live()).toEqual([0, 0, 0]);
   });
 
-  it('S2: a message that is not the one that was hashed is refused', async () => {
+  it("S2: cannot substitute a message that does not match the proposal's hash", async () => {
     const proposer = cluster.node(0).signer;
     const sealed = signProposal(signing({ proposer: proposer.peerId }), proposer);
     const token = tokenFor(sealed, victim, proposer);
@@ -168,7 +168,7 @@ describe('a member that breaks the rules', () => {
     expect(live()).toEqual([0, 0, 0]);
   });
 
-  it('a refused session stays refused, and the refusing node shows the reason', async () => {
+  it('cannot retry a refused session, and the refusing node shows the reason', async () => {
     const proposal = signing();
     const sealed = signProposal(proposal, evil);
     const body = wire.propose({
@@ -184,7 +184,7 @@ describe('a member that breaks the rules', () => {
     expect(shown.parties.find(({ peerId }) => peerId === victim)?.state).toBe('refused');
   });
 
-  it('garbage on every topic is refused, and the others are served', async () => {
+  it('cannot disrupt other requests by sending garbage on every topic', async () => {
     for (const topic of [...Object.values(TOPICS), CHANGE_TOPIC] as const) {
       if (topic === TOPICS.session) continue;
       for (const bytes of [new Uint8Array(0), Uint8Array.of(0xff, 1, 2), new Uint8Array(4_000)]) {
@@ -209,7 +209,7 @@ describe('a member that breaks the rules', () => {
     expect(signed.signature).toHaveLength(128);
   });
 
-  it('P3: messages of sessions that do not exist are bounded and leave nothing behind', async () => {
+  it('P3: cannot leak memory with messages for nonexistent sessions', async () => {
     await Promise.all(
       Array.from({ length: 300 }, (_, i) =>
         direct.send(
@@ -224,7 +224,7 @@ describe('a member that breaks the rules', () => {
     await until('forgotten', () => node.party.timers === 0);
   });
 
-  it('cannot cancel, fetch or read a session of others', async () => {
+  it("cannot cancel, fetch or read another host's session", async () => {
     const node = cluster.node(0);
     cluster.net.tamper = ({ topic }) => (topic === TOPICS.message ? 'drop' : 'pass');
     const asked = node.party.sign(

@@ -1,4 +1,7 @@
-/** Keys from elsewhere: imported by every holder's operator, then certified by all of them. */
+/**
+ * Tests key import. Each holder's operator imports a share that another program generated, and the
+ * holders then certify the key together.
+ */
 import { schnorr } from '@noble/curves/secp256k1.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { KeyId, PeerId, SessionId } from '../../../src/base/brands.ts';
@@ -31,7 +34,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-/** Files of a key that was made by another program: a request for each party. */
+/** Generates a key as another program would, and returns an import request for each party. */
 function elsewhere(name: string, suiteName: SuiteName, extra: Partial<ImportKeyRequest> = {}) {
   const suite = suiteOf(suiteName);
   const { key, shares } = makeKey(suite, 2, 3);
@@ -51,7 +54,7 @@ function elsewhere(name: string, suiteName: SuiteName, extra: Partial<ImportKeyR
       verifyingShare: key.verifyingShares[index - 1] ?? new Uint8Array(),
     }),
   );
-  // In an order that is not that of the peer ids.
+  // Deliberately not in peer id order.
   const seats = [2, 0, 1];
   const participants = seats.map((i) => cluster.node(i).peerId);
   const request = (seat: number, change: Partial<ImportKeyRequest> = {}): ImportKeyRequest => ({
@@ -80,7 +83,7 @@ const codeOf = (promise: Promise<unknown>) =>
     (error: { code?: string }) => error.code,
   );
 
-it('a holder without a disk wipes its share of an earlier import too', () => {
+it('a memory-only holder also wipes its share from an earlier import', () => {
   const memory = new MemoryShares(testClock(), 1_000);
   const [one, other] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
   const keys = [one, other].map((groupKey) => {
@@ -92,7 +95,7 @@ it('a holder without a disk wipes its share of an earlier import too', () => {
   expect(keys.map((key) => memory.activate(key, 'temporary', () => {}))).toEqual([false, true]);
 });
 
-describe('a key from elsewhere', () => {
+describe('an imported key', () => {
   it('exists once every holder has imported its share, and keeps its public key', async () => {
     const { bring, participants, key } = elsewhere('brought', 'ed25519');
     expect(await bring(0)).toEqual({
@@ -115,13 +118,13 @@ describe('a key from elsewhere', () => {
     const signed = await party.sign({ key: 'brought', message, fresh: false }, forever());
     const signature = fromHex(signed.signature) ?? new Uint8Array();
     expect(suiteOf('ed25519').verify(key.groupKey, message, signature)).toBe(true);
-    // K1: the share is on the disk of each holder; a restart does not lose it.
+    // K1: each holder has the share on disk, so it survives a restart.
     await cluster.kill(cluster.node(1));
     await cluster.boot(cluster.node(1));
     expect(cluster.node(1).party.key('brought').status).toBe('active');
   });
 
-  it('a BIP 340 key, imported in the binary form, makes signatures that verify elsewhere', async () => {
+  it('in the binary BIP 340 format produces signatures that other libraries verify', async () => {
     const { bring, own, open, key } = elsewhere('taproot', 'secp256k1-tr');
     const binary = (seat: number) => ({
       keyPackage: toHex(keyToBytes(keyFromJson(own[seat] ?? ''))),
@@ -135,7 +138,7 @@ describe('a key from elsewhere', () => {
     const signed = await party.sign({ key: 'taproot', message, fresh: false }, forever());
     const publicKey = key.groupKey.subarray(1);
     expect(schnorr.verify(fromHex(signed.signature)!, message, publicKey)).toBe(true);
-    // Whoever made it may have hidden a script path: no claim is made.
+    // The key's creator may have hidden a script path, so no Taproot details are shown.
     expect(party.key('taproot')).not.toHaveProperty('taproot');
   });
 
@@ -166,7 +169,7 @@ describe('a key from elsewhere', () => {
     expect(party.verify('native', message, fromHex(signed.signature)!)).toBe(true);
   });
 
-  it('K3: no exported or imported share is in a log line, an event or a frame', async () => {
+  it('K3: never leaks a share into a log line, event or frame', async () => {
     const { bring, own } = elsewhere('canary', 'ed25519');
     for (const seat of [0, 1, 2]) await bring(seat);
     await until('known', () =>
@@ -186,15 +189,15 @@ describe('a key from elsewhere', () => {
     }
   });
 
-  it('is checked completely before anything is stored or sent', async () => {
+  it('is fully validated before anything is stored or sent', async () => {
     const good = elsewhere('odd', 'ed25519');
     const other = elsewhere('odd', 'ed25519');
     const cases: [string, Partial<ImportKeyRequest>, string][] = [
       ['the public file of another key', { publicKeyPackage: other.open }, 'BAD_MESSAGE'],
       ['another party’s share', { keyPackage: good.own[1] ?? '' }, 'BAD_REQUEST'],
-      ['a participant too few', { participants: good.participants.slice(1) }, 'BAD_REQUEST'],
+      ['too few participants', { participants: good.participants.slice(1) }, 'BAD_REQUEST'],
       [
-        'a participant twice',
+        'a duplicate participant',
         { participants: [1, 1, 1].map(() => good.participants[0]!) },
         'BAD_REQUEST',
       ],
@@ -211,7 +214,7 @@ describe('a key from elsewhere', () => {
     expect(await codeOf(good.bring(0, { keyPackage }))).toBe('SHARE_CORRUPT');
   });
 
-  it('imported under other terms is another import, which the first holders did not agree to', async () => {
+  it('with a different configuration is a separate import that needs its own agreement', async () => {
     const { bring, participants } = elsewhere('terms', 'ed25519');
     await bring(0);
     await bring(1, { policy: 'approve' });
@@ -227,7 +230,8 @@ describe('a key from elsewhere', () => {
       Promise.all(honest.map(({ deps }) => deps.keystore.pendingSessions())).then((all) =>
         all.flat(),
       );
-    // The others attest, and the faulty host then refuses. It could still sign its statement later.
+    // The others attest and the faulty host refuses, though it could still sign its statement
+    // later.
     const { keystore } = faulty.deps;
     const { putPending } = keystore;
     keystore.putPending = async () => {
@@ -274,7 +278,7 @@ describe('a key from elsewhere', () => {
     expect(await bring(2)).toMatchObject({ state: 'done' });
   });
 
-  it('is imported once, unless that key was retired', async () => {
+  it('can be imported only once, unless the first key was retired', async () => {
     const { bring, nodeOf } = elsewhere('once', 'ed25519');
     for (const seat of [0, 1, 2]) await bring(seat);
     await expect(bring(2, { name: 'copy' })).rejects.toThrow('already imported as once');
@@ -284,7 +288,7 @@ describe('a key from elsewhere', () => {
     expect(await bring(2, { name: 'copy' })).toMatchObject({ state: 'waiting' });
   });
 
-  it('no longer has the terms that its operator corrected', async () => {
+  it('uses the configuration that the operator corrected, not the original one', async () => {
     const { bring, participants } = elsewhere('corrected', 'ed25519');
     await bring(0);
     await bring(1);
@@ -292,14 +296,14 @@ describe('a key from elsewhere', () => {
     expect(await bring(2)).toMatchObject({ state: 'waiting', waitingFor: [participants[0]] });
   });
 
-  it('leaves no share of an unrecorded attempt on the disk after a start', async () => {
+  it('has the share of an unrecorded attempt deleted on startup', async () => {
     const node = cluster.node(3);
     const share = { index: 1, signingShare: new Uint8Array(32).fill(1) };
     const [imported, generated] = ['cd', 'ef'].map((byte) => byte.repeat(32)) as [
       SessionId,
       SessionId,
     ];
-    // Only the transcript of an import is a hash of nothing but its session id.
+    // An import is recognised by its transcript, which hashes only the session id.
     const transcript = taggedHash('bzzz/keygen/transcript/1', fromHex(imported)!);
     const attached = encode({ keyId: 'ab'.repeat(32), groupKey: new Uint8Array(32), transcript });
     for (const sid of [imported, generated]) {
@@ -310,7 +314,7 @@ describe('a key from elsewhere', () => {
     expect(await node.deps.keystore.pendingSessions()).toEqual([generated]);
   });
 
-  it('does not count as imported on a host that only got it by a reshare', async () => {
+  it('does not count as imported on a host that received it by a reshare', async () => {
     const { bring, nodeOf, participants, request } = elsewhere('handed', 'ed25519');
     for (const seat of [0, 1, 2]) await bring(seat);
     const { deps, party, peerId } = cluster.node(3);

@@ -1,4 +1,7 @@
-/** Limits on what a member can make others store and do with inquiries and refreshes. */
+/**
+ * Tests the limits on the storage and work that a member can cause with DKG inquiries and
+ * refreshes.
+ */
 import { afterEach, expect, it } from 'vitest';
 import type { Signer } from '../../../src/base/ports.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
@@ -11,7 +14,7 @@ const random = testRandom('inquiries');
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-/** Asks about a key generation that never was. */
+/** Sends an inquiry about a key generation that never happened. */
 async function inquire(asker: TestNode, victim: TestNode, proposer: Signer): Promise<void> {
   const parties = [victim, asker].map(({ peerId }, i) => ({
     peerId,
@@ -46,7 +49,7 @@ async function inquire(asker: TestNode, victim: TestNode, proposer: Signer): Pro
 const refusalsOf = ({ disk }: TestNode): number =>
   [...disk.keys()].filter((row) => /!r\/[0-9a-f]+$/.test(row)).length;
 
-it('inquiries about made-up sessions leave 256 refusals of a proposer, none of a stranger', async () => {
+it('inquiries about fake sessions store at most 256 refusals per member, none for others', async () => {
   cluster = await TestCluster.start(2);
   const [victim, asker] = cluster.nodes as [TestNode, TestNode];
   const stranger = await testSigner('stranger');
@@ -56,14 +59,14 @@ it('inquiries about made-up sessions leave 256 refusals of a proposer, none of a
   for (let i = 0; i < 400; i++) await inquire(asker, victim, asker.signer);
   await new Promise((resolve) => setTimeout(resolve, 500));
   expect(refusalsOf(victim)).toBe(256);
-  // The others' keys are made as ever.
+  // Other proposers can still create keys.
   await victim.party.createKey(
     { name: 'own', suite: 'ed25519', threshold: 2, parties: 2 },
     forever(),
   );
 }, 60_000);
 
-it('a key is refreshed 24 times in a row, whoever asks; then its holders are BUSY', async () => {
+it('holders respond BUSY after 24 consecutive refreshes of a key by any requesters', async () => {
   cluster = await TestCluster.start(3);
   const [holder, other, asker] = cluster.nodes as [TestNode, TestNode, TestNode];
   await holder.party.createKey(
@@ -78,7 +81,7 @@ it('a key is refreshed 24 times in a row, whoever asks; then its holders are BUS
     await until('the epoch everywhere', () => epochs().every((epoch) => epoch === i));
   }
   await expect(holder.party.changeKey({ key: 'k' }, forever())).rejects.toThrow('24 times');
-  // It has forgotten them; the others count for themselves.
+  // The restart resets the requester's count, but the other holders keep their own.
   await cluster.kill(asker);
   await cluster.boot(asker);
   await expect(asker.party.changeKey({ key: 'k' }, forever())).rejects.toMatchObject({

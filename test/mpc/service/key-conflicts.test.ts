@@ -14,7 +14,7 @@ const conflictsAt = ({ party }: TestNode) => party.key(key).conflicts ?? [];
 const resolve = ({ party }: TestNode, { peerId }: TestNode) =>
   party.resolveKey({ key, with: peerId });
 
-/** Applies changes at one host only, as a partition would. null retires the key. */
+/** Applies changes on one host only, as in a partition. null retires the key. */
 async function applyAt(node: TestNode, ...changes: readonly (Partial<KeyConfig> | null)[]) {
   for (const rules of changes) {
     const entry = entryAt(node);
@@ -40,7 +40,7 @@ async function fork(
 }
 
 describe('two rival changes', () => {
-  it('are reported once; each host keeps its own, signs, and deals no shares', async () => {
+  it('are reported once, and each host keeps its own branch and signs but does not deal', async () => {
     const [a, b, c] = await fork([rate(50)], [rate(60)]);
     expect(conflictsAt(b)).toMatchObject([
       { peerId: a.peerId, configHash: entryAt(a).configHash, configNumber: 1, terms: rate(50) },
@@ -74,7 +74,7 @@ describe('two rival changes', () => {
     await sign(a, 'afterwards');
   });
 
-  it('can only be resolved towards a retirement, if one of them is one', async () => {
+  it('can be resolved only towards the retirement if one of them retires the key', async () => {
     const [a, b, c] = await fork([null], [rate(60)]);
     for (const node of [a, b])
       await expect(resolve(node, b)).rejects.toMatchObject({ code: 'CONFLICT' });
@@ -85,7 +85,7 @@ describe('two rival changes', () => {
     );
   });
 
-  it('are no longer reported about a host that was corrected while it was offline', async () => {
+  it('are no longer reported for a host that was corrected while offline', async () => {
     const [a, b] = await fork([rate(50)], [rate(60)]);
     await scene.cluster.kill(a);
     await a.deps.keyring.trust(entryAt(b).state);
@@ -94,7 +94,7 @@ describe('two rival changes', () => {
     await until('the conflict is gone', () => conflictsAt(b).length === 0);
   });
 
-  it('keep a repair from giving a share to the host on the other branch', async () => {
+  it('prevent a repair from giving a share to the host on the other branch', async () => {
     const [a, b] = await fork([rate(50)], [rate(60)]);
     await a.deps.keystore.dropActive(entryAt(a).key.keyId);
     const repair = b.party.repairKey({ key, peer: a.peerId }, forever());
@@ -102,7 +102,7 @@ describe('two rival changes', () => {
     expect(await a.deps.keystore.activeKeys()).toEqual([]);
   });
 
-  it('cannot fill the certificate of the chosen branch', async () => {
+  it('cannot overflow the certificate of the chosen branch', async () => {
     const [a, b, c] = await fork([50, 51, 52, 53, 54].map(rate), [rate(60)]);
     for (const node of [a, b, c])
       await expect(resolve(node, b)).rejects.toMatchObject({ code: 'CONFLICT' });
@@ -111,7 +111,7 @@ describe('two rival changes', () => {
 
   it('get no consent for a configuration that this host could still reach', async () => {
     const [a, b] = await fork([rate(50), rate(51)], [rate(60)]);
-    // Only b's padding is signed; with a's own consent that must not move a to the target.
+    // Only b's padding changes are signed. Adding a's consent must not move a to the target.
     await resolve(b, b);
     await resolve(a, b);
     expect(entryAt(b).changeCount).toBe(3);
@@ -119,7 +119,7 @@ describe('two rival changes', () => {
     expect((await resolve(b, b)).state).toBe('done');
   });
 
-  it('are not resolved towards another configuration than the operator saw', async () => {
+  it('are resolved only towards the configuration that the operator saw', async () => {
     const [a, b] = await fork([rate(50)], [rate(60)]);
     const request = { key, with: b.peerId, configHash: 'ab'.repeat(32) };
     await expect(a.party.resolveKey(request)).rejects.toMatchObject({ code: 'CONFLICT' });
@@ -135,7 +135,7 @@ it('a new member on a forged branch reports the conflict, and `key trust` rescue
   await c.party.changeKey({ key, threshold: 3, participants: idsOf([x, y, c, d]) }, forever());
   await converged([x, y, c, d], 1);
 
-  // Two of the first three holders tell the newcomer another history, with the same holders.
+  // Two of the three original holders show the newcomer a forged history with the same holders.
   const { limits: _limits, ...loose } = keyConfigOf(entryAt(c).key);
   const changes = [consented(first.key, 0, loose, [x, y])];
   const forged = encode({ v: 3, links: [first.linkBytes, entryAt(c).linkBytes], changes });
@@ -159,7 +159,7 @@ it('a new member on a forged branch reports the conflict, and `key trust` rescue
 });
 
 describe('key forget', () => {
-  it('deletes a key that is not held here, keeps it out, and can be undone', async () => {
+  it('deletes and blocks a key that this host does not hold, and can be undone', async () => {
     scene = await Scene.start(4);
     const [a, , , d] = scene.nodes;
     const { keyId } = entryAt(a).key;
@@ -175,7 +175,7 @@ describe('key forget', () => {
     });
   });
 
-  it('deletes a key that its other holders do not retire, once the share is wiped', async () => {
+  it('deletes a key that the other holders will not retire, once the share is wiped', async () => {
     scene = await Scene.start(3, {}, { consents: () => false });
     const [a] = scene.nodes;
     await a.party.retireKey({ key, wipe: true });
@@ -183,7 +183,7 @@ describe('key forget', () => {
     expect(a.party.sessions.waiting()).toEqual([]);
   });
 
-  it('by creator leaves the keys that are held here', async () => {
+  it('by creator keeps the keys that this host holds', async () => {
     scene = await Scene.start(4);
     const [a, b, , d] = scene.nodes;
     const request = { name: 'held', suite: 'ed25519', threshold: 2, participants: idsOf([b, d]) };

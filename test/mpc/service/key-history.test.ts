@@ -1,4 +1,7 @@
-/** The key history rule between party services: what fewer than a threshold of holders cannot do. */
+/**
+ * Tests in a cluster that fewer than t holders cannot roll back or fork a key's history of
+ * configuration changes and reshares.
+ */
 import { afterEach, describe, expect, it } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
 import { openLink } from '../../../src/mpc/certificate/link.ts';
@@ -28,7 +31,7 @@ async function tighten(): Promise<void> {
 }
 
 describe('K6: agreed rules stay in force', () => {
-  it('when a holder presents the link of a reshare without any change', async () => {
+  it("when a holder presents a reshare's link without the changes before it", async () => {
     scene = await Scene.start(5);
     const [a, b, faulty, d, messenger] = scene.nodes;
     const first = entryAt(a).linkBytes;
@@ -44,7 +47,7 @@ describe('K6: agreed rules stay in force', () => {
     await expect(sign(a, TOO_LONG)).rejects.toMatchObject(refused);
   });
 
-  it('and the certificate stays small, when a holder presents every refresh and no change', async () => {
+  it('and the certificate stays small when a holder presents all refreshes but no change', async () => {
     scene = await Scene.start(4);
     const [a, b, faulty, messenger] = scene.nodes;
     const links = [entryAt(a).linkBytes];
@@ -63,7 +66,7 @@ describe('K6: agreed rules stay in force', () => {
     await sign(a, 'short');
   });
 
-  it('when a threshold of the first holders signs another history', async () => {
+  it('when t of the original holders sign a different history', async () => {
     scene = await Scene.start(5, SHORT);
     const [a, x, y, d, e] = scene.nodes;
     const first = entryAt(a);
@@ -84,7 +87,7 @@ describe('K6: agreed rules stay in force', () => {
 });
 
 describe('a holder that withholds its statement', () => {
-  it('K7: cannot leave the others with shares that do not fit together', async () => {
+  it('K7: cannot leave the other holders with incompatible shares', async () => {
     scene = await Scene.start(4);
     const [a, b, faulty, messenger] = scene.nodes;
     const links: Uint8Array[] = [];
@@ -93,7 +96,7 @@ describe('a holder that withholds its statement', () => {
     for (let round = 0; round < 2; round++) {
       await scene.cluster.boot(faulty);
       links.push(await scene.withheldLink(faulty, () => refresh(faulty)));
-      // Without its memory of the session it refuses, which frees the epoch for another one.
+      // Having forgotten the session, the faulty host refuses it, which frees the epoch.
       putBack(faulty, backup);
       await scene.cluster.boot(faulty);
       await until('the session has failed', () =>
@@ -116,7 +119,7 @@ describe('a holder that withholds its statement', () => {
     expect(await Promise.all([a, b].map(pendingAt))).toEqual([[], []]);
   });
 
-  it('K7: cannot have refreshes overtake the reshare that it holds back', async () => {
+  it('K7: cannot get refreshes to overtake the reshare that it is withholding', async () => {
     scene = await Scene.start(5);
     const [a, b, faulty, d, messenger] = scene.nodes;
     const first = entryAt(a);
@@ -167,7 +170,7 @@ describe('a holder that withholds its statement', () => {
     expect(new Set(holders)).toEqual(new Set(idsOf([a, b, d])));
   });
 
-  it('cannot leave more and more shares of keys that never come to exist', async () => {
+  it('cannot make unfinished keys accumulate shares without bound', async () => {
     scene = await Scene.start(3);
     const [a, , faulty] = scene.nodes;
     scene.withhold(faulty);
@@ -203,11 +206,11 @@ describe('a holder that withholds its statement', () => {
     await scene.cluster.kill(faulty);
     await a.party.changeKey({ key, participants: idsOf([a, b]), timeoutMs: 120_000 }, forever());
     await converged([a, b], 1);
-    // The same proposer, although it may not start other key sessions.
+    // The same host proposed the reshare, although it may not start other key sessions.
     expect(openLink(entryAt(a).linkBytes, clusterId).signed.proposal.proposer).toBe(a.peerId);
   });
 
-  it('cannot make a host run a session again that it attested and forgot', async () => {
+  it('cannot make a host rerun a session that it attested and then evicted', async () => {
     scene = await Scene.start(3);
     const [a, , faulty] = scene.nodes;
     const { sealed, body } = planChange(
@@ -217,7 +220,7 @@ describe('a holder that withholds its statement', () => {
       { sessionTimeoutMs: 60_000, boot: 1 },
       faulty.deps,
     );
-    // All that is left of the first run once its records have been evicted.
+    // Only the pending share remains once the first run's records have been evicted.
     const share = { index: 1, signingShare: new Uint8Array(32).fill(1) };
     const attached = encode({ keyId: entryAt(a).key.keyId });
     await a.deps.keystore.putPending(sealed.sid, { share, epoch: 1, attached }, () => true);
@@ -272,7 +275,7 @@ describe('a holder that withholds its statement', () => {
   });
 });
 
-it('a member cannot take the name of a key with an invented one', async () => {
+it("a member cannot take over a key's name with a fabricated key", async () => {
   scene = await Scene.start(4);
   const [a, , , faulty] = scene.nodes;
   const ghosts = await Promise.all(['x', 'y', 'z'].map((name) => testSigner(`ghost ${name}`)));
@@ -294,7 +297,7 @@ describe('a host that was restored from a backup', () => {
     await scene.cluster.boot(c);
   }
 
-  it('neither signs nor consents until a threshold of other holders have answered', async () => {
+  it('neither signs nor consents until t other holders have responded', async () => {
     await restored();
     const [a, b, c] = scene.nodes;
     await converged([a, c]);
@@ -308,13 +311,13 @@ describe('a host that was restored from a backup', () => {
     await sign(c, 'short');
   });
 
-  it('is not confirmed by holders that have another configuration', async () => {
+  it('is not confirmed by holders with a different configuration', async () => {
     scene = await Scene.start(3);
     const [a, b, c] = scene.nodes;
     await scene.cluster.kill(c);
     const first = entryAt(c);
     await tighten();
-    // A longer history, which makes the others look as if they were merely behind.
+    // Give it a longer history, so that the others appear to be merely behind.
     for (const [number, perMinute] of [50, 51].entries()) {
       const terms = { ...keyConfigOf(first.key), limits: { perMinute } };
       await c.deps.keyring.addChange(

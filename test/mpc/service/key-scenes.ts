@@ -1,4 +1,4 @@
-/** A cluster with one key named `release`, and the moves of a faulty holder. */
+/** Test fixture: a cluster with one key named `release`, and helpers that play a faulty holder. */
 import type { SessionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { createChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
@@ -31,7 +31,7 @@ export class Scene {
     this.nodes = cluster.nodes as Five;
   }
 
-  /** The first three of `count` hosts hold a 2-of-3 key. */
+  /** Starts `count` hosts, of which the first three hold a 2-of-3 key. */
   static async start(count: number, rules: object = {}, setup?: ClusterOptions): Promise<Scene> {
     const cluster = await TestCluster.start(count, setup);
     const participants = idsOf(cluster.nodes.slice(0, 3));
@@ -41,7 +41,7 @@ export class Scene {
     return new Scene(cluster);
   }
 
-  /** From now on, `faulty` keeps its statements and what it learns from them to itself. */
+  /** Makes `faulty` withhold its statements and any certificate that it assembles. */
   withhold({ peerId }: TestNode): void {
     this.cluster.net.tamper = ({ from, to, topic, body }) => {
       if (from !== peerId) return 'pass';
@@ -53,8 +53,8 @@ export class Scene {
   }
 
   /**
-   * Runs a session whose last statement `faulty` withholds, and stops that host as soon as it has
-   * the complete link, which nobody else has.
+   * Runs a session in which `faulty` withholds the last statement. Kills that host as soon as it
+   * has the complete link, which nobody else has, and returns the link.
    */
   async withheldLink(faulty: TestNode, begin: () => Promise<unknown>): Promise<Uint8Array> {
     this.withhold(faulty);
@@ -63,7 +63,7 @@ export class Scene {
       link.resolve(bytes);
       return new Promise(() => {});
     };
-    // The request cannot succeed; the test looks at what the honest hosts make of it.
+    // The request must fail. Only the honest hosts' resulting state matters.
     begin().catch(() => {});
     const bytes = await link.promise;
     await this.cluster.kill(faulty);
@@ -79,7 +79,7 @@ export class Scene {
   }
 }
 
-/** Sends a certificate in a session message, and waits until the receiver has handled it. */
+/** Sends a certificate in a session message and waits until the receiver has handled it. */
 export const send = (from: TestNode, to: TestNode, certificate: Uint8Array): Promise<unknown> =>
   from.deps.direct.request(
     to.peerId,
@@ -87,7 +87,7 @@ export const send = (from: TestNode, to: TestNode, certificate: Uint8Array): Pro
     wire.message('00'.repeat(32) as SessionId, pack('certificate', certificate)),
   );
 
-/** A change with fresh consents, signed with the identity keys of these hosts. */
+/** Builds a key change with fresh consents signed by these hosts. */
 export function consented(
   before: KeyInfo,
   number: number,
@@ -102,7 +102,7 @@ export function consented(
 export const sign = ({ party }: TestNode, text: string) =>
   party.sign({ key, message: utf8Bytes(text), fresh: true, timeoutMs: 20_000 }, forever());
 
-/** Waits until the hosts have one configuration and one link, of at least this epoch. */
+/** Waits until the hosts agree on the configuration and on a link of at least `epoch`. */
 export const converged = (nodes: readonly TestNode[], epoch = 0): Promise<void> =>
   until('the hosts agree', () => {
     const entries = nodes.map(entryAt);

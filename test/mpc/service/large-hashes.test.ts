@@ -1,4 +1,7 @@
-/** The large messages of one host: their hashes, and the limit on concurrent transfers. */
+/**
+ * Tests one host's handling of large messages: their challenge hashes and the limit on concurrent
+ * transfers.
+ */
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { contentPin } from '../../../src/base/codec.ts';
@@ -12,7 +15,7 @@ import { steadyClock } from '../../support/steady-clock.ts';
 import { quietLogger } from '../../support/world.ts';
 import { keyInfo, peer } from '../protocols/sign/net.ts';
 
-it('a large message has another challenge for each key, whichever was asked for first', async () => {
+it('a large message gets a separate challenge for each key, in either order', async () => {
   const bytes = noise('two keys', 2_000_000);
   const spool = new MemorySpools().join(peer(1));
   const deps = { spool, clock: steadyClock, logger: quietLogger, suites: SUITE_TABLE };
@@ -32,7 +35,7 @@ it('a large message has another challenge for each key, whichever was asked for 
   large.close();
 });
 
-it('one member cannot start more and more transfers, or hold up those of another', async () => {
+it("one member's transfers are limited and do not delay another member's", async () => {
   const spools = new MemorySpools();
   const started: string[] = [];
   spools.piece = (_to, from) => new Promise(() => started.push(from));
@@ -59,7 +62,7 @@ it('one member cannot start more and more transfers, or hold up those of another
   large.look(list(100), key, [peer(3)]);
   expect(await startedFor(3)).toBe(1);
 
-  // The sender polls, so a waiting message starts as soon as there is room.
+  // The sender polls, so a waiting transfer starts as soon as a slot is free.
   large.leave(list(0));
   large.look(list(99), key, [peer(2)]);
   expect(await startedFor(2)).toBe(LIMITS.spoolFetchesPerMember + 1);

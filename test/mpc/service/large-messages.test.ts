@@ -1,4 +1,7 @@
-/** Messages above 1 MiB: who gets them, who signs, and that nothing of them stays anywhere. */
+/**
+ * Tests signing messages above 1 MiB in a cluster: which hosts receive the message, which sign it,
+ * and that all delete it afterwards.
+ */
 import { verify } from 'node:crypto';
 import { afterEach, describe, expect, it } from 'vitest';
 import { fromHex, sha256, toHex } from '../../../src/base/bytes.ts';
@@ -54,14 +57,14 @@ const nothingLeft = (): Promise<void> =>
     cluster.nodes.every(({ peerId }) => cluster.spools.usedBytes(peerId) === 0),
   );
 
-/** Hosts that got pieces. */
+/** Returns the hosts that fetched blocks of the message. */
 const receivers = () =>
   cluster.nodes.flatMap(({ peerId }, i) =>
     cluster.spools.fetched.some(({ to }) => to === peerId) ? [i] : [],
   );
 
 describe('a message above 1 MiB', () => {
-  it('is signed by holders, which forget it; the same request gets the same signature', async () => {
+  it('is signed and then deleted, and a repeated request gets the same signature', async () => {
     await keyOf(3, 2, [0, 1, 2]);
     const first = await ask(0);
     expectSigned(first);
@@ -72,12 +75,12 @@ describe('a message above 1 MiB', () => {
     await nothingLeft();
   });
 
-  it('goes to the signers and one more holder only', async () => {
+  it('is sent only to the signers and one spare holder', async () => {
     await keyOf(6, 2, [0, 1, 2, 3, 4]);
     expectSigned(await ask(0));
     expect(receivers()).toHaveLength(2);
     await nothingLeft();
-    // The other holders have no message that proves the signature to them.
+    // The other holders lack the message, so they cannot verify the signature.
     const isOver = ({ party }: TestNode): boolean =>
       party.sessions.list().some(({ kind, state }) => kind === 'sign' && state === 'completed');
     await until('all hosts know that it ended', () => cluster.nodes.every(isOver));
@@ -90,7 +93,7 @@ describe('a message above 1 MiB', () => {
     await nothingLeft();
   });
 
-  it('is signed without a holder that dies while it gets the message (S3)', async () => {
+  it('is signed even if a holder dies while fetching it (S3)', async () => {
     await keyOf(4, 2, [0, 1, 2, 3]);
     let dead: number | undefined;
     cluster.spools.piece = async (to, _from, index) => {
@@ -105,7 +108,7 @@ describe('a message above 1 MiB', () => {
     expect(signed.signers).not.toContain(cluster.node(dead ?? 0).peerId);
   });
 
-  it('is dropped everywhere when its requester dies before enough have it', async () => {
+  it('is deleted everywhere if the requester dies before enough holders have it', async () => {
     await keyOf(3, 2, [0, 1, 2]);
     let pieces = 0;
     cluster.spools.piece = async () => {
@@ -136,7 +139,7 @@ describe('a message above 1 MiB', () => {
     await nothingLeft();
   });
 
-  it('is shown to each operator as soon as that host has it, by size and SHA-256', async () => {
+  it('is shown to each operator by size and SHA-256 as soon as that host has it', async () => {
     await keyOf(3, 2, [0, 1, 2], {}, 'approve');
     const slow = Promise.withResolvers<void>();
     const last = cluster.node(2).peerId;
@@ -163,7 +166,7 @@ describe('a message above 1 MiB', () => {
   });
 });
 
-it('is signed by the new holders when a key changes hands meanwhile', async () => {
+it('is signed by the new holders if the key is reshared meanwhile', async () => {
   await keyOf(5, 2, [0, 1, 2]);
   const begun = Promise.withResolvers<void>();
   const held = Promise.withResolvers<void>();
@@ -182,7 +185,7 @@ it('is signed by the new holders when a key changes hands meanwhile', async () =
 });
 
 describe('a message above 1 MiB is refused', () => {
-  it('when too few holders can sign such messages, and they are named', async () => {
+  it('if too few holders support large messages, and the error lists them', async () => {
     await keyOf(3, 2, [0, 1, 2], {
       tags: (name) => ({
         supports: (peer, tag) => tag !== 'forms/1' || peer === cluster.node(0).peerId,
@@ -196,13 +199,13 @@ describe('a message above 1 MiB is refused', () => {
     await nothingLeft();
   });
 
-  it('by each holder if it is shorter: nobody would say what it is', async () => {
+  it('by each holder if it is actually short, which would bypass format detection', async () => {
     await keyOf(3, 2, [0, 1, 2]);
     await expect(ask(0, noise('a hash', 64))).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
     await nothingLeft();
   });
 
-  it('by a full spool, here and at the holders', async () => {
+  it('if the spool is full on the requester or the holders', async () => {
     await keyOf(3, 2, [0, 1, 2], { spoolBytes: 4 * MIB });
     const held = Promise.withResolvers<void>();
     cluster.spools.piece = () => held.promise;
@@ -219,7 +222,7 @@ describe('a message above 1 MiB is refused', () => {
     expectSigned(await ask(1, other), other);
   });
 
-  it('by a key with a lower limit, of another suite, or with a rule against it', async () => {
+  it('by a key with a lower limit, another suite or a rule that forbids it', async () => {
     await keyOf(3, 2, [0, 1, 2]);
     const all = cluster.nodes.map(({ peerId }) => peerId);
     const terms = { threshold: 2, participants: all };
@@ -232,7 +235,7 @@ describe('a message above 1 MiB is refused', () => {
     await party.createKey({ name: 'raw', suite: 'ed25519', allow: ['raw'], ...terms }, forever());
     const asked = (key: string, bytes = message) =>
       party.sign({ key, message: inParts(bytes), fresh: false }, forever());
-    // Too long for any reader, and still no message that a rule for the rest allows.
+    // A message too large to parse is still not allowed as `raw` if it looks like another format.
     const like = new Uint8Array(Buffer.concat([Buffer.from('SSHSIG'), message]));
     await expect(asked('raw', like)).rejects.toMatchObject({ details: { rule: 'form' } });
     expect((await asked('raw')).cached).toBe(false);

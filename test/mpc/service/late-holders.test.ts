@@ -1,4 +1,7 @@
-/** Holders that cannot sign at first: they join the request later, or refuse in time. */
+/**
+ * Tests holders that cannot sign at first. They must either join the request later or refuse in
+ * time.
+ */
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
@@ -9,7 +12,10 @@ import { type ClusterOptions, forever, keyEverywhere, TestCluster, until } from 
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-/** Without commitments ahead: drivers ask the holders before they choose among them. */
+/**
+ * Starts a cluster without preprocessing, so coordinators contact all holders before picking
+ * signers.
+ */
 async function start(threshold: number, parties: number, setup: ClusterOptions = {}) {
   cluster = await TestCluster.start(parties, setup);
   const key = { name: 'release', suite: 'ed25519', threshold, parties };
@@ -23,11 +29,11 @@ const sign = () => {
   return cluster.node(0).party.sign(request, forever());
 };
 
-/** The policy program of one node says no to everything. */
+/** Returns a policy program that refuses everything on one node. */
 const refuses = (who: string) => (name: string) => async () =>
   name === who ? { ok: false as const, reason: 'not today' } : { ok: true as const };
 
-/** The first proposal is lost on its way: the holder asks for it when more comes. */
+/** Drops the first proposal. The holder requests it when later messages arrive. */
 function loseProposal(): void {
   let isLost = false;
   cluster.net.tamper = ({ topic }) => {
@@ -38,7 +44,7 @@ function loseProposal(): void {
   };
 }
 
-it('S3: a disk that was full for a moment costs the request no signer', async () => {
+it('S3: a briefly full disk does not cost the request a signer', async () => {
   let isFull = false;
   const wrap = (inner: KeyValue): KeyValue => ({
     ...inner,
@@ -58,7 +64,7 @@ it('S3: a disk that was full for a moment costs the request no signer', async ()
   expect((await signing).signers).toContain(peerId);
 });
 
-it('S4: a driver learns of a refusal although the answer to its proposal was lost', async () => {
+it('S4: a coordinator learns of a refusal even if the response to its proposal was lost', async () => {
   const judge = refuses('node1');
   await start(2, 2, { judge });
   loseProposal();
@@ -78,12 +84,12 @@ it('S3: a holder whose share is repaired signs its own earlier request', async (
   expect((await signing).signers).toEqual([loser.peerId, helper.peerId].sort());
 });
 
-it('S3: a requester hears of newer shares from a holder that refused it before', async () => {
+it('S3: a requester learns of a newer epoch from a holder that refused it earlier', async () => {
   await start(2, 3);
   const late = cluster.node(0);
   const epoch = () => late.party.key('release').epoch;
   const hasShare = () => [...late.disk.keys()].some((key) => key.startsWith('shares!p/'));
-  // Of the new shares it hears nothing but what it asks for.
+  // The late host receives nothing about the new shares unless it asks.
   cluster.net.tamper = ({ to }) => (to === late.peerId && hasShare() ? 'drop' : 'pass');
   await cluster.node(1).party.changeKey({ key: 'release' }, forever());
   expect([epoch(), hasShare()]).toEqual([0, true]);

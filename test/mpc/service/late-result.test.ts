@@ -1,4 +1,6 @@
-/** A result that existed, and a holder that had to ask for the proposal of a later session. */
+/**
+ * Tests that an existing result also ends the session on a holder that had to fetch the proposal.
+ */
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
@@ -7,7 +9,7 @@ import { forever, keyEverywhere, putBack, TestCluster, type TestNode, until } fr
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-it('S1: ends the session of a holder that had to ask for its proposal', async () => {
+it('S1: an existing result ends the session of a holder that had to fetch the proposal', async () => {
   cluster = await TestCluster.start(3);
   const [asked, late, silent] = cluster.nodes as [TestNode, TestNode, TestNode];
   const key = { name: 'release', suite: 'ed25519', threshold: 3, parties: 3 };
@@ -21,7 +23,7 @@ it('S1: ends the session of a holder that had to ask for its proposal', async ()
   for (const [i, node] of cluster.nodes.entries()) putBack(node, disks[i]!);
   for (const node of cluster.nodes) await cluster.boot(node);
 
-  // The third holder is needed and says nothing: the result comes from its address.
+  // The third holder is required but silent, so the result can only come from the DHT.
   let isLost = false;
   cluster.net.tamper = ({ from, to, topic }) => {
     if (topic === TOPICS.nonces || from === silent.peerId) return 'drop';

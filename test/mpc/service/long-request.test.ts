@@ -1,9 +1,9 @@
-/** Requests for a signature that wait for operators longer than one session lasts. */
+/** Tests signing requests that wait for operator approval for longer than one session lasts. */
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
 
-/** So that a test sees several sessions. */
+/** Short enough that a test spans several sessions. */
 const SESSION_MS = 1_500;
 
 let cluster: TestCluster;
@@ -26,7 +26,7 @@ const ask = (node: TestNode, signal = forever(), timeoutMs = 60_000) =>
     );
 
 const signings = ({ party }: TestNode) => party.sessions.list().filter((s) => s.kind === 'sign');
-/** Sessions in which the operator of a node was asked. */
+/** Counts the sessions in which a node's operator was prompted. */
 const questions = ({ events }: TestNode) =>
   events.filter(({ kind, data }) => kind === 'session.approval' && data.state === 'waiting').length;
 const asked = async (node: TestNode): Promise<string> => {
@@ -37,7 +37,7 @@ const asked = async (node: TestNode): Promise<string> => {
 const sessions = (node: TestNode, count: number) =>
   until(`session ${count}`, () => signings(node).length >= count);
 
-it('a yes counts in later sessions, and after a restart of its host', async () => {
+it('an approval applies to later sessions and survives a restart', async () => {
   const [a, b, c] = await start(3);
   const answer = ask(a);
   await b.party.sessions.approve(await asked(b));
@@ -48,7 +48,7 @@ it('a yes counts in later sessions, and after a restart of its host', async () =
   expect(questions(b)).toBe(1);
   await until('one has answered', () => signings(a)[0]?.waitingFor?.length === 1);
   expect(signings(a)[0]).toMatchObject({ waitingFor: [c.peerId] });
-  // The id of the first session still leads to the question.
+  // The first session's id still resolves to the pending approval.
   const first = signings(c).at(-1)?.sessionId ?? '';
   await asked(c);
   const review = c.party.sessions.review(first);
@@ -60,7 +60,7 @@ it('a yes counts in later sessions, and after a restart of its host', async () =
   expect(ids.size).toBe(1);
 });
 
-it('a no ends the request on that host alone; who asks anew is heard again', async () => {
+it('a denial ends the request on that host only, and a new request prompts again', async () => {
   const [a, b, c] = await start(2);
   const answer = ask(a);
   await b.party.sessions.deny(await asked(b), 'not on a Friday');
@@ -75,7 +75,7 @@ it('a no ends the request on that host alone; who asks anew is heard again', asy
   expect(await again).toHaveProperty('signed');
 });
 
-it('a yes can be taken back as long as there is no signature', async () => {
+it('an approval can be revoked until the signature exists', async () => {
   const [a, b] = await start(3);
   const client = new AbortController();
   const answer = ask(a, client.signal);
@@ -88,7 +88,7 @@ it('a yes can be taken back as long as there is no signature', async () => {
   expect(questions(b)).toBe(2);
 });
 
-it('a yes to a request that was withdrawn can be taken back, and the operator is asked again', async () => {
+it('revoking the approval of a withdrawn request makes the next request prompt again', async () => {
   const [a, b] = await start(3);
   const client = new AbortController();
   const answer = ask(a, client.signal);
@@ -107,7 +107,7 @@ it('a yes to a request that was withdrawn can be taken back, and the operator is
   expect(await again).toHaveProperty('error');
 });
 
-it('when the client goes, nobody is asked any more', async () => {
+it('operators are no longer prompted once the client disconnects', async () => {
   const [a, b] = await start(2);
   const client = new AbortController();
   const answer = ask(a, client.signal);
@@ -115,14 +115,14 @@ it('when the client goes, nobody is asked any more', async () => {
   await asked(b);
   client.abort();
   expect(await answer).toMatchObject({ error: { code: 'INTERRUPTED' } });
-  await until('the question is gone', () => b.party.questions === 0);
+  await until('the prompt is gone', () => b.party.questions === 0);
   const count = signings(a).length;
   await new Promise((resolve) => setTimeout(resolve, 2 * SESSION_MS));
   expect(signings(a)).toHaveLength(count);
   expect([a, b].map(({ party }) => party.liveSessions)).toEqual([0, 0]);
 });
 
-it('equal requests of two clients share the sessions, each for its own time', async () => {
+it('identical requests from two clients share sessions but keep their own deadlines', async () => {
   const [a, b, c] = await start(2);
   await cluster.kill(c);
   const [patient, hasty] = [ask(a), ask(a, forever(), 2 * SESSION_MS)];

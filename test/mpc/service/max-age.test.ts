@@ -1,4 +1,7 @@
-/** `sessions.key_max_age`: hosts refuse to sign with overdue shares until they are refreshed. */
+/**
+ * Tests the `sessions.key_max_age` setting, with which hosts refuse to sign with overdue shares
+ * until they are refreshed.
+ */
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { maxAgeWarnings } from '../../../src/mpc/policy/max-age.ts';
@@ -14,11 +17,11 @@ const OVERDUE = {
 };
 
 let cluster: TestCluster;
-/** Days by which the wall clock of each host is ahead. */
+/** How many days each host's wall clock is ahead. */
 let days: number[];
 afterEach(() => cluster.stop());
 
-/** Hosts 0 to 2 hold a 2-of-3 key. Host 3 may only ask for signatures. */
+/** Hosts 0 to 2 hold a 2-of-3 key. Host 3 is only a requester. */
 async function start(keyMaxAgeMs: number | undefined, policy: 'auto' | 'approve' = 'auto') {
   days = [0, 0, 0, 0];
   cluster = await TestCluster.start(4, { options: { keyMaxAgeMs } });
@@ -45,7 +48,7 @@ it('signs with shares of any age by default', async () => {
   expect((await sign(0, 'old')).signers).toHaveLength(2);
 });
 
-it('refuses an overdue key on every host, also after a restart, until it is refreshed', async () => {
+it('refuses an overdue key on every host until it is refreshed, even across a restart', async () => {
   await start(MAX_AGE_MS);
   days.fill(39);
   await sign(0, 'in time');
@@ -64,9 +67,9 @@ it('refuses an overdue key on every host, also after a restart, until it is refr
   expect(party(0).key('release').validity).toBe('active');
 });
 
-it('is enforced by the holders when the requesting host does not enforce it', async () => {
+it('is enforced by the holders even if the requesting host does not enforce it', async () => {
   await start(MAX_AGE_MS);
-  // After this signature the holders have handed out nonces for the one-round path.
+  // This signature makes the holders issue nonces for one-round signing.
   await sign(3, 'in time');
   days = [40, 0, 0, 0];
   expect((await sign(3, 'one refuses')).signers).not.toContain(cluster.node(0).peerId);

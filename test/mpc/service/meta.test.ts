@@ -1,4 +1,7 @@
-/** The requester's note on a session: who gets it, who keeps it, and who can write it. */
+/**
+ * Tests `meta`, the requester's free-text note on a session: who receives it, who stores it and who
+ * can write it.
+ */
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import type { Tag } from '../../../src/base/tags.ts';
@@ -35,7 +38,7 @@ const sign = (text: string, meta?: string) =>
 const metaOn = ({ party }: TestNode, sessionId: string): string | undefined =>
   party.sessions.get(sessionId).meta;
 
-/** The last host lacks the tag. */
+/** Makes the last host lack a feature tag. */
 const without =
   (lacking: Tag): NonNullable<ClusterOptions['tags']> =>
   () => ({
@@ -43,7 +46,7 @@ const without =
     allSupport: (tag) => tag !== lacking,
   });
 
-it('reaches every holder and its policy program, and survives a restart', async () => {
+it('a note reaches every holder and its policy program, and survives a restart', async () => {
   const asked: PolicyInput[] = [];
   await start({
     judge: () => async (question) => {
@@ -56,7 +59,7 @@ it('reaches every holder and its policy program, and survives a restart', async 
   await cluster.kill(cluster.node(1));
   await cluster.boot(cluster.node(1));
   expect(cluster.nodes.map((node) => metaOn(node, sessionId))).toEqual([NOTE, NOTE, NOTE]);
-  // It is no part of the request's identity.
+  // The note is not part of the request id.
   expect(await sign('a', 'another')).toMatchObject({ cached: true, requestId });
 
   for (const none of [undefined, '']) {
@@ -66,7 +69,7 @@ it('reaches every holder and its policy program, and survives a restart', async 
   }
 });
 
-it('is in the question to operators', async () => {
+it('a note is shown in the approval prompt', async () => {
   await start({}, { policy: 'approve', threshold: 2 });
   const signing = sign('a', NOTE);
   const { sessions } = cluster.node(1).party;
@@ -77,7 +80,7 @@ it('is in the question to operators', async () => {
   await signing;
 });
 
-it('is kept by a holder whose policy program refuses because of it', async () => {
+it('a note is stored by a holder whose policy program refuses because of it', async () => {
   await start({
     judge:
       (name) =>
@@ -89,7 +92,7 @@ it('is kept by a holder whose policy program refuses because of it', async () =>
   expect(sessions.find(({ kind }) => kind === 'sign')?.meta).toBe(NOTE);
 });
 
-it('is not sent to a holder of an earlier version, which signs all the same', async () => {
+it('a note is not sent to a holder on an older version, which still signs', async () => {
   await start({ tags: without('meta/1') });
   const sent = new Set<unknown>();
   cluster.net.tamper = ({ topic, to, body }) => {
@@ -101,7 +104,7 @@ it('is not sent to a holder of an earlier version, which signs all the same', as
   expect(cluster.nodes.map((node) => metaOn(node, sessionId))).toEqual([NOTE, NOTE, undefined]);
 });
 
-it('has a limit in bytes, and is one line of visible text', async () => {
+it('a note is limited to one line of visible text and a maximum size in bytes', async () => {
   await start();
   const longest = 'é'.repeat(128);
   expect(metaOn(cluster.node(1), (await sign('a', longest)).sessionId)).toBe(longest);
@@ -113,7 +116,7 @@ it('has a limit in bytes, and is one line of visible text', async () => {
   }
 });
 
-it('counts only if the requester signed it for this session', async () => {
+it('a note is accepted only if the requester signed it for this session', async () => {
   await start();
   const [requester, relay] = [cluster.node(0), cluster.node(1)];
   const sealedOf = async (text: string) =>
@@ -134,14 +137,14 @@ it('counts only if the requester signed it for this session', async () => {
   expect(invalid.map(open)).toEqual(invalid.map(() => undefined));
 });
 
-it('of a key generation is on every party', async () => {
+it("a key generation's note reaches every party", async () => {
   await start({}, { meta: NOTE });
   const { sessionId } = cluster.node(0).party.key('pay');
   expect(cluster.nodes.map((node) => metaOn(node, sessionId))).toEqual([NOTE, NOTE, NOTE]);
   await sign('a');
 });
 
-it('of a key generation is refused if a party of the first release could not read it', async () => {
+it("a key generation's note is refused if a party on the first release could not read it", async () => {
   cluster = await TestCluster.start(3, { tags: without('keys/2') });
   await expect(
     cluster.node(0).party.createKey({ ...KEY, meta: NOTE }, forever()),

@@ -1,4 +1,7 @@
-/** Commitments between real party services: filled in the background, used, and lost. */
+/**
+ * Tests FROST preprocessing in a cluster: nonce commitments are fetched in the background, used,
+ * and replaced after a restart.
+ */
 import { afterEach, describe, expect, it } from 'vitest';
 import { openEnvelope } from '../../../src/base/envelope.ts';
 import { openAny, unpackResult } from '../../../src/mpc/protocols/sign/machine/messages.ts';
@@ -22,7 +25,10 @@ async function setUp(threshold: number, n: number): Promise<KeyInfo> {
   return deps.keyring.get('main').key;
 }
 
-/** Signs until the pool of a node has some. A holder that could not answer is asked next time. */
+/**
+ * Signs until a node's commitment pool is filled. Each signature retries holders that did not
+ * respond.
+ */
 async function warm(node: TestNode): Promise<void> {
   for (let i = 0; node.party.readySignatures('main') < 3; i++) {
     if (i > 200) throw new Error('the pool is never filled');
@@ -31,7 +37,7 @@ async function warm(node: TestNode): Promise<void> {
   }
 }
 
-/** Signs once, and tells what the machines said to each other about it. */
+/** Signs once and returns the kinds of the session messages that were sent. */
 async function kindsOf(node: TestNode, text: string): Promise<readonly string[]> {
   const from = cluster.net.frames.length;
   const { sessionId } = await sign(node, text);
@@ -45,19 +51,19 @@ async function kindsOf(node: TestNode, text: string): Promise<readonly string[]>
   });
 }
 
-describe('commitments that were exchanged ahead', () => {
-  it('make a signature from one frame to each signer; nobody asks for commitments', async () => {
+describe('preprocessed commitments', () => {
+  it('let a signature take one frame per signer and no commitment requests', async () => {
     await setUp(3, 5);
     await warm(cluster.node(0));
     const kinds = await kindsOf(cluster.node(0), 'one exchange');
     expect(kinds.slice(0, 2)).toEqual(['pooled', 'pooled']);
     expect(kinds).not.toContain('commitRequest');
     const frames = cluster.net.frames.filter(({ topic }) => topic === 'mpc/propose').slice(-2);
-    // Proposal, message and package in one frame.
+    // One frame carries the proposal, the message and the package.
     for (const { body } of frames) expect(wire.readPropose(body).message).not.toBeNull();
   });
 
-  it('a restarted holder lost its pairs: signing goes on, and they are exchanged anew', async () => {
+  it('are replaced after a holder restarts, and signing continues meanwhile', async () => {
     await setUp(2, 3);
     const node = cluster.node(0);
     await warm(node);
@@ -75,7 +81,7 @@ describe('commitments that were exchanged ahead', () => {
     expect(next).not.toContain('blame');
   });
 
-  it('a restarted driver exchanges new ones', async () => {
+  it('are fetched again after a coordinator restarts', async () => {
     await setUp(2, 3);
     await warm(cluster.node(0));
     await cluster.kill(cluster.node(0));
@@ -87,7 +93,7 @@ describe('commitments that were exchanged ahead', () => {
     expect(kinds).not.toContain('spent');
   });
 
-  it('P3: a driver that keeps asking gets BUSY, and hosts without a share get none', async () => {
+  it('P3: are rate-limited with BUSY, and never issued to hosts without a share', async () => {
     const key = await setUp(2, 3);
     const { direct } = cluster.node(1).deps;
     const { encodeNonceRequest } = await import('../../../src/mpc/protocols/sign/nonces/batch.ts');

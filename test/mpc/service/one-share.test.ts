@@ -1,6 +1,7 @@
 /**
- * N1 over real party services and suites: every share that leaves anybody is collected, and no
- * commitment is in two of them, whatever is copied, restored, replayed or presented twice.
+ * Tests that a nonce is never used twice (N1), with real services and ciphersuites. It records
+ * every signature share on the network and checks that no two use the same commitment, despite
+ * cloned hosts, restored disks and replayed messages.
  */
 import { afterEach, describe, expect, it } from 'vitest';
 import { openEnvelope } from '../../../src/base/envelope.ts';
@@ -43,7 +44,7 @@ async function setUp(suite: SuiteName, t: number, n: number, setup: ClusterOptio
 }
 
 let texts = 0;
-/** Signs; with the faults of these tests a request may also end with a reason. */
+/** Requests a signature. With these faults, failing with an error is acceptable too. */
 async function sign(node: TestNode): Promise<string> {
   const message = Buffer.from(`text ${texts++}`);
   try {
@@ -59,7 +60,7 @@ const burst = (node: TestNode, count: number): Promise<readonly string[]> =>
 
 const signed = (ends: readonly string[]): number => ends.filter((end) => end === 'signed').length;
 
-/** What is on every wire so far. */
+/** Collects the shares in all frames sent so far. */
 function collect(what: string): Collected {
   const collector = new ShareCollector(clusterId);
   for (const frame of cluster.net.frames) collector.see(frame);
@@ -77,7 +78,7 @@ function expectOneShareEach(what: string, atLeast: number): void {
   expect(found.commitments).toBe(2 * found.shares);
 }
 
-/** The signing message of a frame, if it has one. */
+/** Returns the signing message in a frame, if there is one. */
 function messageIn({ topic, body }: SeenFrame): Received | undefined {
   if (topic !== TOPICS.message && topic !== TOPICS.propose) return undefined;
   const envelope =
@@ -85,12 +86,12 @@ function messageIn({ topic, body }: SeenFrame): Received | undefined {
   try {
     return envelope === null ? undefined : openAny(envelope, { clusterId, open: openEnvelope });
   } catch {
-    // Of another machine.
+    // The frame belongs to another protocol.
     return undefined;
   }
 }
 
-/** Some of the frames once more, the newest first: to their receivers, and to others. */
+/** Replays a sample of the frames, newest first, to their receivers and to other hosts. */
 async function replay(frames: readonly SeenFrame[], count = 150): Promise<void> {
   const direct = frames.filter(({ to, topic }) => to !== undefined && topic.startsWith('mpc/'));
   const every = Math.max(1, Math.floor(direct.length / count));
@@ -113,14 +114,14 @@ describe.each([
   ['ed25519', 2, 3],
   ['secp256k1', 3, 5],
 ] as const)('N1, with %s, %i of %i', (suite, t, n) => {
-  it('when a data directory is copied and runs twice at the same time', async () => {
+  it('when a data directory is copied and both copies run at once', async () => {
     await setUp(suite, t, n);
     const [a, b] = cluster.nodes as [TestNode, TestNode];
     await burst(a, 4);
     for (const node of [a, b]) twins.push(await cluster.copy(node));
     const ends: string[] = [];
     for (let round = 0; round < 2; round++) {
-      // Both processes of one identity drive, and both hear every package.
+      // Both processes with the same identity coordinate, and both receive every package.
       const [one, two] = twins as [TestNode, TestNode];
       const all = await Promise.all([burst(a, 2), burst(one, 2), burst(two, 1), burst(b, 1)]);
       ends.push(...all.flat());
@@ -129,7 +130,7 @@ describe.each([
     expectOneShareEach(`copied, ${suite}`, 8);
   });
 
-  it('when a disk and its boot counter are restored while drivers have old commitments', async () => {
+  it('when a disk and its boot counter are restored while coordinators have old commitments', async () => {
     await setUp(suite, t, n);
     const [a, b, c] = cluster.nodes as [TestNode, TestNode, TestNode];
     await burst(a, 2);
@@ -138,7 +139,7 @@ describe.each([
     await burst(a, 3);
     await cluster.kill(b);
     putBack(b, backup);
-    // The run that begins now has the number of the one that has just ended.
+    // The new run reuses the boot counter of the run that just ended.
     b.boot = boot - 1;
     await cluster.boot(b);
     await replay(cluster.net.frames.slice());
@@ -150,7 +151,7 @@ describe.each([
     expectOneShareEach(`restored, ${suite}`, 8);
   });
 
-  it('when frames are replayed, reordered, sent to others, and repeated after restarts', async () => {
+  it('when frames are replayed, reordered, misdirected and repeated after restarts', async () => {
     await setUp(suite, t, n);
     const [a, b, c] = cluster.nodes as [TestNode, TestNode, TestNode];
     let copies = 0;
@@ -174,15 +175,15 @@ describe.each([
     const fourth = await Promise.all([burst(a, 1), burst(b, 1)]);
     const ends = [...first, ...second.flat(), ...third, ...fourth.flat()];
     expect(copies).toBeGreaterThan(20);
-    // How many depends on how fast the host is; that none ever would is another matter.
+    // The number of signatures depends on the host's speed, but it must not be zero.
     expect(signed(ends)).toBeGreaterThan(0);
     expectOneShareEach(`replayed ${copies} frames, ${suite}`, 8);
   });
 
-  it('when two drivers, two attempts and two sessions use one commitment', async () => {
+  it('when two coordinators, attempts or sessions use the same commitment', async () => {
     await setUp(suite, t, n);
     const drivers = cluster.nodes.slice(0, 2) as [TestNode, TestNode];
-    // Packages of commitments that were exchanged ahead are the ones that can be presented twice.
+    // Only packages of preprocessed commitments can be presented twice.
     for (const driver of drivers) {
       await burst(driver, 1);
       await until('a pool', () => driver.party.readySignatures('main') >= 4);
@@ -214,7 +215,7 @@ describe.each([
           forged++;
           const told = { ...packed, to: peerId };
           cluster.net.frames.push(told);
-          // Some come before the package that they copy, some after it.
+          // Deliver some forgeries before the original package and some after it.
           if (forged % 2 === 0) cluster.net.inject(told);
           else setTimeout(() => cluster.net.inject(told), forged % 5);
         }
@@ -229,8 +230,8 @@ describe.each([
   });
 });
 
-describe('the collector', () => {
-  it('finds a suite that commits to the same nonces twice', async () => {
+describe('the share collector', () => {
+  it('detects a suite that commits to the same nonces twice', async () => {
     const real = suiteOf('ed25519');
     const broken: Suite = {
       ...real,
@@ -242,7 +243,7 @@ describe('the collector', () => {
     expect(violations.some((line) => line.startsWith('N1: '))).toBe(true);
   });
 
-  it('finds a share that belongs to another commitment', async () => {
+  it('detects a share that belongs to another commitment', async () => {
     await setUp('ed25519', 2, 3);
     await burst(cluster.node(0), 2);
     const frames = cluster.net.frames.flatMap((frame) => {

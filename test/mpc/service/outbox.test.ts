@@ -1,4 +1,4 @@
-/** Results that are not published yet survive the end of the process (P2). */
+/** Tests the outbox, which keeps unpublished signature results across a restart (P2). */
 import { afterEach, describe, expect, it } from 'vitest';
 import { encode } from '../../../src/base/codec.ts';
 import { refused } from '../../../src/dht/rules.ts';
@@ -11,7 +11,7 @@ const row = (i: number) =>
   ({ address: `ucxl://${i}`, role: 'author', record: Uint8Array.of(i) }) as const;
 
 describe('the outbox', () => {
-  it('still has after a restart all results that were not dropped', async () => {
+  it('restores all remaining results after a restart', async () => {
     const disk = new Map<string, Uint8Array>();
     const deps = { kv: memoryKeyValue(disk), logger: quietLogger };
     const first = await Outbox.open(deps);
@@ -35,7 +35,7 @@ describe('the outbox', () => {
     expect((await Outbox.open(deps)).at(place(2))).toEqual(row(2));
   });
 
-  it('drops a damaged row and keeps the others', async () => {
+  it('drops a corrupt row and keeps the others', async () => {
     const disk = new Map<string, Uint8Array>();
     const deps = { kv: memoryKeyValue(disk), logger: quietLogger };
     const first = await Outbox.open(deps);
@@ -48,7 +48,7 @@ describe('the outbox', () => {
     expect([...disk.keys()]).toEqual([row(1).address]);
   });
 
-  it('leaves a row of another version as it is', async () => {
+  it('leaves a row from another version untouched', async () => {
     const disk = new Map<string, Uint8Array>();
     const deps = { kv: memoryKeyValue(disk), logger: quietLogger };
     const other = encode({ v: 2, role: 'author', results: [] });
@@ -65,7 +65,7 @@ describe('a signature that a client has received', () => {
   const sign = (node: TestNode, fresh = false) =>
     node.party.sign({ key: 'k', message: Buffer.from('m'), fresh }, forever());
 
-  it('P2, S6: survives the end of all processes, even before it was published', async () => {
+  it('P2, S6: survives a crash of all hosts, even before it was published', async () => {
     cluster = await TestCluster.start(3);
     const { nodes, records } = cluster;
     const wish = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
@@ -82,18 +82,18 @@ describe('a signature that a client has received', () => {
     const again = await sign(cluster.node(0));
     expect(again).toMatchObject({ cached: true, signature: given.signature });
     expect(again.sessionId).toBe(given.sessionId);
-    await until('it comes to its address', () => records.byAddress.has(given.address ?? ''));
-    await until('nothing is on its way', () => ![...cluster.node(0).disk.keys()].some(isResult));
+    await until('it is published', () => records.byAddress.has(given.address ?? ''));
+    await until('nothing is in flight', () => ![...cluster.node(0).disk.keys()].some(isResult));
   });
 
-  it('P2, S6: remains the answer when a fresh one was made before it was published', async () => {
+  it('P2, S6: still wins if a fresh signature is made before it was published', async () => {
     cluster = await TestCluster.start(3);
     const node = cluster.node(0);
     const wish = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
     await node.party.createKey(wish, forever());
     cluster.records.far = () => new Promise(() => {});
     let [answer, fresh] = ['', ''];
-    // Of two signatures either may stand: until it is the older one.
+    // Either signature can win, so repeat until the older one does.
     while (answer === fresh) {
       await sign(node);
       fresh = (await sign(node, true)).signature;
@@ -104,7 +104,7 @@ describe('a signature that a client has received', () => {
     expect((await sign(node)).signature).toBe(answer);
   });
 
-  it('is not published any more after a full store refused it', async () => {
+  it('is not published again after a full store rejected it', async () => {
     cluster = await TestCluster.start(3);
     const { nodes, records } = cluster;
     const wish = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
@@ -117,12 +117,12 @@ describe('a signature that a client has received', () => {
     };
     await sign(cluster.node(0));
     await until('all were refused', () => asked.size === nodes.length);
-    await until('nothing is on its way', () =>
+    await until('nothing is in flight', () =>
       nodes.every(({ disk }) => ![...disk.keys()].some(isResult)),
     );
   });
 
-  it('stays on the disk when this version cannot read it', async () => {
+  it('stays on disk if this version cannot read it', async () => {
     cluster = await TestCluster.start(3);
     const node = cluster.node(0);
     await cluster.kill(node);

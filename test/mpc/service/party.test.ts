@@ -1,4 +1,7 @@
-/** The party service in a cluster: keys, signatures and sessions. */
+/**
+ * End-to-end tests of the party service, a host's threshold-signing service, in an in-process
+ * cluster: creating keys, signing and listing sessions.
+ */
 import { createHash } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -30,14 +33,14 @@ const makeKey = (node: TestNode, threshold: number, parties: number, change = {}
 const sign = (node: TestNode, text: string, change = {}) =>
   node.party.sign({ key: 'release', message: utf8Bytes(text), fresh: false, ...change }, forever());
 
-/** Verifies with node:crypto, from nothing but hex. */
+/** Verifies a signature with node:crypto, given only hex strings. */
 function opensslSays(publicKey: string, text: string, signature: string): boolean {
   const [key, bytes] = [Buffer.from(publicKey, 'hex'), Buffer.from(signature, 'hex')];
   return opensslAccepts(key, Buffer.from(text), bytes);
 }
 
 describe('party service', () => {
-  it('creates a 2-of-3 key on three idle nodes, and all list it alike', async () => {
+  it('creates a 2-of-3 key on three idle nodes, which all list it identically', async () => {
     const { nodes } = await start(3);
     const key = await makeKey(cluster.node(0), 2, 3, { purpose: 'releases' });
     expect(key).toMatchObject({ name: 'release', threshold: 2, status: 'active', epoch: 0 });
@@ -71,7 +74,7 @@ describe('party service', () => {
     }
   });
 
-  it('makes and uses a secp256k1-tr key', async () => {
+  it('creates and uses a secp256k1-tr key', async () => {
     await start(3);
     await makeKey(cluster.node(0), 2, 3, { suite: 'secp256k1-tr' });
     await keyEverywhere(cluster);
@@ -82,7 +85,7 @@ describe('party service', () => {
     expect(ok).toBe(true);
   });
 
-  it('S6: answers the same request from its result, without a session', async () => {
+  it('S6: serves a repeated request from the stored result without a session', async () => {
     const { nodes } = await start(3);
     await makeKey(cluster.node(0), 2, 3);
     await keyEverywhere(cluster);
@@ -104,7 +107,7 @@ describe('party service', () => {
     expect(fresh.sessionId).not.toBe(first.sessionId);
   });
 
-  it('S6: two nodes and two clients ask at once: one result', async () => {
+  it('S6: produces one result for concurrent requests from two nodes and two clients', async () => {
     const { nodes } = await start(3);
     await makeKey(cluster.node(0), 2, 3);
     await keyEverywhere(cluster);
@@ -120,7 +123,7 @@ describe('party service', () => {
     expect(new Set(answers.slice(0, 2).map(({ sessionId }) => sessionId)).size).toBe(1);
   });
 
-  it('S6: a holder that makes the signature while another session opens there makes no second', async () => {
+  it('S6: produces no second signature if another session opens as the first completes', async () => {
     await start(3);
     await makeKey(cluster.node(0), 2, 3);
     await keyEverywhere(cluster);
@@ -140,7 +143,7 @@ describe('party service', () => {
     expect(await late).toMatchObject({ signature: early.signature, sessionId: early.sessionId });
   });
 
-  it('refuses a requester that the key does not name: an observer cannot sign', async () => {
+  it("refuses an observer that is not among the key's requesters", async () => {
     await start(4, { roles: ['persistent', 'persistent', 'persistent', 'observer'] });
     await makeKey(cluster.node(0), 2, 3);
     const observer = cluster.node(3);
@@ -152,7 +155,7 @@ describe('party service', () => {
     expect(observer.party.sessions.list().every(({ kind }) => kind === 'keygen')).toBe(true);
   });
 
-  it('lets a named requester without a share drive, and everyone else is refused', async () => {
+  it('lets a listed requester without a share coordinate, and refuses everyone else', async () => {
     const { nodes } = await start(4, {
       roles: ['persistent', 'persistent', 'persistent', 'observer'],
     });
@@ -170,7 +173,7 @@ describe('party service', () => {
     expect(again).toMatchObject({ cached: true, signature: signed.signature });
   });
 
-  it('too few persistent parties fail at once, and nothing was sent or kept', async () => {
+  it('fails at once with too few persistent parties, without sending or storing anything', async () => {
     await start(4, { roles: ['persistent', 'persistent', 'observer', 'delegate'] });
     const node = cluster.node(0);
     const frames = cluster.net.frames.length;
@@ -192,7 +195,7 @@ describe('party service', () => {
     ['requester', 0],
     ['holder', 2],
   ])(
-    'a %s with no room for another key is said at once, and nobody keeps a share',
+    'fails at once and keeps no share if a %s has no capacity for another key',
     async (_, full) => {
       const { nodes } = await start(3);
       Object.defineProperty(nodes[full]!.deps.keyring, 'hasRoom', { value: () => false });
@@ -204,7 +207,7 @@ describe('party service', () => {
     },
   );
 
-  it('a party that is just connecting is waited for, also where it is named', async () => {
+  it('waits for a party that is still connecting, even if it was named explicitly', async () => {
     await start(3);
     const [node, , late] = cluster.nodes as [TestNode, TestNode, TestNode];
     for (const participants of [undefined, cluster.nodes.map(({ peerId }) => peerId)]) {
@@ -217,7 +220,7 @@ describe('party service', () => {
     }
   });
 
-  it('refuses bad requests for a key with their own errors, before anything is sent', async () => {
+  it('rejects invalid key requests with specific errors before sending anything', async () => {
     await start(3);
     const node = cluster.node(0);
     const frames = cluster.net.frames.length;
@@ -246,7 +249,7 @@ describe('party service', () => {
     expect(node.party.sessions.list()).toEqual([]);
   });
 
-  it('a name in use is a conflict, here and at the parties', async () => {
+  it('reports a conflict for a name that is in use locally or on a party', async () => {
     const { nodes } = await start(3);
     const both = await Promise.allSettled([
       makeKey(cluster.node(0), 2, 3),
@@ -264,7 +267,7 @@ describe('party service', () => {
     });
   });
 
-  it('refuses a message over 1 MiB with the advice to sign a digest; 1 MiB is signed', async () => {
+  it('signs 1 MiB, and rejects a larger message with a hint to sign a digest', async () => {
     await start(2);
     await makeKey(cluster.node(0), 2, 2);
     await keyEverywhere(cluster);
@@ -281,7 +284,7 @@ describe('party service', () => {
     expect(signed.signature).toHaveLength(128);
   });
 
-  it('ends at once with the reason when a key would need a party that refuses', async () => {
+  it('fails at once with the reason if a required party refuses a new key', async () => {
     await start(3);
     cluster.node(2).party.drain(0);
     await expect(makeKey(cluster.node(0), 2, 3)).rejects.toMatchObject({
@@ -294,7 +297,7 @@ describe('party service', () => {
     expect(cluster.nodes.flatMap((n) => n.party.keys())).toEqual([]);
   });
 
-  it('ends with the reasons when too many holders refuse to sign', async () => {
+  it('fails with all reasons if too many holders refuse to sign', async () => {
     await start(3);
     await makeKey(cluster.node(0), 3, 3);
     await keyEverywhere(cluster);
@@ -305,7 +308,7 @@ describe('party service', () => {
     });
   });
 
-  it('S3: continues to sign when a holder has died, and fails at once when too few are left', async () => {
+  it('S3: keeps signing after a holder dies, and fails at once if too few are left', async () => {
     await start(3);
     const key = await makeKey(cluster.node(0), 2, 3);
     await keyEverywhere(cluster);
@@ -320,12 +323,12 @@ describe('party service', () => {
     });
   });
 
-  it('S3: a request outlives its proposer, and a holder that had no proposal joins', async () => {
+  it('S3: completes a request whose proposer dies, with a holder that missed the proposal', async () => {
     const { nodes } = await start(4);
     const key = await makeKey(cluster.node(0), 2, 4);
     await keyEverywhere(cluster);
     const proposer = cluster.node(0);
-    // Only node 1 gets the proposal; the proposer dies before it can do more.
+    // Only node 1 receives the proposal before the proposer dies.
     let reached = false;
     cluster.net.tamper = ({ from, to, topic }) => {
       if (from !== proposer.peerId && to !== proposer.peerId) return 'pass';
@@ -351,7 +354,7 @@ describe('party service', () => {
     void lost;
   });
 
-  it('cancels a session of its own; a party only withdraws itself', async () => {
+  it('lets the proposer cancel a session, while another party only withdraws itself', async () => {
     await start(3);
     const [a, b] = [cluster.node(0), cluster.node(1)];
     cluster.net.tamper = ({ topic }) => (topic === 'mpc/msg' ? 'drop' : 'pass');
@@ -371,7 +374,7 @@ describe('party service', () => {
     });
   });
 
-  it('a client that goes away cancels its session and nothing stays behind', async () => {
+  it('cancels the session and cleans up when the client disconnects', async () => {
     await start(3);
     await makeKey(cluster.node(0), 3, 3);
     await keyEverywhere(cluster);
@@ -386,14 +389,14 @@ describe('party service', () => {
     cluster.net.tamper = () => 'pass';
   });
 
-  it('every node lists the session, including one without a share', async () => {
+  it('lists a session on every node, including one without a share', async () => {
     const { nodes } = await start(4, {
       roles: ['persistent', 'persistent', 'persistent', 'observer'],
     });
     const key = await makeKey(cluster.node(0), 2, 3);
     const onlooker = cluster.node(3);
     await until('seen', () => onlooker.party.sessions.list().length === 1);
-    await until('everyone said completed', () =>
+    await until('every host reports completion', () =>
       onlooker.party.sessions
         .get(key.sessionId)
         .parties.every(({ state }) => state === 'completed'),
@@ -402,7 +405,7 @@ describe('party service', () => {
     expect(nodes[0]!.events.map(({ kind }) => kind)).toContain('key.created');
   });
 
-  it('a signing session is shown as completed on a host that took no part', async () => {
+  it('shows a signing session as completed on a host that did not take part', async () => {
     await start(4, { roles: ['persistent', 'persistent', 'persistent', 'observer'] });
     await makeKey(cluster.node(0), 2, 3);
     const onlooker = cluster.node(3);
@@ -417,7 +420,7 @@ describe('party service', () => {
     expect(cluster.node(1).party.sessions.get(sessionId)).not.toHaveProperty('reported');
   });
 
-  it('a short signing session is reported by its proposer alone, and ends on all hosts', async () => {
+  it('has only the proposer report a short signing session, which ends on all hosts', async () => {
     const { nodes } = await start(3);
     await makeKey(cluster.node(0), 2, 3);
     await keyEverywhere(cluster);
@@ -428,7 +431,8 @@ describe('party service', () => {
       await until('told', () => (shown()?.events.length ?? 0) > 0);
       const own = shown()?.parties.find(({ peerId }) => peerId === node.peerId);
       expect(own?.state).toBe('completed');
-      // Whoever did not tell of the beginning, because there was an end already, tells of neither.
+      // A host that skipped its `joined` event because the session had ended must skip `completed`
+      // too.
       const events = shown()?.events ?? [];
       for (const { author } of events.filter(({ kind }) => kind === 'completed')) {
         const began = events.some((one) => one.author === author && one.kind === 'joined');
@@ -437,11 +441,11 @@ describe('party service', () => {
     }
   });
 
-  it('a draining node refuses new work and lets running sessions end', async () => {
+  it('refuses new work while draining and lets running sessions finish', async () => {
     await start(3);
     await makeKey(cluster.node(0), 2, 3);
     await keyEverywhere(cluster);
-    // Otherwise it might be over before anybody looks.
+    // Stall the session, or it might end before the test can observe it.
     cluster.net.tamper = ({ topic }) => (topic === 'mpc/msg' ? 'drop' : 'pass');
     const signing = sign(cluster.node(0), 'last');
     await until('under way', () => cluster.node(0).party.liveSessions === 1);
@@ -454,7 +458,7 @@ describe('party service', () => {
     expect(cluster.node(0).party.unready()).toContain('draining');
   });
 
-  it('K3: no plaintext share in any stored value, frame, event or log line', async () => {
+  it('K3: never puts a plaintext share in a stored value, frame, event or log line', async () => {
     const { nodes } = await start(3);
     const key = await makeKey(cluster.node(0), 2, 3);
     await keyEverywhere(cluster);
@@ -480,7 +484,7 @@ describe('party service', () => {
     }
   });
 
-  it('a message goes to holders only, never by gossip', async () => {
+  it('sends the message only to holders and never by gossip', async () => {
     const { nodes } = await start(4, {
       roles: ['persistent', 'persistent', 'persistent', 'observer'],
     });
@@ -499,7 +503,7 @@ describe('party service', () => {
     }
   });
 
-  it('100 failed sessions leave no timer and no session behind', async () => {
+  it('leaks no timers or sessions after 100 failed sessions', async () => {
     const { nodes } = await start(2);
     await makeKey(cluster.node(0), 2, 2);
     await keyEverywhere(cluster);

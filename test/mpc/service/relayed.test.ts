@@ -1,4 +1,7 @@
-/** A holder passes on a real proposal with parts that the proposer did not sign. */
+/**
+ * Tests a malicious holder that relays a genuine proposal but alters the parts that the proposer
+ * did not sign.
+ */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { sha256, utf8Bytes } from '../../../src/base/bytes.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
@@ -53,11 +56,11 @@ function request(change: Partial<SignProposal> = {}) {
   return { sid, body: { proposal: envelope, token, message } };
 }
 
-/** @returns the code of the refusal; `offence` if it reached the dispatcher as BAD_MESSAGE. */
+/** Returns the refusal's code, or `violation` if the dispatcher saw a BAD_MESSAGE error. */
 const send = (from: TestNode, body: Omit<ProposeBody, 'v'>) =>
   from.deps.direct.request(holder.peerId, TOPICS.propose, wire.propose(body)).then(
     (answer) => wire.readAnswer(answer)?.code ?? 'accepted',
-    (error: { code: string }) => (error.code === 'BAD_MESSAGE' ? 'offence' : error.code),
+    (error: { code: string }) => (error.code === 'BAD_MESSAGE' ? 'violation' : error.code),
   );
 
 const refusalsOf = (sid: string) =>
@@ -65,16 +68,16 @@ const refusalsOf = (sid: string) =>
 
 describe('a relayed proposal', () => {
   const forgeries = [
-    ['another message', () => relay, { message: utf8Bytes('another') }, 'offence'],
-    ['no message', () => relay, { message: null }, 'offence'],
-    ['a forged token', () => relay, { token: new Uint8Array(40) }, 'offence'],
+    ['another message', () => relay, { message: utf8Bytes('another') }, 'violation'],
+    ['no message', () => relay, { message: null }, 'violation'],
+    ['a forged token', () => relay, { token: new Uint8Array(40) }, 'violation'],
     [
       'a message that is too long',
       () => relay,
       { message: new Uint8Array(65) },
       'REFUSED_BY_POLICY',
     ],
-    ['a sender that is no party', () => outsider, {}, 'UNAUTHORISED'],
+    ['a sender that is not a party', () => outsider, {}, 'UNAUTHORISED'],
   ] as const;
 
   it.each(forgeries)(
@@ -87,7 +90,7 @@ describe('a relayed proposal', () => {
     },
   );
 
-  it('does not pass its refusal to the real one that arrives while it is checked', async () => {
+  it('does not pass its refusal on to a genuine one that arrives during its validation', async () => {
     const { body } = request();
     const forged = wire.propose({ ...body, message: utf8Bytes('another') });
     const to = holder.peerId;
@@ -101,7 +104,7 @@ describe('a relayed proposal', () => {
     expect(await send(requester, body)).toBe('accepted');
   });
 
-  it('is remembered as refused if a signed field breaks the rules of the key', async () => {
+  it("is recorded as refused if a signed field violates the key's rules", async () => {
     const { sid, body } = request({ purpose: 'another purpose' });
     expect(await send(relay, body)).toBe('REFUSED_BY_POLICY');
     await until('the refusal is reported', () => refusalsOf(sid).length === 1);

@@ -1,4 +1,4 @@
-/** The repair of a share while its key gets new shares. */
+/** Tests a share repair that races with a refresh of the same key. */
 import { afterEach, expect, it } from 'vitest';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import type { SeenFrame } from '../../support/memory-net.ts';
@@ -13,7 +13,7 @@ it('a late repair does not replace a newer share', async () => {
   const wish = { name: 'release', suite: 'ed25519', threshold: 2 };
   await cluster.node(0).party.createKey({ ...wish, parties: 3 }, forever());
   await keyEverywhere(cluster);
-  // The last in line deals no shares, so the key can be refreshed without its own.
+  // The highest peer id is not a dealer, so the key can be refreshed without its share.
   const inLine = [...nodes].sort((a, b) => (a.peerId < b.peerId ? -1 : 1));
   const [a, , loser] = inLine as [TestNode, TestNode, TestNode];
   await cluster.kill(loser);

@@ -1,4 +1,7 @@
-/** P3: requests for signatures are bounded, served in order, and lose no turn. */
+/**
+ * Tests that the queue of signing requests is bounded and first-in, first-out, and never leaks a
+ * slot (P3).
+ */
 import { describe, expect, it } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { RequestQueue } from '../../../src/mpc/protocols/sign/request-queue.ts';
@@ -11,8 +14,8 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
     (error: { code: string }) => error.code,
   );
 
-describe('P3: the queue of requests', () => {
-  it('admits a limited number, the others in their order, and refuses those above its limit', async () => {
+describe('P3: the request queue', () => {
+  it('admits a limited number, queues the next in order and rejects the rest', async () => {
     const queue = new RequestQueue({ parallel: 2, waiting: 2 });
     const entered: number[] = [];
     const enter = (n: number) =>
@@ -24,7 +27,7 @@ describe('P3: the queue of requests', () => {
     const [c, d] = [enter(3), enter(4)];
     expect(await codeOf(enter(5))).toBe('BUSY');
     expect([queue.waiting, queue.dropped]).toEqual([2, 1]);
-    // Another key has a line of its own.
+    // Each key has its own queue.
     (await queue.enter(key(2), forever()))();
     a();
     a();
@@ -39,7 +42,7 @@ describe('P3: the queue of requests', () => {
     expect(entered).toEqual([1, 2, 3, 4, 6, 7]);
   });
 
-  it('drops a client that leaves while it waits, and gives its turn to the next one', async () => {
+  it('drops a waiting client that disconnects and gives its slot to the next', async () => {
     const queue = new RequestQueue({ parallel: 1, waiting: 2 });
     const leave = await queue.enter(key(1), forever());
     const client = new AbortController();

@@ -1,4 +1,4 @@
-/** Restarts, crashes and disk failures of party services. */
+/** Tests recovery from restarts, crashes and disk failures during key generation and signing. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
@@ -28,7 +28,7 @@ const restart = async (node: TestNode): Promise<void> => {
   await cluster.boot(node);
 };
 
-describe('party service after a restart', () => {
+describe('crash recovery', () => {
   it('all nodes restart from their disks and sign with the same key', async () => {
     await start(3);
     const key = await makeKey(cluster.node(0), 2, 3);
@@ -40,10 +40,10 @@ describe('party service after a restart', () => {
     expect((await sign(cluster.node(2), 'after')).publicKey).toBe(key.publicKey);
   });
 
-  it('K2, K4: a party that died after its statement gets the certificate when it returns', async () => {
+  it('K2, K4: a party that died after attesting gets the certificate when it returns', async () => {
     await start(3);
     const [a, , c] = cluster.nodes as [TestNode, TestNode, TestNode];
-    // c hears nothing of the end: every statement and certificate on the way to it is lost.
+    // Drop every statement and certificate addressed to c.
     cluster.net.tamper = ({ to, topic }) =>
       to === c.peerId && pendingOnDisk(c) > 0 && topic !== 'mpc/propose' ? 'drop' : 'pass';
     const key = await makeKey(a, 2, 3);
@@ -57,7 +57,7 @@ describe('party service after a restart', () => {
     expect(c.party.sessions.get(key.sessionId).state).toBe('completed');
   });
 
-  it('K2, K4: a party that died before its statement arrived anywhere attests again', async () => {
+  it('K2, K4: a party that died before its statement was delivered attests again', async () => {
     await start(3);
     const [a, b, c] = cluster.nodes as [TestNode, TestNode, TestNode];
     cluster.net.tamper = ({ from, to }) =>
@@ -75,10 +75,10 @@ describe('party service after a restart', () => {
     expect((await sign(b, 'whole')).publicKey).toBe(key.publicKey);
   });
 
-  it('K4: a party that died before it stored a share refuses when it returns; no key, no share', async () => {
+  it('K4: a party that died before storing its share refuses when it returns, so no key exists', async () => {
     await start(3);
     const [a, , c] = cluster.nodes as [TestNode, TestNode, TestNode];
-    // c takes part, and its second round is never heard: nobody can finish.
+    // c joins, but its round 2 messages are dropped, so nobody can finish.
     let accepted = false;
     cluster.net.tamper = ({ from, to }) => {
       if (to === c.peerId) accepted = true;
@@ -98,12 +98,12 @@ describe('party service after a restart', () => {
     await until('all ended', () => cluster.nodes.every((n) => n.party.liveSessions === 0));
     expect(statuses()).toEqual([]);
     expect(cluster.nodes.map(pendingOnDisk)).toEqual([0, 0, 0]);
-    // It refused durably: one more restart says the same.
+    // The refusal is durable, so another restart gives the same result.
     await restart(c);
     expect(c.party.sessions.list()[0]).toMatchObject({ state: 'failed' });
   });
 
-  it('S3: a holder that dies and returns during a request joins it again', async () => {
+  it('S3: a holder that restarts during a request rejoins it', async () => {
     await start(2);
     const [a, b] = cluster.nodes as [TestNode, TestNode];
     await makeKey(a, 2, 2);
@@ -120,7 +120,7 @@ describe('party service after a restart', () => {
     expect(b.party.sessions.get(signed.sessionId).state).toBe('completed');
   });
 
-  it('S1: a session that no host continues after a restart still ends', async () => {
+  it('S1: a session that no host resumes after a restart still ends', async () => {
     await start(3);
     const [a, b] = cluster.nodes as [TestNode, TestNode, TestNode];
     await makeKey(a, 3, 3);
@@ -128,17 +128,17 @@ describe('party service after a restart', () => {
     cluster.net.tamper = ({ topic }) => (topic === 'mpc/msg' ? 'drop' : 'pass');
     const lost = sign(a, 'left alone', { timeoutMs: 1_000 }).catch((error: unknown) => error);
     await until('b joined', () => b.party.liveSessions === 1);
-    // Nobody brings it the session again.
+    // Prevent anyone from proposing the session to it again.
     cluster.net.tamper = ({ topic }) => (topic.startsWith('mpc/') ? 'drop' : 'pass');
     await restart(b);
     expect(await lost).toMatchObject({ code: 'SESSION_EXPIRED' });
     const ended = (): string | undefined =>
       b.party.sessions.list().find(({ kind }) => kind === 'sign')?.state;
-    await until('b gave it up', () => ended() === 'expired', 12_000);
+    await until('b has ended the session', () => ended() === 'expired', 12_000);
     expect(b.clock.running()).toBe(0);
   });
 
-  it('K1: a disk failure stops the key generation with a reason, and no share is used', async () => {
+  it('K1: a disk failure aborts key generation with a reason, and no share is used', async () => {
     let broken = false;
     const kv = (name: string, inner: KeyValue): KeyValue => {
       const wrap = (one: KeyValue): KeyValue => ({
@@ -161,7 +161,7 @@ describe('party service after a restart', () => {
       message: expect.stringContaining('disk'),
     });
     await until('all ended', () => cluster.nodes.every((n) => n.party.liveSessions === 0));
-    // Who attested keeps its share: it cannot know what the third one told the others.
+    // Parties that attested keep their shares, because the third may have attested to someone.
     expect(pendingOnDisk(cluster.node(2))).toBe(0);
     expect(statuses()).toEqual([]);
     broken = false;
@@ -169,7 +169,7 @@ describe('party service after a restart', () => {
     expect(key.status).toBe('active');
   });
 
-  it('a party never refuses because of an unreadable share, which it may have attested', async () => {
+  it('a party with an unreadable share never refuses, because it may have attested', async () => {
     await start(3);
     const [a, , c] = cluster.nodes as [TestNode, TestNode, TestNode];
     cluster.net.tamper = ({ from, to }) =>
@@ -195,7 +195,7 @@ describe('party service after a restart', () => {
     expect(pendingOnDisk(a)).toBe(1);
   });
 
-  it('S4: a session without progress is reported, once', async () => {
+  it('S4: a stalled session is reported once', async () => {
     await start(2, { options: { stallMs: 50 } });
     await makeKey(cluster.node(0), 2, 2);
     await until('active', () => statuses().join() === 'active,active');

@@ -1,11 +1,11 @@
-/** The pace and the order in which results are published. */
+/** Tests the rate and order in which signature results are published to the DHT. */
 import { describe, expect, it } from 'vitest';
 import { compareBytes } from '../../../src/base/bytes.ts';
 import { contentCid } from '../../../src/base/codec.ts';
 import { ResultPublisher } from '../../../src/mpc/protocols/sign/result-publisher.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
 
-/** A publisher whose store takes `takesMs` for each record. */
+/** Creates a publisher whose store takes `takesMs` per record. */
 function setup(takesMs: number, busy: () => boolean, standing: readonly Uint8Array[] = []) {
   const clock = testClock();
   const published: number[] = [];
@@ -31,7 +31,7 @@ function setup(takesMs: number, busy: () => boolean, standing: readonly Uint8Arr
     },
   });
   const result = (i: number) => ({ address: `ucxl://${i}`, record: Uint8Array.of(i) });
-  /** Lets the clock run, with promises in between. */
+  /** Advances the clock in small steps, letting promises settle in between. */
   const pass = async (ms: number): Promise<void> => {
     for (let at = 0; at < ms; at += 5) {
       clock.advance(5);
@@ -42,7 +42,7 @@ function setup(takesMs: number, busy: () => boolean, standing: readonly Uint8Arr
 }
 
 describe('unpublished results', () => {
-  it('are published in a thirtieth of the time while this node signs, and none is lost', async () => {
+  it('are all published, using at most 1/30 of the time while this node is signing', async () => {
     const { publisher, published, result, pass } = setup(20, () => true);
     for (let i = 0; i < 5; i++) publisher.author(result(i));
     await pass(1_200);
@@ -52,16 +52,16 @@ describe('unpublished results', () => {
     publisher.close();
   });
 
-  it('are published without pauses when it does not sign', async () => {
+  it('are published without pauses while this node is not signing', async () => {
     const { publisher, published, result, pass } = setup(20, () => false);
     for (let i = 0; i < 5; i++) publisher.author(result(i));
-    // The first one half a second after the newest result at the latest.
+    // Publishing starts at most half a second after the latest result.
     await pass(1_300);
     expect(published).toHaveLength(5);
     publisher.close();
   });
 
-  it('are stored by a witness without asking other hosts', async () => {
+  it('are stored locally by a witness without contacting other hosts', async () => {
     const { publisher, published, kept, result, pass } = setup(20, () => true);
     for (let i = 0; i < 5; i++) publisher.witness(result(i));
     await pass(2_900);
@@ -73,7 +73,7 @@ describe('unpublished results', () => {
     publisher.close();
   });
 
-  it('S6: are published to all by a witness when they replace the standing result', async () => {
+  it('S6: are published by a witness if they replace the stored result', async () => {
     const cidOf = (i: number) => contentCid(Uint8Array.of(i)).bytes;
     const [small, middle, large] = [0, 1, 2].sort((a, b) => compareBytes(cidOf(a), cidOf(b)));
     const standing = [Uint8Array.of(middle!)];

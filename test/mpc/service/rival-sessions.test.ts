@@ -1,4 +1,7 @@
-/** Two sessions of one request, of which one cannot end with a signature at first. */
+/**
+ * Tests two sessions for one request when the preferred session cannot produce a signature at
+ * first.
+ */
 import { afterEach, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
@@ -14,7 +17,10 @@ import {
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-/** All nodes but the last hold the key; all may ask. Without commitments ahead. */
+/**
+ * Starts a cluster without preprocessing. All nodes are requesters, and all but the last are
+ * holders.
+ */
 async function start(count: number, threshold: number, setup: ClusterOptions): Promise<void> {
   cluster = await TestCluster.start(count, setup);
   const requesters = cluster.nodes.map(({ peerId }) => peerId);
@@ -30,7 +36,7 @@ const sessionsOf = ({ party }: TestNode) => party.sessions.list().map(({ session
 const refusalsOf = ({ events }: TestNode) =>
   events.filter(({ data }) => data.event === 'refused').length;
 
-/** The session that opens on `node` while `begin` runs. */
+/** Returns the session that opens on `node` as a result of `begin`. */
 async function opened(node: TestNode, begin: () => void): Promise<string> {
   const before = new Set(sessionsOf(node));
   const fresh = () => sessionsOf(node).find((sid) => !before.has(sid));
@@ -39,7 +45,10 @@ async function opened(node: TestNode, begin: () => void): Promise<string> {
   return fresh() ?? '';
 }
 
-/** Asks until the new session is above another one: of two that are alike the lower goes on. */
+/**
+ * Retries a request until its session id is higher than `lower`, so that the arbiter prefers
+ * `lower`.
+ */
 async function askAbove(lower: string, asking: TestNode, holder: TestNode) {
   for (;;) {
     const client = new AbortController();
@@ -54,7 +63,7 @@ async function askAbove(lower: string, asking: TestNode, holder: TestNode) {
   }
 }
 
-it('S3: the holders come together again when one of them was away for a moment', async () => {
+it('S3: the holders converge on one session after one of them was briefly offline', async () => {
   const judge = (name: string) => async () =>
     name === 'node1' ? { ok: false as const, reason: 'not today' } : { ok: true as const };
   await start(4, 2, { judge });
@@ -75,7 +84,7 @@ it('S3: the holders come together again when one of them was away for a moment',
   await Promise.all([signing, other.signing]);
 });
 
-it('S3: a holder that hears of a refusal later goes over to the other session as well', async () => {
+it('S3: a holder that learns of a refusal late also switches to the other session', async () => {
   const refused = (): string => cluster.node(0).peerId;
   const judge =
     (name: string): ReturnType<NonNullable<ClusterOptions['judge']>> =>

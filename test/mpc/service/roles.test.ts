@@ -1,4 +1,4 @@
-/** Delegates and temporary parties: their shares are in memory, and nowhere else. */
+/** Tests the delegate and temporary roles, whose shares exist only in memory. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fromHex, toHex, utf8Bytes } from '../../../src/base/bytes.ts';
 import { keyFromJson } from '../../../src/mpc/keys/key-package.ts';
@@ -41,7 +41,7 @@ const codeOf = (promise: Promise<unknown>) =>
   );
 
 describe('delegates', () => {
-  it('hold a share in memory, hand it out once, and sign with it when it is returned', async () => {
+  it('hold a share in memory, export it once, and sign with it when it is supplied', async () => {
     const key = await make('shared', { persistent: 2, delegate: 1 });
     expect(key.parties.map(({ role }) => role).sort()).toEqual([
       'delegate',
@@ -62,10 +62,10 @@ describe('delegates', () => {
     expect(signed.signers).toContain(delegate.peerId);
     const signature = fromHex(signed.signature)!;
     expect(delegate.party.verify('shared', utf8Bytes('brought'), signature)).toBe(true);
-    // For that signature only.
+    // The supplied share was valid for that one signature only.
     expect(await codeOf(sign(2, 'shared', 'not brought'))).not.toBe('accepted');
     await cluster.boot(cluster.node(1));
-    // K3: no trace of it on the disk, in the log or in an event of the delegate.
+    // K3: the share must not appear on the delegate's disk or in its log or events.
     const secret = keyFromJson(text).signingShare;
     const disk = Buffer.concat([...delegate.disk.values()]);
     expect(disk.includes(Buffer.from(secret))).toBe(false);
@@ -73,7 +73,7 @@ describe('delegates', () => {
     expect([...delegate.disk.keys()].filter((k) => /^shares!(a|p)\//.test(k))).toEqual([]);
   });
 
-  it('wipe the share when its time is over', async () => {
+  it('wipe the share when it expires', async () => {
     await make('timed', { persistent: 2, delegate: 1 });
     await until('held', () =>
       cluster
@@ -96,7 +96,8 @@ describe('delegates', () => {
     const taken = () => events.filter(({ kind }) => kind === 'key.share-taken').length;
     const before = taken();
     const died = party.lendShare('lent');
-    // Whoever was killed may have left a whole file: the share is not used, and can be taken.
+    // A killed client may have written the whole file, so the share is unusable but can be exported
+    // again.
     expect(status(2, 'lent')).toBe('public');
     const failed = party.lendShare('lent');
     expect(failed.text).toBe(died.text);
@@ -112,7 +113,7 @@ describe('delegates', () => {
     expect(() => party.settleShare('lent', written.receipt, true)).toThrow(conflict);
   });
 
-  it('a share of another node, key or in another form is refused', async () => {
+  it('reject a share from another node or key, or in another format', async () => {
     await make('other', { persistent: 2, delegate: 1 });
     await until('held', () =>
       cluster
@@ -130,7 +131,7 @@ describe('delegates', () => {
     );
   });
 
-  it('K4: lose their share on a restart, and nothing else', async () => {
+  it('K4: lose only their share on a restart', async () => {
     await make('restarted', { persistent: 2, delegate: 1 });
     await known('restarted', [0, 1, 2]);
     await cluster.kill(cluster.node(2));
@@ -142,7 +143,7 @@ describe('delegates', () => {
 });
 
 describe('temporary parties', () => {
-  it('sign until their process ends; keys with too few persistent parties must be ephemeral', async () => {
+  it('sign until their process ends, and need --ephemeral if too few parties are persistent', async () => {
     expect(await codeOf(make('brief', { persistent: 1, temporary: 1 }))).toBe(
       'INVALID_COMPOSITION',
     );
@@ -163,7 +164,7 @@ describe('temporary parties', () => {
     expect(await codeOf(sign(at, 'brief', 'later'))).not.toBe('accepted');
   });
 
-  it('are not replaced by another role when they are missing, and nothing is sent', async () => {
+  it('are never replaced by another role, and a shortage fails before anything is sent', async () => {
     const before = cluster.node(1).party.sessions.list().length;
     expect(await codeOf(make('few', { persistent: 2, delegate: 2 }))).toBe('INSUFFICIENT_PARTIES');
     expect(await codeOf(make('few', { persistent: 3 }))).toBe('INSUFFICIENT_PERSISTENT_PARTIES');

@@ -1,4 +1,7 @@
-/** Holders validate the rules in a key change, whatever the requester has checked. */
+/**
+ * Tests that holders validate the rules in a key change themselves instead of trusting the
+ * requester.
+ */
 import { expect, it, onTestFinished } from 'vitest';
 import { createChange, signConsent } from '../../../src/mpc/certificate/consents.ts';
 import { CHANGE_TOPIC, encodeChanges } from '../../../src/mpc/changes/wire.ts';

@@ -1,4 +1,4 @@
-/** The time that sessions spend in each phase (S4). */
+/** Tests the metrics for the time that sessions spend in each phase (S4). */
 import { describe, expect, it } from 'vitest';
 import { type Millis, millis, type SessionId } from '../../../src/base/brands.ts';
 import type { Clock } from '../../../src/base/ports.ts';
@@ -24,7 +24,7 @@ const failure: Failure = {
 };
 
 describe('the session meter', () => {
-  it('adds the time between events to the phase that was running', () => {
+  it('attributes the time between events to the current phase', () => {
     const { meter, pass } = meterAt();
     for (let i = 0; i < 2; i++) {
       meter.begin(sid);
@@ -66,7 +66,7 @@ describe('the session meter', () => {
     expect(meter.figures().ended).toEqual([{ kind: 'keygen', name: 'failed', count: 1, ms: 10 }]);
   });
 
-  it('counts only the first end of a session, and ignores unknown sessions', () => {
+  it("counts only a session's first ending and ignores unknown sessions", () => {
     const { meter } = meterAt();
     meter.begin(sid);
     meter.end(sid, 'sign', { state: 'completed' });
@@ -75,7 +75,7 @@ describe('the session meter', () => {
     expect(meter.figures().ended).toMatchObject([{ count: 1 }]);
   });
 
-  it('does not count a session that failed to begin', () => {
+  it('does not count a session that failed to start', () => {
     const { meter } = meterAt();
     meter.begin(sid);
     meter.forget(sid);

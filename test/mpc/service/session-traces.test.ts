@@ -1,4 +1,7 @@
-/** What is left of a key's session, for a host that was away meanwhile. */
+/**
+ * Tests the session archive: the DHT records from which a host that was offline can reconstruct a
+ * key session.
+ */
 import { afterEach, expect, it } from 'vitest';
 import { toHex } from '../../../src/base/bytes.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
@@ -26,11 +29,11 @@ const makeKey = ([a, b, c]: readonly TestNode[]) =>
 const left = (part: string): readonly string[] =>
   [...cluster.records.byAddress.keys()].filter((address) => address.includes(part));
 
-it('tells it why a key was not made, and who was silent, though all parties are off', async () => {
+it('the archive shows why a key failed and who was silent, even with all parties offline', async () => {
   const nodes = await start();
   const [a, b, c, away] = nodes;
   await cluster.kill(away);
-  // What c says in the session is lost.
+  // Drop all of c's session messages.
   cluster.net.tamper = ({ from, topic }) =>
     from === c.peerId && topic === TOPICS.message ? 'drop' : 'pass';
   await expect(makeKey(nodes)).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
@@ -55,12 +58,12 @@ it('tells it why a key was not made, and who was silent, though all parties are 
   expect(ends.find(({ author }) => author === a.peerId)?.silent).toEqual([c.peerId]);
   expect(found.addresses?.events).toHaveLength(3);
   expect([...(found.addresses?.events ?? [])].sort()).toEqual([...left('/events/')].sort());
-  // Reading it stores nothing here.
+  // Reading the archive stores nothing locally.
   expect(sessions.list()).toEqual([]);
   await expect(sessions.look('ab'.repeat(32))).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
-it('is neither a share nor a token, and signatures leave nothing', async () => {
+it('the archive holds no shares or tokens, and nothing about signing sessions', async () => {
   const nodes = await start();
   const [a, b, c] = nodes;
   const tokens = new Set<string>();

@@ -1,3 +1,4 @@
+/** Tests that a host checks its share against the key's current epoch. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
@@ -14,7 +15,7 @@ const entryOf = (epoch: number) =>
     },
   }) as never;
 
-it('a share is checked against the newest epoch, even where the key was known before', async () => {
+it('checks a share against the latest epoch even if the caller has an older key entry', async () => {
   const before: KeyEntry = entryOf(0);
   const now: KeyEntry = entryOf(1);
   const shares = new ShareStore({

@@ -1,4 +1,4 @@
-/** On slow hosts, a session of usual length is not reported as slow. */
+/** Tests that slow hosts adapt, and do not treat a session of their usual duration as slow. */
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { forever, keyEverywhere, TestCluster, until } from './cluster.ts';
@@ -6,7 +6,7 @@ import { forever, keyEverywhere, TestCluster, until } from './cluster.ts';
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-/** One signature: look-ups in the network, and who told of its beginning while it ran. */
+/** Signs once. Returns the number of DHT lookups and of hosts that gossiped the session's start. */
 async function signOnce(text: string): Promise<{ readonly sought: number; readonly told: number }> {
   const asked = cluster.node(0).party;
   const before = cluster.records.sought.length;
@@ -14,15 +14,15 @@ async function signOnce(text: string): Promise<{ readonly sought: number; readon
   const { sessionId } = await asked.sign(request, forever());
   const { party } = cluster.node(1);
   const seen = () => party.sessions.list().find((one) => one.sessionId === sessionId)?.events ?? [];
-  // The proposer tells of the end in any case, behind what was told before.
-  await until('the end is told', () => seen().some(({ kind }) => kind === 'completed'));
+  // The proposer always gossips the end, after any earlier events.
+  await until('the end is gossiped', () => seen().some(({ kind }) => kind === 'completed'));
   return {
     sought: cluster.records.sought.length - before,
     told: seen().filter(({ kind }) => kind === 'joined').length,
   };
 }
 
-it('report and search nothing once they know how long a signature takes', async () => {
+it('slow hosts skip progress gossip and DHT lookups once they know their latency', async () => {
   cluster = await TestCluster.start(3);
   const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
   await cluster.node(0).party.createKey(key, forever());
@@ -32,7 +32,7 @@ it('report and search nothing once they know how long a signature takes', async 
   const first = await signOnce('slow at once');
   expect(first.sought).toBe(1);
   expect(first.told).toBeGreaterThan(0);
-  // Each host learns from the sessions in which it signs.
+  // Each host learns the latency from the sessions in which it signs.
   for (let i = 0; i < 4; i++) await signOnce(`slow ${i}`);
   expect(await signOnce('slow still')).toEqual({ sought: 0, told: 0 });
 });

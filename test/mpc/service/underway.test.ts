@@ -1,4 +1,4 @@
-/** Requests for which another host or client has already opened a session. */
+/** Tests signing requests for which another host or client has already opened a session. */
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
@@ -7,10 +7,10 @@ import { forever, keyEverywhere, TestCluster, type TestNode, until } from './clu
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-it('S6: is answered with the result of that session, even when that did not arrive here', async () => {
+it("S6: a request gets the running session's result even if it was not delivered here", async () => {
   cluster = await TestCluster.start(3);
   const [asked, late] = [cluster.node(0), cluster.node(2)];
-  // Without commitments ahead all holders are asked, and so have the proposal.
+  // Without preprocessing, all holders are contacted and so have the proposal.
   cluster.net.tamper = ({ topic }) => (topic === TOPICS.nonces ? 'drop' : 'pass');
   const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
   await asked.party.createKey(key, forever());
@@ -33,7 +33,7 @@ it('S6: is answered with the result of that session, even when that did not arri
   expect(late.events.map(({ kind }) => kind)).not.toContain('session.expired');
 });
 
-it('ends in its own time, however long the other host may wait', async () => {
+it("a request keeps its own deadline, however long the other host's session lasts", async () => {
   cluster = await TestCluster.start(3);
   const [patient, hasty] = [cluster.node(0), cluster.node(1)];
   const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
@@ -44,13 +44,13 @@ it('ends in its own time, however long the other host may wait', async () => {
   await until('the session runs there', () => hasty.party.liveSessions > 0);
   const late = hasty.party.sign({ ...request, timeoutMs: 200 }, forever());
   await expect(late).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
-  // The other host still waits for its operator.
+  // The other host's session is still waiting for approval.
   const [session] = hasty.party.sessions.list();
   await hasty.party.sessions.approve(session?.sessionId ?? '');
   expect((await asked).attempts).toBeGreaterThan(0);
 });
 
-it('S3: outlives the session of a client that had less time', async () => {
+it('S3: a request outlives the session of a client with a shorter deadline', async () => {
   cluster = await TestCluster.start(2);
   const [asked] = cluster.nodes as [TestNode];
   const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 2 };
@@ -65,7 +65,7 @@ it('S3: outlives the session of a client that had less time', async () => {
   expect((await patient).signers).toHaveLength(2);
 });
 
-it('S3: outlives a client that left before the session began', async () => {
+it('S3: a request outlives a client that disconnected before the session started', async () => {
   cluster = await TestCluster.start(2);
   const [asked, other] = cluster.nodes as [TestNode, TestNode];
   const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 2 };

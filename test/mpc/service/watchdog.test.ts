@@ -1,4 +1,4 @@
-/** Sessions that only other hosts run also end here. */
+/** Tests that the watchdog expires sessions that this host only observes. */
 import { expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId } from '../../../src/base/brands.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
@@ -43,7 +43,7 @@ async function watched(live: readonly Live[]) {
   return { clock, sealed, sessions, watch, state: () => sessions.get(sealed.sid)?.view.state };
 }
 
-it('S1: ends a session in its time, however often its proposal is repeated', async () => {
+it('S1: expires a session on time however often its proposal is repeated', async () => {
   const { clock, sealed, watch, state } = await watched([]);
   for (let second = 0; second < 10; second++) {
     watch.observe(sealed);
@@ -53,7 +53,7 @@ it('S1: ends a session in its time, however often its proposal is repeated', asy
   expect(watch.timers).toBe(0);
 });
 
-it('S1: ends a refused session, even when an inquiry resumed its machine', async () => {
+it('S1: expires a refused session even if an inquiry resumed its machine', async () => {
   const woken = { ended: false, lastProgress: 0 } as Mutable<Live>;
   const { clock, sealed, sessions, watch, state } = await watched([woken]);
   woken.sid = sealed.sid;

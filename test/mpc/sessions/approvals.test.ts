@@ -46,43 +46,43 @@ describe('an approval decision', () => {
   });
 
   it('for --fresh covers only that request, because each one produces a new signature', async () => {
-    const verdicts = await open(new Map());
+    const approvals = await open(new Map());
     const fresh = { ...proposal, fresh: true };
     const [next, other] = [nonce(1, 2), nonce(2)].map((one) => ({ ...fresh, nonce: one }));
-    await verdicts.put(fresh, { answer: 'yes', reason: '' }, NOW);
-    const found = [next, other].map((one) => one && verdicts.find(one, NOW)?.answer);
+    await approvals.put(fresh, { answer: 'yes', reason: '' }, NOW);
+    const found = [next, other].map((one) => one && approvals.find(one, NOW)?.answer);
     expect(found).toEqual(['yes', undefined]);
   });
 
   it('is deleted, also from disk, when the requester is removed from the key', async () => {
     const disk = new Map<string, Uint8Array>();
-    const verdicts = await open(disk);
-    await verdicts.put(proposal, { answer: 'yes', reason: '' }, NOW);
+    const approvals = await open(disk);
+    await approvals.put(proposal, { answer: 'yes', reason: '' }, NOW);
     const { keyId, proposer } = proposal;
     const rules = (id: KeyId, ...requesters: PeerId[]) => ({ keyId: id, requesters }) as never;
-    await verdicts.deleteDisallowed(rules(keyId, proposer));
-    await verdicts.deleteDisallowed(rules('ff'.repeat(32) as KeyId));
-    expect(verdicts.find(proposal, NOW)?.answer).toBe('yes');
-    await verdicts.deleteDisallowed(rules(keyId, 'ben' as PeerId));
-    expect([verdicts.find(proposal, NOW), disk.size]).toEqual([undefined, 0]);
+    await approvals.deleteDisallowed(rules(keyId, proposer));
+    await approvals.deleteDisallowed(rules('ff'.repeat(32) as KeyId));
+    expect(approvals.find(proposal, NOW)?.answer).toBe('yes');
+    await approvals.deleteDisallowed(rules(keyId, 'ben' as PeerId));
+    expect([approvals.find(proposal, NOW), disk.size]).toEqual([undefined, 0]);
   });
 
   it('is deleted, also from disk, once the signature exists', async () => {
     const disk = new Map<string, Uint8Array>();
-    const verdicts = await open(disk);
-    await verdicts.put(proposal, { answer: 'yes', reason: '' }, NOW);
-    await verdicts.deleteForRequest(proposal.requestId);
-    expect([verdicts.find(proposal, NOW), disk.size]).toEqual([undefined, 0]);
+    const approvals = await open(disk);
+    await approvals.put(proposal, { answer: 'yes', reason: '' }, NOW);
+    await approvals.deleteForRequest(proposal.requestId);
+    expect([approvals.find(proposal, NOW), disk.size]).toEqual([undefined, 0]);
   });
 
   it('is evicted by newer decisions when the store is full', async () => {
     const disk = new Map<string, Uint8Array>();
-    const verdicts = await open(disk);
+    const approvals = await open(disk);
     for (let i = 0; i <= 1_024; i++) {
       const requestId = i.toString(16).padStart(64, '0') as RequestId;
-      await verdicts.put({ ...proposal, requestId }, { answer: 'yes', reason: '' }, NOW + i);
+      await approvals.put({ ...proposal, requestId }, { answer: 'yes', reason: '' }, NOW + i);
     }
     const first = { ...proposal, requestId: '0'.repeat(64) as RequestId };
-    expect([disk.size, verdicts.find(first, NOW + 1_024)]).toEqual([1_024, undefined]);
+    expect([disk.size, approvals.find(first, NOW + 1_024)]).toEqual([1_024, undefined]);
   });
 });

@@ -58,9 +58,9 @@ const named = (proposal: Omit<SignProposal, 'requestId'>): SignProposal => ({
 describe('a proposal', () => {
   it('keeps its session id when decoded', () => {
     for (const proposal of [keygen, sign]) {
-      const sealed = signProposal(proposal, signers[0]!);
-      const opened = openProposal(sealed.envelope, cluster);
-      expect(opened.sid).toBe(sealed.sid);
+      const signed = signProposal(proposal, signers[0]!);
+      const opened = openProposal(signed.envelope, cluster);
+      expect(opened.sid).toBe(signed.sid);
       expect(opened.proposal).toEqual(proposal);
     }
   });

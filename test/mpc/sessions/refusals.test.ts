@@ -99,9 +99,9 @@ describe('stored refusals', () => {
   it('do not count against the quota if the write failed', async () => {
     const batch = () => Promise.reject(new Error('full'));
     const refusals = await open({ ...memoryKeyValue(rows), batch });
-    const sealed = newKey(ann);
-    for (let i = 0; i < 300; i++) await expect(refusals.put(sealed, no)).rejects.toThrow('full');
-    expect(refusals.has(sealed.sid)).toBe(false);
+    const signed = newKey(ann);
+    for (let i = 0; i < 300; i++) await expect(refusals.put(signed, no)).rejects.toThrow('full');
+    expect(refusals.has(signed.sid)).toBe(false);
     expect(refusals.hasQuota(ann.peerId)).toBe(true);
   });
 
@@ -110,7 +110,7 @@ describe('stored refusals', () => {
     const [one, two] = ['01', '02'].map((byte) => byte.repeat(32) as KeyId) as [KeyId, KeyId];
     const kept = [newKey(ann), refreshOf(one, 4), refreshOf(two, 1)];
     const passed = refreshOf(one, 3);
-    for (const sealed of [...kept, passed]) await refusals.put(sealed, no);
+    for (const signed of [...kept, passed]) await refusals.put(signed, no);
     await refusals.pruneSuperseded((keyId) => (keyId === one ? 4 : undefined));
     for (const here of [refusals, await open()]) {
       expect(kept.map(({ sid }) => here.has(sid))).toEqual([true, true, true]);

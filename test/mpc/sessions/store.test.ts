@@ -65,35 +65,35 @@ const participating = { participating: true, sync: true };
 describe('the session store', () => {
   it('restores all sessions and their states after a restart', async () => {
     const store = await openStore();
-    const sealed = proposal(1);
-    await store.register(sealed, peers, 2, participating);
-    await store.append(sealed.sid, 'joined');
-    await store.append(sealed.sid, 'started');
+    const signed = proposal(1);
+    await store.register(signed, peers, 2, participating);
+    await store.append(signed.sid, 'joined');
+    await store.append(signed.sid, 'started');
     clock.advance(5);
-    const theirs = signEvent(clusterId, signers[2]!, sealed.sid, undefined, {
+    const theirs = signEvent(clusterId, signers[2]!, signed.sid, undefined, {
       kind: 'joined',
       timeMs: 7,
       data: {},
     });
     expect(await store.addEvent(theirs)).toBe(true);
     expect(await store.addEvent(theirs)).toBe(false);
-    await store.append(sealed.sid, 'failed', { code: 'SESSION_FAILED', culprits: [peers[2]!] });
-    const before = store.get(sealed.sid);
+    await store.append(signed.sid, 'failed', { code: 'SESSION_FAILED', culprits: [peers[2]!] });
+    const before = store.get(signed.sid);
     expect(before?.view).toMatchObject({ state: 'failed', culprits: [peers[2]] });
     const again = await openStore();
-    expect(again.get(sealed.sid)).toEqual(before);
-    await again.markCompleted(sealed.sid);
-    await again.append(sealed.sid, 'completed');
-    expect(again.get(sealed.sid)?.view.state).toBe('completed');
-    expect((await openStore()).get(sealed.sid)?.view).toMatchObject({ state: 'completed' });
+    expect(again.get(signed.sid)).toEqual(before);
+    await again.markCompleted(signed.sid);
+    await again.append(signed.sid, 'completed');
+    expect(again.get(signed.sid)?.view.state).toBe('completed');
+    expect((await openStore()).get(signed.sid)?.view).toMatchObject({ state: 'completed' });
   });
 
   it('continues its own chain after a restart instead of forking it', async () => {
     const store = await openStore();
-    const sealed = proposal(1);
-    await store.register(sealed, peers, 2, participating);
-    const one = await store.append(sealed.sid, 'joined');
-    const two = await (await openStore()).append(sealed.sid, 'started');
+    const signed = proposal(1);
+    await store.register(signed, peers, 2, participating);
+    const one = await store.append(signed.sid, 'joined');
+    const two = await (await openStore()).append(signed.sid, 'started');
     expect([one?.event.seq, two?.event.seq]).toEqual([1, 2]);
     expect(two?.event.prev).toEqual(one?.hash);
   });
@@ -106,14 +106,14 @@ describe('the session store', () => {
       await inner.put(key, value, options);
     };
     const store = await openStore({ ...inner, put });
-    const sealed = proposal(1);
-    await expect(store.register(sealed, peers, 2, participating)).rejects.toThrow('no space left');
-    expect(store.get(sealed.sid)).toBeUndefined();
+    const signed = proposal(1);
+    await expect(store.register(signed, peers, 2, participating)).rejects.toThrow('no space left');
+    expect(store.get(signed.sid)).toBeUndefined();
     full = false;
-    await store.register(sealed, peers, 2, { participating: false, sync: false });
+    await store.register(signed, peers, 2, { participating: false, sync: false });
     full = true;
-    await expect(store.register(sealed, peers, 2, participating)).rejects.toThrow('no space left');
-    expect(store.get(sealed.sid)?.participating).toBe(false);
+    await expect(store.register(signed, peers, 2, participating)).rejects.toThrow('no space left');
+    expect(store.get(signed.sid)?.participating).toBe(false);
   });
 
   it('S1: keeps a session that ended before its write failed', async () => {
@@ -134,66 +134,66 @@ describe('the session store', () => {
 
   it('S1: resumes its own chain before a gap left by a crash', async () => {
     const store = await openStore();
-    const sealed = proposal(1);
-    await store.register(sealed, peers, 2, participating);
-    await store.append(sealed.sid, 'joined');
-    await store.append(sealed.sid, 'started');
+    const signed = proposal(1);
+    await store.register(signed, peers, 2, participating);
+    await store.append(signed.sid, 'joined');
+    await store.append(signed.sid, 'started');
     const first = [...map.keys()].find((key) => key.includes('/0001/'));
     map.delete(first ?? '');
     const again = await openStore();
-    await again.append(sealed.sid, 'note', { what: 'restarted' });
-    await again.append(sealed.sid, 'expired');
-    expect(again.get(sealed.sid)?.view.state).toBe('expired');
-    expect((await openStore()).get(sealed.sid)?.view.state).toBe('expired');
+    await again.append(signed.sid, 'note', { what: 'restarted' });
+    await again.append(signed.sid, 'expired');
+    expect(again.get(signed.sid)?.view.state).toBe('expired');
+    expect((await openStore()).get(signed.sid)?.view.state).toBe('expired');
   });
 
   it('S1: completes a session after a crash if it finds its own `completed` event', async () => {
     const store = await openStore();
-    const sealed = proposal(1);
-    await store.register(sealed, peers, 2, participating);
-    await store.append(sealed.sid, 'joined');
+    const signed = proposal(1);
+    await store.register(signed, peers, 2, participating);
+    await store.append(signed.sid, 'joined');
     // The evidence flag is a separate write, which did not reach the disk.
-    await store.append(sealed.sid, 'completed');
-    expect(store.get(sealed.sid)?.view.state).toBe('running');
-    expect((await openStore()).get(sealed.sid)?.view.state).toBe('completed');
+    await store.append(signed.sid, 'completed');
+    expect(store.get(signed.sid)?.view.state).toBe('running');
+    expect((await openStore()).get(signed.sid)?.view.state).toBe('completed');
   });
 
   it('S1: completes a session when a peer sends back its own `completed` event', async () => {
-    const sealed = proposal(1);
+    const signed = proposal(1);
     const [self, other] = [signers[1]!, signers[2]!];
     const said = { kind: 'completed' as const, timeMs: 5, data: {} };
     const store = await openStore();
-    await store.register(sealed, peers, 2, { participating: false, sync: false });
-    await store.addEvent(signEvent(clusterId, other, sealed.sid, undefined, said));
-    expect(store.get(sealed.sid)?.view.state).toBe('running');
-    const own = signEvent(clusterId, self, sealed.sid, undefined, said);
+    await store.register(signed, peers, 2, { participating: false, sync: false });
+    await store.addEvent(signEvent(clusterId, other, signed.sid, undefined, said));
+    expect(store.get(signed.sid)?.view.state).toBe('running');
+    const own = signEvent(clusterId, self, signed.sid, undefined, said);
     expect(await store.addEvent(own)).toBe(true);
-    expect(store.get(sealed.sid)?.view.state).toBe('completed');
+    expect(store.get(signed.sid)?.view.state).toBe('completed');
     // A fork with the same sequence number does not undo the completion.
     const note = { kind: 'note' as const, timeMs: 6, data: {} };
-    await store.addEvent(signEvent(clusterId, self, sealed.sid, undefined, note));
-    expect(store.get(sealed.sid)?.view.state).toBe('completed');
-    expect((await openStore()).get(sealed.sid)?.view.state).toBe('completed');
+    await store.addEvent(signEvent(clusterId, self, signed.sid, undefined, note));
+    expect(store.get(signed.sid)?.view.state).toBe('completed');
+    expect((await openStore()).get(signed.sid)?.view.state).toBe('completed');
   });
 
   it('S1: also does so for a session that it only proposed', async () => {
-    const sealed = proposal(1);
+    const signed = proposal(1);
     const store = await openStore(undefined, signers[0]!);
-    await store.register(sealed, peers.slice(1), 2, { participating: false, sync: false });
+    await store.register(signed, peers.slice(1), 2, { participating: false, sync: false });
     const said = { kind: 'completed' as const, timeMs: 5, data: {} };
-    await store.addEvent(signEvent(clusterId, signers[0]!, sealed.sid, undefined, said));
-    expect(store.get(sealed.sid)?.view.state).toBe('completed');
+    await store.addEvent(signEvent(clusterId, signers[0]!, signed.sid, undefined, said));
+    expect(store.get(signed.sid)?.view.state).toBe('completed');
   });
 
   it('S1: can report an ending after a clone of the host has used the next sequence numbers', async () => {
     const store = await openStore();
-    const sealed = proposal(1);
-    await store.register(sealed, peers, 2, participating);
-    await store.append(sealed.sid, 'joined');
+    const signed = proposal(1);
+    await store.register(signed, peers, 2, participating);
+    await store.append(signed.sid, 'joined');
     const said = { kind: 'joined' as const, timeMs: 77, data: {} };
-    await store.addEvent(signEvent(clusterId, signers[1]!, sealed.sid, undefined, said));
-    await store.append(sealed.sid, 'failed', { code: 'NO_QUORUM', message: 'nobody' });
-    expect(store.get(sealed.sid)?.view).toMatchObject({
+    await store.addEvent(signEvent(clusterId, signers[1]!, signed.sid, undefined, said));
+    await store.append(signed.sid, 'failed', { code: 'NO_QUORUM', message: 'nobody' });
+    expect(store.get(signed.sid)?.view).toMatchObject({
       state: 'failed',
       error: { code: 'NO_QUORUM' },
     });
@@ -201,28 +201,28 @@ describe('the session store', () => {
 
   it('S1: appends only `completed` after an ending', async () => {
     const store = await openStore();
-    const sealed = proposal(1);
-    await store.register(sealed, peers, 2, participating);
-    await store.append(sealed.sid, 'joined');
-    await store.append(sealed.sid, 'expired');
+    const signed = proposal(1);
+    await store.register(signed, peers, 2, participating);
+    await store.append(signed.sid, 'joined');
+    await store.append(signed.sid, 'expired');
     for (const kind of ['joined', 'started', 'failed', 'cancelled', 'expired'] as const) {
-      expect(await store.append(sealed.sid, kind)).toBeUndefined();
+      expect(await store.append(signed.sid, kind)).toBeUndefined();
     }
-    expect(await store.append(sealed.sid, 'completed')).toBeDefined();
+    expect(await store.append(signed.sid, 'completed')).toBeDefined();
   });
 
   it('S1: adds no ending to an observed session that the proposer has ended', async () => {
     const store = await openStore(undefined, signers[3]!);
-    const sealed = proposal(1);
-    await store.register(sealed, peers, 2, { participating: false, sync: false });
-    const end = signEvent(clusterId, signers[0]!, sealed.sid, undefined, {
+    const signed = proposal(1);
+    await store.register(signed, peers, 2, { participating: false, sync: false });
+    const end = signEvent(clusterId, signers[0]!, signed.sid, undefined, {
       kind: 'failed',
       timeMs: 7,
       data: { code: 'NO_QUORUM', message: 'nobody' },
     });
     await store.addEvent(end);
-    expect(await store.append(sealed.sid, 'expired')).toBeUndefined();
-    expect(store.get(sealed.sid)?.view).toMatchObject({
+    expect(await store.append(signed.sid, 'expired')).toBeUndefined();
+    expect(store.get(signed.sid)?.view).toMatchObject({
       state: 'failed',
       error: { code: 'NO_QUORUM', message: 'nobody' },
     });
@@ -230,10 +230,10 @@ describe('the session store', () => {
 
   it('accepts only events for known sessions from the proposer, the parties or itself', async () => {
     const store = await openStore();
-    const sealed = proposal(1);
-    await store.register(sealed, peers, 2, participating);
+    const signed = proposal(1);
+    await store.register(signed, peers, 2, participating);
     const said = { kind: 'joined' as const, timeMs: 1, data: {} };
-    const stranger = signEvent(clusterId, signers[3]!, sealed.sid, undefined, said);
+    const stranger = signEvent(clusterId, signers[3]!, signed.sid, undefined, said);
     expect(await store.addEvent(stranger)).toBe(false);
     const unknown = signEvent(clusterId, signers[0]!, proposal(2).sid, undefined, said);
     expect(await store.addEvent(unknown)).toBe(false);
@@ -241,27 +241,27 @@ describe('the session store', () => {
 
   it('P3: bounds notes, chains and sessions, but always leaves room for the final event', async () => {
     const store = await openStore();
-    const sealed = proposal(0);
-    await store.register(sealed, peers, 2, participating);
-    await store.append(sealed.sid, 'joined');
+    const signed = proposal(0);
+    await store.register(signed, peers, 2, participating);
+    await store.append(signed.sid, 'joined');
     let notes = 0;
     for (let i = 0; i < 200; i++) {
-      if ((await store.append(sealed.sid, 'note', { what: 'x' })) !== undefined) notes++;
+      if ((await store.append(signed.sid, 'note', { what: 'x' })) !== undefined) notes++;
     }
     expect(notes).toBe(55);
-    expect(await store.append(sealed.sid, 'failed')).toBeDefined();
+    expect(await store.append(signed.sid, 'failed')).toBeDefined();
     const live = proposal(1);
     await store.register(live, peers, 2, participating);
     for (let i = 2; i < 1_120; i++) {
       await store.register(proposal(i), peers, 2, { participating: false, sync: false });
     }
-    expect(store.get(sealed.sid)).toBeUndefined();
+    expect(store.get(signed.sid)).toBeUndefined();
     expect(store.get(live.sid)).toBeDefined();
     expect(store.list().length).toBeGreaterThanOrEqual(1_024);
     expect(store.list().length).toBeLessThanOrEqual(1_024 + 32);
     expect([...map.keys()].filter((key) => key.startsWith('s/'))).toHaveLength(store.list().length);
     expect(store.get(proposal(1_119).sid)).toBeDefined();
-    expect([...map.keys()].filter((key) => key.includes(sealed.sid))).toEqual([]);
+    expect([...map.keys()].filter((key) => key.includes(signed.sid))).toEqual([]);
   });
 
   it("deletes a session's meta with it, and meta orphaned by an older release", async () => {
@@ -270,7 +270,7 @@ describe('the session store', () => {
     for (let n = 0; n < 1_100; n++) await store.register(proposal(n), peers, 2, options);
     const notes = () => [...map.keys()].filter((key) => key.startsWith('m/'));
     expect(notes()).toHaveLength(store.list().length);
-    for (const { signed: sealed } of store.list().slice(1)) map.delete(`s/${sealed.sid}`);
+    for (const { signed } of store.list().slice(1)) map.delete(`s/${signed.sid}`);
     expect((await openStore()).list().map(({ meta }) => meta)).toEqual(['note']);
     expect(notes()).toHaveLength(1);
   });

@@ -141,8 +141,8 @@ describe('a proposal record', () => {
   });
 
   it('is rejected for a signing session', () => {
-    const sealed = ada.seal(proposalDomain(clusterId), encode({ ...base(), kind: 'sign' }));
-    expect(() => proposals.verify(proposalAddress('lab', sid), sealed)).toThrow();
+    const signed = ada.seal(proposalDomain(clusterId), encode({ ...base(), kind: 'sign' }));
+    expect(() => proposals.verify(proposalAddress('lab', sid), signed)).toThrow();
   });
 });
 

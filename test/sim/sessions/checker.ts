@@ -76,51 +76,51 @@ export class Checker {
 
   /** Returns every epoch of a key that is on some disk, oldest first. */
   epochs(keyId: KeyId): readonly KeyInfo[] {
-    this.disks();
+    this.checkDisks();
     const all = [...this.#keys.values()].filter((key) => key.keyId === keyId);
     return all.sort((a, b) => a.epoch - b.epoch);
   }
 
   // Outgoing messages
 
-  sent(process: Process, frame: Sent): void {
-    this.#inside(() => this.#sent(process, frame));
+  onSend(process: Process, frame: Sent): void {
+    this.#record(() => this.#onSend(process, frame));
   }
 
   /**
    * Runs a check that was called from the code under test. Violations are recorded rather than
    * thrown into it.
    */
-  #inside(look: () => void): void {
+  #record(check: () => void): void {
     try {
-      look();
+      check();
     } catch (error) {
       this.#world.caught(error);
     }
   }
 
-  #sent(process: Process, { topic, body }: Sent): void {
+  #onSend(process: Process, { topic, body }: Sent): void {
     // Skip irrelevant frames cheaply. Decoding them all would take longer than the protocols do.
     const text = Buffer.from(body.buffer, body.byteOffset, body.byteLength);
     if (topic !== TOPICS.message || !WATCHED.some((word) => text.includes(word))) return;
     const { sid, envelope } = wire.readMessage(body);
     const { host } = process;
     // A repair's refusals make no promise about attesting.
-    const sealed = process.deps?.sessions.get(sid)?.signed;
-    if (sealed?.proposal.kind === 'repair') return;
-    if (sealed !== undefined && isReshare(sealed)) {
-      const { keyId, keyEpoch, parties } = sealed.proposal;
+    const signed = process.deps?.sessions.get(sid)?.signed;
+    if (signed?.proposal.kind === 'repair') return;
+    if (signed !== undefined && isReshare(signed)) {
+      const { keyId, keyEpoch, parties } = signed.proposal;
       this.#changes.set(sid, { keyId, epoch: keyEpoch + 1, parties });
       const key = process.deps?.keyring.byId(keyId)?.key;
-      if (key?.epoch === keyEpoch && !sameHolders(key, sealed.proposal)) this.#reshares.add(sid);
+      if (key?.epoch === keyEpoch && !sameHolders(key, signed.proposal)) this.#reshares.add(sid);
     }
     const packet = attempt(() => unpack(envelope));
-    if (packet?.kind === 'statement') this.#states(process, sid, packet.body);
-    if (packet?.kind === 'refusal') this.#refuses(host, sid, packet.body);
+    if (packet?.kind === 'statement') this.#checkStatement(process, sid, packet.body);
+    if (packet?.kind === 'refusal') this.#checkRefusal(host, sid, packet.body);
   }
 
   /** K1: a host must sync its share to disk before it sends its statement. */
-  #states(process: Process, sid: SessionId, body: Uint8Array): void {
+  #checkStatement(process: Process, sid: SessionId, body: Uint8Array): void {
     const { host } = process;
     const { author } = this.#open('statement', body);
     if (author !== host.id) return;
@@ -128,12 +128,12 @@ export class Checker {
       this.fail('K1', `${host.name} sent its statement without a share on disk`);
     }
     const all = this.#attested.get(host) ?? new Set();
-    if (!all.has(sid)) this.#agrees(process, sid);
+    if (!all.has(sid)) this.#checkNoRival(process, sid);
     this.#attested.set(host, all.add(sid));
   }
 
   /** K4: a host that knows a key's next epoch must not attest a rival one. */
-  #agrees({ host, deps }: Process, sid: SessionId): void {
+  #checkNoRival({ host, deps }: Process, sid: SessionId): void {
     const change = this.#changes.get(sid);
     if (change === undefined || this.suspects.has(host.id)) return;
     const known = deps?.keyring.byId(change.keyId)?.key;
@@ -144,7 +144,7 @@ export class Checker {
   /**
    * K4: a refusal must be durable before it is sent, and a host that attested must never refuse.
    */
-  #refuses(host: Host, sid: SessionId, body: Uint8Array): void {
+  #checkRefusal(host: Host, sid: SessionId, body: Uint8Array): void {
     const { author } = this.#open('refusal', body);
     if (author !== host.id) return;
     this.stats.refusals++;
@@ -177,7 +177,7 @@ export class Checker {
   }
 
   /** True if a later epoch of the key is certified, so this epoch's shares may be erased. */
-  #isPast({ keyId, epoch }: KeyInfo): boolean {
+  #isSuperseded({ keyId, epoch }: KeyInfo): boolean {
     return [...this.#keys.values()].some((key) => key.keyId === keyId && key.epoch > epoch);
   }
 
@@ -196,38 +196,38 @@ export class Checker {
   }
 
   /** Checks K2 and K4 on every disk. */
-  disks(): void {
-    for (const host of this.#world.list) this.#certificates(host);
+  checkDisks(): void {
+    for (const host of this.#world.list) this.#checkCertificates(host);
     for (const [host, sids] of this.#attested) {
-      for (const sid of sids) this.#keeps(host, sid);
+      for (const sid of sids) this.#checkRetained(host, sid);
     }
-    for (const [sid, key] of this.#keys) this.#shared(sid, key);
+    for (const [sid, key] of this.#keys) this.#checkAllSharesExist(sid, key);
   }
 
-  #certificates(host: Host): void {
+  #checkCertificates(host: Host): void {
     const rows = ['keys!c/', 'keys!d/'].flatMap((prefix) => [...host.disk.keys(prefix)]);
-    for (const key of rows) this.#certified(host, key);
+    for (const key of rows) this.#checkCertificate(host, key);
   }
 
   /** Verifies a stored certificate and checks that it conflicts with no other known key. */
-  #certified({ disk }: Host, key: string): void {
+  #checkCertificate({ disk }: Host, key: string): void {
     const bytes = disk.contents.get(key);
     if (bytes === undefined || this.#seen.has(bytes)) return;
     this.#seen.add(bytes);
     const { certificate } = decode<{ readonly certificate: Uint8Array }>(bytes);
     const { clusterId, suites } = this.#world;
     const { keyInfo, chain } = verifyCertificate(certificate, clusterId, { suites });
-    for (const link of chain.links) this.#exists(keyAtLink(keyInfo, link));
+    for (const link of chain.links) this.#addKey(keyAtLink(keyInfo, link));
   }
 
-  #exists(key: KeyInfo): void {
+  #addKey(key: KeyInfo): void {
     const known = this.#keys.get(key.sid);
     if (known !== undefined && known.keyId !== key.keyId) {
       this.fail('K4', `two keys of session ${key.sid.slice(0, 8)} are certified`);
     }
     for (const { keyId, epoch, sid } of this.#keys.values()) {
       if (keyId !== key.keyId || epoch !== key.epoch || sid === key.sid) continue;
-      if (this.#isForgotten(sid, key.sid)) continue;
+      if (this.#isRivalryExcused(sid, key.sid)) continue;
       if (this.#reshares.has(sid) || this.#reshares.has(key.sid)) continue;
       this.fail('K4', `two epochs ${epoch} of key ${key.name} are certified`);
     }
@@ -240,7 +240,7 @@ export class Checker {
    * agrees to only one. That protection fails if every host in both majorities was restored or
    * cloned.
    */
-  #isForgotten(one: SessionId, other: SessionId): boolean {
+  #isRivalryExcused(one: SessionId, other: SessionId): boolean {
     const attested = (sid: SessionId): readonly PeerId[] =>
       [...this.#attested].flatMap(([{ id }, sids]) => (sids.has(sid) ? [id] : []));
     const first = attested(one);
@@ -249,16 +249,17 @@ export class Checker {
   }
 
   /** K2, K4: a host must keep a share that it attested, even if others refuse. */
-  #keeps(host: Host, sid: SessionId): void {
+  #checkRetained(host: Host, sid: SessionId): void {
     if (this.suspects.has(host.id) || this.#holds(host, sid) || this.#isReplaced(host, sid)) return;
     const key = this.#keys.get(sid);
-    if (key !== undefined && (this.#isPast(key) || this.losses.has(host, key))) return;
+    if (key !== undefined && (this.#isSuperseded(key) || this.losses.has(host, key))) return;
     this.fail('K2', `${host.name} has lost the share that it attested`);
   }
 
   /** K2, K4: every holder must have its share of a key's latest epoch. */
-  #shared(sid: SessionId, key: KeyInfo): void {
-    if (key.parties.some(({ peerId }) => this.suspects.has(peerId)) || this.#isPast(key)) return;
+  #checkAllSharesExist(sid: SessionId, key: KeyInfo): void {
+    if (key.parties.some(({ peerId }) => this.suspects.has(peerId)) || this.#isSuperseded(key))
+      return;
     for (const { peerId } of key.parties) {
       const host = this.#world.list.find(({ id }) => id === peerId);
       if (host === undefined || this.#holds(host, sid) || this.losses.has(host, key)) continue;
@@ -268,17 +269,17 @@ export class Checker {
 
   // Emitted events
 
-  told(process: Process, kind: string, data: Readonly<Record<string, unknown>>): void {
-    this.#inside(() => this.#told(process, kind, data));
+  onEvent(process: Process, kind: string, data: Readonly<Record<string, unknown>>): void {
+    this.#record(() => this.#onEvent(process, kind, data));
   }
 
-  #told(process: Process, kind: string, data: Readonly<Record<string, unknown>>): void {
+  #onEvent(process: Process, kind: string, data: Readonly<Record<string, unknown>>): void {
     const { host } = process;
-    if (this.#world.traces) this.#world.say(host, `   ${kind} ${JSON.stringify(data)}`);
-    this.#named(host, kind, data);
+    if (this.#world.traces) this.#world.trace(host, `   ${kind} ${JSON.stringify(data)}`);
+    this.#checkBlame(host, kind, data);
     // Record this epoch now, because a later certificate may omit it.
-    if (kind === 'key.refreshed') this.#certificates(host);
-    if (kind === 'key.repaired') this.losses.mended(process, String(data.keyId) as KeyId);
+    if (kind === 'key.refreshed') this.#checkCertificates(host);
+    if (kind === 'key.repaired') this.losses.onRepaired(process, String(data.keyId) as KeyId);
     if (data.event === 'refused') this.refusals.add(`${data.sessionId} ${data.peerId}`);
     if (data.event === 'started') process.machines.add(String(data.sessionId));
     const [, end = ''] = kind.split('.');
@@ -292,7 +293,7 @@ export class Checker {
   }
 
   /** S5: an honest host must never be blamed. */
-  #named(host: Host, kind: string, data: Readonly<Record<string, unknown>>): void {
+  #checkBlame(host: Host, kind: string, data: Readonly<Record<string, unknown>>): void {
     const culprits = Array.isArray(data.culprits) ? data.culprits.map(String) : [];
     if (data.event === 'culprit') culprits.push(String(data.peerId ?? data.party));
     if (kind === 'party.faulty' || kind === 'party.reported') culprits.push(host.id);
@@ -303,19 +304,19 @@ export class Checker {
   }
 
   /** Fails on an error-level log entry, unless a disk fault, restore or clone explains it. */
-  alarmed({ host }: Process, message: string, fields: object): void {
+  onErrorLog({ host }: Process, message: string, fields: object): void {
     const code = 'code' in fields ? fields.code : undefined;
     if (this.suspects.size > 0 || code === 'DISK_FAILED') return;
     if ('keyId' in fields && this.losses.list.some((loss) => loss.host === host)) return;
-    this.#inside(() => {
+    this.#record(() => {
       this.fail('ANSWER', `${host.name} logged an error: ${message} ${JSON.stringify(fields)}`);
     });
   }
 
-  died(host: Host): void {
+  onCrash(host: Host): void {
     this.stats.crashes++;
-    this.disks();
-    this.#world.say(host, '   (disks checked)');
+    this.checkDisks();
+    this.#world.trace(host, '   (disks checked)');
   }
 }
 

@@ -28,36 +28,36 @@ export function createSigner({ publicKey }: Ed25519PrivateKey): Signer {
       const tag = tagOf(author, domain, payload);
       const size = Uint8Array.of(author.length);
       const bytes = new Uint8Array(Buffer.concat([size, author, tag, payload]));
-      remember(nameOf(domain, bytes), peerId);
+      cacheAuthor(cacheKey(domain, bytes), peerId);
       return bytes;
     },
   };
 }
 
 /** Caches the authors of verified envelopes, because several hosts open each one. */
-const sealed = new Map<string, PeerId>();
+const authors = new Map<string, PeerId>();
 
-function remember(name: string, author: PeerId): void {
-  if (sealed.size > 4_096) sealed.clear();
-  sealed.set(name, author);
+function cacheAuthor(name: string, author: PeerId): void {
+  if (authors.size > 4_096) authors.clear();
+  authors.set(name, author);
 }
 
-const nameOf = (domain: string, bytes: Uint8Array): string =>
+const cacheKey = (domain: string, bytes: Uint8Array): string =>
   domain + Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
 
 export function openEnvelope(domain: string, bytes: Uint8Array): Opened {
   const end = 1 + (bytes[0] ?? 0);
   if (bytes.length < end + TAG) throw new BzzzError('BAD_MESSAGE', 'malformed toy envelope');
   const payload = bytes.slice(end + TAG);
-  const name = nameOf(domain, bytes);
-  const known = sealed.get(name);
+  const name = cacheKey(domain, bytes);
+  const known = authors.get(name);
   if (known !== undefined) return { signer: known, payload };
   const author = bytes.subarray(1, end);
   if (!equalBytes(bytes.subarray(end, end + TAG), tagOf(author, domain, payload))) {
     throw new BzzzError('BAD_MESSAGE', 'toy envelope is not signed for this domain');
   }
   const signer = Buffer.from(author).toString() as PeerId;
-  remember(name, signer);
+  cacheAuthor(name, signer);
   return { signer, payload };
 }
 

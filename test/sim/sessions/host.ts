@@ -13,7 +13,7 @@ export class Host {
   disk: Disk;
   process: Process | undefined;
   /** If true, the host is never restarted. */
-  buried = false;
+  staysDown = false;
   readonly rate: number;
   readonly wallOffset: number;
 
@@ -44,7 +44,7 @@ export class Host {
   }
 
   start(): void {
-    if (this.up || this.buried) return;
+    if (this.up || this.staysDown) return;
     if (this.disk.full) {
       this.world.at(50, () => this.start());
       return;
@@ -53,8 +53,8 @@ export class Host {
     const boot = 1 + this.disk.keys('boot!').length;
     const process = new Process(this, boot);
     this.process = process;
-    this.world.say(this, `starts, boot ${boot}`);
-    this.world.net.joinAll(this);
+    this.world.trace(this, `starts, boot ${boot}`);
+    this.world.net.connectAll(this);
     this.disk
       .port(process, 'boot!')
       .put(`${boot}`, encode(boot), { sync: true })
@@ -71,7 +71,7 @@ export class Host {
   kill(power: boolean): void {
     const { process, world } = this;
     if (process === undefined) return;
-    world.say(this, power ? 'loses power' : 'is killed');
+    world.trace(this, power ? 'loses power' : 'is killed');
     process.dead = true;
     this.process = undefined;
     if (power) this.disk.losePower(world.rng.next());
@@ -80,13 +80,13 @@ export class Host {
 
   pause(): void {
     if (!this.runs) return;
-    this.world.say(this, 'is paused');
+    this.world.trace(this, 'is paused');
     this.process?.pause();
   }
 
   resume(): void {
     if (this.process?.paused !== true) return;
-    this.world.say(this, 'resumes');
+    this.world.trace(this, 'resumes');
     this.process.resume();
   }
 }

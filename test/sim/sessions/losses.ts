@@ -32,14 +32,14 @@ export class Losses {
   }
 
   /** Deletes a share from the disk of a host that is down. */
-  rob(host: Host): void {
+  deleteShare(host: Host): void {
     const [name] = host.disk.keys(ACTIVE);
     const record = name === undefined ? undefined : host.disk.contents.get(name);
     if (name === undefined || record === undefined) return;
     const keyId = name.slice(ACTIVE.length) as KeyId;
     this.#list = [...this.#list, { host, keyId, epoch: claimedEpoch(record, name) }];
     host.disk.lose(name);
-    this.#world.say(host, 'has lost its share');
+    this.#world.trace(host, 'has lost its share');
   }
 
   has(host: Host, { keyId, epoch }: Pick<KeyInfo, 'keyId' | 'epoch'>): boolean {
@@ -52,10 +52,10 @@ export class Losses {
    * Notices repairs that were never reported because the host crashed right after storing the
    * share.
    */
-  settle(process: Process): void {
+  detectRepairs(process: Process): void {
     for (const { host, keyId } of this.#list) {
       if (host === process.host && host.disk.isSynced(`${ACTIVE}${keyId}`)) {
-        this.mended(process, keyId);
+        this.onRepaired(process, keyId);
       }
     }
   }
@@ -63,13 +63,13 @@ export class Losses {
   /**
    * K1, K2: a share that is reported as repaired must be on disk and must be the one that was lost.
    */
-  mended({ host, deps }: Process, keyId: KeyId): void {
+  onRepaired({ host, deps }: Process, keyId: KeyId): void {
     const { checker, suites } = this.#world;
     if (!host.disk.isSynced(`${ACTIVE}${keyId}`)) {
       checker.fail('K1', `${host.name} reported a repaired share that is not on disk`);
     }
     this.#list = this.#list.filter((loss) => loss.host !== host || loss.keyId !== keyId);
-    const look = async (): Promise<void> => {
+    const verify = async (): Promise<void> => {
       const key = deps?.keyring.byId(keyId)?.key;
       const stored = await deps?.keystore.share(keyId);
       if (key === undefined || stored === undefined || stored.epoch !== key.epoch) return;
@@ -83,6 +83,6 @@ export class Losses {
       if (!isOurs) checker.fail('K2', `${host.name} has the share of another party`);
       wipe(share.signingShare);
     };
-    look().catch((thrown: unknown) => this.#world.caught(thrown));
+    verify().catch((thrown: unknown) => this.#world.caught(thrown));
   }
 }

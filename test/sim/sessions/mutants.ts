@@ -16,7 +16,7 @@ export interface SessionMutant {
 }
 
 const COMMIT = 'const { nonces, commitment } = deps.suite.commit(start.share, deps.random);';
-const keeping = (name: string): string =>
+const reuseNonces = (name: string): string =>
   `const { nonces, commitment } = ((state.sessionNonces.kept ??= {})[${name}] ??=
     deps.suite.commit(start.share, deps.random));`;
 
@@ -27,7 +27,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       {
         file: 'src/mpc/protocols/sign/machine/commit.ts',
         snippet: COMMIT,
-        replacement: keeping('slot.coordinator'),
+        replacement: reuseNonces('slot.coordinator'),
       },
     ],
     expects: ['N1', 'N2'],
@@ -39,7 +39,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
       {
         file: 'src/mpc/protocols/sign/machine/commit.ts',
         snippet: COMMIT,
-        replacement: keeping("'all'"),
+        replacement: reuseNonces("'all'"),
       },
     ],
     expects: ['N1', 'N2'],

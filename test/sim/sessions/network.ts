@@ -18,26 +18,26 @@ export interface Sent extends Frame {
 }
 
 /** A message in flight, until it is acknowledged or its TTL expires. */
-interface Parcel {
+interface InFlight {
   readonly source: Process;
   readonly frame: Sent;
-  readonly answered: (target: Process, answer: Uint8Array | undefined) => void;
+  readonly responded: (target: Process, answer: Uint8Array | undefined) => void;
   readonly failed: (target: Process, error: BzzzError) => void;
   /** Called on timeout, or if the receiver died before it responded. */
   readonly lost: () => void;
   /** The processes that have received the message, for deduplication. */
-  readonly heardBy: Set<Process>;
+  readonly receivedBy: Set<Process>;
   over: boolean;
 }
 
-const REMEMBERED = 150;
+const REPLAY_BUFFER = 150;
 
 export class Network extends Lines<Host> {
   /** Recently sent frames, oldest first, for replay faults. */
   readonly frames: Sent[] = [];
   readonly #world: World;
   /** Unacknowledged messages. They are retransmitted whenever a stream opens. */
-  #underway: Parcel[] = [];
+  #inFlight: InFlight[] = [];
 
   constructor(world: World) {
     super(world);
@@ -47,16 +47,16 @@ export class Network extends Lines<Host> {
   // Links
 
   /** Cuts each direction for which `shouldCut` returns true, and heals all others. */
-  cut(is: (from: number, to: number) => boolean, noticed: boolean): void {
+  cut(shouldCut: (from: number, to: number) => boolean, noticed: boolean): void {
     const { list } = this.#world;
     for (const a of list) {
       for (const b of list) {
-        const apart = a !== b && is(a.index, b.index);
+        const apart = a !== b && shouldCut(a.index, b.index);
         this.setCut(a, b, apart);
-        if (apart && noticed) this.part(a, b);
+        if (apart && noticed) this.disconnect(a, b);
       }
     }
-    for (const host of list) this.joinAll(host);
+    for (const host of list) this.connectAll(host);
   }
 
   heal(): void {
@@ -65,32 +65,32 @@ export class Network extends Lines<Host> {
   }
 
   /** Closes the stream between two hosts and notifies both. */
-  part(a: Host, b: Host): void {
+  disconnect(a: Host, b: Host): void {
     if (!this.isOpen(a, b)) return;
     this.setOpen(a, b, false);
-    this.#tell(a, b, false);
+    this.#notify(a, b, false);
   }
 
-  joinAll(host: Host): void {
+  connectAll(host: Host): void {
     const { rng, list } = this.#world;
     for (const other of list) {
-      if (other !== host && other.id !== host.id) this.#join(host, other, rng.between(0, 40));
+      if (other !== host && other.id !== host.id) this.#connect(host, other, rng.between(0, 40));
     }
   }
 
-  #join(a: Host, b: Host, after: number): void {
+  #connect(a: Host, b: Host, after: number): void {
     this.#world.at(after, () => {
       if (!a.up || !b.up || !this.passes(a, b)) return;
       if (!this.isOpen(a, b)) {
         this.setOpen(a, b, true);
-        this.#tell(a, b, true);
+        this.#notify(a, b, true);
       }
-      this.#world.records.meet(a, b);
+      this.#world.records.sync(a, b);
       this.#flush();
     });
   }
 
-  #tell(a: Host, b: Host, live: boolean): void {
+  #notify(a: Host, b: Host, live: boolean): void {
     for (const [self, other] of [
       [a, b],
       [b, a],
@@ -106,7 +106,7 @@ export class Network extends Lines<Host> {
   /** Closes a dead process's streams. If `noticed` is false, its peers still consider them open. */
   died(host: Host, noticed: boolean): void {
     for (const other of this.#world.list) {
-      if (other !== host && noticed) this.part(host, other);
+      if (other !== host && noticed) this.disconnect(host, other);
     }
   }
 
@@ -118,7 +118,7 @@ export class Network extends Lines<Host> {
     const world = this.#world;
     const send = (to: PeerId, topic: string, body: Uint8Array): Sent => {
       const frame = { from: host.id, to, topic, body: body.slice() };
-      world.checker.sent(process, frame);
+      world.checker.onSend(process, frame);
       return frame;
     };
     const deliver: Carrier['deliver'] = async (to, topic, body, ttlMs) => {
@@ -128,7 +128,7 @@ export class Network extends Lines<Host> {
       }
       const frame = send(to, topic, body);
       this.#remember(frame);
-      const answer = this.#carry(process, frame, ttlMs);
+      const answer = this.#transmit(process, frame, ttlMs);
       if (process.dies('sent')) return process.lives().then(() => undefined);
       return answer;
     };
@@ -175,7 +175,7 @@ export class Network extends Lines<Host> {
 
   #remember(frame: Sent): void {
     this.frames.push(frame);
-    if (this.frames.length > REMEMBERED) this.frames.shift();
+    if (this.frames.length > REPLAY_BUFFER) this.frames.shift();
   }
 
   #targets(source: Process, to: PeerId): readonly Process[] {
@@ -186,59 +186,59 @@ export class Network extends Lines<Host> {
     });
   }
 
-  #carry(source: Process, frame: Sent, ttlMs: number): Promise<Uint8Array | undefined> {
+  #transmit(source: Process, frame: Sent, ttlMs: number): Promise<Uint8Array | undefined> {
     return new Promise((resolve, reject) => {
-      const parcel: Parcel = {
+      const message: InFlight = {
         source,
         frame,
-        heardBy: new Set(),
+        receivedBy: new Set(),
         over: false,
-        answered: (target, answer) => this.#back(parcel, target, () => resolve(answer)),
-        failed: (target, error) => this.#back(parcel, target, () => reject(error)),
+        responded: (target, answer) => this.#respond(message, target, () => resolve(answer)),
+        failed: (target, error) => this.#respond(message, target, () => reject(error)),
         lost: () => {
-          if (parcel.over) return;
-          parcel.over = true;
+          if (message.over) return;
+          message.over = true;
           reject(new BzzzError('PEER_UNREACHABLE', `${frame.to} did not answer`));
         },
       };
-      source.later(ttlMs, parcel.lost);
-      this.#underway.push(parcel);
-      this.#try(parcel);
+      source.later(ttlMs, message.lost);
+      this.#inFlight.push(message);
+      this.#try(message);
     });
   }
 
-  #try(parcel: Parcel): void {
-    if (parcel.over || parcel.source.dead) return;
-    for (const target of this.#targets(parcel.source, parcel.frame.to)) {
-      if (parcel.heardBy.has(target)) continue;
+  #try(message: InFlight): void {
+    if (message.over || message.source.dead) return;
+    for (const target of this.#targets(message.source, message.frame.to)) {
+      if (message.receivedBy.has(target)) continue;
       if (this.loses()) {
         // The stream was reset. Unacknowledged messages are retransmitted on the next one.
-        parcel.source.later(200, () => this.#try(parcel));
+        message.source.later(200, () => this.#try(message));
         continue;
       }
       const times = this.doubles() ? 2 : 1;
       for (let i = 0; i < times; i++) {
         target.later(this.delay(), () => {
-          if (i === 0 && parcel.heardBy.has(target)) return;
-          parcel.heardBy.add(target);
-          this.#take(parcel, target);
+          if (i === 0 && message.receivedBy.has(target)) return;
+          message.receivedBy.add(target);
+          this.#receive(message, target);
         });
       }
     }
   }
 
-  #take(parcel: Parcel, target: Process): void {
-    target.endpoint.answer(parcel.frame).then(
+  #receive(message: InFlight, target: Process): void {
+    target.endpoint.answer(message.frame).then(
       (answer) => {
         if (target.dies('answer')) return;
-        this.#noteRefusal(parcel, answer);
-        parcel.answered(target, answer);
+        this.#noteRefusal(message, answer);
+        message.responded(target, answer);
       },
-      (thrown: unknown) => parcel.failed(target, toBzzzError(thrown)),
+      (thrown: unknown) => message.failed(target, toBzzzError(thrown)),
     );
   }
 
-  #noteRefusal({ source, frame }: Parcel, answer: Uint8Array | undefined): void {
+  #noteRefusal({ source, frame }: InFlight, answer: Uint8Array | undefined): void {
     if (frame.topic !== TOPICS.propose || answer === undefined) return;
     if (wire.readAnswer(answer) === undefined) return;
     const { sid } = openProposal(wire.readPropose(frame.body).proposal, this.#world.clusterId);
@@ -246,24 +246,24 @@ export class Network extends Lines<Host> {
   }
 
   /** Delivers a response, retransmitting it until it arrives. */
-  #back(parcel: Parcel, target: Process, what: () => void): void {
-    if (this.isCut(target.host, parcel.source.host) || this.loses()) {
-      if (!parcel.over) target.later(200, () => this.#back(parcel, target, what));
+  #respond(message: InFlight, target: Process, callback: () => void): void {
+    if (this.isCut(target.host, message.source.host) || this.loses()) {
+      if (!message.over) target.later(200, () => this.#respond(message, target, callback));
       return;
     }
-    parcel.source.later(this.delay(), () => {
-      if (parcel.over) return;
-      parcel.over = true;
-      what();
+    message.source.later(this.delay(), () => {
+      if (message.over) return;
+      message.over = true;
+      callback();
     });
   }
 
   #flush(): void {
-    this.#underway = this.#underway.filter(({ over, source }) => !over && !source.dead);
-    for (const parcel of this.#underway) {
-      const { heardBy } = parcel;
-      if (heardBy.size > 0 && [...heardBy].every(({ dead }) => dead)) parcel.lost();
-      else this.#try(parcel);
+    this.#inFlight = this.#inFlight.filter(({ over, source }) => !over && !source.dead);
+    for (const message of this.#inFlight) {
+      const { receivedBy } = message;
+      if (receivedBy.size > 0 && [...receivedBy].every(({ dead }) => dead)) message.lost();
+      else this.#try(message);
     }
   }
 }

@@ -7,7 +7,7 @@ import type { Weather } from '../lines.ts';
 import type { Rng } from '../random.ts';
 
 /** The points at which a process may crash. */
-export type Moment =
+export type CrashPoint =
   | 'write'
   | 'written'
   | 'sync'
@@ -60,7 +60,7 @@ export interface Plan extends Weather {
   /** If true, hosts preprocess nonce commitments. Otherwise every signature takes two rounds. */
   readonly pools: boolean;
   /** If true, other events can interleave whenever the service yields to the event loop. */
-  readonly turns: boolean;
+  readonly interleaves: boolean;
   /** Fraction of gossip that is delivered. The protocols must not depend on it. */
   readonly gossip: number;
   /** Fraction of writes that are slow. They take up to `diskMs`. */
@@ -69,8 +69,8 @@ export interface Plan extends Weather {
   /** Fraction of crashes and partitions that peers detect immediately. */
   readonly notice: number;
   /** Mean time until a crashed process restarts. */
-  readonly awayMs: number;
-  readonly hazards: Readonly<Partial<Record<Moment, number>>>;
+  readonly downtimeMs: number;
+  readonly hazards: Readonly<Partial<Record<CrashPoint, number>>>;
   readonly faults: readonly (readonly [Fault, number])[];
   readonly everyMs: number;
   readonly chaosMs: number;
@@ -78,13 +78,13 @@ export interface Plan extends Weather {
 
 type Weights = Readonly<Partial<Record<Fault, number>>>;
 
-interface Character {
+interface FaultProfile {
   readonly faults: Weights;
-  readonly aims: readonly (readonly Moment[])[];
+  readonly crashPoints: readonly (readonly CrashPoint[])[];
 }
 
 /** Sets of crash points. A seed uses one small set, so that each point is hit often. */
-const AIMS: Character['aims'] = [
+const CRASH_POINT_SETS: FaultProfile['crashPoints'] = [
   ...[[], [], []],
   ['sync', 'synced'],
   ['write', 'written'],
@@ -92,14 +92,14 @@ const AIMS: Character['aims'] = [
   ['request', 'asked', 'answer'],
 ];
 
-const CHARACTERS: readonly Character[] = [
-  { faults: { crash: 3, power: 2 }, aims: AIMS },
-  { faults: { split: 2, isolate: 2, 'one-way': 1, loss: 2 }, aims: [[], ['sent']] },
-  { faults: { pause: 4, crash: 1, cancel: 1 }, aims: [[], ['synced', 'sent']] },
-  { faults: { replay: 4, loss: 1, crash: 1, power: 1 }, aims: [[]] },
-  { faults: { 'full-disk': 3, power: 2, crash: 1 }, aims: [[], ['synced']] },
-  { faults: { restore: 3, crash: 1, replay: 1 }, aims: [[]] },
-  { faults: { clone: 1, loss: 1 }, aims: [[]] },
+const FAULT_PROFILES: readonly FaultProfile[] = [
+  { faults: { crash: 3, power: 2 }, crashPoints: CRASH_POINT_SETS },
+  { faults: { split: 2, isolate: 2, 'one-way': 1, loss: 2 }, crashPoints: [[], ['sent']] },
+  { faults: { pause: 4, crash: 1, cancel: 1 }, crashPoints: [[], ['synced', 'sent']] },
+  { faults: { replay: 4, loss: 1, crash: 1, power: 1 }, crashPoints: [[]] },
+  { faults: { 'full-disk': 3, power: 2, crash: 1 }, crashPoints: [[], ['synced']] },
+  { faults: { restore: 3, crash: 1, replay: 1 }, crashPoints: [[]] },
+  { faults: { clone: 1, loss: 1 }, crashPoints: [[]] },
   {
     faults: {
       crash: 2,
@@ -113,7 +113,7 @@ const CHARACTERS: readonly Character[] = [
       replay: 1,
       cancel: 1,
     },
-    aims: AIMS,
+    crashPoints: CRASH_POINT_SETS,
   },
 ];
 
@@ -134,7 +134,7 @@ const CHANGES = ['none', 'reshare', 'repair'] as const;
  * other choices.
  */
 export function planOf(rng: Rng, more: Rng): Plan {
-  const { faults, aims } = rng.pick(CHARACTERS);
+  const { faults, crashPoints } = rng.pick(FAULT_PROFILES);
   const [threshold, holders] = rng.pick(SIZES);
   const lossy = rng.chance(0.5);
   const makesKeys = rng.chance(0.4) || 'clone' in faults;
@@ -155,7 +155,7 @@ export function planOf(rng: Rng, more: Rng): Plan {
     ttlMs: rng.pick([3_000, 6_000]),
     skew: rng.pick([0, 0.01, 0.1]),
     pools: rng.chance(0.5),
-    turns: rng.chance(0.25),
+    interleaves: rng.chance(0.25),
     gossip: rng.pick([0, 0, 0, 1]),
     drop: lossy ? rng.pick([0.01, 0.05, 0.2]) : 0,
     duplicate: lossy ? rng.pick([0, 0.05, 0.2]) : 0,
@@ -165,8 +165,10 @@ export function planOf(rng: Rng, more: Rng): Plan {
     disk: rng.pick([0, 0.3]),
     diskMs: rng.pick([5, 50]),
     notice: rng.pick([0, 0.5, 1]),
-    awayMs: rng.pick([20, 400, 1_500]),
-    hazards: Object.fromEntries(rng.pick(aims).map((moment) => [moment, rng.pick([0.01, 0.04])])),
+    downtimeMs: rng.pick([20, 400, 1_500]),
+    hazards: Object.fromEntries(
+      rng.pick(crashPoints).map((moment) => [moment, rng.pick([0.01, 0.04])]),
+    ),
     faults: Object.entries(faults) as [Fault, number][],
     everyMs: rng.pick([80, 200, 500]),
     chaosMs: rng.pick([600, 1_500]),

@@ -17,7 +17,7 @@ import { staticPool } from '../../support/static-pool.ts';
 import { allOfToday } from '../../support/world.ts';
 import type { Endpoint } from '../endpoint.ts';
 import type { Host } from './host.ts';
-import type { Moment } from './plan.ts';
+import type { CrashPoint } from './plan.ts';
 import type { World } from './world.ts';
 
 const NEVER = new Promise<never>(() => {});
@@ -61,11 +61,11 @@ export class Process {
    * Runs a callback after `ms` of simulation time. It is dropped after a crash and deferred during
    * a pause.
    */
-  later(ms: number, what: () => void): void {
+  later(ms: number, callback: () => void): void {
     this.world.at(ms, () => {
       if (this.dead) return;
-      if (this.paused) this.#backlog.push(what);
-      else what();
+      if (this.paused) this.#backlog.push(callback);
+      else callback();
     });
   }
 
@@ -75,7 +75,7 @@ export class Process {
 
   resume(): void {
     this.paused = false;
-    for (const what of this.#backlog.splice(0)) this.later(0, what);
+    for (const callback of this.#backlog.splice(0)) this.later(0, callback);
   }
 
   /** Resolves immediately, or never if the process is dead. */
@@ -84,7 +84,7 @@ export class Process {
   }
 
   /** Marks an I/O call, which may be slow and at which the process may crash. */
-  async passes(moment: Moment): Promise<void> {
+  async passes(moment: CrashPoint): Promise<void> {
     if (this.dies(moment)) return NEVER;
     const { plan, rng } = this.world;
     const writes = moment === 'write' || moment === 'sync';
@@ -95,9 +95,9 @@ export class Process {
   }
 
   /** Possibly crashes the process at this point. Returns true if it is dead. */
-  dies(moment: Moment): boolean {
-    if (!this.dead && this.world.strikes(moment)) {
-      this.world.say(this.host, `crashes at: ${moment}`);
+  dies(moment: CrashPoint): boolean {
+    if (!this.dead && this.world.crashesAt(moment)) {
+      this.world.trace(this.host, `crashes at: ${moment}`);
       this.host.kill(this.world.rng.chance(0.5));
     }
     return this.dead;
@@ -176,10 +176,10 @@ export class Process {
       suites: world.suitesOf(host),
       emit: (kind, data) => {
         if (this.dead) return;
-        world.checker.told(this, kind, data);
+        world.checker.onEvent(this, kind, data);
         if (kind === 'key.change' && data.answer === 'waiting') this.#consent(data);
       },
-      nextTurn: () => this.#turn(),
+      nextTurn: () => this.#yield(),
     };
     const party = new Party({ sessionTimeoutMs: world.plan.ttlMs, boot: this.boot }, deps);
     this.deps = deps;
@@ -199,20 +199,20 @@ export class Process {
   }
 
   /** Yields to the event loop. Other events run in between if the plan enables that. */
-  #turn(): Promise<void> {
-    if (!this.world.plan.turns) return this.lives();
+  #yield(): Promise<void> {
+    if (!this.world.plan.interleaves) return this.lives();
     return new Promise((resolve) => this.later(0.01, resolve));
   }
 
   #logger(): Logger {
     const { world, host } = this;
     const quiet = (fields: object, message: string): void => {
-      if (world.traces && !this.dead) world.say(host, `   ${message} ${JSON.stringify(fields)}`);
+      if (world.traces && !this.dead) world.trace(host, `   ${message} ${JSON.stringify(fields)}`);
     };
     const logger: Logger = {
       error: (fields, message) => {
         quiet(fields, message);
-        if (!this.dead) world.checker.alarmed(this, message, fields);
+        if (!this.dead) world.checker.onErrorLog(this, message, fields);
       },
       warn: quiet,
       info: quiet,

@@ -32,9 +32,9 @@ export class Records {
       complete: publish,
       keep: async (address, bytes) => {
         await process.passes('write');
-        const standing = [...this.#at(host, address)];
-        if (standing.length === 0) this.#keep(host, address, Buffer.from(bytes).toString('hex'));
-        return standing.map(bytesOf);
+        const stored = [...this.#at(host, address)];
+        if (stored.length === 0) this.#keep(host, address, Buffer.from(bytes).toString('hex'));
+        return stored.map(bytesOf);
       },
       candidates: async (address, where) => {
         await process.lives();
@@ -49,7 +49,7 @@ export class Records {
   }
 
   /** Anti-entropy between two hosts that connect: each gets the other's records. */
-  meet(a: Host, b: Host): void {
+  sync(a: Host, b: Host): void {
     for (const [from, to] of [
       [a, b],
       [b, a],

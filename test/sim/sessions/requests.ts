@@ -9,17 +9,17 @@ import type { Host } from './host.ts';
 import type { Process } from './process.ts';
 import type { World } from './world.ts';
 
-export interface Wish {
+export interface ClientRequest {
   readonly what: string;
   readonly host: Host;
   readonly process: Process;
-  readonly askedAt: number;
+  readonly sentAt: number;
   readonly key: KeyInfo | undefined;
   readonly message: Uint8Array | undefined;
   readonly fresh: boolean;
   readonly abort: AbortController;
   /** The result: a signature in hex, or a key id. */
-  answer: string | undefined;
+  response: string | undefined;
   /** The error code if the request failed. */
   error: string | undefined;
 }
@@ -27,32 +27,32 @@ export interface Wish {
 export const messageOf = (n: number): Uint8Array => utf8Bytes(`message ${n}`);
 
 /** Requests a signature. The outcome is recorded in the returned object. */
-export function askSignature(
+export function requestSignature(
   world: World,
   process: Process,
   key: KeyInfo,
   message: Uint8Array,
   fresh = false,
-): Wish {
-  const wish = newWish(process, `signature of ${key.name} by`, key, message, fresh);
-  const { signal } = wish.abort;
+): ClientRequest {
+  const call = newRequest(process, `signature of ${key.name} by`, key, message, fresh);
+  const { signal } = call.abort;
   const request = { key: key.keyId, message, fresh, timeoutMs: world.plan.ttlMs };
   const work = process.party?.sign(request, signal).then((document) => {
-    judge(world, wish, document.signature, document.signers);
+    checkSignature(world, call, document.signature, document.signers);
     return document.signature;
   });
-  return follow(world, wish, work);
+  return track(world, call, work);
 }
 
 /** Requests a new key held by `parties`. */
-export function askKey(
+export function requestKey(
   world: World,
   process: Process,
   threshold: number,
   parties: readonly Host[],
-): Wish {
+): ClientRequest {
   const name = `key-${world.unique()}`;
-  const wish = newWish(process, `key ${name} from`, undefined, undefined, false);
+  const call = newRequest(process, `key ${name} from`, undefined, undefined, false);
   const request = {
     name,
     suite: 'ed25519',
@@ -60,106 +60,126 @@ export function askKey(
     timeoutMs: world.plan.ttlMs,
     participants: parties.map(({ id }) => id),
   };
-  const work = process.party?.createKey(request, wish.abort.signal).then(({ keyId }) => keyId);
-  return follow(world, wish, work);
+  const work = process.party?.createKey(request, call.abort.signal).then(({ keyId }) => keyId);
+  return track(world, call, work);
 }
 
 /** Requests new shares for the same holders and threshold. */
-export function askRefresh(world: World, process: Process, key: KeyInfo): Wish {
-  const wish = newWish(process, `refresh of ${key.name} by`, undefined, undefined, false);
+export function requestRefresh(world: World, process: Process, key: KeyInfo): ClientRequest {
+  const call = newRequest(process, `refresh of ${key.name} by`, undefined, undefined, false);
   const request = { key: key.keyId, timeoutMs: world.plan.ttlMs };
-  const work = process.party?.changeKey(request, wish.abort.signal);
-  return follow(
+  const work = process.party?.changeKey(request, call.abort.signal);
+  return track(
     world,
-    wish,
+    call,
     work?.then(({ keyId, epoch }) => `${keyId.slice(0, 8)} ${epoch}`),
   );
 }
 
 /** Requests a reshare to other parties or another threshold. */
-export function askReshare(
+export function requestReshare(
   world: World,
   process: Process,
   key: KeyInfo,
   threshold: number,
   parties: readonly Host[],
-): Wish {
+): ClientRequest {
   const to = `${threshold} of ${parties.map(({ name }) => name).join()}`;
-  const wish = newWish(process, `reshare of ${key.name} to ${to} by`, undefined, undefined, false);
+  const call = newRequest(
+    process,
+    `reshare of ${key.name} to ${to} by`,
+    undefined,
+    undefined,
+    false,
+  );
   const request = {
     key: key.keyId,
     threshold,
     timeoutMs: world.plan.ttlMs,
     participants: parties.map(({ id }) => id),
   };
-  const work = process.party?.changeKey(request, wish.abort.signal);
-  return follow(
+  const work = process.party?.changeKey(request, call.abort.signal);
+  return track(
     world,
-    wish,
+    call,
     work?.then(({ keyId, epoch }) => `${keyId.slice(0, 8)} ${epoch}`),
   );
 }
 
 /** Requests the repair of a host's lost share. */
-export function askRepair(world: World, process: Process, key: KeyInfo, loser: Host): Wish {
-  const what = `repair of ${key.name} on ${loser.name} by`;
-  const wish = newWish(process, what, undefined, undefined, false);
-  const request = { key: key.keyId, peer: loser.id, timeoutMs: world.plan.ttlMs };
-  const work = process.party?.repairKey(request, wish.abort.signal);
-  return follow(
+export function requestRepair(
+  world: World,
+  process: Process,
+  key: KeyInfo,
+  victim: Host,
+): ClientRequest {
+  const what = `repair of ${key.name} on ${victim.name} by`;
+  const call = newRequest(process, what, undefined, undefined, false);
+  const request = { key: key.keyId, peer: victim.id, timeoutMs: world.plan.ttlMs };
+  const work = process.party?.repairKey(request, call.abort.signal);
+  return track(
     world,
-    wish,
+    call,
     work?.then(({ keyId }) => keyId.slice(0, 8)),
   );
 }
 
-function newWish(
+function newRequest(
   process: Process,
   what: string,
   key: KeyInfo | undefined,
   message: Uint8Array | undefined,
   fresh: boolean,
-): Wish {
+): ClientRequest {
   const { host, world } = process;
   return {
     what: `${what} ${host.name}`,
     host,
     process,
-    askedAt: world.now,
+    sentAt: world.now,
     key,
     message,
     fresh,
     abort: new AbortController(),
-    answer: undefined,
+    response: undefined,
     error: undefined,
   };
 }
 
-function follow(world: World, wish: Wish, work: Promise<string> | undefined): Wish {
-  world.say(wish.host, `<- ${wish.what}`);
-  world.wishes.push(wish);
+function track(
+  world: World,
+  call: ClientRequest,
+  work: Promise<string> | undefined,
+): ClientRequest {
+  world.trace(call.host, `<- ${call.what}`);
+  world.requests.push(call);
   work?.then(
     (answer) => {
-      wish.answer = answer;
-      world.checker.stats.signatures += wish.key === undefined ? 0 : 1;
-      world.say(wish.host, `-> ${wish.what}: ${answer.slice(0, 16)}`);
+      call.response = answer;
+      world.checker.stats.signatures += call.key === undefined ? 0 : 1;
+      world.trace(call.host, `-> ${call.what}: ${answer.slice(0, 16)}`);
     },
     (thrown: unknown) => {
       const { code, message } = toBzzzError(thrown);
-      wish.error = code;
+      call.error = code;
       world.checker.stats.failures++;
-      world.say(wish.host, `-> ${wish.what}: ${code} ${message}`);
+      world.trace(call.host, `-> ${call.what}: ${code} ${message}`);
       if (code === 'INTERNAL') world.caught(thrown);
     },
   );
-  return wish;
+  return call;
 }
 
 /**
  * S2: a returned signature must be valid for this message and key, and come from the key's holders.
  */
-function judge(world: World, wish: Wish, signature: string, signers: readonly string[]): void {
-  const { key, message } = wish;
+function checkSignature(
+  world: World,
+  call: ClientRequest,
+  signature: string,
+  signers: readonly string[],
+): void {
+  const { key, message } = call;
   if (key === undefined || message === undefined) return;
   const suite = world.suites.get(key.suite);
   const bytes = new Uint8Array(Buffer.from(signature, 'hex'));

@@ -12,16 +12,22 @@ import { Disk } from '../disk.ts';
 import type { SeedResult } from '../seeds.ts';
 import type { Violation } from '../violation.ts';
 import type { Stats } from './checker.ts';
-import { unleash } from './faults.ts';
+import { scheduleChaos } from './faults.ts';
 import type { Host } from './host.ts';
 import type { Process } from './process.ts';
-import { askKey, askRepair, askSignature, messageOf, type Wish } from './requests.ts';
+import {
+  type ClientRequest,
+  messageOf,
+  requestKey,
+  requestRepair,
+  requestSignature,
+} from './requests.ts';
 import { asViolation, World } from './world.ts';
 
 /** After the faults have ended, a request must complete within this time. */
-const PATIENCE_MS = 1_500;
+const RESPONSE_TIMEOUT_MS = 1_500;
 /** Time for other hosts to spread a result whose author has died. */
-const WITNESSED_MS = 3_500;
+const RESULT_SPREAD_MS = 3_500;
 /**
  * Grace period after a session's deadline, for observed sessions and those from before a restart.
  */
@@ -34,13 +40,13 @@ export async function runSeed(seed: number, trace: boolean): Promise<SeedResult<
   const world = new World(seed, trace);
   let violation: Violation | undefined;
   try {
-    await firstKey(world);
-    unleash(world);
+    await startCluster(world);
+    scheduleChaos(world);
     await world.run(world.plan.chaosMs);
-    await peace(world);
+    await healAndCheck(world);
   } catch (thrown) {
     violation = asViolation(thrown);
-    world.say(undefined, violation.message);
+    world.trace(undefined, violation.message);
   }
   for (const { process } of world.list) if (process !== undefined) process.dead = true;
   const { events, now, lines } = world;
@@ -48,7 +54,7 @@ export async function runSeed(seed: number, trace: boolean): Promise<SeedResult<
 }
 
 /** Starts the hosts, on disks that already hold a key if the plan has signing requests. */
-async function firstKey(world: World): Promise<void> {
+async function startCluster(world: World): Promise<void> {
   const { plan, list } = world;
   const size = `${plan.threshold} of ${plan.holders} on ${plan.hosts}`;
   const disks = plan.requests === 0 ? [] : (firstDisks.get(size) ?? (await makeDisks(size)));
@@ -61,7 +67,7 @@ async function firstKey(world: World): Promise<void> {
     world.checker.fail('S4', 'the hosts do not start');
   }
   await world.run(50);
-  world.checker.disks();
+  world.checker.checkDisks();
 }
 
 const isReady = ({ list }: World): boolean =>
@@ -83,44 +89,44 @@ async function makeDisks(size: string): Promise<readonly Contents[]> {
   await world.run(50);
   const [first] = list;
   if (first?.process === undefined) throw new Error('no host to make a key');
-  const wish = askKey(world, first.process, plan.threshold, list.slice(0, plan.holders));
-  await world.run(plan.ttlMs, () => wish.answer !== undefined);
-  if (wish.answer === undefined) world.checker.fail('S4', 'key generation fails without faults');
+  const call = requestKey(world, first.process, plan.threshold, list.slice(0, plan.holders));
+  await world.run(plan.ttlMs, () => call.response !== undefined);
+  if (call.response === undefined) world.checker.fail('S4', 'key generation fails without faults');
   await world.run(200);
   const disks = list.map(({ disk }) => new Map(disk.contents));
   firstDisks.set(size, disks);
   return disks;
 }
 
-async function peace(world: World): Promise<void> {
+async function healAndCheck(world: World): Promise<void> {
   const { plan, checker } = world;
-  const there = survivors(world);
-  const settledAt = world.now + WITNESSED_MS;
-  world.say(undefined, `faults end; surviving hosts: ${there.map(({ name }) => name).join()}`);
-  world.calm();
+  const alive = survivors(world);
+  const settledAt = world.now + RESULT_SPREAD_MS;
+  world.trace(undefined, `faults end; surviving hosts: ${alive.map(({ name }) => name).join()}`);
+  world.heal();
   for (const host of world.list) {
-    if (there.includes(host)) continue;
+    if (alive.includes(host)) continue;
     host.kill(false);
-    host.buried = true;
+    host.staysDown = true;
   }
-  for (const host of there) {
+  for (const host of alive) {
     host.resume();
     host.start();
   }
   await world.run(100);
-  checker.disks();
-  const owed = openSessions(world, there);
-  await world.run(PATIENCE_MS + 1_000);
-  for (const one of owed) stillOpen(world, one);
-  await agree(world, there, settledAt);
-  await mended(world, there);
+  checker.checkDisks();
+  const required = sessionsThatMustComplete(world, alive);
+  await world.run(RESPONSE_TIMEOUT_MS + 1_000);
+  for (const one of required) checkCompleted(world, one);
+  await checkAgreement(world, alive, settledAt);
+  await checkRepairs(world, alive);
   // A restarted host gives a session its full TTL again.
-  const lives = there.flatMap(({ process }) => openOnes(process).map(lifeOf));
-  await world.run(Math.max(plan.ttlMs, ...lives) * (1 + plan.skew) + LATE_MS);
-  for (let i = 0; i < SESSIONS_IN_A_ROW; i++) await world.run(timeLeft(world, there));
-  ended(world, there);
-  await settled(world, there);
-  checker.disks();
+  const ttls = alive.flatMap(({ process }) => openSessionsOf(process).map(ttlOf));
+  await world.run(Math.max(plan.ttlMs, ...ttls) * (1 + plan.skew) + LATE_MS);
+  for (let i = 0; i < SESSIONS_IN_A_ROW; i++) await world.run(timeLeft(world, alive));
+  checkAllEnded(world, alive);
+  await checkNoPendingShares(world, alive);
+  checker.checkDisks();
 }
 
 /**
@@ -134,7 +140,7 @@ function survivors(world: World): readonly Host[] {
   return originals.filter((host) => holders.includes(host) || rng.chance(0.5));
 }
 
-interface Owed {
+interface RequiredSession {
   readonly host: Host;
   readonly sid: string;
   readonly key: string | undefined;
@@ -144,18 +150,21 @@ interface Owed {
  * S3: returns the signing sessions that must complete, because at least t of their holders can
  * sign.
  */
-function openSessions(world: World, there: readonly Host[]): readonly Owed[] {
+function sessionsThatMustComplete(
+  world: World,
+  alive: readonly Host[],
+): readonly RequiredSession[] {
   if (world.checker.suspects.size > 0) return [];
-  return there.flatMap((host) => {
+  return alive.flatMap((host) => {
     const { process } = host;
     return (process?.party?.sessions.list() ?? []).flatMap((session) => {
       const left = Date.parse(session.expiresAt) - (process?.deps?.clock.wallMs() ?? 0);
-      if (session.kind !== 'sign' || left < PATIENCE_MS + 1_500) return [];
+      if (session.kind !== 'sign' || left < RESPONSE_TIMEOUT_MS + 1_500) return [];
       if (process === undefined || !runsMachine(process, session.sessionId)) return [];
       if (isOver(session.state)) return [];
       const keys = [...world.checker.keys.values()];
       const able = session.parties.filter(({ peerId }) => {
-        const other = there.find(({ id }) => id === peerId);
+        const other = alive.find(({ id }) => id === peerId);
         const refusal = `${session.sessionId} ${peerId}`;
         const refused = world.checker.refusals.has(refusal) || process.refusals.has(refusal);
         if (other === undefined || refused || !holdsShare(world, other, keys)) return false;
@@ -185,7 +194,7 @@ function couldSign({ id, process }: Host, sid: string): boolean {
 const isOver = (state: string): boolean =>
   ['completed', 'failed', 'expired', 'cancelled'].includes(state);
 
-function stillOpen(world: World, { host, sid, key }: Owed): void {
+function checkCompleted(world: World, { host, sid, key }: RequiredSession): void {
   const session = host.process?.party?.sessions.list().find(({ sessionId }) => sessionId === sid);
   const state = session?.state ?? 'forgotten';
   if (state === 'completed' || state === 'cancelled') return;
@@ -199,25 +208,29 @@ function stillOpen(world: World, { host, sid, key }: Owed): void {
 }
 
 /** S3, S6: without faults every request completes, and all hosts return the same signature. */
-async function agree(world: World, there: readonly Host[], settledAt: number): Promise<void> {
+async function checkAgreement(
+  world: World,
+  alive: readonly Host[],
+  settledAt: number,
+): Promise<void> {
   const { checker, plan, rng } = world;
   if (checker.suspects.size > 0) return;
-  for (const key of newest(world, there)) {
+  for (const key of newest(world, alive)) {
     if (rng.chance(0.5)) continue;
-    const holders = holdersOf(world, key, there);
+    const holders = holdersOf(world, key, alive);
     if (holders.length < key.threshold) continue;
     const n = rng.chance(0.5) ? rng.below(plan.messages) : 100;
-    await sameAnswer(world, key, holders, messageOf(n), settledAt);
+    await checkSameSignature(world, key, holders, messageOf(n), settledAt);
   }
 }
 
 /** Returns each key's latest epoch that any of these hosts knows. The others will learn it. */
-function newest({ checker }: World, there: readonly Host[]): readonly KeyInfo[] {
+function newest({ checker }: World, alive: readonly Host[]): readonly KeyInfo[] {
   const found = new Map<string, KeyInfo>();
   for (const key of checker.keys.values()) {
     const { keyId, epoch } = key;
     // If only dead hosts have the certificate, the others keep their shares and wait.
-    const known = there.some(({ process }) => {
+    const known = alive.some(({ process }) => {
       const own = process?.deps?.keyring.byId(keyId)?.key.epoch;
       return own !== undefined && own >= epoch;
     });
@@ -227,8 +240,8 @@ function newest({ checker }: World, there: readonly Host[]): readonly KeyInfo[] 
 }
 
 /** Returns the hosts that have a share of the key. */
-const holdersOf = (world: World, key: KeyInfo, there: readonly Host[]): readonly Host[] =>
-  there.filter(
+const holdersOf = (world: World, key: KeyInfo, alive: readonly Host[]): readonly Host[] =>
+  alive.filter(
     (host) =>
       key.parties.some(({ peerId }) => peerId === host.id) && !world.checker.losses.has(host, key),
   );
@@ -236,25 +249,25 @@ const holdersOf = (world: World, key: KeyInfo, there: readonly Host[]): readonly
 /**
  * K2: without faults a lost share can be repaired, provided that enough other holders have theirs.
  */
-async function mended(world: World, there: readonly Host[]): Promise<void> {
+async function checkRepairs(world: World, alive: readonly Host[]): Promise<void> {
   const { checker, plan } = world;
   if (checker.suspects.size > 0 || plan.liar) return;
-  for (const { process } of there) if (process !== undefined) checker.losses.settle(process);
-  for (const key of newest(world, there)) {
+  for (const { process } of alive) if (process !== undefined) checker.losses.detectRepairs(process);
+  for (const key of newest(world, alive)) {
     const loss = checker.losses.list.find(({ host }) => checker.losses.has(host, key));
-    const helpers = holdersOf(world, key, there);
+    const helpers = holdersOf(world, key, alive);
     const process = helpers[0]?.process;
-    if (loss === undefined || process === undefined || !there.includes(loss.host)) continue;
+    if (loss === undefined || process === undefined || !alive.includes(loss.host)) continue;
     if (helpers.length < key.threshold || process.party === undefined) continue;
-    const wish = askRepair(world, process, key, loss.host);
-    await world.run(plan.ttlMs, () => (wish.answer ?? wish.error) !== undefined);
+    const call = requestRepair(world, process, key, loss.host);
+    await world.run(plan.ttlMs, () => (call.response ?? call.error) !== undefined);
     // A repair that was requested during the faults may have succeeded instead.
     if (!checker.losses.has(loss.host, key)) continue;
-    checker.fail('K2', `${wish.what} is ${wish.error ?? 'not answered'} after the faults`);
+    checker.fail('K2', `${call.what} is ${call.error ?? 'not answered'} after the faults`);
   }
 }
 
-async function sameAnswer(
+async function checkSameSignature(
   world: World,
   key: KeyInfo,
   holders: readonly Host[],
@@ -262,16 +275,17 @@ async function sameAnswer(
   settledAt: number,
 ): Promise<void> {
   const { rng } = world;
-  const wishes: Wish[] = [];
+  const calls: ClientRequest[] = [];
   for (const { process } of rng.shuffled(holders).slice(0, 2)) {
     if (process?.party === undefined) continue;
-    wishes.push(askSignature(world, process, key, message));
+    calls.push(requestSignature(world, process, key, message));
   }
-  const over = (): boolean => wishes.every(({ answer, error }) => (answer ?? error) !== undefined);
-  await world.run(PATIENCE_MS, over);
-  for (const wish of wishes) {
-    if (wish.answer !== undefined) continue;
-    world.checker.fail('S3', `${wish.what} is ${wish.error ?? 'not answered'} after the faults`);
+  const over = (): boolean =>
+    calls.every(({ response: answer, error }) => (answer ?? error) !== undefined);
+  await world.run(RESPONSE_TIMEOUT_MS, over);
+  for (const call of calls) {
+    if (call.response !== undefined) continue;
+    world.checker.fail('S3', `${call.what} is ${call.error ?? 'not answered'} after the faults`);
   }
   // Concurrent requests may be served by two sessions. Once both end, all hosts must agree.
   await world.run(Math.max(100, settledAt - world.now));
@@ -280,9 +294,9 @@ async function sameAnswer(
   const now = newest(world, holders).find(({ keyId }) => keyId === key.keyId) ?? key;
   for (const { process } of holdersOf(world, now, holders).slice(0, 2)) {
     if (process?.party === undefined) continue;
-    const wish = askSignature(world, process, key, message);
-    await world.run(PATIENCE_MS, () => (wish.answer ?? wish.error) !== undefined);
-    read.add(wish.answer ?? `no answer: ${wish.error}`);
+    const call = requestSignature(world, process, key, message);
+    await world.run(RESPONSE_TIMEOUT_MS, () => (call.response ?? call.error) !== undefined);
+    read.add(call.response ?? `no answer: ${call.error}`);
   }
   if (read.size > 1) {
     world.checker.fail('S6', `${read.size} signatures for one request to key ${key.name}`);
@@ -290,19 +304,19 @@ async function sameAnswer(
 }
 
 /** Returns the time until the last open session must have ended. */
-function timeLeft(world: World, there: readonly Host[]): number {
-  const left = there.flatMap(({ process }) =>
-    openOnes(process).map((session) => timeOf(session, process, world)),
+function timeLeft(world: World, alive: readonly Host[]): number {
+  const left = alive.flatMap(({ process }) =>
+    openSessionsOf(process).map((session) => timeOf(session, process, world)),
   );
   return Math.max(0, ...left);
 }
 
-const lifeOf = ({ createdAt, expiresAt }: SessionResponse): number =>
+const ttlOf = ({ createdAt, expiresAt }: SessionResponse): number =>
   Date.parse(expiresAt) - Date.parse(createdAt);
 
 /** Returns the time in ms until a session must have ended, allowing for clock skew. */
 function timeOf(session: SessionResponse, process: Process | undefined, { plan }: World): number {
-  const late = LATE_MS + plan.skew * lifeOf(session);
+  const late = LATE_MS + plan.skew * ttlOf(session);
   return Date.parse(session.expiresAt) + late - (process?.deps?.clock.wallMs() ?? 0);
 }
 
@@ -310,17 +324,17 @@ function timeOf(session: SessionResponse, process: Process | undefined, { plan }
  * Returns the open sessions. Key changes are excluded: they stay open for a day and start their own
  * sessions.
  */
-const openOnes = (process: Process | undefined): readonly SessionResponse[] =>
+const openSessionsOf = (process: Process | undefined): readonly SessionResponse[] =>
   (process?.party?.sessions.list() ?? []).filter(
     ({ change, state }) => change === undefined && !isOver(state),
   );
 
 /** S1, S4: every session has ended on time on every host, and every client has a response. */
-function ended(world: World, there: readonly Host[]): void {
-  for (const { process, name, id } of there) {
+function checkAllEnded(world: World, alive: readonly Host[]): void {
+  for (const { process, name, id } of alive) {
     // The events of two hosts with one identity do not form a valid chain.
     if (world.checker.suspects.has(id)) continue;
-    for (const session of openOnes(process)) {
+    for (const session of openSessionsOf(process)) {
       const { sessionId, state, kind, initiator } = session;
       // A session that the holders started later may still have time left.
       if (timeOf(session, process, world) > 0) continue;
@@ -329,7 +343,7 @@ function ended(world: World, there: readonly Host[]): void {
       world.checker.fail('S1', `${which} is still ${state} at ${name} after its deadline`);
     }
   }
-  for (const { what, process, answer, error } of world.wishes) {
+  for (const { what, process, response: answer, error } of world.requests) {
     if (process.dead || (answer ?? error) !== undefined) continue;
     world.checker.fail('S4', `${what} is never answered`);
   }
@@ -349,11 +363,11 @@ function isRival(sid: SessionId, deps: PartyDeps | undefined): boolean {
  * There are two exceptions. A share is kept after another party's refusal, in case that party lied.
  * A rival session's share is kept until the key has a later epoch.
  */
-async function settled(world: World, there: readonly Host[]): Promise<void> {
+async function checkNoPendingShares(world: World, alive: readonly Host[]): Promise<void> {
   const { checker } = world;
-  if (there.length < world.plan.hosts || checker.suspects.size > 0) return;
+  if (alive.length < world.plan.hosts || checker.suspects.size > 0) return;
   const pending = (): readonly string[] =>
-    there.flatMap(({ disk, name, process }) =>
+    alive.flatMap(({ disk, name, process }) =>
       disk
         .keys('shares!p/')
         .filter((key) => !isRival(key.slice('shares!p/'.length) as SessionId, process?.deps))

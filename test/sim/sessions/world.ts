@@ -16,10 +16,10 @@ import { Violation } from '../violation.ts';
 import { Checker } from './checker.ts';
 import { Host } from './host.ts';
 import { Network } from './network.ts';
-import { type Moment, type Plan, planOf } from './plan.ts';
+import { type CrashPoint, type Plan, planOf } from './plan.ts';
 import type { Process } from './process.ts';
 import { Records } from './records.ts';
-import type { Wish } from './requests.ts';
+import type { ClientRequest } from './requests.ts';
 import { ledgerSuite, lying } from './suite.ts';
 
 const MAX_CRASHES = 12;
@@ -43,7 +43,7 @@ export class World {
   readonly list: Host[] = [];
   readonly lines: string[] = [];
   /** All client requests, oldest first. */
-  readonly wishes: Wish[] = [];
+  readonly requests: ClientRequest[] = [];
   readonly #seed: number;
   readonly traces: boolean;
   readonly #time = new VirtualTime(MAX_EVENTS);
@@ -139,21 +139,21 @@ export class World {
 
   // Faults
 
-  strikes(moment: Moment): boolean {
+  crashesAt(moment: CrashPoint): boolean {
     if (this.peaceful || this.#crashes >= MAX_CRASHES) return false;
     return this.rng.chance(this.plan.hazards[moment] ?? 0);
   }
 
   died(host: Host): void {
     this.#crashes++;
-    this.checker.died(host);
+    this.checker.onCrash(host);
     this.net.died(host, this.rng.chance(this.plan.notice));
     if (this.peaceful) return;
-    this.at(this.rng.exponential(this.plan.awayMs), () => host.start());
+    this.at(this.rng.exponential(this.plan.downtimeMs), () => host.start());
   }
 
   /** Heals the network and disks, and stops injecting faults. */
-  calm(): void {
+  heal(): void {
     this.peaceful = true;
     this.net.loss = 0;
     for (const host of this.list) host.disk.full = false;
@@ -162,7 +162,7 @@ export class World {
 
   // Tracing
 
-  say(host: Host | undefined, text: string): void {
+  trace(host: Host | undefined, text: string): void {
     if (!this.traces) return;
     this.lines.push(`${this.now.toFixed(1).padStart(9)} ${(host?.name ?? '').padEnd(3)} ${text}`);
   }

@@ -34,7 +34,7 @@ export function alterMessages<K extends SignedKind>(
   kind: K,
   change: (payload: Payloads[K], to: number) => Payloads[K] | undefined,
 ): void {
-  liar.twist = (to, packet) => {
+  liar.tamper = (to, packet) => {
     if (unpack(packet).kind !== kind) return [packet];
     const place = net.nodes.findIndex(({ peerId }) => peerId === to) + 1;
     const changed = change(openPacket(liar, kind, packet).payload, place);
@@ -49,10 +49,10 @@ export function alterMessages<K extends SignedKind>(
 export function attestToOneOnly(net: Network, liar: Node, friend: Node): readonly Node[] {
   const deaf = (to: PeerId, packet: Uint8Array): boolean =>
     to !== friend.peerId && ['statement', 'certificate'].includes(unpack(packet).kind);
-  liar.twist = (to, packet) => (deaf(to, packet) ? [] : [packet]);
-  friend.twist = (_to, packet) => (unpack(packet).kind === 'certificate' ? [] : [packet]);
+  liar.tamper = (to, packet) => (deaf(to, packet) ? [] : [packet]);
+  friend.tamper = (_to, packet) => (unpack(packet).kind === 'certificate' ? [] : [packet]);
   net.start().settle();
-  const payload = { v: 1 as const, sid: net.sealed.sid, reason: 'restarted' as const };
+  const payload = { v: 1 as const, sid: net.signed.sid, reason: 'restarted' as const };
   const refused = net.nodes.filter((node) => node !== liar && node !== friend);
   for (const { peerId } of refused) {
     net.send(liar.peerId, peerId, signPacket(liar, 'refusal', { ...payload, complaint: null }));
@@ -63,7 +63,7 @@ export function attestToOneOnly(net: Network, liar: Node, friend: Node): readonl
 
 /** After {@link attestToOneOnly}, delivers `friend`'s certificate to all other nodes. */
 export function deliverCertificate(net: Network, friend: Node): void {
-  friend.twist = undefined;
+  friend.tamper = undefined;
   for (const { peerId } of net.nodes) {
     if (peerId === friend.peerId) continue;
     net.send(friend.peerId, peerId, pack('certificate', friend.disk.certificate!));

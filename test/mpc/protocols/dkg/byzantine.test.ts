@@ -96,7 +96,7 @@ describe('a malicious participant', () => {
     alterMessages(net, net.node(3), 'round2', (payload, to) =>
       to === 1 ? { ...payload, subshare: flipLastBit(payload.subshare) } : payload,
     );
-    net.node(1).twist = (_to, packet) => (unpack(packet).kind === 'complaint' ? [] : [packet]);
+    net.node(1).tamper = (_to, packet) => (unpack(packet).kind === 'complaint' ? [] : [packet]);
     net.start().run();
     expectCulprit(net);
   });
@@ -108,7 +108,7 @@ describe('a malicious participant', () => {
     );
     lying.start().run();
     const net = network().start();
-    net.tell(net.node(3), { type: 'cancel', by: net.node(3).peerId, reason: 'withdrawn' });
+    net.enqueue(net.node(3), { type: 'cancel', by: net.node(3).peerId, reason: 'withdrawn' });
     net.run();
     const two = net.node(2);
     expect(two.outcome).toMatchObject({ state: 'failed', culprits: [] });
@@ -162,9 +162,9 @@ describe('a malicious participant', () => {
     alterMessages(net, net.node(3), 'echo', (payload, to) =>
       to === 1 ? { ...payload, hashes: payload.hashes.with(1, new Uint8Array(32)) } : payload,
     );
-    const twist = net.node(3).twist!;
-    net.node(3).twist = (to, packet, node) =>
-      to === net.node(1).peerId ? [packet, ...twist(to, packet, node)] : [packet];
+    const tamper = net.node(3).tamper!;
+    net.node(3).tamper = (to, packet, node) =>
+      to === net.node(1).peerId ? [packet, ...tamper(to, packet, node)] : [packet];
     net.start().run();
     expectCulprit(net);
   });
@@ -174,7 +174,7 @@ describe('a malicious participant', () => {
     net.start(net.node(3)).settle();
     const stolen = openPacket(net.node(1), 'round1', wire(net, 'round1', 1)).payload;
     alterMessages(net, net.node(3), 'round1', () => stolen);
-    net.tell(net.node(3), { type: 'start' });
+    net.enqueue(net.node(3), { type: 'start' });
     net.run();
     expectCulprit(net);
   });
@@ -203,9 +203,9 @@ describe('a malicious participant', () => {
         groupKey: flipLastBit(payload.groupKey),
       }));
       // The liar has all the correct statements, including its own, and withholds the certificate.
-      const twist = net.node(3).twist!;
-      net.node(3).twist = (to, packet, node) =>
-        unpack(packet).kind === 'certificate' ? [] : twist(to, packet, node);
+      const tamper = net.node(3).tamper!;
+      net.node(3).tamper = (to, packet, node) =>
+        unpack(packet).kind === 'certificate' ? [] : tamper(to, packet, node);
       net.start().run(TTL_MS);
       expectCulprit(net);
       const certificate = net.node(3).disk.certificate;
@@ -236,16 +236,16 @@ describe('a malicious participant', () => {
   it('cannot make anyone drop a share by refusing after it attested (K4)', () => {
     const net = network();
     const [one, liar] = [net.node(1), net.node(3)];
-    liar.twist = (to, packet) => {
+    liar.tamper = (to, packet) => {
       const { kind } = unpack(packet);
       return kind === 'certificate' || (kind === 'statement' && to !== one.peerId) ? [] : [packet];
     };
     // Party 4 also withholds its statement, or party 1 would have them all and complete.
-    net.node(4).twist = (_to, packet) =>
+    net.node(4).tamper = (_to, packet) =>
       ['statement', 'certificate'].includes(unpack(packet).kind) ? [] : [packet];
     net.start().settle();
     expect(one.state?.statements.has(3)).toBe(true);
-    const { sid } = net.sealed;
+    const { sid } = net.signed;
     const refusal = signPacket(liar, 'refusal', {
       v: 1,
       sid,
@@ -296,10 +296,10 @@ describe('a false complaint', () => {
     evidence: (net: Network) => readonly Uint8Array[],
   ): void => {
     const liar = net.node(3);
-    liar.twist = (_to, packet) =>
+    liar.tamper = (_to, packet) =>
       ['statement', 'certificate'].includes(unpack(packet).kind) ? [] : [packet];
     net.start().settle();
-    const { sid } = net.sealed;
+    const { sid } = net.signed;
     const complaint = { v: 1 as const, sid, accused, kind, evidence: evidence(net) };
     for (const i of [1, 2, 4]) {
       net.send(liar.peerId, net.node(i).peerId, signPacket(liar, 'complaint', complaint));
@@ -400,17 +400,17 @@ describe('DKG messages', () => {
 
   it('from non-participants are ignored', () => {
     const net = network().start();
-    const stranger = toySigner(SIGNERS[6]!);
+    const nonParticipant = toySigner(SIGNERS[6]!);
     const answered = new Set<string>();
     for (const node of net.nodes) {
-      node.twist = (to, packet) => {
+      node.tamper = (to, packet) => {
         answered.add(to);
         return [packet];
       };
     }
-    const { sid, envelope } = net.sealed;
+    const { sid, envelope } = net.signed;
     const head = { v: 1 as const, sid };
-    const outsider = { deps: { signer: stranger } } as unknown as Node;
+    const outsider = { deps: { signer: nonParticipant } } as unknown as Node;
     const round1 = toy.dkgRound1(3, 2, 4, testRandom('stranger')).round1;
     const packets = [
       signPacket(outsider, 'round1', { ...head, ...round1 }),
@@ -426,17 +426,17 @@ describe('DKG messages', () => {
       }),
     ];
     for (const packet of packets) {
-      for (const { peerId } of net.nodes) net.send(stranger.peerId, peerId, packet);
+      for (const { peerId } of net.nodes) net.send(nonParticipant.peerId, peerId, packet);
     }
     net.run(TTL_MS);
     expectHarmless(net);
-    expect(answered).not.toContain(stranger.peerId);
+    expect(answered).not.toContain(nonParticipant.peerId);
   });
 
   it('with invalid indices are rejected and cause no prototype pollution', () => {
     const net = network().start();
     const liar = net.node(3);
-    const { sid } = net.sealed;
+    const { sid } = net.signed;
     const forge = (kind: SignedKind, payload: object): Uint8Array =>
       pack(kind, liar.deps.signer.seal(keygenDomain(CLUSTER, kind), encode(payload)));
     const subshare = new Uint8Array(32);
@@ -490,7 +490,7 @@ describe('DKG messages', () => {
     for (const i of [2, 4]) {
       net.send(net.node(3).peerId, net.node(i).peerId, wire(net, 'round1', 1));
     }
-    net.tell(net.node(3), { type: 'start' });
+    net.enqueue(net.node(3), { type: 'start' });
     net.run(TTL_MS);
     expectHarmless(net);
   });
@@ -533,7 +533,7 @@ describe('key generation with real ciphersuites', () => {
     const forged = suite.dkgRound1(1, 2, 3, testRandom('forged')).round1;
     const genuine = signer.seal(
       keygenDomain(CLUSTER, 'round1'),
-      encode({ v: 1, sid: net.sealed.sid, ...forged }),
+      encode({ v: 1, sid: net.signed.sid, ...forged }),
     );
     // Combine party 3's signature with party 1's public key.
     const own = net.node(1).deps.signer.seal('x', new Uint8Array());

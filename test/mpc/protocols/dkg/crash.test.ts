@@ -130,12 +130,12 @@ describe('a crash during key generation (K2, K4)', () => {
   it('of all parties after they attested still completes the key', () => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     for (const node of net.nodes) {
-      node.twist = (_to, packet) => (unpack(packet).kind === 'statement' ? [] : [packet]);
+      node.tamper = (_to, packet) => (unpack(packet).kind === 'statement' ? [] : [packet]);
     }
     net.start().settle();
     for (const node of net.nodes) {
       expect(node.disk.share).toBeDefined();
-      node.twist = undefined;
+      node.tamper = undefined;
       net.crash(node);
     }
     for (const node of net.nodes) net.restart(node);
@@ -149,7 +149,7 @@ describe('a crash during key generation (K2, K4)', () => {
     net.onEffect = (node, effect) => {
       if (node !== amnesiac || effect.type !== 'store' || effect.name !== 'share') return;
       net.crash(node);
-      delete node.disk.sealed;
+      delete node.disk.signed;
     };
     net.start();
     net.run(LONG);
@@ -170,7 +170,7 @@ describe('a party that restarts', () => {
   const waiting = (): { readonly net: Network; readonly node: Node } => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     for (const other of [1, 3]) {
-      net.node(other).twist = (_to, packet) =>
+      net.node(other).tamper = (_to, packet) =>
         ['statement', 'certificate'].includes(unpack(packet).kind) ? [] : [packet];
     }
     net.start().settle();
@@ -245,7 +245,7 @@ describe('a party that restarts', () => {
     const net = new Network({ threshold: 2, parties: 3, suite }).start().run(TTL_MS);
     const { disk, deps } = net.node(1);
     const certificate = disk.certificate!.with(200, disk.certificate![200]! ^ 1);
-    expect(() => resumeKeygen({ signed: net.sealed, certificate }, deps)).toThrow();
+    expect(() => resumeKeygen({ signed: net.signed, certificate }, deps)).toThrow();
   });
 
   it('reports its stored share as corrupt if it does not match the attestation (K1)', () => {

@@ -56,7 +56,7 @@ describe('key generation with real ciphersuites and signatures', () => {
     const net = new Network({ threshold: 2, parties: 3, suite, real: true, seed: 9 });
     const sent: string[] = [];
     for (const node of net.nodes) {
-      node.twist = (to, packet) => {
+      node.tamper = (to, packet) => {
         if (unpack(packet).kind === 'round2') sent.push(`${node.peerId} -> ${to}`);
         return [packet];
       };
@@ -79,7 +79,7 @@ describe('key generation', () => {
 
   it('completes when messages are reordered and duplicated', () => {
     for (let seed = 1; seed <= 24; seed++) {
-      const net = new Network({ threshold: 2, parties: 3, suite, seed, echoes: 0.5 }).start();
+      const net = new Network({ threshold: 2, parties: 3, suite, seed, duplicates: 0.5 }).start();
       net.run(TTL_MS);
       const ids = new Set(net.nodes.map((node) => keyInfoOf(node).keyId));
       expect(ids.size, `seed ${seed}`).toBe(1);
@@ -93,7 +93,7 @@ describe('key generation', () => {
       net.onEffect = (node, effect, when) => {
         if (effect.type !== 'send' || when !== 'before') return;
         const { kind } = unpack(effect.envelope);
-        if (kind === 'round1') expect(node.disk.sealed).toBeDefined();
+        if (kind === 'round1') expect(node.disk.signed).toBeDefined();
         if (kind === 'statement') expect(node.disk.share).toBeDefined();
         if (kind === 'refusal') expect(node.disk.refusal).toBeDefined();
         if (kind === 'certificate') expect(node.disk.certificate).toBeDefined();
@@ -168,7 +168,7 @@ describe('key generation that cannot complete', () => {
   ])('expires in phase %s, lists the silent party and blames nobody (S1, S5)', (kind, phase) => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     const mute = net.node(3);
-    mute.twist = (_to, packet) => {
+    mute.tamper = (_to, packet) => {
       const said = unpack(packet).kind;
       return said === kind || said === 'refusal' ? [] : [packet];
     };
@@ -185,14 +185,14 @@ describe('key generation that cannot complete', () => {
         expect(outcome.error.details).toMatchObject({ phase });
       }
     }
-    const namers = [1, 2].filter((i) => net.node(i).outcome!.state === 'expired');
-    expect(namers).toHaveLength(2);
+    const accusers = [1, 2].filter((i) => net.node(i).outcome!.state === 'expired');
+    expect(accusers).toHaveLength(2);
   });
 
   it('keeps an attested share past the deadline and completes on the last statement (K4)', () => {
     const net = new Network({ threshold: 2, parties: 3, suite });
     let silent = true;
-    net.node(3).twist = (_to, packet) =>
+    net.node(3).tamper = (_to, packet) =>
       silent && ['statement', 'certificate'].includes(unpack(packet).kind) ? [] : [packet];
     net.start().run(TTL_MS);
     for (const index of [1, 2]) {
@@ -227,21 +227,21 @@ describe('key generation that cannot complete', () => {
 
   it('can be cancelled only by the proposer, or by a party for itself', () => {
     const cancelled = new Network({ threshold: 2, parties: 3, suite }).start();
-    const stranger = cancelled.node(3).peerId;
+    const nonParticipant = cancelled.node(3).peerId;
     const [one, two] = [cancelled.node(1), cancelled.node(2)];
     cancelled.run(10);
-    cancelled.input(two, { type: 'cancel', by: stranger, reason: 'mischief' });
+    cancelled.input(two, { type: 'cancel', by: nonParticipant, reason: 'mischief' });
     cancelled.input(one, { type: 'cancel', by: one.peerId, reason: 'no' });
     cancelled.run();
     expect(cancelled.nodes.map(({ outcome }) => outcome?.state)).toEqual(
       Array(3).fill('cancelled'),
     );
     const ignored = new Network({ threshold: 2, parties: 3, suite }).start();
-    ignored.tell(ignored.node(2), { type: 'cancel', by: stranger, reason: 'mischief' });
+    ignored.enqueue(ignored.node(2), { type: 'cancel', by: nonParticipant, reason: 'mischief' });
     ignored.run();
     expect(ignored.nodes.map(({ outcome }) => outcome?.state)).toEqual(Array(3).fill('completed'));
     const withdrawn = new Network({ threshold: 2, parties: 3, suite }).start();
-    withdrawn.tell(withdrawn.node(2), { type: 'cancel', by: two.peerId, reason: 'bye' });
+    withdrawn.enqueue(withdrawn.node(2), { type: 'cancel', by: two.peerId, reason: 'bye' });
     withdrawn.run();
     expect(withdrawn.node(2).outcome?.state).toBe('cancelled');
     expect(withdrawn.node(1).outcome?.state).toBe('failed');

@@ -73,7 +73,7 @@ export function toyOpen(domain: string, envelope: Uint8Array): OpenedEnvelope {
 }
 
 interface Disk {
-  sealed?: SignedProposal<DkgProposal>;
+  signed?: SignedProposal<DkgProposal>;
   /** The attestation of a witness, which has no share. */
   consent?: Attestation;
   share?: { readonly share: KeyShare; readonly attestation: Attestation };
@@ -82,7 +82,7 @@ interface Disk {
 }
 
 /** Lets a node replace or drop its outgoing packets. */
-export type Twist = (to: PeerId, packet: Uint8Array, node: Node) => readonly Uint8Array[];
+export type Tamper = (to: PeerId, packet: Uint8Array, node: Node) => readonly Uint8Array[];
 
 export interface Node {
   readonly peerId: PeerId;
@@ -95,7 +95,7 @@ export interface Node {
   pending: boolean;
   ends: KeygenOutcome[];
   events: { readonly kind: string; readonly data: Readonly<Record<string, unknown>> }[];
-  twist: Twist | undefined;
+  tamper: Tamper | undefined;
   /** Names of the `store` effects that fail on this node. */
   broken: Set<string>;
 }
@@ -111,19 +111,19 @@ export interface Options {
   readonly proposer?: number;
   /** Probabilities that a message is lost and that it is duplicated. */
   readonly loss?: number;
-  readonly echoes?: number;
+  readonly duplicates?: number;
   readonly nonce?: number;
   readonly ttlMs?: number;
   /** Runs a refresh or reshare instead. Supplies its proposal and each participant's dealing. */
   readonly other?: (used: readonly Signer[]) => {
-    readonly sealed: SignedProposal<DkgProposal>;
-    readonly dealing: (seat: number, deps: DealingDeps) => Dealing;
+    readonly signed: SignedProposal<DkgProposal>;
+    readonly dealing: (participant: number, deps: DealingDeps) => Dealing;
   };
 }
 
 export class Network {
   readonly nodes: readonly Node[];
-  readonly sealed: SignedProposal<DkgProposal>;
+  readonly signed: SignedProposal<DkgProposal>;
   readonly down = new Set<Node>();
   readonly frames: Uint8Array[] = [];
   /** Number of effects executed so far. Tests use it to choose a crash point. */
@@ -135,7 +135,7 @@ export class Network {
 
   constructor(options: Options) {
     this.#options = options;
-    const { seed = 1, loss: drop = 0, echoes: duplicate = 0 } = options;
+    const { seed = 1, loss: drop = 0, duplicates: duplicate = 0 } = options;
     const plan = { drop, duplicate, delay: 10, straggle: 0, straggleMs: 0 };
     this.#lines = new Lines({ rng: createRng(seed), plan, peaceful: false });
     const { parties, threshold, suite, real = false, proposer = 0 } = options;
@@ -144,8 +144,8 @@ export class Network {
     );
     const open = real ? openEnvelope : toyOpen;
     const other = options.other?.(used);
-    this.sealed =
-      other?.sealed ??
+    this.signed =
+      other?.signed ??
       signProposal(
         proposalOf(
           used.map(({ peerId }) => peerId),
@@ -153,7 +153,7 @@ export class Network {
         ),
         used[proposer]!,
       );
-    expect(this.sealed.proposal.threshold).toBe(threshold);
+    expect(this.signed.proposal.threshold).toBe(threshold);
     this.nodes = used
       .filter((_, i) => i < parties || i === proposer)
       .map((signer, i) => ({
@@ -176,7 +176,7 @@ export class Network {
         pending: false,
         ends: [],
         events: [],
-        twist: undefined,
+        tamper: undefined,
         broken: new Set(),
       }));
   }
@@ -193,8 +193,8 @@ export class Network {
   /** Starts all nodes except `late`, which the test starts itself. */
   start(late?: Node): this {
     for (const node of this.nodes) {
-      node.state = createKeygen(this.sealed, node.deps);
-      if (node !== late) this.tell(node, { type: 'start' });
+      node.state = createKeygen(this.signed, node.deps);
+      if (node !== late) this.enqueue(node, { type: 'start' });
     }
     return this;
   }
@@ -208,15 +208,15 @@ export class Network {
 
   /** Restarts a node from its disk. With an empty disk, it knows nothing of the session. */
   restart(node: Node): void {
-    const { sealed, share, consent, refusal, certificate } = node.disk;
+    const { signed, share, consent, refusal, certificate } = node.disk;
     const attestation = consent ?? share?.attestation;
-    if (sealed === undefined) return;
+    if (signed === undefined) return;
     if (share !== undefined) checkPending(node.deps.suite, share.share, share.attestation);
     this.#take(
       node,
       resumeKeygen(
         {
-          signed: sealed,
+          signed,
           ...(attestation === undefined ? {} : { attestation }),
           ...(refusal === undefined ? {} : { refusal }),
           ...(certificate === undefined ? {} : { certificate }),
@@ -238,7 +238,7 @@ export class Network {
   }
 
   /** Queues an input after everything that is currently due. */
-  tell(node: Node, input: KeygenInput): void {
+  enqueue(node: Node, input: KeygenInput): void {
     this.#later(node, 0, () => this.input(node, input));
   }
 
@@ -261,9 +261,9 @@ export class Network {
       return;
     }
     // A node with no record of the session learns of it only from an inquiry.
-    if (node.disk.sealed !== undefined || this.down.has(node)) return;
-    const sealed = readInquiry(packet, CLUSTER, node.deps.open);
-    if (sealed !== undefined) this.#take(node, resumeKeygen({ signed: sealed }, node.deps));
+    if (node.disk.signed !== undefined || this.down.has(node)) return;
+    const signed = readInquiry(packet, CLUSTER, node.deps.open);
+    if (signed !== undefined) this.#take(node, resumeKeygen({ signed }, node.deps));
   }
 
   /** Schedules a callback that is dropped if the node crashes first. */
@@ -296,7 +296,7 @@ export class Network {
       case 'send':
         for (const to of effect.to) {
           expect(to).not.toBe(node.peerId);
-          const packets = node.twist?.(to, effect.envelope, node) ?? [effect.envelope];
+          const packets = node.tamper?.(to, effect.envelope, node) ?? [effect.envelope];
           for (const packet of packets) this.send(node.peerId, to, packet);
         }
         return;
@@ -331,10 +331,10 @@ export class Network {
       const error = new BzzzError('DISK_FAILED', `no space for ${name}`).toShape();
       return { type: 'storeFailed', name, error };
     }
-    if (effect.name === 'accepted') node.disk.sealed = this.sealed;
+    if (effect.name === 'accepted') node.disk.signed = this.signed;
     else if (effect.name === 'refusal') {
       node.disk.refusal = effect.refusal;
-      node.disk.sealed ??= this.sealed;
+      node.disk.signed ??= this.signed;
     } else if (effect.name === 'certificate') node.disk.certificate = effect.certificate;
     else if (effect.name === 'consent') node.disk.consent = effect.attestation;
     else if (effect.name === 'share') {

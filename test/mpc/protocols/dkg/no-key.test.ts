@@ -31,10 +31,10 @@ it('a complaint about a statement blames nobody while the outcome is unknown', (
   const net = network();
   const [accuser, accused] = [net.node(4), net.node(3)];
   // Withhold its subshares, so that the others stay in round 2.
-  accused.twist = (_to, packet) =>
+  accused.tamper = (_to, packet) =>
     ['round1', 'echo'].includes(unpack(packet).kind) ? [packet] : [];
   net.start().settle();
-  const { sid } = net.sealed;
+  const { sid } = net.signed;
   const none = new Uint8Array(32);
   const keyId = '00'.repeat(32) as never;
   const words = { v: 1 as const, sid, keyId, transcript: none, groupKey: none };

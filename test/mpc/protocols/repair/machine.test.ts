@@ -74,7 +74,7 @@ interface Member {
   stored: KeyShare | undefined;
   broken: boolean;
   /** Rewrites outgoing packets. Returning undefined drops the packet. */
-  twist: ((kind: RepairKind, packet: Uint8Array) => Uint8Array | undefined) | undefined;
+  tamper: ((kind: RepairKind, packet: Uint8Array) => Uint8Array | undefined) | undefined;
 }
 
 /** Sets up a session, proposed by party 1, in which helpers 1 and 3 repair party 4's share. */
@@ -83,7 +83,7 @@ function session(
 ) {
   const { key, shares } = dealKey();
   const [proposer] = signers as [(typeof signers)[0]];
-  const sealed = signProposal<RepairProposal>(
+  const signed = signProposal<RepairProposal>(
     {
       v: 1,
       kind: 'repair',
@@ -114,9 +114,9 @@ function session(
     };
     const { signingShare } = shares[index - 1]!;
     const share = { index, signingShare: signingShare.slice() };
-    const start = { signed: sealed, key, ...(index === 4 ? {} : { share }) };
+    const start = { signed, key, ...(index === 4 ? {} : { share }) };
     const state = createRepair(startOf(index, start), deps);
-    const rest = { outcome: undefined, stored: undefined, broken: false, twist: undefined };
+    const rest = { outcome: undefined, stored: undefined, broken: false, tamper: undefined };
     members.set(index, { deps, state, ...rest });
   }
   const frames: { readonly to: number; readonly packet: Uint8Array }[] = [];
@@ -140,7 +140,7 @@ function session(
       if (effect.type !== 'send') continue;
       const { kind } = unpackRepair(effect.envelope);
       const packet =
-        member.twist === undefined ? effect.envelope : member.twist(kind, effect.envelope);
+        member.tamper === undefined ? effect.envelope : member.tamper(kind, effect.envelope);
       if (packet === undefined) continue;
       for (const peer of effect.to) {
         frames.push({ to: signers.findIndex(({ peerId }) => peerId === peer) + 1, packet });
@@ -159,7 +159,7 @@ function session(
     return api;
   };
   const member = (index: number): Member => members.get(index)!;
-  const api = { key, shares, sealed, run, feed, deliver, member, members };
+  const api = { key, shares, sealed: signed, run, feed, deliver, member, members };
   return api;
 }
 
@@ -167,15 +167,15 @@ type Session = ReturnType<typeof session>;
 
 /** Rewrites one participant's messages of one kind. */
 function alterMessages<K extends RepairKind>(
-  { member, sealed }: Session,
+  { member, sealed: signed }: Session,
   index: number,
   kind: K,
   change: (payload: Payloads[K]) => Payloads[K],
 ): void {
   const { deps } = member(index);
-  member(index).twist = (said, packet) => {
+  member(index).tamper = (said, packet) => {
     if (said !== kind) return packet;
-    const { payload } = openRepair(deps, sealed.sid, kind, unpackRepair(packet).body);
+    const { payload } = openRepair(deps, signed.sid, kind, unpackRepair(packet).body);
     return signRepair(deps, kind, change(payload));
   };
 }
@@ -221,11 +221,11 @@ describe('a repair', () => {
   it('S5: ignores an accusation whose evidence proves nothing', () => {
     const net = session();
     let honest: Uint8Array | undefined;
-    net.member(1).twist = (kind, packet) => {
+    net.member(1).tamper = (kind, packet) => {
       if (kind === 'delta') honest = unpackRepair(packet).body;
       return packet;
     };
-    net.member(3).twist = (kind, packet) => {
+    net.member(3).tamper = (kind, packet) => {
       if (kind !== 'sigma' || honest === undefined) return packet;
       const payload = { v: 1 as const, sid: net.sealed.sid, reason: 'bad-part' as const };
       return signRepair(net.member(3).deps, 'refusal', { ...payload, evidence: honest });
@@ -236,7 +236,7 @@ describe('a repair', () => {
 
   it('S4: expires if a helper is silent, and lists that helper without blaming it', () => {
     const net = session();
-    net.member(3).twist = () => undefined;
+    net.member(3).tamper = () => undefined;
     net.run();
     net.feed(1, { type: 'timer', name: 'phase' });
     net.deliver();
@@ -263,7 +263,7 @@ describe('a repair', () => {
     );
     const sent: RepairKind[] = [];
     for (const member of net.members.values()) {
-      member.twist = (kind, packet) => {
+      member.tamper = (kind, packet) => {
         sent.push(kind);
         return packet;
       };
@@ -298,20 +298,20 @@ describe('a repair', () => {
   it('ignores messages from another session', () => {
     const first = session();
     const taken: Uint8Array[] = [];
-    first.member(3).twist = (_kind, packet) => {
+    first.member(3).tamper = (_kind, packet) => {
       taken.push(packet);
       return packet;
     };
     first.run();
     const second = session();
-    second.member(3).twist = () => undefined;
+    second.member(3).tamper = () => undefined;
     second.run();
     const other = { ...second.sealed.proposal, nonce: new Uint8Array(16).fill(9) };
     expect(signProposal<RepairProposal>(other, signers[0]!).sid).not.toBe(first.sealed.sid);
     const third = session();
-    const sealed = signProposal<RepairProposal>(other, signers[0]!);
+    const signed = signProposal<RepairProposal>(other, signers[0]!);
     const receiver = third.member(4);
-    let state = createRepair({ signed: sealed, key: third.key }, receiver.deps);
+    let state = createRepair({ signed, key: third.key }, receiver.deps);
     for (const envelope of taken) {
       const from = signers[2]!.peerId;
       state = stepRepair(state, { type: 'message', from, envelope }, receiver.deps).state;

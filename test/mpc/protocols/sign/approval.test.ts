@@ -14,7 +14,7 @@ const ALL = [1, 2, 3, 4, 5].map(peer);
 /** Starts a session proposed by peer 1. The holders in `waiting` start without their share. */
 function session(waiting: readonly PeerId[], ttlMs = 60_000) {
   const net = new Net({ threshold: 3, n: 5 });
-  const sealed = net.proposal(peer(1), message, { ttlMs });
+  const signed = net.proposal(peer(1), message, { ttlMs });
   const { startOf } = net;
   net.startOf = function withheld(
     peerId: PeerId,
@@ -25,13 +25,13 @@ function session(waiting: readonly PeerId[], ttlMs = 60_000) {
     const start = { ...open, key: { ...open.key, policy: 'approve' as const } };
     return waiting.includes(peerId) || share === undefined ? start : { ...start, share };
   };
-  net.beginAll(sealed, message, 0);
+  net.beginAll(signed, message, 0);
   const approve = (who: PeerId, atMs: number) =>
     net.at(atMs, () => {
       const share = net.dealt.shares.get(who);
-      if (share !== undefined) net.input(who, sealed.sid, { type: 'approved', share });
+      if (share !== undefined) net.input(who, signed.sid, { type: 'approved', share });
     });
-  return { net, sid: sealed.sid, approve };
+  return { net, sid: signed.sid, approve };
 }
 
 describe('holders that are waiting for approval', () => {
@@ -45,7 +45,7 @@ describe('holders that are waiting for approval', () => {
     }
     const said = new Set(net.sent.filter(({ from }) => from !== peer(1)).map(({ from }) => from));
     expect([...said]).toEqual([]);
-    expect(net.named()).toEqual([]);
+    expect(net.blamed()).toEqual([]);
   });
 
   it('sign as soon as the last required operator approves', () => {

@@ -20,39 +20,39 @@ import {
 const sid = (n: number): SessionId => n.toString(16).padStart(64, '0') as SessionId;
 const request = (n: number): RequestId => n.toString(16).padStart(64, 'e') as RequestId;
 
-const BINDS_MS = 500;
+const LEASE_MS = 500;
 const coordinator = (n: number): PeerId => `coordinator ${n}` as PeerId;
 
 /** Wraps an arbiter and records its latest decision for each session. */
-function desk() {
+function testArbiter() {
   let state: ArbiterState = NO_SESSIONS;
-  const told = new Map<SessionId, Supersession | undefined>();
+  const decided = new Map<SessionId, Supersession | undefined>();
   let recheckMs: number | undefined;
   const feed = (type: ArbiterInput['type'], n: number, now = 0, r = 1, d = 1): void => {
-    const bond = { coordinator: coordinator(d), leaseMs: BINDS_MS };
+    const lease = { coordinator: coordinator(d), leaseMs: LEASE_MS };
     const where = { requestId: request(r), sid: sid(n), now: millis(now) };
-    const step = stepArbiter(state, { type, ...bond, ...where });
+    const step = stepArbiter(state, { type, ...lease, ...where });
     ({ state, recheckMs } = step);
-    if (type === 'opened' && !told.has(sid(n))) told.set(sid(n), undefined);
-    if (type === 'ended') told.delete(sid(n));
-    for (const { sid: ruled, supersession } of step.decisions) told.set(ruled, supersession);
+    if (type === 'opened' && !decided.has(sid(n))) decided.set(sid(n), undefined);
+    if (type === 'ended') decided.delete(sid(n));
+    for (const { sid: ruled, supersession } of step.decisions) decided.set(ruled, supersession);
   };
-  const by = (n: number): SessionId | undefined => told.get(sid(n))?.by;
-  return { feed, told, by, recheck: () => recheckMs, size: () => state.size };
+  const by = (n: number): SessionId | undefined => decided.get(sid(n))?.by;
+  return { feed, told: decided, by, recheck: () => recheckMs, size: () => state.size };
 }
 
 describe('the arbiter', () => {
   it('lets a single session run', () => {
-    const { feed, told } = desk();
+    const { feed, told: decided } = testArbiter();
     feed('opened', 5);
-    expect([...told]).toEqual([[sid(5), undefined]]);
+    expect([...decided]).toEqual([[sid(5), undefined]]);
   });
 
   it('prefers the lowest session id until a share has been sent', () => {
-    const { feed, told, by } = desk();
+    const { feed, told: decided, by } = testArbiter();
     feed('opened', 5);
     feed('opened', 3);
-    expect(told.get(sid(5))).toEqual({ by: sid(3), leased: false });
+    expect(decided.get(sid(5))).toEqual({ by: sid(3), leased: false });
     expect(by(3)).toBeUndefined();
     feed('opened', 9);
     expect(by(9)).toBe(sid(3));
@@ -68,7 +68,7 @@ describe('the arbiter', () => {
   });
 
   it('S3: ranks a stuck session last', () => {
-    const { feed, by } = desk();
+    const { feed, by } = testArbiter();
     feed('opened', 3);
     feed('stuck', 3);
     expect(by(3)).toBeUndefined();
@@ -82,51 +82,51 @@ describe('the arbiter', () => {
   });
 
   it('resumes the next session when the lowest one ends', () => {
-    const { feed, told, by, size } = desk();
+    const { feed, told: decided, by, size } = testArbiter();
     for (const n of [5, 3, 9]) feed('opened', n);
     feed('ended', 3);
     expect(by(5)).toBeUndefined();
     expect(by(9)).toBe(sid(5));
     feed('ended', 5);
     feed('ended', 9);
-    expect(told.size).toBe(0);
+    expect(decided.size).toBe(0);
     expect(size()).toBe(0);
   });
 
   it('stays with a session until its lease expires, then yields', () => {
-    const { feed, told, by, recheck } = desk();
+    const { feed, told: decided, by, recheck } = testArbiter();
     feed('opened', 5, 0);
     feed('released', 5, 100);
     feed('opened', 3, 200);
-    expect(told.get(sid(3))).toEqual({ by: sid(5), leased: true });
+    expect(decided.get(sid(3))).toEqual({ by: sid(5), leased: true });
     expect(by(5)).toBeUndefined();
-    expect(recheck()).toBe(BINDS_MS - 100);
+    expect(recheck()).toBe(LEASE_MS - 100);
     // A second share does not renew a lease, but another coordinator gets its own.
     feed('released', 5, 400);
-    expect(recheck()).toBe(BINDS_MS - 300);
+    expect(recheck()).toBe(LEASE_MS - 300);
     feed('released', 5, 450, 1, 2);
-    expect(recheck()).toBe(BINDS_MS);
-    feed('tick', 5, 100 + BINDS_MS);
+    expect(recheck()).toBe(LEASE_MS);
+    feed('tick', 5, 100 + LEASE_MS);
     expect(by(3)).toBe(sid(5));
-    feed('tick', 5, 450 + BINDS_MS);
+    feed('tick', 5, 450 + LEASE_MS);
     expect(by(3)).toBeUndefined();
-    expect(told.get(sid(5))).toEqual({ by: sid(3), leased: false });
+    expect(decided.get(sid(5))).toEqual({ by: sid(3), leased: false });
     expect(recheck()).toBeUndefined();
   });
 
   it('updates the superseded sessions when the last lease ends', () => {
-    const { feed, told, recheck } = desk();
+    const { feed, told: decided, recheck } = testArbiter();
     feed('opened', 3, 0);
     feed('opened', 5, 0);
     feed('released', 3, 0);
-    expect(told.get(sid(5))).toEqual({ by: sid(3), leased: true });
-    expect(recheck()).toBe(BINDS_MS);
-    feed('tick', 3, BINDS_MS);
-    expect(told.get(sid(5))).toEqual({ by: sid(3), leased: false });
+    expect(decided.get(sid(5))).toEqual({ by: sid(3), leased: true });
+    expect(recheck()).toBe(LEASE_MS);
+    feed('tick', 3, LEASE_MS);
+    expect(decided.get(sid(5))).toEqual({ by: sid(3), leased: false });
   });
 
   it('ends a lease immediately when its coordinator disconnects', () => {
-    const { feed, by } = desk();
+    const { feed, by } = testArbiter();
     feed('opened', 5, 0);
     feed('released', 5, 0);
     feed('opened', 3, 10);
@@ -137,10 +137,10 @@ describe('the arbiter', () => {
   });
 
   it('arbitrates each request separately', () => {
-    const { feed, told } = desk();
+    const { feed, told: decided } = testArbiter();
     feed('opened', 5, 0, 1);
     feed('opened', 3, 0, 2);
-    expect([...told.values()]).toEqual([undefined, undefined]);
+    expect([...decided.values()]).toEqual([undefined, undefined]);
   });
 
   it('runs exactly one session per request after any sequence of events', () => {
@@ -155,24 +155,24 @@ describe('the arbiter', () => {
     );
     fc.assert(
       fc.property(events, (list) => {
-        const { feed, told, recheck } = desk();
+        const { feed, told: decided, recheck } = testArbiter();
         let now = 0;
         for (const { type, n, d, wait } of list) {
           now += wait;
           feed(type, n, now, 1, d);
-          const atWork = [...told].filter(([, supersession]) => supersession === undefined);
-          expect(atWork.length).toBe(told.size === 0 ? 0 : 1);
-          for (const supersession of told.values()) {
-            if (supersession !== undefined) expect(supersession.by).toBe(atWork[0]?.[0]);
+          const running = [...decided].filter(([, supersession]) => supersession === undefined);
+          expect(running.length).toBe(decided.size === 0 ? 0 : 1);
+          for (const supersession of decided.values()) {
+            if (supersession !== undefined) expect(supersession.by).toBe(running[0]?.[0]);
           }
         }
         // Once all leases have expired, the lowest session must be running.
-        for (let i = 0; i < 16 && told.size > 0; i++) {
+        for (let i = 0; i < 16 && decided.size > 0; i++) {
           now += recheck() ?? 0;
           feed('tick', 1, now);
         }
-        const lowest = [...told.keys()].sort()[0];
-        if (lowest !== undefined) expect(told.get(lowest)).toBeUndefined();
+        const lowest = [...decided.keys()].sort()[0];
+        if (lowest !== undefined) expect(decided.get(lowest)).toBeUndefined();
       }),
     );
   });

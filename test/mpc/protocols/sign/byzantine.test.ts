@@ -17,9 +17,9 @@ const pass: Wire = ({ envelope }) => [{ envelope, delayMs: 1 }];
 
 function session(proposer = peer(1), threshold = 3) {
   const net = new Net({ threshold, n: 5 });
-  const sealed = net.proposal(proposer, message);
-  net.beginAll(sealed, message);
-  return { net, sid: sealed.sid };
+  const signed = net.proposal(proposer, message);
+  net.beginAll(signed, message);
+  return { net, sid: signed.sid };
 }
 
 /**
@@ -75,7 +75,7 @@ describe('a wrong signature share', () => {
     net.wire = spoil(net, peer(2), (to) => to !== peer(1));
     net.run();
     for (const one of ALL) net.completion(one, sid);
-    expect(net.named().every((one) => one === peer(2))).toBe(true);
+    expect(net.blamed().every((one) => one === peer(2))).toBe(true);
   });
 
   it('from two of five holders gets both blamed, and the other three sign', () => {
@@ -134,7 +134,7 @@ describe('a faulty coordinator', () => {
       before(n, id, input);
       if (id !== peer(1) || input.type !== 'message') return;
       const [sid] = [...n.node(id).sessions.keys()];
-      if (sid !== undefined && isCommitment(n.heard(sid, input.envelope))) {
+      if (sid !== undefined && isCommitment(n.decode(sid, input.envelope))) {
         if (!found.has(input.from)) found.set(input.from, input.envelope);
       }
     };
@@ -142,7 +142,7 @@ describe('a faulty coordinator', () => {
   };
   const sharesOf = (net: Net, from: PeerId) => {
     const sent = net.sent.filter((one) => one.from === from);
-    const shares = sent.map(({ sid, envelope }) => net.heard(sid, envelope)).filter(isShare);
+    const shares = sent.map(({ sid, envelope }) => net.decode(sid, envelope)).filter(isShare);
     return new Set(shares.map(({ share }) => Buffer.from(share).toString('hex')));
   };
 
@@ -188,7 +188,7 @@ describe('a faulty coordinator', () => {
     });
     net.run();
     for (const one of ALL.slice(1)) net.completion(one, sid);
-    expect(net.named().filter((one) => one !== peer(1))).toEqual([]);
+    expect(net.blamed().filter((one) => one !== peer(1))).toEqual([]);
     expect(net.toy.violations).toEqual([]);
   });
 
@@ -237,7 +237,7 @@ describe('a faulty coordinator', () => {
     };
     net.run();
     for (const one of ALL.slice(1)) net.completion(one, sid);
-    expect(net.named()).toEqual([peer(1)]);
+    expect(net.blamed()).toEqual([peer(1)]);
   });
 
   it('that repeats its package gets no second share', () => {
@@ -253,7 +253,7 @@ describe('a faulty coordinator', () => {
 
   it("that uses a commitment from before a signer's restart gets no share (N1)", () => {
     const { net, sid } = session();
-    const sealed = net.proposal(peer(1), message);
+    const signed = net.proposal(peer(1), message);
     net.wire = () => [];
     net.run(1);
     const request = net.seal(peer(1), sid, { kind: 'commitRequest', boot: 1, counter: 1 });
@@ -265,7 +265,7 @@ describe('a faulty coordinator', () => {
     };
     const commitments = [2, 3, 4].map(commit);
     net.restart(peer(2));
-    net.begin(peer(2), sealed, message);
+    net.begin(peer(2), signed, message);
     net.run(1);
     const again = commit(2);
     const body = { kind: 'package', boot: 1, counter: 1 } as const;
@@ -276,7 +276,7 @@ describe('a faulty coordinator', () => {
     // The first package lacks the new commitment and consumes its nonces, so the second fails too.
     expect(sharesOf(net, peer(2)).size).toBe(0);
     expect(net.machine(peer(2), sid).ignored).toHaveLength(2);
-    expect(net.named()).toEqual([]);
+    expect(net.blamed()).toEqual([]);
   });
 
   it('that only pretends to make progress delays the others only briefly (S4)', () => {
@@ -291,7 +291,7 @@ describe('a faulty coordinator', () => {
     net.runUntil(() => ALL.slice(1).every((one) => net.outcomes(one, sid).length > 0));
     for (const one of ALL.slice(1)) net.completion(one, sid);
     expect(net.now).toBeLessThan(6_000);
-    expect(net.named()).toEqual([]);
+    expect(net.blamed()).toEqual([]);
   });
 
   it('that keeps requesting commitments ties up only one nonce pair at a time', () => {
@@ -317,10 +317,10 @@ describe('a faulty holder', () => {
     net.wire = (sent) => {
       const { message: m, from } = sent;
       if (from !== peer(2) || !isCommitment(m)) return pass(sent);
-      const { driver, boot, counter, holderBoot, binding } = m;
+      const { driver: coordinator, boot, counter, holderBoot, binding } = m;
       const bad = net.seal(from, sid, {
         kind: 'commitment',
-        driver,
+        driver: coordinator,
         boot,
         counter,
         holderBoot,

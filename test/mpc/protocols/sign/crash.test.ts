@@ -15,23 +15,23 @@ const HOLDERS = [1, 2, 3, 4, 5].map(peer);
 /** Runs a session and kills `victims[i]` just before step `steps[i]`. */
 function runWithKills(proposer: PeerId, victims: readonly PeerId[], steps: readonly number[]) {
   const net = new Net({ threshold: T, n: N });
-  const sealed = net.proposal(proposer, message);
+  const signed = net.proposal(proposer, message);
   net.beforeStep = () => {
     victims.forEach((victim, i) => {
       if (net.steps === steps[i]) net.kill(victim);
     });
   };
-  net.beginAll(sealed, message);
+  net.beginAll(signed, message);
   const living = HOLDERS.filter((one) => !victims.includes(one));
-  const done = () => living.every((one) => net.outcomes(one, sealed.sid).length > 0);
+  const done = () => living.every((one) => net.outcomes(one, signed.sid).length > 0);
   net.runUntil(done);
-  return { net, sealed, living, tookMs: net.now };
+  return { net, sealed: signed, living, tookMs: net.now };
 }
 
-function expectCompleted({ net, sealed, living, tookMs }: ReturnType<typeof runWithKills>) {
-  for (const one of living) net.completion(one, sealed.sid);
+function expectCompleted({ net, sealed: signed, living, tookMs }: ReturnType<typeof runWithKills>) {
+  for (const one of living) net.completion(one, signed.sid);
   expect(net.toy.violations).toEqual([]);
-  expect(net.named()).toEqual([]);
+  expect(net.blamed()).toEqual([]);
   return tookMs;
 }
 
@@ -83,16 +83,16 @@ describe('killing a party at any step', () => {
 describe('a signer whose package arrives late', () => {
   it('completes with the shares that arrived before the package', () => {
     const net = new Net({ threshold: T, n: N });
-    const sealed = net.proposal(peer(1), message);
+    const signed = net.proposal(peer(1), message);
     net.wire = ({ to, envelope, message: { kind } }) => [
       { envelope, delayMs: kind === 'package' && to === peer(3) ? 200 : 1 },
     ];
-    net.beginAll(sealed, message);
+    net.beginAll(signed, message);
     // By this time the signers have exchanged their shares.
     for (const i of [1, 2]) net.at(150, () => net.kill(peer(i)));
     net.run();
     for (const i of [3, 4, 5]) {
-      expect(net.completion(peer(i), sealed.sid).result.signers).toEqual([1, 2, 3].map(peer));
+      expect(net.completion(peer(i), signed.sid).result.signers).toEqual([1, 2, 3].map(peer));
     }
   });
 });
@@ -102,15 +102,15 @@ describe('two signers whose coordinator falls silent before other holders know o
 
   it.each(pairs)('%i and %i take over first, whatever their ranks', (...pair) => {
     const net = new Net({ threshold: T, n: N });
-    const sealed = net.proposal(peer(1), message);
-    const told: readonly string[] = ['commitRequest', 'package'];
+    const signed = net.proposal(peer(1), message);
+    const decided: readonly string[] = ['commitRequest', 'package'];
     net.wire = ({ from, envelope, message: { kind } }) =>
-      from === peer(1) && !told.includes(kind) ? [] : [{ envelope, delayMs: 1 }];
-    for (const i of [1, ...pair]) net.begin(peer(i), sealed, message);
-    const drives = (one: PeerId): boolean =>
-      net.machine(one, sealed.sid).events.some(({ kind }) => kind === 'driving');
+      from === peer(1) && !decided.includes(kind) ? [] : [{ envelope, delayMs: 1 }];
+    for (const i of [1, ...pair]) net.begin(peer(i), signed, message);
+    const coordinates = (one: PeerId): boolean =>
+      net.machine(one, signed.sid).events.some(({ kind }) => kind === 'driving');
     net.run(10);
-    net.runUntil(() => pair.map(peer).some(drives));
+    net.runUntil(() => pair.map(peer).some(coordinates));
     // Allow one commitment round and one takeover timeout.
     expect(net.now).toBeLessThan(800);
   });
@@ -120,11 +120,11 @@ describe('fewer than t surviving holders', () => {
   it('expire at the deadline and list the silent parties without blame (S1, S4, S5)', () => {
     const net = new Net({ threshold: T, n: N });
     for (const i of [3, 4, 5]) net.kill(peer(i));
-    const sealed = net.proposal(peer(1), message);
-    net.beginAll(sealed, message);
+    const signed = net.proposal(peer(1), message);
+    net.beginAll(signed, message);
     net.run();
     for (const i of [1, 2]) {
-      const outcomes = net.outcomes(peer(i), sealed.sid);
+      const outcomes = net.outcomes(peer(i), signed.sid);
       expect(outcomes).toHaveLength(1);
       expect(outcomes[0]).toMatchObject({
         state: 'expired',
@@ -132,7 +132,7 @@ describe('fewer than t surviving holders', () => {
         silent: [3, 4, 5].map(peer).sort(),
         error: { code: 'SESSION_EXPIRED' },
       });
-      expect(net.machine(peer(i), sealed.sid).state.timers.size).toBe(0);
+      expect(net.machine(peer(i), signed.sid).state.timers.size).toBe(0);
     }
     // Retries back off, so a minute of waiting does not flood the network.
     expect(net.sent.length).toBeLessThan(400);
@@ -146,20 +146,20 @@ describe('a restarted party', () => {
       // A three-party session has fewer steps, so the last iterations restart after it has ended.
       for (let step = 1; step <= 20; step++) {
         const net = new Net({ threshold: 3, n: 3 });
-        const sealed = net.proposal(peer(1), message);
+        const signed = net.proposal(peer(1), message);
         net.beforeStep = () => {
           if (net.steps !== step || net.node(victim).boot > 1 || !net.node(victim).alive) return;
           net.kill(victim);
           net.at(50, () => {
             net.restart(victim);
-            net.begin(victim, sealed, message);
+            net.begin(victim, signed, message);
           });
         };
-        net.beginAll(sealed, message);
-        net.runUntil(() => all.every((one) => net.outcomes(one, sealed.sid).length > 0));
-        for (const one of all) net.completion(one, sealed.sid);
+        net.beginAll(signed, message);
+        net.runUntil(() => all.every((one) => net.outcomes(one, signed.sid).length > 0));
+        for (const one of all) net.completion(one, signed.sid);
         expect(net.toy.violations).toEqual([]);
-        expect(net.named()).toEqual([]);
+        expect(net.blamed()).toEqual([]);
       }
     }
   });

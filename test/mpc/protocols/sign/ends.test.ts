@@ -14,9 +14,9 @@ const ALL = [1, 2, 3, 4, 5].map(peer);
 
 function session(proposer = peer(1)) {
   const net = new Net({ threshold: 3, n: 5 });
-  const sealed = net.proposal(proposer, message);
-  net.beginAll(sealed, message, 0);
-  return { net, sid: sealed.sid };
+  const signed = net.proposal(proposer, message);
+  net.beginAll(signed, message, 0);
+  return { net, sid: signed.sid };
 }
 
 /** Asserts that an ended session retains nothing but its result. */
@@ -95,7 +95,7 @@ describe('refusals', () => {
     for (const i of [2, 3]) {
       expect(net.outcomes(peer(i), sid).map(({ state }) => state)).toEqual(['failed', 'completed']);
     }
-    expect(net.named()).toEqual([]);
+    expect(net.blamed()).toEqual([]);
   });
 });
 
@@ -135,14 +135,14 @@ describe('an ended session', () => {
   it('holds no timers, attempts or nonces, across 100 different deadlines', () => {
     for (let i = 0; i < 100; i++) {
       const net = new Net({ threshold: 2, n: 2 });
-      const sealed = net.proposal(peer(1), message, { ttlMs: 5 + i * 5, salt: i });
+      const signed = net.proposal(peer(1), message, { ttlMs: 5 + i * 5, salt: i });
       net.wire = ({ envelope, message: { kind } }) =>
         kind === 'share' ? [] : [{ envelope, delayMs: 3 }];
-      net.beginAll(sealed, message, 0);
+      net.beginAll(signed, message, 0);
       net.run();
       const both = ALL.slice(0, 2);
-      for (const one of both) expect(net.outcomes(one, sealed.sid)[0]?.state).toBe('expired');
-      expectNothingHeld({ net, sid: sealed.sid }, both);
+      for (const one of both) expect(net.outcomes(one, signed.sid)[0]?.state).toBe('expired');
+      expectNothingHeld({ net, sid: signed.sid }, both);
     }
   });
 
@@ -184,7 +184,7 @@ describe('nonces', () => {
         inner.signShare(key, share, own(nonces), ...rest),
     };
     const net = new Net({ threshold: 3, n: 5, suite });
-    const sealed = net.proposal(peer(1), message);
+    const signed = net.proposal(peer(1), message);
     let live = 0;
     const look = (what: unknown) => {
       const text = inspect(what, { depth: 20, showHidden: true }) + JSON.stringify(what);
@@ -197,10 +197,10 @@ describe('nonces', () => {
           look([state, events, outcomes]);
       }
     };
-    net.beginAll(sealed, message);
-    net.runUntil(() => net.outcomes(peer(5), sealed.sid).length > 0);
+    net.beginAll(signed, message);
+    net.runUntil(() => net.outcomes(peer(5), signed.sid).length > 0);
     expect(live).toBeGreaterThan(3);
     for (const { envelope } of net.sent) expect(Buffer.from(envelope).includes(canary)).toBe(false);
-    net.completion(peer(5), sealed.sid);
+    net.completion(peer(5), signed.sid);
   });
 });

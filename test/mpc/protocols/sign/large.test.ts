@@ -17,8 +17,8 @@ const ALL = [1, 2, 3, 4, 5].map(peer);
 function setUp(more: Partial<NetOptions> = {}) {
   const net = new Net({ threshold: 3, n: 5, hashMs: HASH_MS, ...more });
   net.timing = () => withHashTime(SIGNING_TIMING, 2 * HASH_MS);
-  const sealed = net.proposal(peer(1), message);
-  return { net, sealed, sid: sealed.sid };
+  const signed = net.proposal(peer(1), message);
+  return { net, sealed: signed, sid: signed.sid };
 }
 
 function expectSound(net: Net): void {
@@ -34,11 +34,11 @@ describe('a large message', () => {
     'is signed with one hashing pass per host when peer %d proposes (S1)',
     (proposer) => {
       const { net } = setUp();
-      const sealed = net.proposal(peer(proposer), message);
-      net.beginAll(sealed, message);
+      const signed = net.proposal(peer(proposer), message);
+      net.beginAll(signed, message);
       net.run();
       for (const one of ALL) {
-        const { attempts, result } = net.completion(one, sealed.sid);
+        const { attempts, result } = net.completion(one, signed.sid);
         expect(attempts).toBe(1);
         expect(net.suite.verify(net.dealt.key.groupKey, message, result.signature)).toBe(true);
       }
@@ -49,9 +49,9 @@ describe('a large message', () => {
 
   it('is signed with preprocessed commitments', () => {
     const pools = new Pools();
-    const { net, sealed, sid } = setUp({ nonces: pools.portOf });
+    const { net, sealed: signed, sid } = setUp({ nonces: pools.portOf });
     pools.issue(net, peer(1), 2);
-    net.beginAll(sealed, message);
+    net.beginAll(signed, message);
     net.run();
     for (const one of ALL) expect(net.completion(one, sid).attempts).toBe(1);
     pools.clear();
@@ -59,13 +59,13 @@ describe('a large message', () => {
   });
 
   it('is signed by other holders if a signer sends a wrong share (S5)', () => {
-    const { net, sealed, sid } = setUp();
+    const { net, sealed: signed, sid } = setUp();
     net.wire = ({ from, envelope, message: m }) => {
       if (from !== peer(2) || m.kind !== 'share') return [{ envelope, delayMs: 1 }];
       const share = { kind: 'share', attempt: m.attempt, share: scalarBytes(7n) } as const;
       return [{ envelope: net.seal(from, sid, share), delayMs: 1 }];
     };
-    net.beginAll(sealed, message);
+    net.beginAll(signed, message);
     net.run();
     for (const one of ALL.filter((id) => id !== peer(2))) {
       expect(net.completion(one, sid).result.signers).not.toContain(peer(2));
@@ -79,22 +79,22 @@ describe('a large message', () => {
       const rng = createRng(seed);
       const weather = { drop: 0.1, duplicate: 0.3, delay: 20, straggle: 0.1, straggleMs: 3_000 };
       const { net } = setUp({ wire: badWire(rng, weather) });
-      const sealed = net.proposal(peer(1), message, { salt: seed });
-      net.beginAll(sealed, message);
+      const signed = net.proposal(peer(1), message, { salt: seed });
+      net.beginAll(signed, message);
       const victims = [peer(1 + (seed % 5)), peer(1 + ((seed + 2) % 5))];
       for (const victim of victims) net.at(rng.between(0, 800), () => net.kill(victim));
       net.run();
       for (const one of ALL.filter((id) => !victims.includes(id))) {
-        expect(net.outcomes(one, sealed.sid).at(-1)?.state, `seed ${seed}`).toBe('completed');
+        expect(net.outcomes(one, signed.sid).at(-1)?.state, `seed ${seed}`).toBe('completed');
       }
       expect(net.toy.violations, `seed ${seed}`).toEqual([]);
-      expect(net.named(), `seed ${seed}`).toEqual([]);
+      expect(net.blamed(), `seed ${seed}`).toEqual([]);
     }
   });
 
   it('costs a bounded number of passes however many attempts a coordinator makes', () => {
-    const { net, sealed, sid } = setUp();
-    net.begin(peer(2), sealed, message);
+    const { net, sealed: signed, sid } = setUp();
+    net.begin(peer(2), signed, message);
     net.at(10, () => {
       const members = [1, 2, 3].map((n) => ({ n, holder: peer(n) }));
       for (let counter = 1_000; counter < 1_100; counter++) {

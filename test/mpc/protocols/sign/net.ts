@@ -132,7 +132,7 @@ export function toyKey(threshold: number, n: number, suite: Suite): DealtKey {
 }
 
 /** A decoded session message or a result record. */
-export type Heard = SigningMessage | { readonly kind: 'result'; readonly record: Uint8Array };
+export type Decoded = SigningMessage | { readonly kind: 'result'; readonly record: Uint8Array };
 
 /** Decides what a receiver gets for each sent message. Models faulty parties and networks. */
 export type Wire = (sent: {
@@ -140,7 +140,7 @@ export type Wire = (sent: {
   readonly to: PeerId;
   readonly sid: SessionId;
   readonly envelope: Uint8Array;
-  readonly message: Heard;
+  readonly message: Decoded;
   readonly now: number;
 }) => readonly { readonly envelope: Uint8Array; readonly delayMs: number }[];
 
@@ -300,12 +300,12 @@ export class Net extends VirtualTime {
   }
 
   /** Builds a node's inputs for a session. */
-  startOf(peerId: PeerId, sealed: SignedProposal<SignProposal>, message: Uint8Array): SigningStart {
+  startOf(peerId: PeerId, signed: SignedProposal<SignProposal>, message: Uint8Array): SigningStart {
     const share = this.dealt.shares.get(peerId);
     const { boot } = this.node(peerId);
-    this.#messages.set(sealed.sid, message);
+    this.#messages.set(signed.sid, message);
     return {
-      signed: sealed,
+      signed,
       ...hashRequest(
         this.dealt.key,
         {
@@ -322,15 +322,15 @@ export class Net extends VirtualTime {
   /** Opens a session on one node after a delay, as if the proposal had just arrived. */
   begin(
     peerId: PeerId,
-    sealed: SignedProposal<SignProposal>,
+    signed: SignedProposal<SignProposal>,
     message: Uint8Array,
     delayMs = 0,
     extra: Partial<SigningStart> = {},
   ): void {
     this.at(delayMs, () => {
       const node = this.node(peerId);
-      if (!node.alive || node.sessions.has(sealed.sid)) return;
-      const start = { ...this.startOf(peerId, sealed, message), ...extra };
+      if (!node.alive || node.sessions.has(signed.sid)) return;
+      const start = { ...this.startOf(peerId, signed, message), ...extra };
       const machine: Machine = {
         state: openSigning(start, this.deps(peerId)),
         outcomes: [],
@@ -339,21 +339,21 @@ export class Net extends VirtualTime {
         records: [],
         timers: new Timers(this),
       };
-      node.sessions.set(sealed.sid, machine);
-      if (!sealed.proposal.fresh) this.#arbitrate(node, { type: 'opened' }, sealed.sid);
-      this.input(peerId, sealed.sid, { type: 'start' });
-      for (const { from, envelope } of node.waiting.get(sealed.sid) ?? []) {
-        this.input(peerId, sealed.sid, { type: 'message', from, envelope });
+      node.sessions.set(signed.sid, machine);
+      if (!signed.proposal.fresh) this.#arbitrate(node, { type: 'opened' }, signed.sid);
+      this.input(peerId, signed.sid, { type: 'start' });
+      for (const { from, envelope } of node.waiting.get(signed.sid) ?? []) {
+        this.input(peerId, signed.sid, { type: 'message', from, envelope });
       }
     });
   }
 
   /** Opens a session on its proposer and all holders. */
-  beginAll(sealed: SignedProposal<SignProposal>, message: Uint8Array, delayMs = 1): void {
-    const { proposer } = sealed.proposal;
-    this.begin(proposer, sealed, message);
+  beginAll(signed: SignedProposal<SignProposal>, message: Uint8Array, delayMs = 1): void {
+    const { proposer } = signed.proposal;
+    this.begin(proposer, signed, message);
     for (const { peerId } of this.dealt.key.parties) {
-      if (peerId !== proposer) this.begin(peerId, sealed, message, delayMs);
+      if (peerId !== proposer) this.begin(peerId, signed, message, delayMs);
     }
   }
 
@@ -380,7 +380,7 @@ export class Net extends VirtualTime {
   }
 
   /** Returns every peer that any node has blamed in any session. */
-  named(): readonly PeerId[] {
+  blamed(): readonly PeerId[] {
     const all = [...this.nodes.values()].flatMap(({ sessions }) =>
       [...sessions.values()].flatMap(({ state }) => [...state.culprits.keys()]),
     );
@@ -480,14 +480,14 @@ export class Net extends VirtualTime {
     return openMessage(sid, envelope, { clusterId: CLUSTER, open });
   }
 
-  heard(sid: SessionId, envelope: Uint8Array): Heard {
+  decode(sid: SessionId, envelope: Uint8Array): Decoded {
     const record = unpackResult(envelope);
     return record === undefined ? this.open(sid, envelope).message : { kind: 'result', record };
   }
 
   #send(from: PeerId, to: PeerId, sid: SessionId, envelope: Uint8Array): void {
     this.sent.push({ from, to, sid, envelope });
-    const open = () => this.heard(sid, envelope);
+    const open = () => this.decode(sid, envelope);
     const sent = { from, to, sid, envelope, now: this.now };
     const copies = this.wire({
       ...sent,

@@ -20,10 +20,10 @@ const keyEpoch = (n = 1, epoch = 0): KeyEpoch => ({
   epoch,
 });
 
-function makeStock() {
+function makeStore() {
   const wiped: TakenPair[] = [];
-  const stock = new NonceStore({ limits: LIMITS, wipe: (pair) => void wiped.push(pair) });
-  return { stock, wiped };
+  const store = new NonceStore({ limits: LIMITS, wipe: (pair) => void wiped.push(pair) });
+  return { stock: store, wiped };
 }
 const pair = (): TakenPair => ({
   nonces: { secret: 'nonces' },
@@ -39,45 +39,45 @@ const pooled = (holder: number, seq: number, holderBoot = 1): PooledCommitment =
 
 describe('N1: the nonce store', () => {
   it('returns a pair only once, and only for its coordinator, key and epoch', () => {
-    const { stock } = makeStock();
+    const { stock: store } = makeStore();
     const one = pair();
-    const seq = stock.add(keyEpoch(), peer(1), 1, one);
-    expect(stock.take(keyEpoch(), peer(2), seq)).toBeUndefined();
-    expect(stock.take(keyEpoch(2), peer(1), seq)).toBeUndefined();
-    expect(stock.take(keyEpoch(1, 1), peer(1), seq)).toBeUndefined();
-    expect(stock.take(keyEpoch(), peer(1), seq + 1)).toBeUndefined();
-    expect(stock.take(keyEpoch(), peer(1), seq)).toBe(one);
-    expect(stock.take(keyEpoch(), peer(1), seq)).toBeUndefined();
+    const seq = store.add(keyEpoch(), peer(1), 1, one);
+    expect(store.take(keyEpoch(), peer(2), seq)).toBeUndefined();
+    expect(store.take(keyEpoch(2), peer(1), seq)).toBeUndefined();
+    expect(store.take(keyEpoch(1, 1), peer(1), seq)).toBeUndefined();
+    expect(store.take(keyEpoch(), peer(1), seq + 1)).toBeUndefined();
+    expect(store.take(keyEpoch(), peer(1), seq)).toBe(one);
+    expect(store.take(keyEpoch(), peer(1), seq)).toBeUndefined();
   });
 
   it('never reuses a sequence number, even after all pairs were wiped', () => {
-    const { stock } = makeStock();
-    const seqs = [1, 2, 1].map((n) => stock.add(keyEpoch(n), peer(n), 1, pair()));
-    stock.clear();
-    seqs.push(stock.add(keyEpoch(), peer(1), 1, pair()));
+    const { stock: store } = makeStore();
+    const seqs = [1, 2, 1].map((n) => store.add(keyEpoch(n), peer(n), 1, pair()));
+    store.clear();
+    seqs.push(store.add(keyEpoch(), peer(1), 1, pair()));
     expect(seqs).toEqual([1, 2, 3, 4]);
-    for (const seq of [1, 2, 3]) expect(stock.take(keyEpoch(), peer(1), seq)).toBeUndefined();
+    for (const seq of [1, 2, 3]) expect(store.take(keyEpoch(), peer(1), seq)).toBeUndefined();
   });
 
   it('wipes the pairs of a coordinator that restarted', () => {
-    const { stock, wiped } = makeStock();
+    const { stock: store, wiped } = makeStore();
     const old = pair();
-    const seq = stock.add(keyEpoch(), peer(1), 1, old);
-    stock.add(keyEpoch(), peer(1), 2, pair());
+    const seq = store.add(keyEpoch(), peer(1), 1, old);
+    store.add(keyEpoch(), peer(1), 2, pair());
     expect(wiped).toEqual([old]);
-    expect(stock.take(keyEpoch(), peer(1), seq)).toBeUndefined();
+    expect(store.take(keyEpoch(), peer(1), seq)).toBeUndefined();
   });
 
   it('P3: wipes the oldest pairs and lists when it is full', () => {
-    const { stock, wiped } = makeStock();
-    for (let i = 0; i < 10; i++) stock.add(keyEpoch(), peer(1), 1, pair());
-    expect([stock.size, wiped.length]).toEqual([4, 6]);
-    for (let n = 2; n <= 4; n++) stock.add(keyEpoch(n), peer(1), 1, pair());
-    expect([stock.size, wiped.length]).toEqual([3, 10]);
-    stock.prune(({ keyId }) => keyId === keyEpoch(3).keyId);
-    expect([stock.size, wiped.length]).toEqual([2, 11]);
-    stock.clear();
-    expect([stock.size, wiped.length]).toEqual([0, 13]);
+    const { stock: store, wiped } = makeStore();
+    for (let i = 0; i < 10; i++) store.add(keyEpoch(), peer(1), 1, pair());
+    expect([store.size, wiped.length]).toEqual([4, 6]);
+    for (let n = 2; n <= 4; n++) store.add(keyEpoch(n), peer(1), 1, pair());
+    expect([store.size, wiped.length]).toEqual([3, 10]);
+    store.prune(({ keyId }) => keyId === keyEpoch(3).keyId);
+    expect([store.size, wiped.length]).toEqual([2, 11]);
+    store.clear();
+    expect([store.size, wiped.length]).toEqual([0, 13]);
   });
 });
 

@@ -19,11 +19,11 @@ const PARTIES = [1, 2, 3, 4, 5].map(peer);
 function setUp(threshold = 3, n = 5) {
   const pools = new Pools();
   const net = new Net({ threshold, n, nonces: pools.portOf });
-  const sealed = net.proposal(peer(1), message);
-  const kinds = (sid: SessionId = sealed.sid) => [
-    ...new Set(net.sent.filter((s) => s.sid === sid).map((s) => net.heard(sid, s.envelope).kind)),
+  const signed = net.proposal(peer(1), message);
+  const kinds = (sid: SessionId = signed.sid) => [
+    ...new Set(net.sent.filter((s) => s.sid === sid).map((s) => net.decode(sid, s.envelope).kind)),
   ];
-  return { net, pools, sealed, sid: sealed.sid, kinds };
+  return { net, pools, sealed: signed, sid: signed.sid, kinds };
 }
 
 const pairOf = ({ author, holderBoot, seq, hiding, binding }: PooledCommitment) => ({
@@ -51,7 +51,7 @@ function expectClean(net: Net, pools: Pools, named: readonly PeerId[] = []): voi
   pools.clear();
   expect(net.toy.violations).toEqual([]);
   expect(net.toy.liveNonces()).toBe(0);
-  expect(net.named()).toEqual(named);
+  expect(net.blamed()).toEqual(named);
 }
 
 describe('a pooled attempt', () => {
@@ -60,9 +60,9 @@ describe('a pooled attempt', () => {
     [3, 5],
     [7, 10],
   ])('completes in one round trip with %d of %d signers, skipping round one', (t, n) => {
-    const { net, pools, sealed, sid, kinds } = setUp(t, n);
+    const { net, pools, sealed: signed, sid, kinds } = setUp(t, n);
     pools.issue(net, peer(1), 2);
-    net.beginAll(sealed, message, 0);
+    net.beginAll(signed, message, 0);
     net.run();
     for (let i = 1; i <= n; i++) expect(net.completion(peer(i), sid).attempts).toBeLessThan(2);
     expect(kinds().sort()).toEqual(['pooled', 'result', 'share']);
@@ -75,23 +75,23 @@ describe('a pooled attempt', () => {
   ])(
     'with %d of %d sends one package and share per other signer, one result per holder',
     (t, n) => {
-      const { net, pools, sealed, sid } = setUp(t, n);
+      const { net, pools, sealed: signed, sid } = setUp(t, n);
       pools.issue(net, peer(1), 2);
-      net.beginAll(sealed, message, 0);
+      net.beginAll(signed, message, 0);
       net.run();
-      const heard = net.sent.map(({ envelope }) => net.heard(sid, envelope).kind);
-      const count = (kind: string) => heard.filter((one) => one === kind).length;
+      const received = net.sent.map(({ envelope }) => net.decode(sid, envelope).kind);
+      const count = (kind: string) => received.filter((one) => one === kind).length;
       expect([count('pooled'), count('share'), count('result')]).toEqual([t - 1, t - 1, n - 1]);
       expectClean(net, pools);
     },
   );
 
   it("S3: sends the coordinator's share to the signers if none of theirs arrive", () => {
-    const { net, pools, sealed, sid } = setUp();
+    const { net, pools, sealed: signed, sid } = setUp();
     pools.issue(net, peer(1), 2);
     net.wire = ({ to, envelope, message: { kind } }) =>
       to === peer(1) && kind === 'share' ? [] : [{ envelope, delayMs: 1 }];
-    net.beginAll(sealed, message, 0);
+    net.beginAll(signed, message, 0);
     net.runUntil(() => net.outcomes(peer(2), sid).length > 0);
     expect(net.completion(peer(2), sid).attempts).toBe(1);
     expect(net.now).toBeGreaterThanOrEqual(SIGNING_TIMING.exchangeMs);
@@ -100,8 +100,8 @@ describe('a pooled attempt', () => {
   });
 
   it('falls back to round one while the pool is short, then uses the pool again', () => {
-    const { net, pools, sealed, kinds } = setUp();
-    net.beginAll(sealed, message);
+    const { net, pools, sealed: signed, kinds } = setUp();
+    net.beginAll(signed, message);
     net.run();
     expect(kinds()).toContain('commitRequest');
     pools.issue(net, peer(1), 1);
@@ -113,10 +113,10 @@ describe('a pooled attempt', () => {
   });
 
   it('N1: lets a restarted signer report its lost pair without blame, and others sign', () => {
-    const { net, pools, sealed, sid, kinds } = setUp();
+    const { net, pools, sealed: signed, sid, kinds } = setUp();
     pools.issue(net, peer(1), 1);
     for (const one of PARTIES.slice(1)) net.restart(one);
-    net.beginAll(sealed, message);
+    net.beginAll(signed, message);
     net.run();
     expect(kinds()).toContain('spent');
     expect(pools.lost.length).toBeGreaterThan(0);
@@ -125,9 +125,9 @@ describe('a pooled attempt', () => {
   });
 
   it('replaces a signer as soon as its stream closes, without waiting for a timeout', () => {
-    const { net, pools, sealed, sid } = setUp();
+    const { net, pools, sealed: signed, sid } = setUp();
     pools.issue(net, peer(1), 2);
-    net.beginAll(sealed, message, 0);
+    net.beginAll(signed, message, 0);
     let struck: PeerId | undefined;
     net.wire = ({ message: m, to, envelope }) => {
       if (m.kind === 'pooled' && struck === undefined) {
@@ -141,24 +141,24 @@ describe('a pooled attempt', () => {
     expect(net.completion(peer(1), sid).attempts).toBe(2);
     expect(net.now).toBeLessThan(50);
     net.run();
-    expect(net.named()).toEqual([]);
+    expect(net.blamed()).toEqual([]);
   });
 
   it('S3: gets a new coordinator soon after the old one disconnects', () => {
-    const { net, pools, sealed, sid } = setUp();
+    const { net, pools, sealed: signed, sid } = setUp();
     pools.issue(net, peer(1), 1);
-    net.beginAll(sealed, message, 0);
+    net.beginAll(signed, message, 0);
     net.at(1, () => net.kill(peer(1)));
     for (const one of PARTIES.slice(1)) {
       net.at(2, () => net.input(one, sid, { type: 'gone', peer: peer(1) }));
     }
     net.runUntil(() => PARTIES.slice(1).every((one) => net.outcomes(one, sid).length > 0));
     expect(net.now).toBeLessThan(400);
-    expect(net.named()).toEqual([]);
+    expect(net.blamed()).toEqual([]);
   });
 
   it('S5: blames the signer of a wrong share', () => {
-    const { net, pools, sealed, sid } = setUp();
+    const { net, pools, sealed: signed, sid } = setUp();
     pools.issue(net, peer(1), 2);
     let culprit: PeerId | undefined;
     net.wire = ({ from, envelope, message: m }) => {
@@ -168,7 +168,7 @@ describe('a pooled attempt', () => {
       const wrong = net.seal(from, sid, { ...m, share: scalarBytes(5n) });
       return [{ envelope: wrong, delayMs: 1 }];
     };
-    net.beginAll(sealed, message, 0);
+    net.beginAll(signed, message, 0);
     net.run();
     expect(net.completion(peer(1), sid).culprits).toEqual([culprit]);
     expectClean(net, pools, culprit === undefined ? [] : [culprit]);
@@ -177,13 +177,13 @@ describe('a pooled attempt', () => {
 
 describe('N1, N2: a nonce pair yields at most one share', () => {
   it('when a package arrives twice, in any session state', () => {
-    const { net, pools, sealed, sid } = setUp();
+    const { net, pools, sealed: signed, sid } = setUp();
     pools.issue(net, peer(1), 1);
     net.wire = ({ envelope, message: m }) =>
       m.kind === 'pooled'
         ? [1, 1, 3, 700].map((delayMs) => ({ envelope, delayMs }))
         : [{ envelope, delayMs: 2 }];
-    net.beginAll(sealed, message, 0);
+    net.beginAll(signed, message, 0);
     net.run();
     for (const one of PARTIES) {
       const events = net.machine(one, sid).events.filter(({ kind }) => kind === 'share');
@@ -193,15 +193,15 @@ describe('N1, N2: a nonce pair yields at most one share', () => {
   });
 
   it('when another coordinator names it, which gets a `spent` reply instead', () => {
-    const { net, pools, sealed, sid } = setUp();
+    const { net, pools, sealed: signed, sid } = setUp();
     const issued = pools.issue(net, peer(1), 1);
     pools.of(net, peer(1)).pool.prune(() => true);
-    net.beginAll(sealed, message, 0);
+    net.beginAll(signed, message, 0);
     net.runUntil(() => net.node(peer(3)).sessions.has(sid));
     const body = packageOf(issued, [peer(2), peer(3), peer(4)]);
     net.inject(peer(2), peer(3), sid, net.seal(peer(2), sid, body));
     const answers = net.sent.filter(({ from, to }) => from === peer(3) && to === peer(2));
-    expect(answers.map((s) => net.heard(sid, s.envelope).kind)).toEqual(['spent']);
+    expect(answers.map((s) => net.decode(sid, s.envelope).kind)).toEqual(['spent']);
     net.run();
     expectClean(net, pools);
   });
@@ -212,12 +212,12 @@ describe('N1, N2: a nonce pair yields at most one share', () => {
     pools.of(net, peer(1)).pool.prune(() => true);
     const signers = [1, 2, 3].map(peer);
     const sids = [1, 2].map((salt) => {
-      const sealed = net.proposal(peer(1), message, { salt, fresh: true });
-      for (const one of PARTIES) net.begin(one, sealed, message);
-      net.runUntil(() => PARTIES.every((one) => net.node(one).sessions.has(sealed.sid)));
-      const seal = net.seal(peer(1), sealed.sid, packageOf(issued, signers, 9));
-      for (const one of [2, 3]) net.inject(peer(1), peer(one), sealed.sid, seal);
-      return sealed.sid;
+      const signed = net.proposal(peer(1), message, { salt, fresh: true });
+      for (const one of PARTIES) net.begin(one, signed, message);
+      net.runUntil(() => PARTIES.every((one) => net.node(one).sessions.has(signed.sid)));
+      const seal = net.seal(peer(1), signed.sid, packageOf(issued, signers, 9));
+      for (const one of [2, 3]) net.inject(peer(1), peer(one), signed.sid, seal);
+      return signed.sid;
     });
     const [first, second] = sids as [SessionId, SessionId];
     const shares = (sid: SessionId, one: PeerId) =>
@@ -226,7 +226,7 @@ describe('N1, N2: a nonce pair yields at most one share', () => {
     expect([2, 3].map((one) => shares(second, peer(one)))).toEqual([0, 0]);
     const answers = net.sent
       .filter(({ from, to, sid }) => from !== peer(1) && to === peer(1) && sid === second)
-      .map(({ envelope }) => net.heard(second, envelope).kind);
+      .map(({ envelope }) => net.decode(second, envelope).kind);
     expect(answers.filter((kind) => kind === 'spent')).toHaveLength(2);
     net.run();
     for (const one of PARTIES) expect(net.completion(one, second).culprits).toEqual([]);
@@ -234,10 +234,10 @@ describe('N1, N2: a nonce pair yields at most one share', () => {
   });
 
   it("S5: and an older release's report of double use blames nobody", () => {
-    const { net, pools, sealed, sid } = setUp();
+    const { net, pools, sealed: signed, sid } = setUp();
     const issued = pools.issue(net, peer(1), 1);
     const signers = [1, 2, 3].map(peer);
-    net.begin(peer(5), sealed, message);
+    net.begin(peer(5), signed, message);
     net.runUntil(() => net.node(peer(5)).sessions.has(sid));
     const [first, second] = [1, 2].map((counter) =>
       net.seal(peer(1), sid, packageOf(issued, signers, counter)),
@@ -250,7 +250,7 @@ describe('N1, N2: a nonce pair yields at most one share', () => {
   });
 
   it('when the coordinator swaps its points, which consumes the pair without signing', () => {
-    const { net, pools, sealed, sid } = setUp();
+    const { net, pools, sealed: signed, sid } = setUp();
     const issued = pools.issue(net, peer(1), 1);
     net.wire = ({ envelope, message: m, to }) => {
       if (m.kind !== 'pooled' || to === peer(1)) return [{ envelope, delayMs: 1 }];
@@ -258,15 +258,15 @@ describe('N1, N2: a nonce pair yields at most one share', () => {
       const lie = net.seal(peer(1), sid, { ...m, pairs });
       return [{ envelope: lie, delayMs: 1 }];
     };
-    net.beginAll(sealed, message, 0);
+    net.beginAll(signed, message, 0);
     net.run();
     for (const one of PARTIES) expect(net.completion(one, sid).attempts).toBeGreaterThan(0);
     for (const { author, seq } of issued) {
-      const { stock } = pools.of(net, author);
+      const { store } = pools.of(net, author);
       const keyEpoch = { keyId: net.dealt.key.keyId, epoch: 0 };
-      const taken = stock.take(keyEpoch, peer(1), seq);
+      const taken = store.take(keyEpoch, peer(1), seq);
       const members = net.sent.some(({ to, envelope }) => {
-        const sent = net.heard(sid, envelope);
+        const sent = net.decode(sid, envelope);
         return to === author && sent.kind === 'pooled';
       });
       if (members) expect(taken).toBeUndefined();
@@ -280,11 +280,11 @@ describe('pooled signing on a lossy network', () => {
   it('N1, S1, S5: completes despite random kills and restarts, without nonce reuse', () => {
     for (let seed = 0; seed < 40; seed++) {
       const rng = createRng(seed);
-      const { net, pools, sealed, sid } = setUp();
+      const { net, pools, sealed: signed, sid } = setUp();
       const weather = { drop: 0.15, duplicate: 0.3, delay: 30, straggle: 0, straggleMs: 0 };
       net.wire = badWire(rng, weather);
-      for (const driver of PARTIES) pools.issue(net, driver, 1 + rng.below(3));
-      net.beginAll(sealed, message);
+      for (const coordinator of PARTIES) pools.issue(net, coordinator, 1 + rng.below(3));
+      net.beginAll(signed, message);
       const victims = PARTIES.filter(() => rng.chance(0.5));
       for (const victim of victims) {
         net.at(rng.between(0, 100), () => net.kill(victim));
@@ -295,7 +295,7 @@ describe('pooled signing on a lossy network', () => {
           net.at(rng.between(400, 1_400), () => {
             net.restart(victim);
             if (rng.chance(0.5)) pools.issue(net, victim, 1);
-            net.begin(victim, sealed, message);
+            net.begin(victim, signed, message);
           });
         }
       }
@@ -305,7 +305,7 @@ describe('pooled signing on a lossy network', () => {
         expect(net.outcomes(id, sid).at(-1)?.state, `seed ${seed}`).toBe('completed');
       }
       expect(net.toy.violations, `seed ${seed}`).toEqual([]);
-      expect(net.named(), `seed ${seed}`).toEqual([]);
+      expect(net.blamed(), `seed ${seed}`).toEqual([]);
     }
   });
 });

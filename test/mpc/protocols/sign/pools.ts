@@ -13,28 +13,28 @@ import {
 } from '../../../../src/mpc/protocols/sign/nonces/types.ts';
 import type { Net } from './net.ts';
 
-interface Halves {
+interface Tables {
   readonly boot: number;
-  readonly stock: NonceStore;
+  readonly store: NonceStore;
   readonly pool: CommitmentPool;
 }
 
 /** The tables of all nodes. `issue` fills them directly, without any messages. */
 export class Pools {
-  readonly #halves = new Map<PeerId, Halves>();
+  readonly #tables = new Map<PeerId, Tables>();
   /** The holders that the machines reported as lost or slow. */
   readonly lost: PeerId[] = [];
   readonly slow: PeerId[] = [];
 
   readonly portOf = (net: Net, peerId: PeerId): NoncePort => {
     const keyEpoch = { keyId: net.dealt.key.keyId, epoch: net.dealt.key.epoch };
-    const { stock, pool } = this.of(net, peerId);
+    const { store, pool } = this.of(net, peerId);
     return {
       draw: (usable) => {
         const up = new Map(usable.flatMap((one) => (net.node(one).alive ? [[one, 0]] : [])));
         return pool.draw(keyEpoch, peerId, up, net.dealt.key.threshold);
       },
-      take: (driver, seq) => stock.take(keyEpoch, driver, seq),
+      take: (coordinator, seq) => store.take(keyEpoch, coordinator, seq),
       lost: (holder) => {
         this.lost.push(holder);
         pool.drop(keyEpoch, holder);
@@ -44,37 +44,37 @@ export class Pools {
   };
 
   /** Returns a node's tables, which are empty after a restart. */
-  of(net: Net, peerId: PeerId): Halves {
+  of(net: Net, peerId: PeerId): Tables {
     const { boot } = net.node(peerId);
-    const known = this.#halves.get(peerId);
+    const known = this.#tables.get(peerId);
     if (known?.boot === boot) return known;
     // A restart loses all nonces.
-    known?.stock.clear();
+    known?.store.clear();
     const wipe = ({ nonces }: TakenPair): void => net.suite.wipeNonces(nonces);
     const fresh = {
       boot,
-      stock: new NonceStore({ limits: NONCE_LIMITS, wipe }),
+      store: new NonceStore({ limits: NONCE_LIMITS, wipe }),
       pool: new CommitmentPool(NONCE_LIMITS),
     };
-    this.#halves.set(peerId, fresh);
+    this.#tables.set(peerId, fresh);
     return fresh;
   }
 
   /** Issues `count` pairs from every holder to one coordinator. */
-  issue(net: Net, driver: PeerId, count: number): readonly PooledCommitment[] {
+  issue(net: Net, coordinator: PeerId, count: number): readonly PooledCommitment[] {
     const { key, shares } = net.dealt;
     const keyEpoch = { keyId: key.keyId, epoch: key.epoch };
     const all: PooledCommitment[] = [];
     for (const [holder, share] of shares) {
       const node = net.node(holder);
       if (!node.alive) continue;
-      const { stock } = this.of(net, holder);
+      const { store } = this.of(net, holder);
       const pairs = Array.from({ length: count }, () => {
         const pair = net.suite.commit(share, node.random);
-        const seq = stock.add(keyEpoch, driver, net.node(driver).boot, pair);
+        const seq = store.add(keyEpoch, coordinator, net.node(coordinator).boot, pair);
         return { ...pair.commitment, author: holder, holderBoot: node.boot, seq };
       });
-      this.of(net, driver).pool.add(keyEpoch, holder, pairs);
+      this.of(net, coordinator).pool.add(keyEpoch, holder, pairs);
       all.push(...pairs);
     }
     return all;
@@ -82,6 +82,6 @@ export class Pools {
 
   /** Wipes all unused pairs. */
   clear(): void {
-    for (const { stock } of this.#halves.values()) stock.clear();
+    for (const { store } of this.#tables.values()) store.clear();
   }
 }

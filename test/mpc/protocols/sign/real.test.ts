@@ -26,10 +26,10 @@ describe.each(['ed25519', 'secp256k1-tr'])('%s', (name) => {
   ])('%d of %d with %j dead produces a signature that standard tools accept', (t, n, dead) => {
     const run = net(name, t, n);
     for (const i of dead) run.kill(peer(i));
-    const sealed = run.proposal(peer(1), message);
-    run.beginAll(sealed, message);
+    const signed = run.proposal(peer(1), message);
+    run.beginAll(signed, message);
     run.run();
-    const { result } = run.completion(peer(1), sealed.sid);
+    const { result } = run.completion(peer(1), signed.sid);
     expect(acceptedByTools(run.suite, run.dealt.key.groupKey, result.signature)).toBe(true);
     if (dead.length > 0) expect(result.signers).toEqual([1, 3, 5].map(peer));
     const wrong = new Uint8Array(result.signature);
@@ -45,15 +45,15 @@ describe.each(['ed25519', 'secp256k1-tr'])('%s', (name) => {
       share[4] = (share[4] ?? 0) ^ 1;
       return [{ envelope: run.seal(from, sid, { ...m, share }), delayMs: 1 }];
     };
-    const sealed = run.proposal(peer(1), message);
-    run.beginAll(sealed, message);
+    const signed = run.proposal(peer(1), message);
+    run.beginAll(signed, message);
     run.run();
     for (const i of [1, 3]) {
-      const { result, culprits } = run.completion(peer(i), sealed.sid);
+      const { result, culprits } = run.completion(peer(i), signed.sid);
       expect(culprits).toEqual([peer(2)]);
       expect(result.signers).toEqual([peer(1), peer(3)]);
     }
-    expect(run.named()).toEqual([peer(2)]);
+    expect(run.blamed()).toEqual([peer(2)]);
   });
 
   it('blames the author of a commitment with an invalid point', () => {
@@ -63,23 +63,23 @@ describe.each(['ed25519', 'secp256k1-tr'])('%s', (name) => {
       const hiding = new Uint8Array(run.suite.pointBytes).fill(0xff);
       return [{ envelope: run.seal(from, sid, { ...m, hiding }), delayMs: 1 }];
     };
-    const sealed = run.proposal(peer(1), message);
-    run.beginAll(sealed, message);
+    const signed = run.proposal(peer(1), message);
+    run.beginAll(signed, message);
     run.run();
-    expect(run.completion(peer(1), sealed.sid).result.signers).toEqual([peer(1), peer(3)]);
-    expect(run.named()).toEqual([peer(2)]);
+    expect(run.completion(peer(1), signed.sid).result.signers).toEqual([peer(1), peer(3)]);
+    expect(run.blamed()).toEqual([peer(2)]);
   });
 
   it('completes if the proposer dies after sending its package', () => {
     const run = net(name, 2, 3);
-    const sealed = run.proposal(peer(1), message);
+    const signed = run.proposal(peer(1), message);
     run.wire = ({ from, envelope, message: m }) => {
       if (from === peer(1) && m.kind === 'package') run.at(0, () => run.kill(peer(1)));
       return [{ envelope, delayMs: 1 }];
     };
-    run.beginAll(sealed, message);
+    run.beginAll(signed, message);
     run.run();
-    const { result } = run.completion(peer(2), sealed.sid);
+    const { result } = run.completion(peer(2), signed.sid);
     expect(acceptedByTools(run.suite, run.dealt.key.groupKey, result.signature)).toBe(true);
   });
 });

@@ -15,9 +15,9 @@ const ALL = [1, 2, 3, 4, 5].map(peer);
 
 function session(proposer = peer(1), threshold = 3) {
   const net = new Net({ threshold, n: 5 });
-  const sealed = net.proposal(proposer, message);
-  net.beginAll(sealed, message);
-  return { net, sid: sealed.sid };
+  const signed = net.proposal(proposer, message);
+  net.beginAll(signed, message);
+  return { net, sid: signed.sid };
 }
 
 describe('the signing machine', () => {
@@ -31,7 +31,7 @@ describe('the signing machine', () => {
     const { state, ignored } = net.machine(peer(3), sid);
     expect(state).toBe(before);
     expect(ignored).toHaveLength(1);
-    expect(net.named()).toEqual([]);
+    expect(net.blamed()).toEqual([]);
   }
 
   const commitment = { boot: 1, counter: 1, holderBoot: 1, hiding: scalarBytes(1n) };
@@ -106,7 +106,7 @@ describe('the signing machine', () => {
     expect(replayed.length).toBeGreaterThan(15);
     for (const one of replayed) net.inject(one.from, one.to, again.sid, one.envelope);
     expect(ALL.map((one) => net.machine(one, again.sid).state)).toEqual(before);
-    expect(net.named()).toEqual([]);
+    expect(net.blamed()).toEqual([]);
     expect(net.toy.violations).toEqual([]);
   });
 });

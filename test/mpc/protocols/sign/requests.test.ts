@@ -48,7 +48,7 @@ describe('two nodes that make the same request concurrently', () => {
       expect(found.size, `seed ${seed}`).toBe(1);
       expect([...found][0]).toBe(answer(net));
       expect(net.toy.violations).toEqual([]);
-      expect(net.named()).toEqual([]);
+      expect(net.blamed()).toEqual([]);
       for (const one of ALL) {
         const all = [a.sid, b.sid].map((sid) => net.machine(one, sid));
         for (const machine of all) expect(machine.outcomes).toHaveLength(1);
@@ -114,7 +114,7 @@ describe('a superseded session', () => {
     net.run(5_000);
     const asked = net.sent
       .slice(before)
-      .filter(({ sid, envelope }) => net.heard(sid, envelope).kind === 'commitRequest');
+      .filter(({ sid, envelope }) => net.decode(sid, envelope).kind === 'commitRequest');
     expect(new Set(asked.map(({ sid }) => sid))).toEqual(new Set([low.sid]));
     const { proposer } = low.proposal;
     for (const one of ALL) {
@@ -135,32 +135,32 @@ describe('a superseded session', () => {
 
   it('does not send its own share for a package that it has just sent', () => {
     const net = new Net({ threshold: 2, n: 3 });
-    const sealed = net.proposal(peer(1), message);
+    const signed = net.proposal(peer(1), message);
     const by = '0'.repeat(64) as SessionId;
     net.beforeStep = (_, id, input) => {
       if (input.type === 'signOwn')
-        net.input(id, sealed.sid, { type: 'superseded', by, leased: false });
+        net.input(id, signed.sid, { type: 'superseded', by, leased: false });
     };
-    net.beginAll(sealed, message);
+    net.beginAll(signed, message);
     net.run(100);
     const kinds = net.sent
       .filter(({ from }) => from === peer(1))
-      .map(({ sid, envelope }) => net.heard(sid, envelope).kind);
+      .map(({ sid, envelope }) => net.decode(sid, envelope).kind);
     expect(kinds).toContain('package');
     expect(kinds).not.toContain('share');
   });
 
   it('tells a coordinator that it is superseded, which does not count as a refusal', () => {
     const net = new Net({ threshold: 2, n: 3 });
-    const sealed = net.proposal(peer(1), message);
-    net.beginAll(sealed, message, 0);
+    const signed = net.proposal(peer(1), message);
+    net.beginAll(signed, message, 0);
     const by = '1'.repeat(64) as SessionId;
-    net.at(0, () => net.input(peer(2), sealed.sid, { type: 'superseded', by, leased: false }));
+    net.at(0, () => net.input(peer(2), signed.sid, { type: 'superseded', by, leased: false }));
     net.run();
-    const { ignored, state } = net.machine(peer(1), sealed.sid);
+    const { ignored, state } = net.machine(peer(1), signed.sid);
     expect(ignored.some(({ from, reason }) => from === peer(2) && reason.includes(by))).toBe(true);
     expect(state.refused.size).toBe(0);
-    expect(net.completion(peer(1), sealed.sid).result.signers).toEqual([peer(1), peer(3)]);
+    expect(net.completion(peer(1), signed.sid).result.signers).toEqual([peer(1), peer(3)]);
   });
 });
 
@@ -183,7 +183,7 @@ describe('a request that already has a result', () => {
     const kinds = net.sent
       .slice(sentBefore)
       .filter(({ from }) => from === peer(2))
-      .map(({ sid, envelope }) => net.heard(sid, envelope).kind);
+      .map(({ sid, envelope }) => net.decode(sid, envelope).kind);
     expect(kinds).toEqual(['result']);
   });
 
@@ -231,41 +231,41 @@ describe('a request that already has a result', () => {
 describe('a late result', () => {
   it.each(['expired', 'cancelled', 'failed'] as const)('turns %s into completed (S1)', (end) => {
     const net = new Net({ threshold: 3, n: 5 });
-    const sealed = net.proposal(peer(1), message, { ttlMs: 5_000 });
+    const signed = net.proposal(peer(1), message, { ttlMs: 5_000 });
     // Peer 5 starts the session but receives no messages.
     net.wire = ({ to, envelope }) => (to === peer(5) ? [] : [{ envelope, delayMs: 1 }]);
-    net.beginAll(sealed, message);
+    net.beginAll(signed, message);
     if (end === 'cancelled') {
       net.at(2, () =>
-        net.input(peer(5), sealed.sid, { type: 'cancel', by: peer(1), reason: 'no more' }),
+        net.input(peer(5), signed.sid, { type: 'cancel', by: peer(1), reason: 'no more' }),
       );
     }
     if (end === 'failed') {
       net.at(2, () =>
-        net.input(peer(5), sealed.sid, { type: 'withdraw', code: 'REFUSED_BY_POLICY' }),
+        net.input(peer(5), signed.sid, { type: 'withdraw', code: 'REFUSED_BY_POLICY' }),
       );
     }
     net.run();
-    expect(net.outcomes(peer(5), sealed.sid).map(({ state }) => state)).toEqual([end]);
-    const { record } = net.completion(peer(1), sealed.sid);
+    expect(net.outcomes(peer(5), signed.sid).map(({ state }) => state)).toEqual([end]);
+    const { record } = net.completion(peer(1), signed.sid);
     const late = packResult(record);
-    net.inject(peer(2), peer(5), sealed.sid, late);
-    expect(net.outcomes(peer(5), sealed.sid).map(({ state }) => state)).toEqual([end, 'completed']);
+    net.inject(peer(2), peer(5), signed.sid, late);
+    expect(net.outcomes(peer(5), signed.sid).map(({ state }) => state)).toEqual([end, 'completed']);
     // A duplicate changes nothing.
-    net.inject(peer(2), peer(5), sealed.sid, late);
-    expect(net.outcomes(peer(5), sealed.sid)).toHaveLength(2);
+    net.inject(peer(2), peer(5), signed.sid, late);
+    expect(net.outcomes(peer(5), signed.sid)).toHaveLength(2);
   });
 
   it('reaches a party that missed it once that party starts to coordinate', () => {
     const net = new Net({ threshold: 3, n: 5 });
-    const sealed = net.proposal(peer(1), message);
+    const signed = net.proposal(peer(1), message);
     net.wire = ({ to, envelope, message: { kind }, now }) =>
       to === peer(5) && (kind === 'result' || kind === 'commitRequest') && now < 100
         ? []
         : [{ envelope, delayMs: 1 }];
-    net.beginAll(sealed, message);
+    net.beginAll(signed, message);
     net.run();
-    net.completion(peer(5), sealed.sid);
-    expect(signaturesOf(net, [sealed.sid]).size).toBe(1);
+    net.completion(peer(5), signed.sid);
+    expect(signaturesOf(net, [signed.sid]).size).toBe(1);
   });
 });

@@ -27,10 +27,10 @@ import { CLUSTER, Net, peer, toyOpen, toySigner } from './net.ts';
 
 const message = utf8Bytes('a result');
 const net = new Net({ threshold: 2, n: 3 });
-const sealed = net.proposal(peer(1), message);
-net.beginAll(sealed, message);
+const signed = net.proposal(peer(1), message);
+net.beginAll(signed, message);
 net.run();
-const { record: envelope } = net.completion(peer(1), sealed.sid);
+const { record: envelope } = net.completion(peer(1), signed.sid);
 const { record } = openResult(envelope, CLUSTER, toyOpen);
 const context = { ...hashRequest(net.dealt.key, { message }, CLUSTER), suite: net.suite };
 const badMessage = expect.objectContaining({ code: 'BAD_MESSAGE' });
@@ -86,8 +86,8 @@ describe('a result', () => {
     const result = verifyResult(openResult(envelope, CLUSTER, toyOpen), context);
     expect(toSignatureResult(result)).toEqual({
       keyId: context.key.keyId,
-      requestId: sealed.proposal.requestId,
-      sid: sealed.sid,
+      requestId: signed.proposal.requestId,
+      sid: signed.sid,
       signature: record.signature,
       messageHash: sha256(message),
       signers: [peer(1), peer(2)],
@@ -120,7 +120,7 @@ describe('a result', () => {
     const fourth = { ...third!, peerId: peer(4), index: 4 };
     const later = { ...context.key, epoch: 1, parties: [second!, third!, fourth] };
     const record = seal({ signers: [peer(3), peer(4)] }, peer(4));
-    const start = net.startOf(peer(1), sealed, message);
+    const start = net.startOf(peer(1), signed, message);
     const end = (epochs: readonly KeyInfo[]) => {
       const deps = { ...net.deps(peer(1)), epochs: () => epochs };
       const { state } = stepSigning(openSigning(start, deps), { type: 'start' }, deps);
@@ -150,8 +150,8 @@ describe('a result', () => {
     const start = { ...net.startOf(peer(2), fresh, message), key };
     const { state } = stepSigning(openSigning(start, deps), { type: 'start' }, deps);
     const end = (change: Partial<ResultRecord>, author: PeerId) => {
-      const sealedAgain = seal({ sid: fresh.sid, ...change }, author);
-      return stepSigning(state, { type: 'result', record: sealedAgain }, deps).state.phase;
+      const signedAgain = seal({ sid: fresh.sid, ...change }, author);
+      return stepSigning(state, { type: 'result', record: signedAgain }, deps).state.phase;
     };
     // Wrap the old signature in a new record that claims to be from this session.
     expect(end({}, peer(1))).toBe('running');

@@ -17,7 +17,7 @@ import { Pools } from './pools.ts';
 const message = utf8Bytes('asked of three');
 const ASKED = [2, 3].map(peer);
 /** The timeouts of a cluster whose attempts take a few ms. */
-const PACED = withLatency(SIGNING_TIMING, [10]);
+const ADAPTED_TIMING = withLatency(SIGNING_TIMING, [10]);
 
 interface Case {
   readonly seed: number;
@@ -36,15 +36,15 @@ function resultOf(net: Net, one: PeerId): { readonly result?: Uint8Array } {
 }
 
 /** Opens a session like the real shell does, passing in the node's result if it has one. */
-function open(net: Net, one: PeerId, sealed: SignedProposal<SignProposal>, delayMs = 0): void {
-  net.at(delayMs, () => void net.begin(one, sealed, message, 0, resultOf(net, one)));
+function open(net: Net, one: PeerId, signed: SignedProposal<SignProposal>, delayMs = 0): void {
+  net.at(delayMs, () => void net.begin(one, signed, message, 0, resultOf(net, one)));
 }
 
 /** Creates a network in which every node has preprocessed commitments from every holder. */
 function pairedNet(threshold = 3, n = 5): Net {
   const pools = new Pools();
   const net = new Net({ threshold, n, nonces: pools.portOf });
-  net.timing = () => PACED;
+  net.timing = () => ADAPTED_TIMING;
   for (const one of net.dealt.shares.keys()) pools.issue(net, one, 16);
   return net;
 }
@@ -58,15 +58,15 @@ function run({ seed, victim, silentAt, askedAt }: Case) {
   net.wire = ({ from, to, sid, envelope, now }) => {
     if ((from === silent || to === silent) && now >= silentAt) return [];
     const delayMs = rng.between(2, 8);
-    const sealed = known.get(sid);
-    if (sealed !== undefined) open(net, to, sealed, delayMs);
+    const signed = known.get(sid);
+    if (signed !== undefined) open(net, to, signed, delayMs);
     return [{ envelope, delayMs: delayMs + 0.001 }];
   };
   const ask = (n: number): SessionId => {
-    const sealed = net.proposal(peer(n), message, { salt: seed * 10 + n });
-    known.set(sealed.sid, sealed);
-    open(net, peer(n), sealed);
-    return sealed.sid;
+    const signed = net.proposal(peer(n), message, { salt: seed * 10 + n });
+    known.set(signed.sid, signed);
+    open(net, peer(n), signed);
+    return signed.sid;
   };
   const first = ask(1);
   let sids: readonly SessionId[] = [];
@@ -78,12 +78,12 @@ function run({ seed, victim, silentAt, askedAt }: Case) {
   net.runUntil(done);
   const answers = sids.map((sid, i) => toHex(net.completion(ASKED[i]!, sid).result.signature));
   expect(net.toy.violations).toEqual([]);
-  expect(net.named()).toEqual([]);
+  expect(net.blamed()).toEqual([]);
   // If the victim finished just before falling silent, a second signature is allowed. Readers agree
   // later.
-  const heard = victim === 1 && net.outcomes(silent, first).length > 0;
-  const torn = new Set(answers).size > 1 && !heard;
-  return { tookMs: net.now - askedAt, torn };
+  const received = victim === 1 && net.outcomes(silent, first).length > 0;
+  const diverged = new Set(answers).size > 1 && !received;
+  return { tookMs: net.now - askedAt, torn: diverged };
 }
 
 const SEEDS = Array.from({ length: 150 }, (_, seed) => seed);
@@ -91,8 +91,8 @@ const SEEDS = Array.from({ length: 150 }, (_, seed) => seed);
 describe('two nodes that receive a request that a third is already signing', () => {
   it.each([
     ['respond within two round trips if nobody falls silent', 0, 50],
-    ['respond after one takeover if the first node falls silent', 1, 2 * PACED.takeoverMs],
-    ['respond after one timeout if a signer falls silent', 4, 1.25 * PACED.sharesMs],
+    ['respond after one takeover if the first node falls silent', 1, 2 * ADAPTED_TIMING.takeoverMs],
+    ['respond after one timeout if a signer falls silent', 4, 1.25 * ADAPTED_TIMING.sharesMs],
   ] as const)('%s', (what, victim, limitMs) => {
     const runs = SEEDS.map((seed) => {
       const rng = createRng(~seed);
@@ -105,9 +105,9 @@ describe('two nodes that receive a request that a third is already signing', () 
       });
     });
     const took = quantiles(runs.map(({ tookMs }) => tookMs));
-    const torn = runs.filter((one) => one.torn).length;
-    console.log(`${what}: ${JSON.stringify(took)}, ${torn} runs with two signatures`);
-    expect(torn).toBe(0);
+    const diverged = runs.filter((one) => one.torn).length;
+    console.log(`${what}: ${JSON.stringify(took)}, ${diverged} runs with two signatures`);
+    expect(diverged).toBe(0);
     expect(took.max).toBeLessThan(limitMs);
   });
 });
@@ -124,7 +124,7 @@ function rivals(first: number, second: number, net = pairedNet()) {
 const kindsOf = (net: Net, from: number, sid: SessionId): readonly string[] =>
   net.sent
     .filter((one) => one.from === peer(from) && one.sid === sid)
-    .map(({ envelope }) => net.heard(sid, envelope).kind);
+    .map(({ envelope }) => net.decode(sid, envelope).kind);
 
 describe('a coordinator that has sent its share to a session with a lower id', () => {
   /**
@@ -142,15 +142,15 @@ describe('a coordinator that has sent its share to a session with a lower id', (
     for (const i of [1, 5]) net.begin(peer(i), low, message, 1);
     net.run(50);
     expect(kindsOf(net, 1, low.sid)).toContain('share');
-    const told = net.machine(peer(1), high.sid).events.map(({ kind }) => kind);
-    expect(told).toContain('gathered');
+    const decided = net.machine(peer(1), high.sid).events.map(({ kind }) => kind);
+    expect(decided).toContain('gathered');
     expect(net.outcomes(peer(1), high.sid)).toEqual([]);
     return { net, low, high };
   }
 
   it('produces no second signature while that session may still complete (S6)', () => {
     const { net, high } = held();
-    net.run(PACED.leaseMs - 60);
+    net.run(ADAPTED_TIMING.leaseMs - 60);
     expect(net.outcomes(peer(1), high.sid)).toEqual([]);
     net.run(20);
     net.completion(peer(1), high.sid);
@@ -172,7 +172,7 @@ describe('a coordinator whose signers yield to a session with a lower id', () =>
     net.run(10);
     const first = kindsOf(net, 2, high.sid).filter((kind) => kind === 'pooled').length;
     expect(first).toBe(2);
-    net.run(PACED.sharesMs / 2);
+    net.run(ADAPTED_TIMING.sharesMs / 2);
     const then = kindsOf(net, 2, high.sid).filter((kind) => kind === 'pooled').length;
     expect(then).toBe(4);
   });
@@ -180,19 +180,19 @@ describe('a coordinator whose signers yield to a session with a lower id', () =>
 
 describe('a signer that always claims to be superseded', () => {
   it.each(['0', 'f'])('delays the others by at most one lease (session %s...)', (digit) => {
-    const { net, low: sealed } = rivals(1, 2, pairedNet(9, 10));
+    const { net, low: signed } = rivals(1, 2, pairedNet(9, 10));
     const by = digit.repeat(64) as SessionId;
-    const lie = net.seal(peer(2), sealed.sid, { kind: 'superseded', by });
+    const lie = net.seal(peer(2), signed.sid, { kind: 'superseded', by });
     net.wire = ({ from, to, envelope }) => {
       if (to === peer(2) && from === peer(1))
-        net.at(2, () => net.inject(to, from, sealed.sid, lie));
+        net.at(2, () => net.inject(to, from, signed.sid, lie));
       return from === peer(2) || to === peer(2) ? [] : [{ envelope, delayMs: 1 }];
     };
-    for (const i of [1, 3, 4, 5, 6, 7, 8, 9, 10]) net.begin(peer(i), sealed, message);
-    net.runUntil(() => net.outcomes(peer(1), sealed.sid).length > 0);
-    net.completion(peer(1), sealed.sid);
-    expect(net.named()).toEqual([]);
-    expect(net.now).toBeLessThan(2 * PACED.leaseMs);
+    for (const i of [1, 3, 4, 5, 6, 7, 8, 9, 10]) net.begin(peer(i), signed, message);
+    net.runUntil(() => net.outcomes(peer(1), signed.sid).length > 0);
+    net.completion(peer(1), signed.sid);
+    expect(net.blamed()).toEqual([]);
+    expect(net.now).toBeLessThan(2 * ADAPTED_TIMING.leaseMs);
   });
 });
 
@@ -205,6 +205,6 @@ describe('a holder that takes over', () => {
     };
     net.beginAll(low, message);
     net.runUntil(() => [2, 3, 4, 5].some((i) => net.outcomes(peer(i), low.sid).length > 0));
-    expect(net.now).toBeLessThan(1.2 * PACED.takeoverMs);
+    expect(net.now).toBeLessThan(1.2 * ADAPTED_TIMING.takeoverMs);
   });
 });

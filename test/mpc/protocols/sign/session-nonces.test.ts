@@ -10,60 +10,60 @@ import { peer } from './net.ts';
 
 function make() {
   const wiped: unknown[] = [];
-  const vault = new SessionNonces((nonces) => void wiped.push(nonces));
-  const entry = (driver: number, counter: number, boot = 1): CommittedNonces => ({
-    slot: { coordinator: peer(driver), boot, counter },
+  const store = new SessionNonces((nonces) => void wiped.push(nonces));
+  const entry = (coordinator: number, counter: number, boot = 1): CommittedNonces => ({
+    slot: { coordinator: peer(coordinator), boot, counter },
     nonces: { secret: 'nonces' },
     commitment: { index: 1, hiding: new Uint8Array(32), binding: new Uint8Array(32) },
-    envelope: Uint8Array.of(driver, counter),
+    envelope: Uint8Array.of(coordinator, counter),
   });
-  return { vault, wiped, entry };
+  return { vault: store, wiped, entry };
 }
 
 describe('SessionNonces', () => {
   it('returns each pair only once', () => {
-    const { vault, entry } = make();
+    const { vault: store, entry } = make();
     const one = entry(1, 1);
-    vault.put(one);
-    expect(vault.take(one.slot)).toBe(one);
-    expect(vault.take(one.slot)).toBeUndefined();
-    expect(vault.commitmentFor(one.slot)).toBeUndefined();
+    store.put(one);
+    expect(store.take(one.slot)).toBe(one);
+    expect(store.take(one.slot)).toBeUndefined();
+    expect(store.commitmentFor(one.slot)).toBeUndefined();
   });
 
   it('returns a pair only for the matching coordinator, boot counter and attempt', () => {
-    const { vault, entry } = make();
-    vault.put(entry(1, 2, 5));
+    const { vault: store, entry } = make();
+    store.put(entry(1, 2, 5));
     for (const { slot } of [entry(2, 2, 5), entry(1, 1, 5), entry(1, 3, 5), entry(1, 2, 4)]) {
-      expect(vault.take(slot)).toBeUndefined();
+      expect(store.take(slot)).toBeUndefined();
     }
-    expect(vault.take(entry(1, 2, 5).slot)).toBeDefined();
+    expect(store.take(entry(1, 2, 5).slot)).toBeDefined();
   });
 
   it('never reopens a slot that was used, replaced or wiped', () => {
-    const { vault, entry } = make();
+    const { vault: store, entry } = make();
     const [used, later] = [entry(1, 1), entry(1, 2)];
-    expect(vault.isOpen(used.slot)).toBe(true);
-    vault.put(used);
-    vault.take(used.slot);
-    expect(vault.isOpen(used.slot)).toBe(false);
-    vault.put(later);
-    vault.wipe();
-    expect(vault.isOpen(used.slot)).toBe(false);
-    expect(vault.isOpen(later.slot)).toBe(false);
+    expect(store.isOpen(used.slot)).toBe(true);
+    store.put(used);
+    store.take(used.slot);
+    expect(store.isOpen(used.slot)).toBe(false);
+    store.put(later);
+    store.wipe();
+    expect(store.isOpen(used.slot)).toBe(false);
+    expect(store.isOpen(later.slot)).toBe(false);
     // A higher boot counter opens new slots, and a lower one stays closed.
-    expect(vault.isOpen(entry(1, 1, 2).slot)).toBe(true);
-    expect(vault.isOpen(entry(1, 9, 0).slot)).toBe(false);
-    expect(vault.isOpen(entry(2, 1).slot)).toBe(true);
+    expect(store.isOpen(entry(1, 1, 2).slot)).toBe(true);
+    expect(store.isOpen(entry(1, 9, 0).slot)).toBe(false);
+    expect(store.isOpen(entry(2, 1).slot)).toBe(true);
   });
 
   it('keeps one pair per coordinator and wipes the previous one', () => {
-    const { vault, wiped, entry } = make();
+    const { vault: store, wiped, entry } = make();
     const [one, two, other] = [entry(1, 1), entry(1, 2), entry(2, 1)];
-    for (const each of [one, other, two]) vault.put(each);
+    for (const each of [one, other, two]) store.put(each);
     expect(wiped).toEqual([one.nonces]);
-    expect(vault.take(one.slot)).toBeUndefined();
-    vault.wipe();
+    expect(store.take(one.slot)).toBeUndefined();
+    store.wipe();
     expect(wiped).toHaveLength(3);
-    expect(vault.take(two.slot)).toBeUndefined();
+    expect(store.take(two.slot)).toBeUndefined();
   });
 });

@@ -21,15 +21,15 @@ describe('a signing session', () => {
     [16, 16],
   ])('completes on every holder with the same signature, %d of %d (S1)', (t, n) => {
     const net = new Net({ threshold: t, n });
-    const sealed = net.proposal(peer(1), message);
-    net.beginAll(sealed, message);
+    const signed = net.proposal(peer(1), message);
+    net.beginAll(signed, message);
     net.run();
     const signatures = new Set<string>();
     for (let i = 1; i <= n; i++) {
-      const { outcomes, state } = net.machine(peer(i), sealed.sid);
+      const { outcomes, state } = net.machine(peer(i), signed.sid);
       expect(outcomes.map((o) => o.state)).toEqual(['completed']);
       expect(state.timers.size).toBe(0);
-      const outcome = net.completion(peer(i), sealed.sid);
+      const outcome = net.completion(peer(i), signed.sid);
       expect(outcome.attempts).toBe(1);
       expect(outcome.culprits).toEqual([]);
       expect(outcome.result.signers).toHaveLength(t);
@@ -53,10 +53,10 @@ describe('a signing session', () => {
     const net = new Net({ threshold: 3, n: 5 });
     net.kill(peer(2));
     net.kill(peer(4));
-    const sealed = net.proposal(peer(1), message);
-    net.beginAll(sealed, message);
+    const signed = net.proposal(peer(1), message);
+    net.beginAll(signed, message);
     net.run();
-    const outcome = net.completion(peer(5), sealed.sid);
+    const outcome = net.completion(peer(5), signed.sid);
     expect(outcome.result.signers).toEqual([peer(1), peer(3), peer(5)]);
   });
 
@@ -67,10 +67,10 @@ describe('a signing session', () => {
       const net = new Net({ threshold: 3, n: 5 });
       for (const i of [1, 2, 3, 4, 5]) if (!alive.includes(i)) net.kill(peer(i));
       const proposer = peer(alive[0] ?? 0);
-      const sealed = net.proposal(proposer, message);
-      net.beginAll(sealed, message);
+      const signed = net.proposal(proposer, message);
+      net.beginAll(signed, message);
       net.run();
-      const outcome = net.completion(proposer, sealed.sid);
+      const outcome = net.completion(proposer, signed.sid);
       expect(outcome.result.signers).toEqual(alive.map(peer));
     }
   });
@@ -78,10 +78,10 @@ describe('a signing session', () => {
   it('can be coordinated by a proposer without a share, and a holder signs the result', () => {
     const net = new Net({ threshold: 2, n: 3 });
     const proposer = peer(9);
-    const sealed = net.proposal(proposer, message);
-    net.beginAll(sealed, message);
+    const signed = net.proposal(proposer, message);
+    net.beginAll(signed, message);
     net.run();
-    const outcome = net.completion(proposer, sealed.sid);
+    const outcome = net.completion(proposer, signed.sid);
     const opened = openResult(outcome.record, CLUSTER, toyOpen);
     expect([peer(1), peer(2), peer(3)]).toContain(opened.author);
     expect(net.sent.some(({ from }) => from === proposer)).toBe(true);
@@ -89,9 +89,9 @@ describe('a signing session', () => {
 
   it('takes two round trips and a broadcast, without any timeout', () => {
     const net = new Net({ threshold: 3, n: 5 });
-    const sealed = net.proposal(peer(1), message);
-    net.beginAll(sealed, message, 0);
-    net.runUntil(() => net.outcomes(peer(1), sealed.sid).length > 0);
+    const signed = net.proposal(peer(1), message);
+    net.beginAll(signed, message, 0);
+    net.runUntil(() => net.outcomes(peer(1), signed.sid).length > 0);
     // The request, commitment, package and share take 1 ms each.
     expect(net.now).toBe(4);
   });
@@ -101,23 +101,23 @@ describe('a signing session', () => {
     net.wire = ({ envelope, message: { kind } }) => [
       { envelope, delayMs: kind === 'commitment' ? 250 : 1 },
     ];
-    const sealed = net.proposal(peer(2), message);
-    net.beginAll(sealed, message);
+    const signed = net.proposal(peer(2), message);
+    net.beginAll(signed, message);
     net.run();
-    expect(net.completion(peer(2), sealed.sid).attempts).toBe(1);
+    expect(net.completion(peer(2), signed.sid).attempts).toBe(1);
   });
 
   it('does not mutate the state that is passed to a step', () => {
     const net = new Net({ threshold: 2, n: 3 });
-    const sealed = net.proposal(peer(1), message);
-    net.beginAll(sealed, message);
+    const signed = net.proposal(peer(1), message);
+    net.beginAll(signed, message);
     const seen: { before: unknown; text: string }[] = [];
     const show = (state: unknown): string =>
       JSON.stringify(state, (_, value) =>
         value instanceof Map || value instanceof Set ? [...value] : value,
       );
     net.beforeStep = (n, peerId) => {
-      const before = n.node(peerId).sessions.get(sealed.sid)?.state;
+      const before = n.node(peerId).sessions.get(signed.sid)?.state;
       if (before !== undefined) seen.push({ before, text: show(before) });
     };
     net.run();
@@ -143,8 +143,8 @@ describe('a signing session', () => {
 describe('proposal binding (S2)', () => {
   const net = new Net({ threshold: 2, n: 3 });
   const open = (extra: object, text = message) => {
-    const sealed = net.proposal(peer(1), message, extra);
-    return () => net.begin(peer(2), sealed, text);
+    const signed = net.proposal(peer(1), message, extra);
+    return () => net.begin(peer(2), signed, text);
   };
 
   it.each([
@@ -161,17 +161,17 @@ describe('proposal binding (S2)', () => {
 
   it('rejects an oversized message and suggests signing a digest', () => {
     const big = new Uint8Array(1_048_577);
-    const sealed = net.proposal(peer(1), big);
-    net.begin(peer(2), sealed, big);
+    const signed = net.proposal(peer(1), big);
+    net.begin(peer(2), signed, big);
     expect(() => net.run()).toThrowError(expect.objectContaining({ code: 'TOO_LARGE' }));
   });
 
   it("rejects another party's share, and a node that is neither holder nor proposer", () => {
-    const sealed = net.proposal(peer(1), message);
+    const signed = net.proposal(peer(1), message);
     const share = net.dealt.shares.get(peer(3));
-    net.begin(peer(2), sealed, message, 0, share === undefined ? {} : { share });
+    net.begin(peer(2), signed, message, 0, share === undefined ? {} : { share });
     expect(() => net.run()).toThrowError(expect.objectContaining({ code: 'BAD_MESSAGE' }));
-    net.begin(peer(9), sealed, message);
+    net.begin(peer(9), signed, message);
     expect(() => net.run()).toThrowError(expect.objectContaining({ code: 'BAD_MESSAGE' }));
   });
 });

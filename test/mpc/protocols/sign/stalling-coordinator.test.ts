@@ -9,7 +9,7 @@ import { Net, peer } from './net.ts';
 import { Pools } from './pools.ts';
 
 /** A coordinator that requests commitments and shares but never aggregates. */
-class Greedy {
+class StallingCoordinator {
   readonly #net: Net;
   readonly #self: PeerId;
   readonly #sid: SessionId;
@@ -35,12 +35,12 @@ class Greedy {
     for (const one of victims) net.at(1, () => net.inject(this.#self, one, this.#sid, request));
   }
 
-  hear(from: PeerId, envelope: Uint8Array): string {
-    const heard = this.#net.heard(this.#sid, envelope);
-    if (heard.kind === 'commitment' && heard.driver === this.#self) {
-      this.#got.set(from, { counter: heard.counter, envelope });
+  receive(from: PeerId, envelope: Uint8Array): string {
+    const received = this.#net.decode(this.#sid, envelope);
+    if (received.kind === 'commitment' && received.driver === this.#self) {
+      this.#got.set(from, { counter: received.counter, envelope });
     }
-    return heard.kind;
+    return received.kind;
   }
 
   /** Sends a holder a package built from its latest commitment. */
@@ -66,25 +66,25 @@ it.each([0, 1, 2, 3, 4, 5])(
     const net = new Net({ threshold: 2, n: 4 });
     const message = utf8Bytes(`request ${salt}`);
     const dead = peer(1);
-    const sealed = net.proposal(dead, message, { salt, ttlMs: 20_000 });
-    net.begin(peer(2), sealed, message);
-    net.runUntil(() => net.node(peer(2)).sessions.has(sealed.sid));
-    const [faulty, ...honest] = net.machine(peer(2), sealed.sid).state.session.ranked;
+    const signed = net.proposal(dead, message, { salt, ttlMs: 20_000 });
+    net.begin(peer(2), signed, message);
+    net.runUntil(() => net.node(peer(2)).sessions.has(signed.sid));
+    const [faulty, ...honest] = net.machine(peer(2), signed.sid).state.session.ranked;
     if (faulty === undefined) throw new Error('nobody is ranked');
-    for (const one of honest) net.begin(one, sealed, message);
-    const greedy = new Greedy(net, faulty, sealed.sid);
+    for (const one of honest) net.begin(one, signed, message);
+    const staller = new StallingCoordinator(net, faulty, signed.sid);
     net.wire = ({ from, to, envelope }) => {
       if (from === dead || to === dead) return [];
       if (to !== faulty) return [{ envelope, delayMs: 1 }];
-      const kind = greedy.hear(from, envelope);
+      const kind = staller.receive(from, envelope);
       // Send an honest holder a package just as it starts to coordinate.
-      if (kind === 'commitRequest') net.at(1, () => greedy.pack(from));
-      if (kind === 'share') net.at(2, () => greedy.ask(honest));
+      if (kind === 'commitRequest') net.at(1, () => staller.pack(from));
+      if (kind === 'share') net.at(2, () => staller.ask(honest));
       return [];
     };
-    net.at(5, () => greedy.ask(honest));
-    net.runUntil(() => honest.every((one) => net.outcomes(one, sealed.sid).length > 0));
-    for (const one of honest) net.completion(one, sealed.sid);
+    net.at(5, () => staller.ask(honest));
+    net.runUntil(() => honest.every((one) => net.outcomes(one, signed.sid).length > 0));
+    for (const one of honest) net.completion(one, signed.sid);
     expect(net.now).toBeLessThan(3_000);
   },
 );
@@ -95,21 +95,21 @@ it("S3: a faulty holder's requests keep the third holder from the proposer only 
   const [proposer, faulty, third] = [peer(1), peer(2), peer(3)];
   pools.issue(net, proposer, 16);
   const message = utf8Bytes('request');
-  const sealed = net.proposal(proposer, message, { ttlMs: 20_000 });
-  const greedy = new Greedy(net, faulty, sealed.sid);
+  const signed = net.proposal(proposer, message, { ttlMs: 20_000 });
+  const staller = new StallingCoordinator(net, faulty, signed.sid);
   net.wire = ({ from, to, envelope }) => {
     if (to !== faulty) return [{ envelope, delayMs: 1 }];
-    greedy.hear(from, envelope);
+    staller.receive(from, envelope);
     return [];
   };
-  net.begin(proposer, sealed, message);
-  net.begin(third, sealed, message);
+  net.begin(proposer, signed, message);
+  net.begin(third, signed, message);
   // Strike just after the proposal, and again shortly before each lease expires.
   for (const at of [1, 380, 760]) {
-    net.at(at, () => greedy.ask([third]));
-    net.at(at + 6, () => greedy.pack(third));
+    net.at(at, () => staller.ask([third]));
+    net.at(at + 6, () => staller.pack(third));
   }
-  net.runUntil(() => net.outcomes(proposer, sealed.sid).length > 0);
-  net.completion(proposer, sealed.sid);
+  net.runUntil(() => net.outcomes(proposer, signed.sid).length > 0);
+  net.completion(proposer, signed.sid);
   expect(net.now).toBeLessThan(1_000);
 });

@@ -20,18 +20,18 @@ describe('signing on a lossy network', () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const net = storm(seed, drop);
       const proposer = peer(seed % 2 === 0 ? 1 + (seed % 5) : 9);
-      const sealed = net.proposal(proposer, message, { salt: seed });
-      net.beginAll(sealed, message);
+      const signed = net.proposal(proposer, message, { salt: seed });
+      net.beginAll(signed, message);
       net.run();
       const parties = [...new Set([proposer, ...[1, 2, 3, 4, 5].map(peer)])];
       for (const one of parties) {
-        const outcome = net.outcomes(one, sealed.sid).at(-1);
+        const outcome = net.outcomes(one, signed.sid).at(-1);
         expect(outcome?.state, `seed ${seed}`).toBe('completed');
-        expect(net.machine(one, sealed.sid).state.timers.size, `seed ${seed}`).toBe(0);
+        expect(net.machine(one, signed.sid).state.timers.size, `seed ${seed}`).toBe(0);
       }
       expect(net.toy.violations, `seed ${seed}`).toEqual([]);
       expect(net.toy.liveNonces(), `seed ${seed}`).toBe(0);
-      expect(net.named(), `seed ${seed}`).toEqual([]);
+      expect(net.blamed(), `seed ${seed}`).toEqual([]);
     }
   });
 
@@ -39,25 +39,25 @@ describe('signing on a lossy network', () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       const rng = createRng(~seed);
       const net = storm(seed, 0.1);
-      const sealed = net.proposal(peer(1), message, { salt: seed });
-      net.beginAll(sealed, message);
+      const signed = net.proposal(peer(1), message, { salt: seed });
+      net.beginAll(signed, message);
       const victims = [1, 2, 3, 4, 5].map(peer).filter(() => rng.chance(0.5));
       for (const victim of victims) {
         net.at(rng.between(0, 600), () => net.kill(victim));
         if (rng.chance(0.6) || victims.length > 2) {
           net.at(rng.between(1_000, 2_000), () => {
             net.restart(victim);
-            net.begin(victim, sealed, message);
+            net.begin(victim, signed, message);
           });
         }
       }
       net.run();
       for (const [id, node] of net.nodes) {
         if (!node.alive) continue;
-        expect(net.outcomes(id, sealed.sid).at(-1)?.state, `seed ${seed}`).toBe('completed');
+        expect(net.outcomes(id, signed.sid).at(-1)?.state, `seed ${seed}`).toBe('completed');
       }
       expect(net.toy.violations, `seed ${seed}`).toEqual([]);
-      expect(net.named(), `seed ${seed}`).toEqual([]);
+      expect(net.blamed(), `seed ${seed}`).toEqual([]);
     }
   });
 });

@@ -17,7 +17,7 @@ const message = utf8Bytes('asked of three');
 const ASKED = [2, 3].map(peer);
 
 /** The intervals in which a host is paused, like a process that is starved of CPU. */
-class Standstills {
+class Pauses {
   readonly #all: readonly { readonly from: number; readonly to: number }[];
 
   constructor(rng: Rng, longestMs: number) {
@@ -44,23 +44,21 @@ interface Case {
 }
 
 /** Runs one case and returns the two clients' responses. */
-function answersOf(seed: number, { n, threshold, pooled, longestMs }: Case): readonly string[] {
+function signaturesFor(seed: number, { n, threshold, pooled, longestMs }: Case): readonly string[] {
   const rng = createRng(seed);
   const pools = new Pools();
   const net = new Net({ threshold, n, ...(pooled ? { nonces: pools.portOf } : {}) });
   net.timing = () => withLatency(SIGNING_TIMING, [10]);
   if (pooled) for (const one of net.dealt.shares.keys()) pools.issue(net, one, 16);
-  const still = new Map(
-    [...net.dealt.shares.keys()].map((p) => [p, new Standstills(rng, longestMs)]),
-  );
+  const still = new Map([...net.dealt.shares.keys()].map((p) => [p, new Pauses(rng, longestMs)]));
   const doneAt = (one: PeerId, time: number): number => still.get(one)?.after(time) ?? time;
 
   const known = new Map<SessionId, SignedProposal<SignProposal>>();
-  const begin = (one: PeerId, sealed: SignedProposal<SignProposal>, delayMs = 0): void => {
+  const begin = (one: PeerId, signed: SignedProposal<SignProposal>, delayMs = 0): void => {
     net.at(delayMs, () => {
       const ends = [...net.node(one).sessions.values()].flatMap(({ outcomes }) => outcomes);
       const end = ends.find(({ state }) => state === 'completed');
-      net.begin(one, sealed, message, 0, end?.state === 'completed' ? { result: end.record } : {});
+      net.begin(one, signed, message, 0, end?.state === 'completed' ? { result: end.record } : {});
     });
   };
   const dead = peer(1);
@@ -72,8 +70,8 @@ function answersOf(seed: number, { n, threshold, pooled, longestMs }: Case): rea
     const arrives = doneAt(to, doneAt(from, now) + rng.between(1, 6));
     const at = Math.max(arrives, (lastAt.get(line) ?? 0) + 0.002);
     lastAt.set(line, at);
-    const sealed = known.get(sid);
-    if (sealed !== undefined) begin(to, sealed, at - now);
+    const signed = known.get(sid);
+    if (signed !== undefined) begin(to, signed, at - now);
     return [{ envelope, delayMs: at - now + 0.001 }];
   };
   const input = net.input.bind(net);
@@ -86,10 +84,10 @@ function answersOf(seed: number, { n, threshold, pooled, longestMs }: Case): rea
   };
 
   const ask = (one: PeerId): SessionId => {
-    const sealed = net.proposal(one, message, { salt: seed });
-    known.set(sealed.sid, sealed);
-    begin(one, sealed);
-    return sealed.sid;
+    const signed = net.proposal(one, message, { salt: seed });
+    known.set(signed.sid, signed);
+    begin(one, signed);
+    return signed.sid;
   };
   const first = ask(dead);
   let sids: readonly SessionId[] = [];
@@ -117,9 +115,9 @@ it.each<Case>([
 ])(
   'S6: two hosts return the same signature: $threshold of $n, pooled: $pooled, pauses of $longestMs ms',
   (each) => {
-    const answers = SEEDS.map((seed) => answersOf(seed, each));
-    const torn = SEEDS.filter((seed) => new Set(answers[seed]).size > 1);
-    expect(torn, 'seeds with two signatures').toEqual([]);
+    const answers = SEEDS.map((seed) => signaturesFor(seed, each));
+    const diverged = SEEDS.filter((seed) => new Set(answers[seed]).size > 1);
+    expect(diverged, 'seeds with two signatures').toEqual([]);
     expect(
       answers.flat().filter((answer) => /^[0-9a-f]{64,}$/.test(answer)).length,
     ).toBeGreaterThan(20);

@@ -18,7 +18,7 @@ import {
   openPacket,
 } from '../alter-messages.ts';
 import { CLUSTER, expectNoKey, keyInfoOf, type Network, type Node, TTL_MS } from '../network.ts';
-import { certificateDeps, type Held, handOn, makeKey, next } from './support.ts';
+import { certificateDeps, makeKey, next, reshareNetwork, type TestKey } from './support.ts';
 
 const SEEDS = Array.from({ length: 6 }, (_, i) => i + 1);
 const two3 = makeKey(2, 3);
@@ -28,16 +28,18 @@ const verify = (bytes: Uint8Array) => verifyCertificate(bytes, CLUSTER, certific
  * Asserts that all participants completed the key's next epoch and that every new holder has a
  * share.
  */
-function expectHandedOn(held: Held, net: Network): void {
+function expectReshared(held: TestKey, net: Network): void {
   const { groupKey, keyId, epoch } = held.certified.keyInfo;
-  const seated = net.nodes.filter(({ deps }) => deps.dealing!.participants.includes(deps.self));
-  for (const node of seated) {
+  const participating = net.nodes.filter(({ deps }) =>
+    deps.dealing!.participants.includes(deps.self),
+  );
+  for (const node of participating) {
     const info = keyInfoOf(node);
     expect([info.keyId, info.epoch]).toEqual([keyId, epoch + 1]);
     expect(equalBytes(info.groupKey, groupKey)).toBe(true);
     expect(node.state?.culprits.size).toBe(0);
   }
-  const { parties } = keyInfoOf(seated[0]!);
+  const { parties } = keyInfoOf(participating[0]!);
   for (const { peerId, index } of parties) {
     const { disk } = net.nodes.find((node) => node.peerId === peerId)!;
     expect(disk.share?.share.index).toBe(index);
@@ -51,10 +53,10 @@ function expectNothing(net: Network): void {
 
 describe('a refresh', () => {
   it.each(SEEDS)('K2: gives all holders new shares of the same key (seed %i)', (seed) => {
-    const net = handOn(two3, { threshold: 2, parties: [0, 1, 2], seed })
+    const net = reshareNetwork(two3, { threshold: 2, parties: [0, 1, 2], seed })
       .start()
       .run();
-    expectHandedOn(two3, net);
+    expectReshared(two3, net);
     for (const [i, share] of next(two3, net).shares) {
       expect(equalBytes(share.signingShare, two3.shares.get(i)!.signingShare)).toBe(false);
     }
@@ -64,7 +66,7 @@ describe('a refresh', () => {
     let held = two3;
     const sizes: number[] = [];
     for (let year = 1; year <= 5; year++) {
-      const net = handOn(held, { threshold: 2, parties: [0, 1, 2], nonce: year })
+      const net = reshareNetwork(held, { threshold: 2, parties: [0, 1, 2], nonce: year })
         .start()
         .run();
       held = next(held, net);
@@ -81,19 +83,19 @@ describe('a reshare', () => {
     ['2-of-3 to 2-of-2 on the same hosts', 2, [0, 2], []],
     ['2-of-3 to 3-of-4 with one holder offline', 3, [0, 1, 4, 5], [2]],
     ['2-of-3 to 2-of-3 with other indices', 2, [2, 0, 1], []],
-  ] as const)('K2, K5: moves the key from %s', (_, threshold, parties, away) => {
-    const net = handOn(two3, { threshold, parties, away });
-    for (const i of away) net.crash(net.nodes[i]!);
+  ] as const)('K2, K5: moves the key from %s', (_, threshold, parties, offline) => {
+    const net = reshareNetwork(two3, { threshold, parties, offline });
+    for (const i of offline) net.crash(net.nodes[i]!);
     net.start();
-    for (const i of away) net.crash(net.nodes[i]!);
+    for (const i of offline) net.crash(net.nodes[i]!);
     net.run();
-    expectHandedOn(two3, net);
+    expectReshared(two3, net);
     const held = next(two3, net);
     expect(held.certified.chain.links).toHaveLength(2);
-    const again = handOn(held, { threshold: 2, parties: [0, 1, 2], nonce: 8 })
+    const again = reshareNetwork(held, { threshold: 2, parties: [0, 1, 2], nonce: 8 })
       .start()
       .run();
-    expectHandedOn(held, again);
+    expectReshared(held, again);
     // The certificate still verifies after two reshares.
     expect(next(held, again).certified.keyInfo.epoch).toBe(2);
   });
@@ -102,10 +104,10 @@ describe('a reshare', () => {
 describe.each([
   ['refresh', { threshold: 2, parties: [0, 1, 2] }],
   ['reshare', { threshold: 3, parties: [1, 2, 3, 4] }],
-] as const)('a malicious participant in a %s', (_name, wish) => {
+] as const)('a malicious participant in a %s', (_name, target) => {
   /** Sets up a session and picks one dealer as the malicious participant. */
   const session = (seed = 1) => {
-    const net = handOn(two3, { ...wish, seed });
+    const net = reshareNetwork(two3, { ...target, seed });
     const { dealing } = net.node(1).deps;
     const liar = net.nodes.findLast(({ peerId }) =>
       dealing!.dealers.includes(dealing!.participants.indexOf(peerId) + 1),
@@ -171,19 +173,19 @@ describe.each([
   it('K2: cannot strand parties in the old epoch by sending its statement to only one', () => {
     const { net, liar } = session();
     const [one] = net.nodes.filter(({ peerId }) => peerId !== liar.peerId);
-    liar.twist = (to, packet) => {
+    liar.tamper = (to, packet) => {
       const { kind } = unpack(packet);
       if (kind === 'certificate') return [];
       return kind === 'statement' && to !== one!.peerId ? [] : [packet];
     };
     net.start().run();
-    expectHandedOn(two3, net);
+    expectReshared(two3, net);
   });
 
   it('K2, K4: leaves the old epoch in use while it withholds its statement', () => {
     const { net, liar } = session();
     const silent = new Set(['statement', 'certificate', 'refusal']);
-    liar.twist = (_to, packet) => (silent.has(unpack(packet).kind) ? [] : [packet]);
+    liar.tamper = (_to, packet) => (silent.has(unpack(packet).kind) ? [] : [packet]);
     net.start().run(3 * TTL_MS);
     for (const { peerId, disk, outcome, pending } of net.nodes) {
       if (peerId === liar.peerId) continue;
@@ -192,9 +194,9 @@ describe.each([
       expect(pending).toBe(true);
     }
     // The liar finally sends its statement.
-    liar.twist = undefined;
+    liar.tamper = undefined;
     net.run(40 * TTL_MS);
-    expectHandedOn(two3, net);
+    expectReshared(two3, net);
   });
 
   it('K2, K4: cannot destroy new shares by attesting to one party and refusing to the rest', () => {
@@ -205,46 +207,48 @@ describe.each([
     }
     expect(friend.outcome?.state).toBe('completed');
     deliverCertificate(net, friend);
-    expectHandedOn(two3, net);
+    expectReshared(two3, net);
   });
 
   it('cannot replay messages from another session', () => {
     const { net: before } = session();
     before.start().run();
-    const net = handOn(two3, { ...wish, nonce: 99, seed: 2 });
+    const net = reshareNetwork(two3, { ...target, nonce: 99, seed: 2 });
     net.start();
     for (const packet of before.frames) {
       for (const { peerId } of net.nodes) net.send(before.node(2).peerId, peerId, packet);
     }
     net.run();
-    expectHandedOn(two3, net);
+    expectReshared(two3, net);
     const refused = net.node(2).events.filter(({ kind }) => kind === 'bad-message');
     expect(refused.length).toBeGreaterThan(0);
   });
 });
 
 describe('the certificate of the next epoch', () => {
-  const net = handOn(two3, { threshold: 3, parties: [1, 2, 3, 4] })
+  const net = reshareNetwork(two3, { threshold: 3, parties: [1, 2, 3, 4] })
     .start()
     .run();
   const link = net.node(2).disk.certificate!;
-  const statements = net.sealed.proposal.parties.length;
+  const statements = net.signed.proposal.parties.length;
   const extend = (certificate: Uint8Array, bytes: Uint8Array) =>
     extendCertificate(certificate, bytes, CLUSTER, certificateDeps);
 
   it('S3: needs statements from all participants, including the witnesses', () => {
     const { dealing } = net.node(1).deps;
     expect(dealing!.participants).toHaveLength(statements + 1);
-    const own = (seat: number) => {
-      const node = net.nodes.find(({ peerId }) => peerId === dealing!.participants[seat - 1])!;
-      return node.state!.statements.get(seat)!.envelope;
+    const own = (participant: number) => {
+      const node = net.nodes.find(
+        ({ peerId }) => peerId === dealing!.participants[participant - 1],
+      )!;
+      return node.state!.statements.get(participant)!.envelope;
     };
     const all = dealing!.participants.map((_, i) => own(i + 1));
-    expect(extend(two3.certificate, encodeCertificate(net.sealed.envelope, all))).toBeDefined();
+    expect(extend(two3.certificate, encodeCertificate(net.signed.envelope, all))).toBeDefined();
     for (const [i] of all.entries()) {
-      const less = encodeCertificate(net.sealed.envelope, all.toSpliced(i, 1));
+      const less = encodeCertificate(net.signed.envelope, all.toSpliced(i, 1));
       expect(() => extend(two3.certificate, less)).toThrow(/not one statement per party/);
-      const twice = encodeCertificate(net.sealed.envelope, all.with(i, all[(i + 1) % all.length]!));
+      const twice = encodeCertificate(net.signed.envelope, all.with(i, all[(i + 1) % all.length]!));
       expect(() => extend(two3.certificate, twice)).toThrow(/is not by party/);
     }
   });
@@ -252,7 +256,7 @@ describe('the certificate of the next epoch', () => {
   it('can only extend the certificate that it links to', () => {
     const other = next(
       two3,
-      handOn(two3, { threshold: 2, parties: [0, 1, 2] })
+      reshareNetwork(two3, { threshold: 2, parties: [0, 1, 2] })
         .start()
         .run(),
     );
@@ -275,18 +279,18 @@ describe('the certificate of the next epoch', () => {
     ],
     ['follows another', (p: ReshareProposal) => ({ ...p, previous: new Uint8Array(32) })],
   ])('is rejected if %s', (why, change) => {
-    const forged = handOn(two3, { threshold: 3, parties: [1, 2, 3, 4], change });
-    const seats = forged.node(1).deps.dealing!.participants;
+    const forged = reshareNetwork(two3, { threshold: 3, parties: [1, 2, 3, 4], change });
+    const participants = forged.node(1).deps.dealing!.participants;
     const { payload } = openPacket(
       net.node(2),
       'statement',
       pack('statement', [...net.node(2).state!.statements.values()][0]!.envelope),
     );
-    const words = seats.map((peer) => {
+    const words = participants.map((peer) => {
       const { signer } = forged.nodes.find(({ peerId }) => peerId === peer)!.deps;
-      return signMessage(CLUSTER, signer, 'statement', { ...payload, sid: forged.sealed.sid });
+      return signMessage(CLUSTER, signer, 'statement', { ...payload, sid: forged.signed.sid });
     });
-    const bytes = encodeCertificate(forged.sealed.envelope, words);
+    const bytes = encodeCertificate(forged.signed.envelope, words);
     expect(() => extend(two3.certificate, bytes)).toThrow(new RegExp(why));
   });
 });

@@ -12,7 +12,7 @@ import { makeKey } from './support.ts';
 const { keyInfo: made, hash } = makeKey(2, 5).certified;
 const peers = made.parties.map(({ peerId }) => peerId);
 const [a, b, c, d, e] = peers as [PeerId, PeerId, PeerId, PeerId, PeerId];
-const stranger = 'someone' as PeerId;
+const nonParticipant = 'someone' as PeerId;
 const roster = (ids: readonly PeerId[], role: Role = 'persistent') => ({
   members: new Map(
     ids.map((peerId): [PeerId, Member] => [
@@ -21,13 +21,13 @@ const roster = (ids: readonly PeerId[], role: Role = 'persistent') => ({
     ]),
   ),
 });
-const seats = (ids: readonly PeerId[]): readonly Party[] =>
+const participants = (ids: readonly PeerId[]): readonly Party[] =>
   ids.map((peerId, i) => ({ peerId, index: i + 1, role: 'persistent' }));
 
 const proposal = (
   change: Partial<ReshareProposal> = {},
   next: readonly PeerId[] = peers,
-  away: readonly PeerId[] = [],
+  offline: readonly PeerId[] = [],
   key: KeyInfo = made,
 ): ReshareProposal => ({
   v: 1,
@@ -41,11 +41,15 @@ const proposal = (
   keyEpoch: key.epoch,
   previous: hash,
   suite: key.suite,
-  ...planReshare(key, { threshold: 2, parties: seats(next) }, (peer) => !away.includes(peer)),
+  ...planReshare(
+    key,
+    { threshold: 2, parties: participants(next) },
+    (peer) => !offline.includes(peer),
+  ),
   ...change,
 });
 
-function verdict(
+function outcomeOf(
   wanted: ReshareProposal,
   key: KeyInfo = made,
   ids: readonly PeerId[] = peers,
@@ -63,62 +67,66 @@ function verdict(
 describe('the rules for refresh and reshare', () => {
   it.each([
     ['a refresh by a holder', 'allowed', proposal()],
-    ['a refresh by any member', 'allowed', proposal({ proposer: stranger })],
+    ['a refresh by any member', 'allowed', proposal({ proposer: nonParticipant })],
     ['a reshare with consent', 'allowed', proposal({}, [a, b, c])],
     [
       'the same reshare proposed by another host',
       'allowed',
-      proposal({ proposer: stranger }, [a, b, c]),
+      proposal({ proposer: nonParticipant }, [a, b, c]),
     ],
     ['a minority of the holders', 'majority', proposal({}, [a, b], [c, d, e])],
     ['a majority of the holders', 'allowed', proposal({}, [a, b, c], [d, e])],
     ['a rival link of the epoch', 'STALE_EPOCH', proposal({ previous: new Uint8Array(32) })],
     ['a future epoch', 'NOT_FOUND', proposal({ keyEpoch: 1 })],
     ['an unlisted holder', 'BAD_MESSAGE', proposal({ witnesses: [] }, [a, b, c])],
-    ['a witness that held no share', 'BAD_MESSAGE', proposal({ witnesses: [stranger] })],
+    ['a witness that held no share', 'BAD_MESSAGE', proposal({ witnesses: [nonParticipant] })],
     ['too many dealers', 'BAD_MESSAGE', proposal({ dealers: [a, b, c].sort() })],
-    ['a dealer that holds no share', 'BAD_MESSAGE', proposal({ dealers: [a, stranger].sort() })],
+    [
+      'a dealer that holds no share',
+      'BAD_MESSAGE',
+      proposal({ dealers: [a, nonParticipant].sort() }),
+    ],
     ['other requesters', 'BAD_MESSAGE', proposal({ requesters: [a] })],
-    ['a party that is not a member', 'NOT_A_MEMBER', proposal({}, [a, b, stranger])],
+    ['a party that is not a member', 'NOT_A_MEMBER', proposal({}, [a, b, nonParticipant])],
   ])('%s: %s', (_what, expected, wanted) => {
-    expect(verdict(wanted)).toBe(expected);
+    expect(outcomeOf(wanted)).toBe(expected);
   });
 
   it('K2: reject a proposal for an older epoch with STALE_EPOCH', () => {
     const key = { ...made, epoch: 1 };
-    expect(verdict(proposal({}, peers, [], made), key)).toBe('STALE_EPOCH');
+    expect(outcomeOf(proposal({}, peers, [], made), key)).toBe('STALE_EPOCH');
   });
 
   it('count the majority among the holders that are still members', () => {
     const wanted = proposal({}, [a, b], [c, d, e]);
-    expect(verdict(wanted, made, [a, b, c])).toBe('allowed');
-    expect(verdict(wanted, made, [a, b, c, d])).toBe('majority');
+    expect(outcomeOf(wanted, made, [a, b, c])).toBe('allowed');
+    expect(outcomeOf(wanted, made, [a, b, c, d])).toBe('majority');
   });
 
   it.each(['auto', 'approve'] as const)(
     'reject new holders without consent for a key with policy %s',
     (policy) => {
       const key: KeyInfo = { ...made, policy };
-      expect(verdict(proposal(), key, peers, false)).toBe('allowed');
-      expect(verdict(proposal({}, [a, b, c]), key, peers, false)).toBe('consent');
-      expect(verdict(proposal({ threshold: 3 }), key, peers, false)).toBe('consent');
-      expect(verdict(proposal({}, [a, b, c]), key)).toBe('allowed');
+      expect(outcomeOf(proposal(), key, peers, false)).toBe('allowed');
+      expect(outcomeOf(proposal({}, [a, b, c]), key, peers, false)).toBe('consent');
+      expect(outcomeOf(proposal({ threshold: 3 }), key, peers, false)).toBe('consent');
+      expect(outcomeOf(proposal({}, [a, b, c]), key)).toBe('allowed');
     },
   );
 
   it('make the new holders the requesters only if the old holders were the requesters', () => {
     expect(proposal({}, [a, b, c]).requesters).toEqual([a, b, c].sort());
-    const key: KeyInfo = { ...made, requesters: [stranger] };
-    expect(proposal({}, [a, b, c], [], key).requesters).toEqual([stranger]);
+    const key: KeyInfo = { ...made, requesters: [nonParticipant] };
+    expect(proposal({}, [a, b, c], [], key).requesters).toEqual([nonParticipant]);
   });
 
   it('never choose a dealer that was proven faulty', () => {
-    const wish = { threshold: 2, parties: seats(peers) };
-    const [first, second] = planReshare(made, wish, () => true).dealers as [PeerId, PeerId];
-    const { dealers } = planReshare(made, wish, () => true, new Set([first]));
+    const target = { threshold: 2, parties: participants(peers) };
+    const [first, second] = planReshare(made, target, () => true).dealers as [PeerId, PeerId];
+    const { dealers } = planReshare(made, target, () => true, new Set([first]));
     expect(dealers).toContain(second);
     expect(dealers).not.toContain(first);
-    expect(() => planReshare(made, wish, () => true, new Set([a, b, c, d]))).toThrow(/can deal/);
-    expect(() => planReshare(made, { ...wish, threshold: 6 }, () => true)).toThrow(/threshold 6/);
+    expect(() => planReshare(made, target, () => true, new Set([a, b, c, d]))).toThrow(/can deal/);
+    expect(() => planReshare(made, { ...target, threshold: 6 }, () => true)).toThrow(/threshold 6/);
   });
 });

@@ -17,7 +17,7 @@ export const suite = toyDkg();
 export const certificateDeps = { open: toyOpen, suites: new Map([[suite.name, suite]]) };
 
 /** A key's certificate and all its shares. */
-export interface Held {
+export interface TestKey {
   readonly certificate: Uint8Array;
   readonly certified: VerifiedCertificate;
   /** Keyed by position in SIGNERS. */
@@ -28,7 +28,7 @@ export interface Held {
 const depsOf = (net: Network): Parameters<typeof verifyCertificate>[2] =>
   net.isReal ? {} : certificateDeps;
 
-const heldOf = (certificate: Uint8Array, net: Network): Held => ({
+const testKeyOf = (certificate: Uint8Array, net: Network): TestKey => ({
   certificate,
   certified: verifyCertificate(certificate, CLUSTER, depsOf(net)),
   shares: new Map(
@@ -37,46 +37,50 @@ const heldOf = (certificate: Uint8Array, net: Network): Held => ({
 });
 
 /** Creates a `threshold`-of-`parties` key on the first signers. */
-export function makeKey(threshold: number, parties: number, more: Partial<Options> = {}): Held {
+export function makeKey(threshold: number, parties: number, more: Partial<Options> = {}): TestKey {
   const net = new Network({ threshold, parties, suite, ...more }).start().run();
-  return heldOf(net.node(1).disk.certificate!, net);
+  return testKeyOf(net.node(1).disk.certificate!, net);
 }
 
 /** The refresh or reshare to run. */
-export interface Wish {
+export interface ReshareOptions {
   readonly threshold: number;
   /** The new parties, as positions in SIGNERS. */
   readonly parties: readonly number[];
   /** The old holders that are offline, as positions in SIGNERS. */
-  readonly away?: readonly number[];
+  readonly offline?: readonly number[];
   readonly change?: (proposal: ReshareProposal) => ReshareProposal;
   readonly seed?: number;
   readonly nonce?: number;
 }
 
 /** Sets up a refresh or reshare session. Its nodes are in SIGNERS order. */
-export function handOn(held: Held, wish: Wish, more: Partial<Options> = {}): Network {
+export function reshareNetwork(
+  held: TestKey,
+  target: ReshareOptions,
+  more: Partial<Options> = {},
+): Network {
   const { keyInfo: key, hash } = held.certified;
-  const { nonce = 7, seed = 1, change = (p: ReshareProposal) => p } = wish;
+  const { nonce = 7, seed = 1, change = (p: ReshareProposal) => p } = target;
   const positions = (used: readonly Signer[]) => ({
     peer: (i: number) => used[i]!.peerId,
     index: (peer: string) => used.findIndex(({ peerId }) => peerId === peer),
   });
-  const people = Math.max(...wish.parties, ...held.shares.keys()) + 1;
+  const people = Math.max(...target.parties, ...held.shares.keys()) + 1;
   return new Network({
-    threshold: wish.threshold,
+    threshold: target.threshold,
     parties: people,
     suite,
     seed,
     ...more,
     other(used) {
       const { peer, index } = positions(used);
-      const parties = wish.parties.map((i, at) => ({
+      const parties = target.parties.map((i, at) => ({
         peerId: peer(i),
         index: at + 1,
         role: 'persistent' as const,
       }));
-      const here = (who: string): boolean => !(wish.away ?? []).includes(index(who));
+      const here = (who: string): boolean => !(target.offline ?? []).includes(index(who));
       const proposal: ReshareProposal = {
         v: 1,
         kind: 'reshare',
@@ -89,15 +93,15 @@ export function handOn(held: Held, wish: Wish, more: Partial<Options> = {}): Net
         keyEpoch: key.epoch,
         previous: hash,
         suite: suite.name,
-        ...planReshare(key, { threshold: wish.threshold, parties }, here),
+        ...planReshare(key, { threshold: target.threshold, parties }, here),
       };
-      const sealed = signProposal(change(proposal), used[0]!);
+      const signed = signProposal(change(proposal), used[0]!);
       return {
-        sealed,
-        dealing(seat, deps) {
-          const share = held.shares.get(seat - 1);
+        signed,
+        dealing(participant, deps) {
+          const share = held.shares.get(participant - 1);
           const own = share && { index: share.index, signingShare: share.signingShare.slice() };
-          return reshareDealing(sealed, { key, hash, ...(own && { share: own }) }, deps);
+          return reshareDealing(signed, { key, hash, ...(own && { share: own }) }, deps);
         },
       };
     },
@@ -105,7 +109,7 @@ export function handOn(held: Held, wish: Wish, more: Partial<Options> = {}): Net
 }
 
 /** Returns the key after the session, in its next epoch. */
-export function next(held: Held, net: Network): Held {
+export function next(held: TestKey, net: Network): TestKey {
   const link = net.nodes.find(({ disk }) => disk.certificate !== undefined)!.disk.certificate!;
-  return heldOf(extendCertificate(held.certificate, link, CLUSTER, depsOf(net)), net);
+  return testKeyOf(extendCertificate(held.certificate, link, CLUSTER, depsOf(net)), net);
 }
