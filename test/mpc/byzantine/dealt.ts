@@ -355,9 +355,9 @@ attack('output', DKG_PROTOCOLS, (protocol, size) => {
     ...p,
     groupKey: flipLastBit(p.groupKey),
   }));
-  const twist = one.liar.tamper!;
+  const tamper = one.liar.tamper!;
   one.liar.tamper = (to, packet, node) =>
-    unpack(packet).kind === 'certificate' ? [] : twist(to, packet, node);
+    unpack(packet).kind === 'certificate' ? [] : tamper(to, packet, node);
   one.net.start().run(TTL_MS);
   const named = one.honest.flatMap(({ outcome, disk }) => {
     expect(outcome?.state).toBe('failed');

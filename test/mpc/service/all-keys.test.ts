@@ -12,20 +12,21 @@ it('recomputes the summaries only after a key or its share has changed', async (
     const request = { name, suite: 'ed25519', threshold: 2, parties: 3 } as const;
     return (await party.createKey(request, new AbortController().signal)).keyId;
   };
-  const standings = () => party.glances().map(({ key, standing }) => [key.name, standing]);
+  const shareStatuses = () =>
+    party.glances().map(({ key, standing: shareStatus }) => [key.name, shareStatus]);
   await make('first');
   const before = party.glances();
   expect(party.glances()).toBe(before);
   const second = await make('second');
-  expect(standings()).toEqual([
+  expect(shareStatuses()).toEqual([
     ['first', 'active'],
     ['second', 'active'],
   ]);
   await party.stopKey('first');
-  expect(standings()[0]).toEqual(['first', 'stopped']);
+  expect(shareStatuses()[0]).toEqual(['first', 'stopped']);
   expect(party.keyAges().map(({ name }) => name)).toEqual(['second']);
   await party.startKey('first');
-  expect(standings()[0]).toEqual(['first', 'active']);
+  expect(shareStatuses()[0]).toEqual(['first', 'active']);
   await deps.keystore.dropActive(second as never);
   await cluster.kill(cluster.node(0));
   await cluster.boot(cluster.node(0));

@@ -11,7 +11,7 @@ import { forever, keyEverywhere, TestCluster, type TestNode, until } from './clu
 
 const ask = { key: 'k', message: Buffer.from('m'), fresh: false };
 const sign = (node: TestNode, fresh = false) => node.party.sign({ ...ask, fresh }, forever());
-const isOf = (name: string) => (key: string) => key.startsWith(name);
+const hasPrefix = (name: string) => (key: string) => key.startsWith(name);
 
 describe('a request whose result was evicted', () => {
   let cluster: TestCluster;
@@ -24,8 +24,8 @@ describe('a request whose result was evicted', () => {
   beforeEach(async () => {
     cluster = await TestCluster.start(4);
     const requesters = cluster.nodes.map(({ peerId }) => peerId);
-    const wish = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3, requesters };
-    await cluster.node(0).party.createKey(wish, forever());
+    const keyRequest = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3, requesters };
+    await cluster.node(0).party.createKey(keyRequest, forever());
     await keyEverywhere(cluster);
     await sign(cluster.node(0));
     // The smaller CID wins, which is random, so repeat until the newest signature loses.
@@ -36,19 +36,19 @@ describe('a request whose result was evicted', () => {
     } while (given.signature === newest.signature);
     const { nodes, records } = cluster;
     await until('nothing is in flight', () =>
-      nodes.every(({ disk }) => ![...disk.keys()].some(isOf('results'))),
+      nodes.every(({ disk }) => ![...disk.keys()].some(hasPrefix('results'))),
     );
     for (const node of nodes) await cluster.kill(node);
     records.byAddress.delete(given.address ?? '');
   });
   afterEach(() => cluster.stop());
 
-  const everybodyStarts = async (): Promise<void> => {
+  const restartAll = async (): Promise<void> => {
     for (const node of cluster.nodes) await cluster.boot(node);
   };
 
   it('gets the same signature from any host, which republishes the result', async () => {
-    await everybodyStarts();
+    await restartAll();
     const { parties } = cluster.node(0).party.key('k');
     const holds = ({ peerId }: TestNode) => parties.some((party) => party.peerId === peerId);
     const other = cluster.nodes.find((node) => !holds(node));
@@ -66,9 +66,9 @@ describe('a request whose result was evicted', () => {
 
   it('is signed again if the holders have also forgotten the signature', async () => {
     for (const { disk } of cluster.nodes) {
-      for (const key of disk.keys()) if (isOf('answers')(key)) disk.delete(key);
+      for (const key of disk.keys()) if (hasPrefix('answers')(key)) disk.delete(key);
     }
-    await everybodyStarts();
+    await restartAll();
     const again = await sign(cluster.node(0));
     expect(again.cached).toBe(false);
     expect(again.signature).not.toBe(given.signature);

@@ -18,7 +18,7 @@ import {
   clusterId,
   forever,
   keyEverywhere,
-  putBack,
+  restoreDisk,
   TestCluster,
   type TestNode,
   until,
@@ -64,9 +64,9 @@ const quiet = () =>
   );
 
 /** Starts a request, has `by` approve it, and then withdraws it on the client's side. */
-async function withdrawn(asker: TestNode, by: TestNode): Promise<string> {
+async function withdrawn(requester: TestNode, by: TestNode): Promise<string> {
   const client = new AbortController();
-  const answer = ask(asker, client.signal);
+  const answer = ask(requester, client.signal);
   const sid = await inState(by, 'waiting');
   await by.party.sessions.approve(sid);
   client.abort();
@@ -134,7 +134,7 @@ it('a denial applies even if it arrives while the next session is opening', asyn
   const first = await withdrawn(a, b);
   const opening = Promise.withResolvers<void>();
   const gate = Promise.withResolvers<void>();
-  cluster.records.slow = (node) => {
+  cluster.records.beforeLocalRead = (node) => {
     if (node !== b.name) return Promise.resolve();
     opening.resolve();
     return gate.promise;
@@ -214,7 +214,7 @@ it("a replay of a host's own old request does not count as its operator's approv
   const { first: _first, ...body } = wire.readPropose(sent?.body ?? new Uint8Array());
   // After the restore, the host has no sessions newer than its backup.
   await cluster.kill(a);
-  putBack(a, backup);
+  restoreDisk(a, backup);
   await cluster.boot(a);
   await cluster.boot(c);
   const said = await b.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));
@@ -254,8 +254,8 @@ it('a requester that was removed from the roster gets no signature', async () =>
   const answer = ask(a);
   const sid = await inState(b, 'waiting');
   const roster = cluster.roster();
-  const standing = (peer: PeerId) => (peer === a.peerId ? 'removed' : roster.statusOf(peer));
-  cluster.roster = () => ({ ...roster, statusOf: standing });
+  const shareStatus = (peer: PeerId) => (peer === a.peerId ? 'removed' : roster.statusOf(peer));
+  cluster.roster = () => ({ ...roster, statusOf: shareStatus });
   await expect(b.party.sessions.approve(sid)).rejects.toMatchObject({ code: 'NOT_A_MEMBER' });
   cluster.net.leave(a.peerId);
   await until('b withdraws', () => b.party.sessions.get(sid).state === 'failed');

@@ -134,9 +134,9 @@ describe('a key with policy approve', () => {
   });
 
   it('lists the undecided operators on the requesting host', async () => {
-    const terms = { suite: 'ed25519', threshold: 3, parties: 3, purpose: 'all' };
+    const config = { suite: 'ed25519', threshold: 3, parties: 3, purpose: 'all' };
     const [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
-    await a.party.createKey({ name: 'all', ...terms }, forever());
+    await a.party.createKey({ name: 'all', ...config }, forever());
     await until('everywhere', () => cluster.nodes.every((n) => n.party.keys().length === 2));
     const message = utf8Bytes('for all');
     const signed = a.party.sign({ key: 'all', message, fresh: false }, forever());

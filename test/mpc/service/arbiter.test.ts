@@ -8,7 +8,7 @@ import { Arbitration } from '../../../src/mpc/protocols/sign/arbiter.ts';
 import type { SignedProposal, SignProposal } from '../../../src/mpc/types.ts';
 import { testClock } from '../../support/world.ts';
 
-const driver = 'a driver' as PeerId;
+const coordinator = 'a coordinator' as PeerId;
 
 /** Builds a stub proposal with only the fields that the arbiter reads. */
 const session = (n: number, request = 1): SignedProposal<SignProposal> =>
@@ -17,43 +17,43 @@ const session = (n: number, request = 1): SignedProposal<SignProposal> =>
     proposal: { fresh: false, requestId: `request ${request}` as RequestId },
   }) as SignedProposal<SignProposal>;
 
-function desk() {
+function setUp() {
   const clock = testClock();
-  const standBack = new Map<SessionId, SessionId | undefined>();
+  const supersededBy = new Map<SessionId, SessionId | undefined>();
   const arbiter = new Arbitration(clock, ({ sid, supersession: now }) =>
-    standBack.set(sid, now?.by),
+    supersededBy.set(sid, now?.by),
   );
-  return { arbiter, clock, standBack };
+  return { arbiter, clock, supersededBy };
 }
 
 describe("a node's arbiter", () => {
   it('switches sessions when a lease expires', () => {
-    const { arbiter, clock, standBack } = desk();
+    const { arbiter, clock, supersededBy } = setUp();
     arbiter.step({ type: 'opened' }, session(5));
-    arbiter.step({ type: 'released', coordinator: driver, leaseMs: 300 }, session(5));
+    arbiter.step({ type: 'released', coordinator, leaseMs: 300 }, session(5));
     arbiter.step({ type: 'opened' }, session(3));
-    expect(standBack.get(session(3).sid)).toBe(session(5).sid);
+    expect(supersededBy.get(session(3).sid)).toBe(session(5).sid);
     clock.advance(299);
-    expect(standBack.get(session(3).sid)).toBe(session(5).sid);
+    expect(supersededBy.get(session(3).sid)).toBe(session(5).sid);
     clock.advance(2);
-    expect(standBack.get(session(3).sid)).toBeUndefined();
-    expect(standBack.get(session(5).sid)).toBe(session(3).sid);
+    expect(supersededBy.get(session(3).sid)).toBeUndefined();
+    expect(supersededBy.get(session(5).sid)).toBe(session(3).sid);
     expect(arbiter.timers).toBe(0);
   });
 
   it("ends a disconnected coordinator's leases in all requests", () => {
-    const { arbiter, standBack } = desk();
+    const { arbiter, supersededBy } = setUp();
     for (const request of [1, 2]) {
       const [low, high] = [session(request, request), session(request + 5, request)];
       arbiter.step({ type: 'opened' }, high);
-      arbiter.step({ type: 'released', coordinator: driver, leaseMs: 300 }, high);
+      arbiter.step({ type: 'released', coordinator, leaseMs: 300 }, high);
       arbiter.step({ type: 'opened' }, low);
-      expect(standBack.get(low.sid)).toBe(high.sid);
+      expect(supersededBy.get(low.sid)).toBe(high.sid);
     }
     arbiter.gone('another' as PeerId);
-    expect([1, 2].map((n) => standBack.get(session(n).sid))).not.toContain(undefined);
-    arbiter.gone(driver);
-    expect([1, 2].map((n) => standBack.get(session(n).sid))).toEqual([undefined, undefined]);
+    expect([1, 2].map((n) => supersededBy.get(session(n).sid))).not.toContain(undefined);
+    arbiter.gone(coordinator);
+    expect([1, 2].map((n) => supersededBy.get(session(n).sid))).toEqual([undefined, undefined]);
     expect(arbiter.timers).toBe(0);
     arbiter.close();
   });

@@ -13,7 +13,7 @@ const message = utf8Bytes('on busy hosts');
 /** The timeouts for a key whose attempts finish quickly. */
 const SOON = { ...SIGNING_TIMING, sharesMs: 240, leaseMs: 300, takeoverMs: 360 };
 
-function pacesAt() {
+function fakeLatency() {
   let now: Millis = millis(1_000);
   const clock: Clock = { now: () => now, wallMs: () => 0, after: () => () => {} };
   const latency = new AttemptLatency(clock);
@@ -32,7 +32,7 @@ function pacesAt() {
 
 describe('adaptive timeouts', () => {
   it('shrink to a minimum on fast hosts', () => {
-    const { latency, gather } = pacesAt();
+    const { latency, gather } = fakeLatency();
     for (let i = 0; i < 20; i++) gather(20);
     expect(latency.timing(key)).toEqual(SOON);
     const other = 'c3'.repeat(32) as KeyId;
@@ -43,7 +43,7 @@ describe('adaptive timeouts', () => {
   it.each([0, 100, 120, 200, 300, 1_000])(
     'keep the order retry, lease expiry, takeover at a latency of %i ms',
     (ms) => {
-      const { latency, gather } = pacesAt();
+      const { latency, gather } = fakeLatency();
       gather(ms);
       const { sharesMs, leaseMs, takeoverMs } = latency.timing(key);
       expect(leaseMs - sharesMs).toBeGreaterThanOrEqual(50);
@@ -52,7 +52,7 @@ describe('adaptive timeouts', () => {
   );
 
   it('grow for one key while its hosts are busy, and shrink again afterwards', () => {
-    const { latency, gather } = pacesAt();
+    const { latency, gather } = fakeLatency();
     for (const ms of [20, 20, 20, 210, 190, 230, 210, 250, 210]) gather(ms);
     const { sharesMs, exchangeMs, leaseMs, takeoverMs, ...others } = latency.timing(key);
     expect([sharesMs, exchangeMs, leaseMs, takeoverMs]).toEqual([420, 420, 525, 630]);
@@ -64,7 +64,7 @@ describe('adaptive timeouts', () => {
   });
 
   it('are capped so that a request still ends in time', () => {
-    const { latency, gather, waitMs } = pacesAt();
+    const { latency, gather, waitMs } = fakeLatency();
     for (let i = 0; i < 10; i++) gather(60_000);
     expect(waitMs()).toBe(600);
     expect(latency.timing(key)).toMatchObject({ takeoverMs: 900, exchangeMs: 2_000 });
@@ -72,7 +72,7 @@ describe('adaptive timeouts', () => {
   });
 
   it('ignore outliers from dead or paused hosts', () => {
-    const { latency, gather } = pacesAt();
+    const { latency, gather } = fakeLatency();
     for (const ms of [20, 30, 20, 30, 20]) gather(ms);
     for (const ms of [900, 60_000, 700, 20, 1_200, 30]) {
       gather(ms);
@@ -81,7 +81,7 @@ describe('adaptive timeouts', () => {
   });
 
   it('count a late attempt even if another one has started since', () => {
-    const { latency, pass, waitMs } = pacesAt();
+    const { latency, pass, waitMs } = fakeLatency();
     const read = latency.reader(key);
     read('package', { attempt: 'a', driver: peer(1) });
     pass(200);
@@ -97,10 +97,12 @@ describe('adaptive timeouts', () => {
     ['another signer than the coordinator', [1], 2, 300],
     ['a coordinator with several attempts', [1, 1], 1, 300],
     ['one of two coordinators', [1, 2], 1, 300],
-  ])('are measured from a result by %s', (_, drivers, author, expected) => {
-    const { latency, pass, waitMs } = pacesAt();
+  ])('are measured from a result by %s', (_, coordinators, author, expected) => {
+    const { latency, pass, waitMs } = fakeLatency();
     const read = latency.reader(key);
-    drivers.forEach((driver, i) => void read('package', { attempt: i, driver: peer(driver) }));
+    coordinators.forEach(
+      (coordinator, i) => void read('package', { attempt: i, driver: peer(coordinator) }),
+    );
     pass(200);
     read('result', { author: peer(author) });
     expect(waitMs()).toBe(expected);
@@ -115,23 +117,23 @@ describe('machines on a slow network', () => {
     net.wire = ({ envelope }) => [{ envelope, delayMs: 180 }];
     const clock: Clock = { now: () => millis(net.now), wallMs: () => 0, after: () => () => {} };
     const latency = new Map<PeerId, AttemptLatency>();
-    const pacesOf = (one: PeerId): AttemptLatency => {
+    const latencyOf = (one: PeerId): AttemptLatency => {
       const known = latency.get(one) ?? new AttemptLatency(clock);
       latency.set(one, known);
       return known;
     };
-    if (patient) net.timing = (one) => pacesOf(one).timing(key);
+    if (patient) net.timing = (one) => latencyOf(one).timing(key);
     const sids = Array.from({ length: sessions }, (_, salt) => {
       pools.issue(net, peer(1), 3);
-      const sealed = net.proposal(peer(1), message, { salt, fresh: true });
+      const signed = net.proposal(peer(1), message, { salt, fresh: true });
       const readers = new Map(
-        [...net.dealt.shares.keys()].map((one) => [one, pacesOf(one).reader(key)]),
+        [...net.dealt.shares.keys()].map((one) => [one, latencyOf(one).reader(key)]),
       );
       net.onEvent = (one, { kind, data }) => readers.get(one)?.(kind, data);
-      net.beginAll(sealed, message, 0);
+      net.beginAll(signed, message, 0);
       net.run();
-      expect(net.completion(peer(1), sealed.sid).state).toBe('completed');
-      return sealed.sid;
+      expect(net.completion(peer(1), signed.sid).state).toBe('completed');
+      return signed.sid;
     });
     return sids.map((sid) =>
       net.sent.filter((one) => one.sid === sid).map((one) => net.decode(sid, one.envelope).kind),

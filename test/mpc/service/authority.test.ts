@@ -35,19 +35,19 @@ const idsOf = (nodes: readonly TestNode[]) => nodes.map(({ peerId }) => peerId);
 const soon = (ms: number) => new Promise((done) => setTimeout(done, ms));
 
 /** Creates a key with threshold 2 on the first nodes and waits until every node knows it. */
-async function world(
+async function startWithKey(
   count: number,
   holders: number,
   setup: ClusterOptions = { consents: () => false },
 ): Promise<TestNode[]> {
   cluster = await TestCluster.start(count, setup);
   const participants = idsOf(cluster.nodes.slice(0, holders));
-  const wish = { name: 'release', suite: 'ed25519', threshold: 2, participants };
-  await cluster.node(0).party.createKey(wish, forever());
+  const keyRequest = { name: 'release', suite: 'ed25519', threshold: 2, participants };
+  await cluster.node(0).party.createKey(keyRequest, forever());
   await keyEverywhere(cluster);
   return cluster.nodes;
 }
-const standing = ({ party }: TestNode): string => {
+const shareStatus = ({ party }: TestNode): string => {
   const { status, epoch } = party.key('release');
   return `${status} ${epoch}`;
 };
@@ -98,26 +98,26 @@ function forgedLink(
     witnesses: [],
     requesters: idsOf(evil),
   };
-  const sealed = signProposal(proposal, signer);
-  const said = { v: 1, sid: sealed.sid, keyId: key.keyId, ...outcome } as const;
-  const statement = { ...said, transcript: new Uint8Array(32) } as never;
+  const signed = signProposal(proposal, signer);
+  const consents = { v: 1, sid: signed.sid, keyId: key.keyId, ...outcome } as const;
+  const statement = { ...consents, transcript: new Uint8Array(32) } as never;
   const link = encodeCertificate(
-    sealed.envelope,
+    signed.envelope,
     evil.map((node) => signMessage(clusterId, node.signer, 'statement', statement)),
   );
-  return { sealed, link };
+  return { sealed: signed, link };
 }
 
 it('former holders cannot replace epochs that they do not know', async () => {
-  const nodes = await world(5, 3, {});
+  const nodes = await startWithKey(5, 3, {});
   const [x, y, c] = nodes as [TestNode, TestNode, TestNode];
   const { certificate, linkHash: hash, key } = x.deps.keyring.get('release');
   const now = nodes.slice(2);
-  const wish = { key: 'release', threshold: 2, participants: idsOf(now), timeoutMs: 15_000 };
-  await c.party.changeKey(wish, forever());
+  const keyRequest = { key: 'release', threshold: 2, participants: idsOf(now), timeoutMs: 15_000 };
+  await c.party.changeKey(keyRequest, forever());
   await c.party.changeKey({ key: 'release', timeoutMs: 15_000 }, forever());
   await until('epoch 2', () => nodes.every(({ party }) => party.key('release').epoch === 2));
-  await until('shares', () => now.every((node) => standing(node) === 'active 2'));
+  await until('shares', () => now.every((node) => shareStatus(node) === 'active 2'));
 
   const evil = inOrder([x, y]);
   const parties = partiesOf(evil);
@@ -137,26 +137,26 @@ it('former holders cannot replace epochs that they do not know', async () => {
   const hasReported = ({ events }: TestNode): boolean =>
     events.some(({ kind }) => kind === 'key.conflict');
   await until('all report the conflict', () => now.every(hasReported));
-  expect(now.map(standing)).toEqual(now.map(() => 'active 2'));
+  expect(now.map(shareStatus)).toEqual(now.map(() => 'active 2'));
 });
 
 it('a holder that was left out keeps its share even after receiving the new certificate', async () => {
-  const [x, y, c] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
+  const [x, y, c] = (await startWithKey(3, 3)) as [TestNode, TestNode, TestNode];
   const { certificate, linkHash: hash, key } = x.deps.keyring.get('release');
   const left = { keyEpoch: 0, previous: hash, removed: [c.peerId] };
-  const { sealed, link } = forgedLink(inOrder([x, y]), key, left);
+  const { sealed: signed, link } = forgedLink(inOrder([x, y]), key, left);
   await adopt(x, encode({ v: 2, links: [certificate, link] }));
   // Proposing the session to the holder makes it accept messages for that session.
-  const asked = wire.propose({ proposal: sealed.envelope, token: new Uint8Array(), message: null });
+  const asked = wire.propose({ proposal: signed.envelope, token: new Uint8Array(), message: null });
   await x.deps.direct.request(c.peerId, TOPICS.propose, asked);
-  const sent = wire.message(sealed.sid, pack('certificate', link));
+  const sent = wire.message(signed.sid, pack('certificate', link));
   await x.deps.direct.send(c.peerId, TOPICS.message, sent);
   await until('c reports the conflict', () => c.events.some(({ kind }) => kind === 'key.conflict'));
-  expect(standing(c)).toBe('active 0');
+  expect(shareStatus(c)).toBe('active 0');
 });
 
 it('a consent that is older than a day cannot retire a key', async () => {
-  const [a, b, m] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
+  const [a, b, m] = (await startWithKey(3, 3)) as [TestNode, TestNode, TestNode];
   await a.party.retireKey({ key: 'release' });
   await until('b is asked', () => b.party.key('release').changes !== undefined);
   const heard = cluster.net.frames
@@ -172,11 +172,16 @@ it('a consent that is older than a day cannot retire a key', async () => {
   for (const node of [a, b]) node.party.peerConnected(m.peerId);
   const seesEnd = ({ party }: TestNode) => party.key('release').conflicts?.[0]?.terms === null;
   await until('both report the conflict', () => [a, b].every(seesEnd));
-  expect([a, b].map(standing)).toEqual(['active 0', 'active 0']);
+  expect([a, b].map(shareStatus)).toEqual(['active 0', 'active 0']);
 });
 
 it('an expired consent to new holders does not let them take the key', async () => {
-  const [a, b, faulty, outsider] = (await world(4, 3)) as [TestNode, TestNode, TestNode, TestNode];
+  const [a, b, faulty, outsider] = (await startWithKey(4, 3)) as [
+    TestNode,
+    TestNode,
+    TestNode,
+    TestNode,
+  ];
   const { certificate, linkHash: hash, key } = a.deps.keyring.get('release');
   const evil = inOrder([faulty, outsider]);
   const { id, body } = createChange(key, 0, {
@@ -192,24 +197,24 @@ it('an expired consent to new holders does not let them take the key', async () 
   for (const { deps } of [a, b]) {
     expect((await deps.keyring.add(forged, { from: faulty.peerId })).added).toBe(false);
   }
-  expect([a, b].map(standing)).toEqual(['active 0', 'active 0']);
+  expect([a, b].map(shareStatus)).toEqual(['active 0', 'active 0']);
 });
 
 it("starting a key again withdraws the operator's consent to retire it", async () => {
-  const [a, b] = (await world(3, 3)) as [TestNode, TestNode];
+  const [a, b] = (await startWithKey(3, 3)) as [TestNode, TestNode];
   await a.party.retireKey({ key: 'release' });
   await until('b is asked', () => b.party.key('release').changes !== undefined);
   await a.party.startKey('release');
   const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
-  const said = () => b.party.sessions.get(id).parties.find(({ peerId }) => peerId === a.peerId);
-  await until('b knows that a withdrew its consent', () => said()?.state === 'denied');
+  const consents = () => b.party.sessions.get(id).parties.find(({ peerId }) => peerId === a.peerId);
+  await until('b knows that a withdrew its consent', () => consents()?.state === 'denied');
   await b.party.sessions.approve(id);
   await soon(200);
-  expect([a, b].map(standing)).toEqual(['active 0', 'active 0']);
+  expect([a, b].map(shareStatus)).toEqual(['active 0', 'active 0']);
 });
 
 it('a denied change can be requested again', async () => {
-  const [a, b, c] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
+  const [a, b, c] = (await startWithKey(3, 3)) as [TestNode, TestNode, TestNode];
   const isAsked = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
   const ask = () =>
     a.party.changeRules({ key: 'release', policy: 'approve', timeoutMs: 20_000 }, forever());
@@ -228,9 +233,9 @@ it('a denied change can be requested again', async () => {
 });
 
 it('changes that have already ended on arrival are neither stored nor forwarded', async () => {
-  const [a, b, m] = (await world(4, 3)) as [TestNode, TestNode, TestNode];
+  const [a, b, m] = (await startWithKey(4, 3)) as [TestNode, TestNode, TestNode];
   const { key } = m.deps.keyring.get('release');
-  const told = (perMinute: number, isOpen: boolean): Uint8Array => {
+  const changeMessage = (perMinute: number, isOpen: boolean): Uint8Array => {
     const { id, body } = createChange(key, 0, { ...keyConfigOf(key), limits: { perMinute } });
     const no = { change: id, timeMs: Date.now(), reason: '' };
     const denials = (isOpen ? [] : [m, b]).map(
@@ -241,24 +246,25 @@ it('changes that have already ended on arrival are neither stored nor forwarded'
   const passedOn = () =>
     cluster.net.frames.filter(({ from, topic }) => from === a.peerId && topic === CHANGE_TOPIC);
   for (let n = 1; n <= 20; n++) {
-    await m.deps.direct.request(a.peerId, CHANGE_TOPIC, told(n, false));
+    await m.deps.direct.request(a.peerId, CHANGE_TOPIC, changeMessage(n, false));
   }
   await soon(100);
   expect(passedOn()).toEqual([]);
   expect([...a.disk.keys()].filter((row) => row.startsWith('changes!'))).toEqual([]);
   // Only four changes stay open, and a rejected one does not hide the others.
-  for (let n = 30; n <= 40; n++) await m.deps.direct.request(a.peerId, CHANGE_TOPIC, told(n, true));
+  for (let n = 30; n <= 40; n++)
+    await m.deps.direct.request(a.peerId, CHANGE_TOPIC, changeMessage(n, true));
   expect(a.party.key('release').changes).toHaveLength(4);
   const { body, id } = createChange(key, 0, { ...keyConfigOf(key), policy: 'approve' });
   const yes = signConsent(id, Date.now(), clusterId, b.signer).envelope;
-  const junk = decodeChanges(told(50, true));
+  const junk = decodeChanges(changeMessage(50, true));
   const mixed = encodeChanges([...junk, { body, consents: [yes], denials: [] }]);
   await m.deps.direct.request(a.peerId, CHANGE_TOPIC, mixed);
   expect(a.party.key('release').changes?.map(({ sessionId }) => sessionId)).toContain(id);
 });
 
 it('a stopped key no longer signs, even in a running session', async () => {
-  const [a, b] = (await world(2, 2)) as [TestNode, TestNode];
+  const [a, b] = (await startWithKey(2, 2)) as [TestNode, TestNode];
   const held: SeenFrame[] = [];
   let isHolding = true;
   cluster.net.tamper = (frame) => {
@@ -280,10 +286,10 @@ it('a stopped key no longer signs, even in a running session', async () => {
 });
 
 it('a stopped key does not sign a request that was admitted earlier', async () => {
-  const [a, b] = (await world(2, 2)) as [TestNode, TestNode];
+  const [a, b] = (await startWithKey(2, 2)) as [TestNode, TestNode];
   const disk = Promise.withResolvers<void>();
   let isLooking = false;
-  cluster.records.slow = (name) => {
+  cluster.records.beforeLocalRead = (name) => {
     if (name !== b.name) return Promise.resolve();
     isLooking = true;
     return disk.promise;
@@ -300,46 +306,50 @@ it('a stopped key does not sign a request that was admitted earlier', async () =
 });
 
 it('repeating a command signs only one consent', async () => {
-  const [a] = (await world(3, 3)) as [TestNode];
+  const [a] = (await startWithKey(3, 3)) as [TestNode];
   const rules = { key: 'release', policy: 'approve', timeoutMs: 1 } as const;
   for (let i = 0; i < 5; i++) await a.party.changeRules(rules, forever()).catch(() => {});
-  const said = cluster.net.frames
+  const consents = cluster.net.frames
     .filter(({ topic, from }) => topic === CHANGE_TOPIC && from === a.peerId)
     .flatMap(({ body }) => decodeChanges(body).flatMap(({ consents }) => consents));
   // Each new consent would need a later timestamp, and other hosts ignore future timestamps.
-  expect(new Set(said.map(toHex)).size).toBe(1);
+  expect(new Set(consents.map(toHex)).size).toBe(1);
 });
 
 it("one host's retirement statement prompts the other operators only once", async () => {
-  const [a, b, c] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
-  const word = signRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
+  const [a, b, c] = (await startWithKey(3, 3)) as [TestNode, TestNode, TestNode];
+  const statement = signRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
   const asked = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
-  for (const { peerId } of [b, c]) await a.deps.direct.send(peerId, TOPICS.retire, word);
+  for (const { peerId } of [b, c]) await a.deps.direct.send(peerId, TOPICS.retire, statement);
   await until('asked', asked);
   const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
   for (const { party } of [b, c]) await party.sessions.deny(id, 'it is in use');
   await until('over', () => b.party.key('release').changes === undefined);
-  await a.deps.direct.send(b.peerId, TOPICS.retire, word);
+  await a.deps.direct.send(b.peerId, TOPICS.retire, statement);
   await soon(200);
   expect(b.party.key('release').changes).toBeUndefined();
 });
 
 it('a change older than a day prompts no operator, even if a host still sends it', async () => {
-  const [a, , m] = (await world(3, 3)) as [TestNode, TestNode, TestNode];
+  const [a, , m] = (await startWithKey(3, 3)) as [TestNode, TestNode, TestNode];
   const { key } = m.deps.keyring.get('release');
-  const told = (perMinute: number, timeMs: number): Uint8Array => {
+  const changeMessage = (perMinute: number, timeMs: number): Uint8Array => {
     const { id, body } = createChange(key, 0, { ...keyConfigOf(key), limits: { perMinute } });
     const yes = signConsent(id, timeMs, clusterId, m.signer).envelope;
     return encodeChanges([{ body, consents: [yes], denials: [] }]);
   };
-  await m.deps.direct.request(a.peerId, CHANGE_TOPIC, told(1, Date.now() - DAY_MS - 1_000));
+  await m.deps.direct.request(
+    a.peerId,
+    CHANGE_TOPIC,
+    changeMessage(1, Date.now() - DAY_MS - 1_000),
+  );
   expect(a.party.key('release').changes).toBeUndefined();
-  await m.deps.direct.request(a.peerId, CHANGE_TOPIC, told(2, Date.now()));
+  await m.deps.direct.request(a.peerId, CHANGE_TOPIC, changeMessage(2, Date.now()));
   expect(a.party.key('release').changes).toHaveLength(1);
 });
 
 it('a host cannot exceed its quota of changes by denying its own', async () => {
-  const [a, m] = (await world(2, 2)) as [TestNode, TestNode];
+  const [a, m] = (await startWithKey(2, 2)) as [TestNode, TestNode];
   const ask = async (perMinute: number): Promise<string> => {
     const rules = { key: 'release', limits: { perMinute }, timeoutMs: 1 };
     const code = await m.party.changeRules(rules, forever()).catch(({ code }) => code);

@@ -12,9 +12,9 @@ afterEach(() => cluster.stop());
 /** Starts three holders and creates the given keys. */
 async function holdersOf(...keys: readonly (readonly [string, object])[]): Promise<TestNode[]> {
   cluster = await TestCluster.start(3);
-  const wish = { suite: 'ed25519', threshold: 2, parties: 3 };
+  const keyRequest = { suite: 'ed25519', threshold: 2, parties: 3 };
   for (const [name, more] of keys) {
-    await cluster.node(0).party.createKey({ ...wish, name, ...more }, forever());
+    await cluster.node(0).party.createKey({ ...keyRequest, name, ...more }, forever());
   }
   await until('all keys everywhere', () =>
     cluster.nodes.every(({ party }) => party.keys().length === keys.length),

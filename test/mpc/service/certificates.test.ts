@@ -12,7 +12,7 @@ let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
 /** Restarts a node with `count` additional keys on its disk. */
-async function teach(node: TestNode, count: number): Promise<void> {
+async function addKeys(node: TestNode, count: number): Promise<void> {
   const holders = cluster.nodes.map(({ signer }) => signer);
   await cluster.kill(node);
   for (const [row, value] of manyKeys(count, clusterId, holders, random)) {
@@ -23,17 +23,17 @@ async function teach(node: TestNode, count: number): Promise<void> {
 
 it('a response is at most 512 KiB, and the rest is fetched in further requests', async () => {
   cluster = await TestCluster.start(3);
-  const [taught, asker] = cluster.nodes as [TestNode, TestNode];
-  await teach(taught, 300);
+  const [source, requester] = cluster.nodes as [TestNode, TestNode];
+  await addKeys(source, 300);
   const question = wire.certsRequest([]);
-  const { direct } = asker.deps;
-  const answer = await direct.request(taught.peerId, TOPICS.certificates, question);
+  const { direct } = requester.deps;
+  const answer = await direct.request(source.peerId, TOPICS.certificates, question);
   const { certificates, more } = wire.readCertsAnswer(answer);
   expect(answer.length).toBeLessThan(512 * 1_024 + 16_384);
   expect(certificates.length).toBeLessThan(300);
   expect(more).toBe(true);
-  asker.party.peerConnected(taught.peerId);
-  await until('all are known', () => asker.party.keys().length === 300);
+  requester.party.peerConnected(source.peerId);
+  await until('all are known', () => requester.party.keys().length === 300);
 }, 60_000);
 
 it.each(['keys/3', 'an earlier release'])(
@@ -41,13 +41,13 @@ it.each(['keys/3', 'an earlier release'])(
   async (peer) => {
     const supports = (_peer: unknown, tag: string) => tag !== 'keys/3' || peer === 'keys/3';
     cluster = await TestCluster.start(3, { tags: () => ({ supports, allSupport: () => false }) });
-    const [taught, asker] = cluster.nodes as [TestNode, TestNode];
-    await teach(taught, 300);
-    const { keyring } = asker.deps;
+    const [source, requester] = cluster.nodes as [TestNode, TestNode];
+    await addKeys(source, 300);
+    const { keyring } = requester.deps;
     const add = keyring.add.bind(keyring);
     // Reject enough certificates to fill a whole response.
     const unwanted = new Set(
-      taught.deps.keyring
+      source.deps.keyring
         .list()
         .slice(0, 290)
         .map(({ key }) => key.keyId),
@@ -57,8 +57,8 @@ it.each(['keys/3', 'an earlier release'])(
       if (!unwanted.has(keyId)) return add(certificate, ...rest);
       return Promise.reject(new BzzzError('TOO_LARGE', 'full', { details: { keyId, epoch } }));
     };
-    asker.party.peerConnected(taught.peerId);
-    await until('the others are known', () => asker.party.keys().length === 10);
+    requester.party.peerConnected(source.peerId);
+    await until('the others are known', () => requester.party.keys().length === 10);
   },
   60_000,
 );
@@ -67,12 +67,12 @@ it('a pull stops at the first malformed certificate and logs one line', async ()
   const certificates = Array.from({ length: 4_096 }, () => new Uint8Array(1));
   const junk = wire.certsAnswer({ certificates, retirements: [], more: true });
   cluster = await TestCluster.start(2);
-  const [asker, faulty] = cluster.nodes as [TestNode, TestNode];
+  const [requester, faulty] = cluster.nodes as [TestNode, TestNode];
   await until('the first pulls are over', () => cluster.net.frames.length > 0);
-  asker.deps.direct.request = async () => junk;
-  const warnings = () => asker.log.filter((line) => line.startsWith('warn'));
+  requester.deps.direct.request = async () => junk;
+  const warnings = () => requester.log.filter((line) => line.startsWith('warn'));
   await until('the warning', () => {
-    if (warnings().length === 0) asker.party.peerConnected(faulty.peerId);
+    if (warnings().length === 0) requester.party.peerConnected(faulty.peerId);
     return warnings().length > 0;
   });
   expect(warnings()).toEqual([expect.stringContaining('a member sent an invalid certificate')]);
@@ -82,18 +82,18 @@ it("a host pulls again if a peer's announcement arrives after its stream opened"
   let isAnnounced = false;
   const tags = () => ({ supports: () => isAnnounced, allSupport: () => isAnnounced });
   cluster = await TestCluster.start(3, { tags });
-  const [asker, taught] = cluster.nodes as [TestNode, TestNode];
+  const [requester, source] = cluster.nodes as [TestNode, TestNode];
   const ranges = () =>
     cluster.net.frames
       .filter(
         ({ from, to, topic }) =>
-          from === asker.peerId && to === taught.peerId && topic === TOPICS.certificates,
+          from === requester.peerId && to === source.peerId && topic === TOPICS.certificates,
       )
       .map(({ body }) => wire.readCertsRequest(body).range);
-  asker.party.peerConnected(taught.peerId);
+  requester.party.peerConnected(source.peerId);
   await until('the first pull', () => ranges().length === 1);
   isAnnounced = true;
-  for (let i = 0; i < 3; i++) asker.party.peerAnnounced(taught.peerId);
+  for (let i = 0; i < 3; i++) requester.party.peerAnnounced(source.peerId);
   await until('the second pull', () => ranges().length === 2);
   expect(ranges()).toEqual([undefined, { after: null, upTo: null }]);
 });

@@ -9,7 +9,7 @@ import {
   type ClusterOptions,
   clusterId,
   forever,
-  putBack,
+  restoreDisk,
   TestCluster,
   type TestNode,
   until,
@@ -32,18 +32,18 @@ const makeKey = (node: TestNode, threshold: number, participants: readonly TestN
     },
     forever(),
   );
-const change = (node: TestNode, wish: object = {}) =>
-  node.party.changeKey({ key: 'release', ...wish }, forever());
+const change = (node: TestNode, keyRequest: object = {}) =>
+  node.party.changeKey({ key: 'release', ...keyRequest }, forever());
 const sign = (node: TestNode, text: string, more = {}) =>
   node.party.sign({ key: 'release', message: utf8Bytes(text), fresh: false, ...more }, forever());
 const ids = (nodes: readonly TestNode[]) => nodes.map(({ peerId }) => peerId);
-const standing = (node: TestNode): string => {
+const shareStatus = (node: TestNode): string => {
   const { status, epoch } = node.party.key('release');
   return `${status} ${epoch}`;
 };
 const all = (nodes: readonly TestNode[], what: string) =>
-  until(`${what}: ${nodes.map(standing).join(', ')}`, () =>
-    nodes.every((node) => standing(node) === what),
+  until(`${what}: ${nodes.map(shareStatus).join(', ')}`, () =>
+    nodes.every((node) => shareStatus(node) === what),
   );
 const onDisk = (node: TestNode, prefix: string): number =>
   [...node.disk.keys()].filter((key) => key.startsWith(`shares!${prefix}/`)).length;
@@ -80,7 +80,7 @@ describe('a refresh', () => {
     await until('all know it', () => nodes.every((node) => node.party.keys().length === 1));
     cluster.net.cut(a.peerId, d.peerId);
     await change(a);
-    await until('the others have sent the certificate', () => standing(d) === 'public 1');
+    await until('the others have sent the certificate', () => shareStatus(d) === 'public 1');
   });
 
   it('K2: gives every holder a new share of the same key, which still signs', async () => {
@@ -121,7 +121,7 @@ describe('a refresh', () => {
     await cluster.boot(c);
     const late = wire.message(key.sid, pack('certificate', newest));
     await b.deps.direct.request(c.peerId, TOPICS.message, late);
-    expect(standing(c)).toBe('active 2');
+    expect(shareStatus(c)).toBe('active 2');
   });
 
   it('needs every holder and lists the missing ones', async () => {
@@ -170,9 +170,9 @@ describe('a change that one host never finishes', () => {
     await cluster.kill(d);
     cluster.net.tamper = () => 'pass';
     await sign(b, 'the old epoch signs');
-    const wish = { participants: ids([a, b, c]), threshold: 2 };
+    const keyRequest = { participants: ids([a, b, c]), threshold: 2 };
     await until('the first has ended', () => a.party.liveSessions === 0);
-    const { epoch } = await change(a, wish);
+    const { epoch } = await change(a, keyRequest);
     expect(epoch).toBe(1);
     await all([a, b, c], 'active 1');
     // The unfinished session has the same epoch, so its share is kept until the next epoch.
@@ -219,7 +219,7 @@ describe('a reshare', () => {
     await all([a, b, d], 'active 1');
     // The holder returns with its old share, learns that it was removed, and wipes the share.
     await cluster.boot(c);
-    await until('c has learned it', () => standing(c) === 'public 1' && onDisk(c, 'a') === 0);
+    await until('c has learned it', () => shareStatus(c) === 'public 1' && onDisk(c, 'a') === 0);
     expect((await failure(sign(c, 'mine'))).code).toBe('REFUSED_BY_POLICY');
     await sign(d, 'ours');
   });
@@ -232,13 +232,13 @@ describe('a reshare', () => {
     // Once c has stored its new share, it receives nothing more, including the certificate.
     cluster.net.tamper = ({ to }) => (to === c.peerId && onDisk(c, 'p') > 0 ? 'drop' : 'pass');
     await change(a);
-    expect([standing(c), onDisk(c, 'a'), onDisk(c, 'p')]).toEqual(['active 0', 1, 1]);
+    expect([shareStatus(c), onDisk(c, 'a'), onDisk(c, 'p')]).toEqual(['active 0', 1, 1]);
     for (const { peerId } of [a, b, d]) cluster.net.cut(peerId, c.peerId);
     await change(a, { participants: ids([a, b, d]) });
     cluster.net.tamper = ({ to, topic }) =>
       to === c.peerId && topic === TOPICS.message ? 'drop' : 'pass';
     for (const { peerId } of [a, b, d]) cluster.net.cut(peerId, c.peerId, false);
-    await until('it has learned it', () => standing(c) === 'public 2', 10_000);
+    await until('it has learned it', () => shareStatus(c) === 'public 2', 10_000);
     await until('nothing is left', () => onDisk(c, 'a') + onDisk(c, 'p') === 0, 5_000);
     await until('its session is over', () => c.party.liveSessions === 0, 5_000);
   });
@@ -263,10 +263,10 @@ describe('a restored backup', () => {
     await change(a);
     await all(nodes, 'active 1');
     await cluster.kill(c);
-    putBack(c, backup);
+    restoreDisk(c, backup);
     await cluster.kill(b);
     await cluster.boot(c);
-    await until('stale', () => standing(c) === 'stale 1');
+    await until('stale', () => shareStatus(c) === 'stale 1');
     expect(c.events.some(({ kind }) => kind === 'key.stale')).toBe(true);
     const error = await failure(sign(a, 'with the old one', { timeoutMs: 1_500 }));
     // The holder refused, rather than being blamed for an invalid signature share.
@@ -287,7 +287,7 @@ describe('a holder that lost its share', () => {
     await makeKey(cluster.node(0), 2, nodes);
     await all(nodes, 'active 0');
     await lose(cluster.node(lost));
-    await until('lost', () => standing(cluster.node(lost)) === 'lost 0');
+    await until('lost', () => shareStatus(cluster.node(lost)) === 'lost 0');
     await change(cluster.node(0));
     await all(nodes, 'active 1');
   });
@@ -303,10 +303,10 @@ describe('a repair', () => {
     const key = await makeKey(a, 2, nodes);
     await all(nodes, 'active 0');
     await lose(c);
-    await until('lost', () => standing(c) === 'lost 0');
+    await until('lost', () => shareStatus(c) === 'lost 0');
     expect(c.events.some(({ kind }) => kind === 'key.lost')).toBe(true);
     await repair(a, c);
-    expect(standing(c)).toBe('active 0');
+    expect(shareStatus(c)).toBe('active 0');
     await cluster.kill(b);
     const { signers, publicKey } = await sign(a, 'with the new one');
     expect(publicKey).toBe(key.publicKey);
@@ -314,7 +314,7 @@ describe('a repair', () => {
     // The repaired share must be on disk, not only in memory.
     await cluster.kill(c);
     await cluster.boot(c);
-    expect(standing(c)).toBe('active 0');
+    expect(shareStatus(c)).toBe('active 0');
   });
 
   it('picks another helper if the first one has died unnoticed', async () => {
@@ -323,7 +323,7 @@ describe('a repair', () => {
     const { parties } = await makeKey(a, 2, nodes);
     await all(nodes, 'active 0');
     await lose(d);
-    await until('lost', () => standing(d) === 'lost 0');
+    await until('lost', () => shareStatus(d) === 'lost 0');
     const peerId = parties
       .map((party) => party.peerId)
       .find((id) => id !== a.peerId && id !== d.peerId);
@@ -334,7 +334,7 @@ describe('a repair', () => {
       return 'drop';
     };
     await a.party.repairKey({ key: 'release', peer: d.peerId, timeoutMs: 6_000 }, forever());
-    expect(standing(d)).toBe('active 0');
+    expect(shareStatus(d)).toBe('active 0');
     expect(unheard, 'it was asked').toBeGreaterThan(0);
   });
 
@@ -346,7 +346,7 @@ describe('a repair', () => {
     await sign(c, 'opens the share');
     for (const key of c.disk.keys()) if (key.startsWith('shares!a/')) c.disk.delete(key);
     await repair(a, c);
-    expect([standing(c), onDisk(c, 'a')]).toEqual(['active 0', 1]);
+    expect([shareStatus(c), onDisk(c, 'a')]).toEqual(['active 0', 1]);
   });
 
   it("replaces a stale share at its own holder's request", async () => {
@@ -358,11 +358,11 @@ describe('a repair', () => {
     await change(a);
     await all(nodes, 'active 1');
     await cluster.kill(c);
-    putBack(c, backup);
+    restoreDisk(c, backup);
     await cluster.boot(c);
-    await until('stale', () => standing(c) === 'stale 1');
+    await until('stale', () => shareStatus(c) === 'stale 1');
     await repair(c, c);
-    expect(standing(c)).toBe('active 1');
+    expect(shareStatus(c)).toBe('active 1');
     await cluster.kill(cluster.node(1));
     await sign(c, 'again');
   });
@@ -379,7 +379,7 @@ describe('a repair', () => {
     await lose(c);
     await cluster.kill(b);
     expect((await failure(repair(a, c))).code).toBe('INSUFFICIENT_PARTIES');
-    expect(standing(c)).toBe('lost 0');
+    expect(shareStatus(c)).toBe('lost 0');
   });
 });
 
@@ -409,7 +409,7 @@ describe('a retired key', () => {
     // The retirement survives a restart, and the share is not reported as lost.
     await cluster.kill(a);
     await cluster.boot(a);
-    expect(standing(a)).toBe('retired 0');
+    expect(shareStatus(a)).toBe('retired 0');
     expect(a.events.some(({ kind }) => kind === 'key.lost')).toBe(false);
   });
 

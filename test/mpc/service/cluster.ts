@@ -64,7 +64,7 @@ export interface TestNode {
   readonly signer: Signer;
   readonly role: Role;
   /** True for a clone that runs alongside another process with the same identity. */
-  readonly isTwin: boolean;
+  readonly isClone: boolean;
   /** Survives restarts. */
   readonly disk: Map<string, Uint8Array>;
   readonly clock: CountingClock;
@@ -82,16 +82,16 @@ export class SharedRecords {
   readonly published: { readonly by: string; readonly address: string; readonly role: string }[] =
     [];
   /** The addresses that nodes looked up on the network. */
-  readonly sought: string[] = [];
+  readonly lookups: string[] = [];
   /** Awaited before a node reads its local store. Simulates a slow disk. */
-  slow: (node: string) => Promise<void> = () => Promise.resolve();
+  beforeLocalRead: (node: string) => Promise<void> = () => Promise.resolve();
   /** Awaited before a node publishes. Simulates a slow network. */
-  far: (node: string) => Promise<void> = () => Promise.resolve();
+  beforePublish: (node: string) => Promise<void> = () => Promise.resolve();
 
   port(node: string): RecordsPort {
     const local = new Map<string, Uint8Array[]>();
     const publish = async (address: string, bytes: Uint8Array, role: string): Promise<void> => {
-      await this.far(node);
+      await this.beforePublish(node);
       this.published.push({ by: node, address, role });
       const all = this.byAddress.get(address) ?? new Map<string, Uint8Array>();
       all.set(Buffer.from(bytes).toString('hex'), bytes);
@@ -102,17 +102,17 @@ export class SharedRecords {
       publish,
       complete: (address, bytes) => publish(address, bytes, 'author'),
       keep: async (address, bytes) => {
-        const standing = local.get(address) ?? [];
-        if (standing.length === 0) await publish(address, bytes, 'witness');
-        return standing;
+        const shareStatus = local.get(address) ?? [];
+        if (shareStatus.length === 0) await publish(address, bytes, 'witness');
+        return shareStatus;
       },
       candidates: async (address, where) => {
         if (where === 'anywhere') {
-          this.sought.push(address);
+          this.lookups.push(address);
           return [...(this.byAddress.get(address)?.values() ?? [])];
         }
         const found = local.get(address) ?? [];
-        await this.slow(node);
+        await this.beforeLocalRead(node);
         return found;
       },
     };
@@ -120,7 +120,7 @@ export class SharedRecords {
 }
 
 /** Restores a node's disk from a backup. The node must be down. */
-export function putBack({ disk }: TestNode, backup: ReadonlyMap<string, Uint8Array>): void {
+export function restoreDisk({ disk }: TestNode, backup: ReadonlyMap<string, Uint8Array>): void {
   disk.clear();
   for (const [key, value] of backup) disk.set(key, value);
 }
@@ -137,7 +137,7 @@ export interface ClusterOptions {
   /** Whether a node's operator consents to key changes. By default all do. */
   readonly consents?: (name: string) => boolean;
   /** Modifies a node's dependencies, for example to make it misbehave. */
-  readonly doctor?: (name: string, deps: PartyServiceDeps) => PartyServiceDeps;
+  readonly patchDeps?: (name: string, deps: PartyServiceDeps) => PartyServiceDeps;
   /** Each node's spool capacity for messages above 1 MiB. */
   readonly spoolBytes?: number;
   /** Replaces the real ciphersuites. */
@@ -159,7 +159,7 @@ export class TestCluster {
   #processes = 0;
   readonly unavailable = new Map<PeerId, Partial<AnnouncedParty>>();
   /** If set, every node reports this discovery failure. */
-  trouble: string | undefined;
+  discoveryError: string | undefined;
   /** Hosts that announce themselves as not ready. */
   readonly unready = new Set<PeerId>();
   /** Called when a node learns a member's addresses from a token. */
@@ -179,7 +179,7 @@ export class TestCluster {
         peerId: signer.peerId,
         signer,
         role: setup.roles?.[i] ?? 'persistent',
-        isTwin: false,
+        isClone: false,
         disk: new Map(),
         clock: countingClock(),
         log: [],
@@ -230,7 +230,7 @@ export class TestCluster {
     // Give every process its own random stream, even if a boot counter is rolled back.
     const random = testRandom(`${name} process ${this.#processes}`);
     const logger = recordingLogger(node.log);
-    const { direct, gossip } = node.isTwin ? this.net.joinTwin(peerId) : this.net.join(peerId);
+    const { direct, gossip } = node.isClone ? this.net.joinTwin(peerId) : this.net.join(peerId);
     const key = new Uint8Array(32).fill(7);
     const source = {
       kind: 'file' as const,
@@ -256,7 +256,7 @@ export class TestCluster {
         {
           parties: () => this.announced(),
           watch: () => () => {},
-          discoveryError: () => this.trouble,
+          discoveryError: () => this.discoveryError,
         },
         () => this.roster(),
       ),
@@ -293,12 +293,12 @@ export class TestCluster {
       suites: this.#setup.suites ?? SUITE_TABLE,
       emit: (kind, data) => {
         node.events.push({ kind, data });
-        if (kind === 'key.change' && data.answer === 'waiting') this.#asked(node, data);
+        if (kind === 'key.change' && data.answer === 'waiting') this.#onConsentRequest(node, data);
       },
       nextTurn,
       ...(this.#setup.judge === undefined ? {} : { judge: this.#setup.judge(name) }),
     };
-    node.deps = this.#setup.doctor?.(name, deps) ?? deps;
+    node.deps = this.#setup.patchDeps?.(name, deps) ?? deps;
     const options = { sessionTimeoutMs: 20_000, ...this.#setup.options, boot: node.boot };
     node.party = new Party(options, node.deps, this.#setup.kinds);
     node.up = true;
@@ -307,7 +307,7 @@ export class TestCluster {
   }
 
   /** Plays the operator when a key change needs consent. */
-  #asked(node: TestNode, { sessionId, state }: Readonly<Record<string, unknown>>): void {
+  #onConsentRequest(node: TestNode, { sessionId, state }: Readonly<Record<string, unknown>>): void {
     if (state !== 'open' || !(this.#setup.consents?.(node.name) ?? true)) return;
     setImmediate(() => {
       // The change may have ended, or the node may be down, by the time this runs.
@@ -316,13 +316,13 @@ export class TestCluster {
   }
 
   /** Starts a clone on a copy of a node's disk, with the same boot counter. */
-  async copy(node: TestNode): Promise<TestNode> {
+  async clone(node: TestNode): Promise<TestNode> {
     const disk = new Map([...node.disk].map(([key, value]) => [key, value.slice()]));
     const boot = node.boot - 1;
     const own = { clock: countingClock(), log: [], events: [], up: false };
-    const twin: TestNode = { ...node, ...own, disk, boot, isTwin: true };
-    await this.boot(twin);
-    return twin;
+    const clone: TestNode = { ...node, ...own, disk, boot, isClone: true };
+    await this.boot(clone);
+    return clone;
   }
 
   announced(): readonly AnnouncedParty[] {
@@ -339,7 +339,7 @@ export class TestCluster {
 
   /** Simulates SIGKILL: the node sends nothing more, and only its timers are cleaned up. */
   async kill(node: TestNode): Promise<void> {
-    if (node.isTwin) this.net.leaveTwin(node.peerId);
+    if (node.isClone) this.net.leaveTwin(node.peerId);
     else this.net.leave(node.peerId);
     node.up = false;
     await node.party.stop();

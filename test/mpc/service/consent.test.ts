@@ -30,7 +30,7 @@ afterEach(() => cluster.stop());
 const idsOf = (nodes: readonly TestNode[]) => nodes.map(({ peerId }) => peerId);
 
 /** Creates a key on the first `holders` nodes and waits until every node knows it. */
-async function world(
+async function startWithKey(
   { count, holders, threshold }: { count: number; holders: number; threshold: number },
   setup: ClusterOptions = {},
   more: object = {},
@@ -38,13 +38,13 @@ async function world(
   cluster = await TestCluster.start(count, setup);
   const { nodes } = cluster;
   const participants = idsOf(nodes.slice(0, holders));
-  const wish = { name: 'release', suite: 'ed25519', threshold, participants, ...more };
-  await cluster.node(0).party.createKey(wish, forever());
+  const keyRequest = { name: 'release', suite: 'ed25519', threshold, participants, ...more };
+  await cluster.node(0).party.createKey(keyRequest, forever());
   await keyEverywhere(cluster);
   return nodes;
 }
 
-const says =
+const onlyOn =
   (...names: readonly string[]) =>
   (name: string): boolean =>
     names.includes(name);
@@ -56,13 +56,13 @@ const reshare = (node: TestNode, next: readonly TestNode[], threshold = 2, timeo
   );
 const sign = (node: TestNode, text: string) =>
   node.party.sign({ key: 'release', message: utf8Bytes(text), fresh: false }, forever());
-const standing = (node: TestNode): string => {
+const shareStatus = (node: TestNode): string => {
   const { status, epoch } = node.party.key('release');
   return `${status} ${epoch}`;
 };
 const all = (nodes: readonly TestNode[], what: string) =>
-  until(`${what}: ${nodes.map(standing).join(', ')}`, () =>
-    nodes.every((node) => standing(node) === what),
+  until(`${what}: ${nodes.map(shareStatus).join(', ')}`, () =>
+    nodes.every((node) => shareStatus(node) === what),
   );
 const failure = async (work: Promise<unknown>): Promise<BzzzError> => {
   const error = await work.then(
@@ -75,35 +75,38 @@ const failure = async (work: Promise<unknown>): Promise<BzzzError> => {
 
 describe('a hostile takeover', () => {
   it('fails for two holders of a 3-of-5 key', async () => {
-    const setup = { consents: says('node3', 'node4') };
-    const nodes = await world({ count: 5, holders: 5, threshold: 3 }, setup);
+    const setup = { consents: onlyOn('node3', 'node4') };
+    const nodes = await startWithKey({ count: 5, holders: 5, threshold: 3 }, setup);
     const [a, b, c, x, y] = nodes as [TestNode, TestNode, TestNode, TestNode, TestNode];
     const error = await failure(reshare(x, [x, y]));
     expect(error).toMatchObject({ code: 'SESSION_EXPIRED' });
     expect([...(error.details.waitingFor as string[])].sort()).toEqual(idsOf([a, b, c]).sort());
-    expect(nodes.map(standing)).toEqual(nodes.map(() => 'active 0'));
+    expect(nodes.map(shareStatus)).toEqual(nodes.map(() => 'active 0'));
     await sign(a, 'still ours');
   });
 
   it('fails for a requester without a share', async () => {
-    cluster = await TestCluster.start(5, { consents: says('node3', 'node4') });
+    cluster = await TestCluster.start(5, { consents: onlyOn('node3', 'node4') });
     const { nodes } = cluster;
     const [a, b, c, r, m] = nodes as [TestNode, TestNode, TestNode, TestNode, TestNode];
-    const wish = { name: 'release', suite: 'ed25519', threshold: 2, requesters: [r.peerId] };
-    await a.party.createKey({ ...wish, participants: idsOf([a, b, c]) }, forever());
+    const keyRequest = { name: 'release', suite: 'ed25519', threshold: 2, requesters: [r.peerId] };
+    await a.party.createKey({ ...keyRequest, participants: idsOf([a, b, c]) }, forever());
     await keyEverywhere(cluster);
     expect(await failure(reshare(r, [r, m]))).toMatchObject({ code: 'SESSION_EXPIRED' });
-    expect([a, b, c].map(standing)).toEqual(['active 0', 'active 0', 'active 0']);
+    expect([a, b, c].map(shareStatus)).toEqual(['active 0', 'active 0', 'active 0']);
     await sign(r, 'all that it may');
   });
 
   it('fails for a modified host that skips the consents, because each holder refuses', async () => {
-    const nodes = await world({ count: 5, holders: 5, threshold: 3 }, { consents: () => false });
+    const nodes = await startWithKey(
+      { count: 5, holders: 5, threshold: 3 },
+      { consents: () => false },
+    );
     const [a, b, c, x, y] = nodes as [TestNode, TestNode, TestNode, TestNode, TestNode];
     const entry = x.deps.keyring.get('release');
     const without = { unfit: new Set<never>(), away: new Set<never>() };
     const request = { key: 'release', threshold: 2, participants: idsOf([x, y]) };
-    const { sealed } = planChange(
+    const { sealed: signed } = planChange(
       request,
       entry,
       without,
@@ -111,11 +114,11 @@ describe('a hostile takeover', () => {
       x.deps,
     );
     const random = testRandom('taker');
-    const token = signJoinToken(clusterId, sealed.sid, dkgParticipants(sealed.proposal), 9_000, {
+    const token = signJoinToken(clusterId, signed.sid, dkgParticipants(signed.proposal), 9_000, {
       signer: x.signer,
       random,
     });
-    const body = wire.propose({ proposal: sealed.envelope, token, message: null });
+    const body = wire.propose({ proposal: signed.envelope, token, message: null });
     for (const victim of [a, b, c]) {
       const answer = wire.readAnswer(
         await x.deps.direct.request(victim.peerId, TOPICS.propose, body),
@@ -123,13 +126,16 @@ describe('a hostile takeover', () => {
       expect(answer).toMatchObject({ code: 'REFUSED_BY_POLICY' });
       expect(JSON.stringify(answer)).toMatch(/consent/);
     }
-    expect(standing(a)).toBe('active 0');
+    expect(shareStatus(a)).toBe('active 0');
   });
 });
 
 describe('a change that the holders agree to', () => {
   it('lists the missing operators, and the same command on another host adds its consent', async () => {
-    const nodes = await world({ count: 4, holders: 3, threshold: 2 }, { consents: () => false });
+    const nodes = await startWithKey(
+      { count: 4, holders: 3, threshold: 2 },
+      { consents: () => false },
+    );
     const [a, b, , d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     expect((await failure(reshare(a, [b, a, d]))).hint).toContain('bzzz session approve');
     const [change] = b.party.key('release').changes ?? [];
@@ -144,7 +150,10 @@ describe('a change that the holders agree to', () => {
   });
 
   it('completes even if the requesting host is killed after the last consent', async () => {
-    const nodes = await world({ count: 4, holders: 3, threshold: 2 }, { consents: () => false });
+    const nodes = await startWithKey(
+      { count: 4, holders: 3, threshold: 2 },
+      { consents: () => false },
+    );
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     await failure(reshare(a, [b, c, d], 2, 300));
     const [change] = b.party.key('release').changes ?? [];
@@ -152,12 +161,15 @@ describe('a change that the holders agree to', () => {
     await b.party.sessions.approve(change?.sessionId ?? '');
     await all([b, c, d], 'active 1');
     await cluster.boot(a);
-    await until('a has learned it', () => standing(a) === 'public 1');
+    await until('a has learned it', () => shareStatus(a) === 'public 1');
     await sign(d, 'ours');
   });
 
   it('continues after all hosts restart', async () => {
-    const nodes = await world({ count: 4, holders: 3, threshold: 2 }, { consents: () => false });
+    const nodes = await startWithKey(
+      { count: 4, holders: 3, threshold: 2 },
+      { consents: () => false },
+    );
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     await failure(reshare(a, [a, b, d], 2, 300));
     for (const node of nodes) await cluster.kill(node);
@@ -169,7 +181,10 @@ describe('a change that the holders agree to', () => {
   });
 
   it('stays valid if a consent is withdrawn while the new shares are being dealt', async () => {
-    const nodes = await world({ count: 5, holders: 3, threshold: 2 }, { consents: () => false });
+    const nodes = await startWithKey(
+      { count: 5, holders: 3, threshold: 2 },
+      { consents: () => false },
+    );
     const [a, b, , d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     const held: SeenFrame[] = [];
     cluster.net.tamper = (frame) => {
@@ -196,7 +211,10 @@ describe('a change that the holders agree to', () => {
   });
 
   it('does not take effect through a refresh while too few operators have consented', async () => {
-    const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
+    const nodes = await startWithKey(
+      { count: 3, holders: 3, threshold: 2 },
+      { consents: () => false },
+    );
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     const rules = { key: 'release', limits: { perMinute: 9 }, timeoutMs: 1 };
     await failure(a.party.changeRules(rules, forever()));
@@ -213,7 +231,10 @@ describe('a change that the holders agree to', () => {
   });
 
   it('fails with the reason after too many denials', async () => {
-    const nodes = await world({ count: 4, holders: 3, threshold: 2 }, { consents: () => false });
+    const nodes = await startWithKey(
+      { count: 4, holders: 3, threshold: 2 },
+      { consents: () => false },
+    );
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     const asked = failure(reshare(a, [a, b, d], 2, 20_000));
     await until('asked', () => [b, c].every(({ party }) => party.key('release').changes));
@@ -223,11 +244,11 @@ describe('a change that the holders agree to', () => {
     const error = await asked;
     expect(error).toMatchObject({ code: 'REFUSED_BY_POLICY', details: { rule: 'consent' } });
     expect(error.why).toContain('d is in the office');
-    expect(standing(a)).toBe('active 0');
+    expect(shareStatus(a)).toBe('active 0');
   });
 
   it("changes a key's rules without new shares, even while a holder is offline", async () => {
-    const nodes = await world({ count: 4, holders: 3, threshold: 2 });
+    const nodes = await startWithKey({ count: 4, holders: 3, threshold: 2 });
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     expect(await failure(sign(d, 'mine'))).toMatchObject({ code: 'REFUSED_BY_POLICY' });
     await cluster.kill(c);
@@ -249,7 +270,10 @@ describe('a change that the holders agree to', () => {
   });
 
   it('is refused if its host has 4 open changes for the key or 64 in total', async () => {
-    const nodes = await world({ count: 2, holders: 2, threshold: 2 }, { consents: () => false });
+    const nodes = await startWithKey(
+      { count: 2, holders: 2, threshold: 2 },
+      { consents: () => false },
+    );
     const [a, b] = nodes as [TestNode, TestNode];
     const ask = (key: string, perMinute: number) =>
       failure(a.party.changeRules({ key, limits: { perMinute }, timeoutMs: 1 }, forever()));
@@ -258,8 +282,13 @@ describe('a change that the holders agree to', () => {
     }
     expect(await ask('release', 5)).toMatchObject({ code: 'BUSY' });
     for (let i = 1; i <= 16; i++) {
-      const wish = { name: `key${i}`, suite: 'ed25519', threshold: 2, participants: idsOf(nodes) };
-      await a.party.createKey(wish, forever());
+      const keyRequest = {
+        name: `key${i}`,
+        suite: 'ed25519',
+        threshold: 2,
+        participants: idsOf(nodes),
+      };
+      await a.party.createKey(keyRequest, forever());
     }
     for (let i = 1; i <= 15; i++) for (let n = 1; n <= 4; n++) await ask(`key${i}`, n);
     expect(await ask('key16', 1)).toMatchObject({ code: 'BUSY' });
@@ -270,7 +299,10 @@ describe('a change that the holders agree to', () => {
   });
 
   it("counts against the requesting host's quota, not a forwarding host's", async () => {
-    const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
+    const nodes = await startWithKey(
+      { count: 3, holders: 3, threshold: 2 },
+      { consents: () => false },
+    );
     const [a, b, faulty] = nodes as [TestNode, TestNode, TestNode];
     const { key, changeCount: changes } = a.deps.keyring.get('release');
     const bare = [1, 2, 3, 4].map((perMinute) => {
@@ -289,7 +321,7 @@ describe('a change that the holders agree to', () => {
   });
 
   it('is refused if the rules are already in force or the host has no vote', async () => {
-    const nodes = await world({ count: 4, holders: 3, threshold: 2 });
+    const nodes = await startWithKey({ count: 4, holders: 3, threshold: 2 });
     const [a, , , d] = nodes as [TestNode, TestNode, TestNode, TestNode];
     const same = a.party.changeRules({ key: 'release', policy: 'auto' }, forever());
     expect(await failure(same)).toMatchObject({ code: 'BAD_REQUEST' });
@@ -303,7 +335,10 @@ describe('a change that the holders agree to', () => {
 
 describe('key retirement', () => {
   it("does not take a replay of the host's own statement as consent", async () => {
-    const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
+    const nodes = await startWithKey(
+      { count: 3, holders: 3, threshold: 2 },
+      { consents: () => false },
+    );
     const [a, faulty] = nodes as [TestNode, TestNode];
     const own = signRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
     await faulty.deps.direct.request(a.peerId, TOPICS.retire, own);
@@ -311,11 +346,14 @@ describe('key retirement', () => {
   });
 
   it("cannot be decided by one host, even with a statement in the first release's format", async () => {
-    const nodes = await world({ count: 3, holders: 3, threshold: 2 }, { consents: () => false });
+    const nodes = await startWithKey(
+      { count: 3, holders: 3, threshold: 2 },
+      { consents: () => false },
+    );
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     const entry = a.deps.keyring.get('release');
-    const word = signRetirement(entry, Date.now(), clusterId, a.signer);
-    await a.deps.direct.send(b.peerId, TOPICS.retire, word);
+    const statement = signRetirement(entry, Date.now(), clusterId, a.signer);
+    await a.deps.direct.send(b.peerId, TOPICS.retire, statement);
     await sign(b, 'in use');
     // The statement prompts the operators as if a had requested the retirement.
     await until('asked', () => b.party.key('release').changes?.[0]?.retires === true);
@@ -342,13 +380,13 @@ describe('key retirement', () => {
 
 describe('a key that is stopped on one host', () => {
   it('neither signs nor deals there until it is started, even across a restart', async () => {
-    const nodes = await world({ count: 3, holders: 3, threshold: 2 });
+    const nodes = await startWithKey({ count: 3, holders: 3, threshold: 2 });
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     expect((await c.party.stopKey('release')).status).toBe('stopped');
     expect([...c.disk.keys()].filter((row) => row.startsWith('shares!a/'))).toEqual([]);
     await cluster.kill(c);
     await cluster.boot(c);
-    expect(standing(c)).toBe('stopped 0');
+    expect(shareStatus(c)).toBe('stopped 0');
     expect((await sign(a, 'by the others')).signers).not.toContain(c.peerId);
     await cluster.kill(b);
     await failure(

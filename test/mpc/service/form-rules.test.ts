@@ -22,7 +22,7 @@ const sign = ({ party }: TestNode, key: string, message: Uint8Array) =>
   party.sign({ key, message, fresh: false, timeoutMs: 10_000 }, forever());
 
 /** Wraps a keyring so that its keys appear to have no format rules. */
-function careless(keyring: Keyring): Keyring {
+function withoutFormatRules(keyring: Keyring): Keyring {
   const free = (entry: KeyEntry | undefined): KeyEntry | undefined => {
     if (entry === undefined) return undefined;
     const { allow: _rules, ...key } = entry.key;
@@ -43,22 +43,24 @@ describe('a key restricted to SSH certificates for one user and at most eight ho
   let cluster: TestCluster;
   let ca: Uint8Array;
   beforeAll(async () => {
-    const doctor = (name: string, deps: PartyServiceDeps): PartyServiceDeps =>
-      name === 'node0' ? { ...deps, keyring: careless(deps.keyring) } : deps;
-    cluster = await TestCluster.start(3, { doctor });
+    const patchDeps = (name: string, deps: PartyServiceDeps): PartyServiceDeps =>
+      name === 'node0' ? { ...deps, keyring: withoutFormatRules(deps.keyring) } : deps;
+    cluster = await TestCluster.start(3, { patchDeps });
     const made = await create(cluster, 'ca', ['ssh-cert:principal=deploy,max=8h']);
     ca = fromHex(made.publicKey) ?? new Uint8Array();
     await keyEverywhere(cluster);
   });
   afterAll(() => cluster.stop());
 
-  const certificate = (wish: Partial<Parameters<typeof userCertificate>[0]> = {}): Uint8Array =>
+  const certificate = (
+    keyRequest: Partial<Parameters<typeof userCertificate>[0]> = {},
+  ): Uint8Array =>
     userCertificate({
       ca,
       principals: ['deploy'],
       from: nowS() - 60,
       until: nowS() + 8 * HOUR,
-      ...wish,
+      ...keyRequest,
     });
 
   it('signs such certificates for any requester', async () => {
@@ -107,8 +109,8 @@ describe('a key restricted to SSH certificates for one user and at most eight ho
         .filter(({ to }) => to === undefined)
         .map(({ body }) => Buffer.from(body).toString('latin1'));
     await until('both refusals are reported', () => {
-      const told = gossip().join('').split('REFUSED_BY_POLICY').length - 1;
-      return told >= 2;
+      const receiversOf = gossip().join('').split('REFUSED_BY_POLICY').length - 1;
+      return receiversOf >= 2;
     });
     expect(gossip().filter((body) => body.includes(secret))).toEqual([]);
   });
@@ -136,8 +138,8 @@ describe('logins and tokens', () => {
     const participants = [0, 1, 2].map((i) => cluster.node(i).peerId);
     for (const name of ['tokens', 'notes']) {
       const allow = name === 'tokens' ? ['jws'] : ['raw'];
-      const terms = { name, allow, suite: 'ed25519', threshold: 2, participants };
-      await cluster.node(0).party.createKey(terms, forever());
+      const config = { name, allow, suite: 'ed25519', threshold: 2, participants };
+      await cluster.node(0).party.createKey(config, forever());
     }
     const { nodes } = cluster;
     await until('both keys everywhere', () => nodes.every(({ party }) => party.keyCount === 2));
@@ -149,7 +151,7 @@ describe('logins and tokens', () => {
     (bytes: Uint8Array): boolean =>
       toHex(bytes).includes(signature);
   /** Returns the hosts and DHT addresses that store the signature. */
-  const kept = (signature: string): readonly string[] => [
+  const storedAt = (signature: string): readonly string[] => [
     ...cluster.nodes.flatMap(({ name, disk }) =>
       [...disk.values()].some(has(signature)) ? [name] : [],
     ),
@@ -158,12 +160,12 @@ describe('logins and tokens', () => {
     ),
   ];
   /** Returns the peers that were sent the signature. `undefined` stands for gossip. */
-  const told = (signature: string): ReadonlySet<PeerId | undefined> =>
+  const receiversOf = (signature: string): ReadonlySet<PeerId | undefined> =>
     new Set(cluster.net.frames.flatMap((one) => (has(signature)(one.body) ? [one.to] : [])));
 
   it('are signed again for each request, never stored and never sent to other members', async () => {
     const note = await sign(cluster.node(0), 'notes', utf8Bytes('hello'));
-    await until('other signatures are kept', () => kept(note.signature).length > 3);
+    await until('other signatures are kept', () => storedAt(note.signature).length > 3);
     const holders = [0, 1, 2].map((i) => cluster.node(i).peerId);
     const signatures = new Set<string>();
     for (const i of [0, 0, 1, 3]) {
@@ -177,8 +179,8 @@ describe('logins and tokens', () => {
     expect(signatures.size).toBe(3);
     await new Promise((resolve) => setTimeout(resolve, 500));
     for (const signature of signatures) {
-      expect(kept(signature)).toEqual([]);
-      for (const peer of told(signature)) expect(holders).toContain(peer);
+      expect(storedAt(signature)).toEqual([]);
+      for (const peer of receiversOf(signature)) expect(holders).toContain(peer);
     }
   });
 
@@ -203,20 +205,20 @@ describe('logins and tokens', () => {
         cluster.net.frames.some((one) => one.from === to && one.to === peer),
       ),
     );
-    expect([...told(signature)]).toEqual([holder]);
+    expect([...receiversOf(signature)]).toEqual([holder]);
   });
 
   it('S3: complete if the requester dies, and are signed again when it returns', async () => {
-    const asker = cluster.node(0);
-    await asker.party.changeRules({ key: 'tokens', policy: 'approve' }, forever());
+    const requester = cluster.node(0);
+    await requester.party.changeRules({ key: 'tokens', policy: 'approve' }, forever());
     const others = [cluster.node(1), cluster.node(2)];
     await until('all know', () =>
       others.every(({ party }) => party.key('tokens').policy === 'approve'),
     );
     // The client never gets a response.
-    void sign(asker, 'tokens', claims('deploy')).catch(() => undefined);
+    void sign(requester, 'tokens', claims('deploy')).catch(() => undefined);
     await until('both are asked', () => others.every(({ party }) => party.questions === 1));
-    await cluster.kill(asker);
+    await cluster.kill(requester);
     const waiting = ({ party }: TestNode) =>
       party.sessions.list().find(({ approval }) => approval?.state === 'waiting')?.sessionId ?? '';
     const sid = waiting(cluster.node(1));
@@ -225,8 +227,8 @@ describe('logins and tokens', () => {
       others.every(({ party }) => party.sessions.get(sid).state === 'completed'),
     );
     const before = cluster.records.byAddress.size;
-    await cluster.boot(asker);
-    const again = sign(asker, 'tokens', claims('deploy'));
+    await cluster.boot(requester);
+    const again = sign(requester, 'tokens', claims('deploy'));
     await until('they are asked again', () => others.some(({ party }) => party.questions === 1));
     const [other] = others.filter(({ party }) => party.questions === 1);
     if (other !== undefined) await other.party.sessions.approve(waiting(other));

@@ -9,8 +9,8 @@ import { openPgpKey, userIdOf } from '../../../src/mpc/formats/files/openpgp-wri
 import { forever, TestCluster, until } from './cluster.ts';
 
 describe('a request that includes the preimage of its message', () => {
-  const shown = utf8Bytes('Origin: lab\nSuite: stable\n');
-  const message = sha256(shown);
+  const preimage = utf8Bytes('Origin: lab\nSuite: stable\n');
+  const message = sha256(preimage);
   let cluster: TestCluster;
   beforeAll(async () => {
     cluster = await TestCluster.start(3, {
@@ -21,13 +21,13 @@ describe('a request that includes the preimage of its message', () => {
         allSupport: () => false,
       }),
     });
-    const terms = { suite: 'ed25519', threshold: 2, parties: 3, policy: 'approve' } as const;
-    await cluster.node(0).party.createKey({ name: 'repo', ...terms }, forever());
+    const config = { suite: 'ed25519', threshold: 2, parties: 3, policy: 'approve' } as const;
+    await cluster.node(0).party.createKey({ name: 'repo', ...config }, forever());
   });
   afterAll(() => cluster.stop());
 
   it('shows the preimage to the operators of all hosts that support it', async () => {
-    const request = { key: 'repo', message, shown, fresh: false };
+    const request = { key: 'repo', message, shown: preimage, fresh: false };
     const signed = cluster.node(0).party.sign(request, forever());
     const asked = (i: number) =>
       cluster
@@ -36,7 +36,7 @@ describe('a request that includes the preimage of its message', () => {
         .find(({ approval }) => approval?.state === 'waiting');
     await until('both are asked', () => asked(1) !== undefined && asked(2) !== undefined);
     const sid = asked(1)?.sessionId ?? '';
-    expect(cluster.node(1).party.sessions.content(sid)).toMatchObject({ message, shown });
+    expect(cluster.node(1).party.sessions.content(sid)).toMatchObject({ message, shown: preimage });
     expect(cluster.node(2).party.sessions.content(sid)).toMatchObject({
       message,
       shown: undefined,
@@ -52,10 +52,10 @@ describe('a request that includes the preimage of its message', () => {
       );
     }
     // Events must stay small: a daemon keeps thousands, and a message can list thousands of names.
-    const told = cluster.nodes.flatMap(({ events }) =>
+    const details = cluster.nodes.flatMap(({ events }) =>
       events.flatMap(({ data }) => data.what ?? []),
     );
-    for (const what of told) expect(Object.keys(what)).toEqual(['form', 'text']);
+    for (const what of details) expect(Object.keys(what)).toEqual(['form', 'text']);
   });
 
   it('limits the preimage to 1 MiB and the message to the length of a digest', async () => {
@@ -142,9 +142,11 @@ describe('a key with format rules', () => {
   it('certifies only the OpenPGP user id of its own export', async () => {
     const { publicKey } = await make('pgp', ['openpgp']);
     const certify = (userId: string) => {
-      const { preimage: shown } = openPgpKey(Buffer.from(publicKey, 'hex'), userId);
-      const message = createHash('sha512').update(shown).digest();
-      return cluster.node(0).party.sign({ key: 'pgp', message, shown, fresh: false }, forever());
+      const { preimage: shown: preimage } = openPgpKey(Buffer.from(publicKey, 'hex'), userId);
+      const message = createHash('sha512').update(preimage).digest();
+      return cluster
+        .node(0)
+        .party.sign({ key: 'pgp', message, shown: preimage, fresh: false }, forever());
     };
     await expect(certify('Ada <ada@bank.example>')).rejects.toThrow('another name than pgp <pgp@');
     await expect(certify(userIdOf('pgp', 'lab'))).resolves.toMatchObject({ cached: false });
@@ -153,13 +155,17 @@ describe('a key with format rules', () => {
   it('sends holders the required preimage even before they announce their features', async () => {
     await make('mini', ['minisign']);
     for (const { peerId } of cluster.nodes) outdated.add(peerId);
-    const ask = (message: Uint8Array, shown?: Uint8Array) =>
-      cluster
-        .node(0)
-        .party.sign(
-          { key: 'mini', message, fresh: false, timeoutMs: 15_000, ...(shown && { shown }) },
-          forever(),
-        );
+    const ask = (message: Uint8Array, preimage?: Uint8Array) =>
+      cluster.node(0).party.sign(
+        {
+          key: 'mini',
+          message,
+          fresh: false,
+          timeoutMs: 15_000,
+          ...(preimage && { shown: preimage }),
+        },
+        forever(),
+      );
     const hash = new Uint8Array(64).fill(7);
     const signature = Buffer.from((await ask(hash)).signature, 'hex');
     const comment = Buffer.concat([signature, Buffer.from('file:app')]);
@@ -174,16 +180,22 @@ describe('a key with format rules', () => {
   });
 
   it('rejects a format that its suite cannot sign', async () => {
-    const wish = { name: 'p', suite: 'p256', threshold: 2, parties: 3, allow: ['ssh'] } as const;
-    await expect(cluster.node(0).party.createKey(wish, forever())).rejects.toThrow(
+    const keyRequest = {
+      name: 'p',
+      suite: 'p256',
+      threshold: 2,
+      parties: 3,
+      allow: ['ssh'],
+    } as const;
+    await expect(cluster.node(0).party.createKey(keyRequest, forever())).rejects.toThrow(
       'a p256 key signs no ssh',
     );
   });
 
   it('signs any bytes as raw if no other format exists for its suite', async () => {
     const { party } = cluster.node(0);
-    const wish = { suite: 'secp256k1-tr', threshold: 2, parties: 3, allow: ['raw'] } as const;
-    await party.createKey({ name: 'coins', ...wish }, forever());
+    const keyRequest = { suite: 'secp256k1-tr', threshold: 2, parties: 3, allow: ['raw'] } as const;
+    await party.createKey({ name: 'coins', ...keyRequest }, forever());
     const message = utf8Bytes('SSHSIG'.padEnd(32));
     const signing = party.sign({ key: 'coins', message, fresh: false }, forever());
     await expect(signing).resolves.toMatchObject({ cached: false });
@@ -198,8 +210,8 @@ describe('a key with format rules', () => {
       cluster.nodes.every((node) => node.party.key('late').policy === 'approve'),
     );
     const holder = cluster.nodes.find(
-      ({ peerId, party: { questions } }) =>
-        questions === 0 &&
+      ({ peerId, party: { questions: prompts } }) =>
+        prompts === 0 &&
         peerId !== cluster.node(0).peerId &&
         party.key('late').parties.some((one) => one.peerId === peerId),
     );

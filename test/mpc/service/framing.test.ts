@@ -26,9 +26,9 @@ afterEach(() => cluster.stop());
 
 async function setUp(threshold: number, names: readonly string[]) {
   cluster = await TestCluster.start(3);
-  const [driver, other, liar] = cluster.nodes as [TestNode, TestNode, TestNode];
+  const [coordinator, other, liar] = cluster.nodes as [TestNode, TestNode, TestNode];
   for (const name of names) {
-    await driver.party.createKey({ name, suite: 'ed25519', threshold, parties: 3 }, forever());
+    await coordinator.party.createKey({ name, suite: 'ed25519', threshold, parties: 3 }, forever());
   }
   await until('the keys everywhere', () =>
     cluster.nodes.every(
@@ -36,14 +36,15 @@ async function setUp(threshold: number, names: readonly string[]) {
         party.keys().filter(({ status }) => status === 'active').length === names.length,
     ),
   );
-  return { driver, other, liar };
+  return { driver: coordinator, other, liar };
 }
 
 /** Returns the distinct signing packages that a node has sent. */
-function packagesOf(driver: TestNode): readonly Received<PackageMessage>[] {
+function packagesOf(coordinator: TestNode): readonly Received<PackageMessage>[] {
   const found = new Map<string, Received<PackageMessage>>();
   for (const { from, topic, body } of cluster.net.frames) {
-    if (from !== driver.peerId || (topic !== TOPICS.propose && topic !== TOPICS.message)) continue;
+    if (from !== coordinator.peerId || (topic !== TOPICS.propose && topic !== TOPICS.message))
+      continue;
     const envelope =
       topic === TOPICS.propose ? wire.readPropose(body).first : wire.readMessage(body).envelope;
     if (envelope === null || unpackResult(envelope) !== undefined) continue;
@@ -84,7 +85,7 @@ const expectHonest = (): void => {
 };
 
 it('a holder cannot frame a coordinator by reusing nonce sequence numbers across keys', async () => {
-  const { driver, liar } = await setUp(3, ['one', 'two']);
+  const { driver: coordinator, liar } = await setUp(3, ['one', 'two']);
   liar.deps.direct.handle(TOPICS.nonces, async (from, body) => {
     const { keyId, epoch, count } = decodeNonceRequest(body);
     const share = { index: 1, signingShare: new Uint8Array(32).fill(3) };
@@ -96,17 +97,17 @@ it('a holder cannot frame a coordinator by reusing nonce sequence numbers across
     return signBatch(batch, clusterId, liar.signer);
   });
   const sign = (key: string, text: string) =>
-    driver.party.sign({ key, message: Buffer.from(text), fresh: false }, forever());
+    coordinator.party.sign({ key, message: Buffer.from(text), fresh: false }, forever());
   for (const key of ['one', 'two']) {
     await sign(key, 'first');
-    await until('commitments ahead', () => driver.party.readySignatures(key) > 0);
+    await until('commitments ahead', () => coordinator.party.readySignatures(key) > 0);
     await sign(key, 'second');
   }
   const seqOf = ({ message }: Received<PackageMessage>): number | undefined =>
     message.kind === 'pooled'
       ? message.pairs.find(({ holder }) => holder === liar.peerId)?.seq
       : undefined;
-  const pooled = packagesOf(driver).filter((one) => seqOf(one) !== undefined);
+  const pooled = packagesOf(coordinator).filter((one) => seqOf(one) !== undefined);
   const [first, second] = pooled.flatMap((a) =>
     pooled.filter((b) => a.message.sid !== b.message.sid && seqOf(a) === seqOf(b)),
   );
@@ -121,9 +122,9 @@ it('a holder cannot frame a coordinator by reusing nonce sequence numbers across
 }, 60_000);
 
 it('a holder cannot frame a proposer by replaying a request that it has forgotten', async () => {
-  const { driver, liar } = await setUp(2, ['one']);
+  const { driver: coordinator, liar } = await setUp(2, ['one']);
   const sign = (text: string) =>
-    driver.party.sign({ key: 'one', message: Buffer.from(text), fresh: true }, forever());
+    coordinator.party.sign({ key: 'one', message: Buffer.from(text), fresh: true }, forever());
   const sid = (await sign('pay once')).sessionId as SessionId;
   const brought = cluster.net.frames.find(
     ({ topic, body }) =>
@@ -134,13 +135,13 @@ it('a holder cannot frame a proposer by replaying a request that it has forgotte
   // Run enough sessions to evict both this session's machine and its record.
   for (let i = 0; i < 70; i++) await sign(`later ${i}`);
   for (let i = 0; i < 12; i++) {
-    const proposals = Array.from({ length: 100 }, () => strangeProposal(liar));
+    const proposals = Array.from({ length: 100 }, () => unstartedProposal(liar));
     await liar.deps.gossip.publish(TOPICS.session, wire.news({ proposals, events: [] }));
   }
-  await until('it is forgotten', () => driver.deps.sessions.get(sid) === undefined);
+  await until('it is forgotten', () => coordinator.deps.sessions.get(sid) === undefined);
   const { topic, body } = brought;
-  cluster.net.inject({ from: liar.peerId, to: driver.peerId, topic, body });
-  const packagesHere = () => packagesOf(driver).filter(({ message }) => message.sid === sid);
+  cluster.net.inject({ from: liar.peerId, to: coordinator.peerId, topic, body });
+  const packagesHere = () => packagesOf(coordinator).filter(({ message }) => message.sid === sid);
   await until('it coordinates again', () => packagesHere().length > 1);
   const packages = packagesHere();
   const slots = packages.map(({ message: { boot, counter } }) => `${boot}/${counter}`);
@@ -151,7 +152,7 @@ it('a holder cannot frame a proposer by replaying a request that it has forgotte
 }, 120_000);
 
 /** Builds a key generation proposal that the liar announces but never runs. */
-function strangeProposal(liar: TestNode): Uint8Array {
+function unstartedProposal(liar: TestNode): Uint8Array {
   const parties = cluster.nodes.slice(1).map(({ peerId }, i) => ({
     peerId,
     index: i + 1,

@@ -18,7 +18,7 @@ import { testSigner } from '../../support/world.ts';
 import { TestCluster } from './cluster.ts';
 
 const here = 'c1'.repeat(32) as ClusterId;
-const TERMS = {
+const PARAMETERS = {
   jti: new Uint8Array(16).fill(5),
   name: 'late',
   suite: 'ed25519',
@@ -28,7 +28,7 @@ const TERMS = {
   addresses: ['/ip4/10.0.0.1/tcp/4750'],
 };
 const signer = await testSigner('proposer');
-const text = sealGatheringToken(here, TERMS, signer);
+const text = sealGatheringToken(here, PARAMETERS, signer);
 
 const codeOf = (work: () => unknown): unknown => {
   try {
@@ -40,7 +40,7 @@ const codeOf = (work: () => unknown): unknown => {
 
 describe('an enrollment token', () => {
   it('contains the waiting host, its addresses and the key parameters', () => {
-    expect(openGatheringToken(text, here)).toEqual({ ...TERMS, proposer: signer.peerId });
+    expect(openGatheringToken(text, here)).toEqual({ ...PARAMETERS, proposer: signer.peerId });
   });
 
   it('from another cluster fails with UNAUTHORISED', () => {
@@ -72,11 +72,15 @@ describe('an enrollment token', () => {
         .joinGathering(token, new AbortController().signal)
         .catch((e: { code: string }) => e.code);
     expect(await join(text)).toBe('NOT_A_MEMBER');
-    expect(await join(sealGatheringToken(here, TERMS, own))).toBe('CONFLICT');
-    const unknown = sealGatheringToken(here, { ...TERMS, suite: 'rot13' }, cluster.node(1).signer);
+    expect(await join(sealGatheringToken(here, PARAMETERS, own))).toBe('CONFLICT');
+    const unknown = sealGatheringToken(
+      here,
+      { ...PARAMETERS, suite: 'rot13' },
+      cluster.node(1).signer,
+    );
     expect(await join(unknown)).toBe('UNSUPPORTED_SUITE');
     expect(sighted).toEqual([]);
-    const closed = sealGatheringToken(here, TERMS, cluster.node(1).signer);
+    const closed = sealGatheringToken(here, PARAMETERS, cluster.node(1).signer);
     expect(await join(closed)).toBe('SESSION_EXPIRED');
     expect(sighted).toHaveLength(1);
     await cluster.stop();

@@ -6,15 +6,18 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { forever, TestCluster, type TestNode, until } from './cluster.ts';
 
-const TROUBLE = 'mDNS, announcements and DHT cannot find 2 missing members';
+const DISCOVERY_ERROR = 'mDNS, announcements and DHT cannot find 2 missing members';
 
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
 /** Starts a cluster in which node 0 is unreachable until a token reveals its address. */
-async function apart(count: number, trouble: string | undefined): Promise<TestNode> {
+async function startPartitioned(
+  count: number,
+  discoveryError: string | undefined,
+): Promise<TestNode> {
   cluster = await TestCluster.start(count);
-  cluster.trouble = trouble;
+  cluster.discoveryError = discoveryError;
   const [first] = cluster.nodes;
   for (const node of cluster.nodes.slice(1)) {
     cluster.net.cut(cluster.node(0).peerId, node.peerId);
@@ -36,7 +39,7 @@ const create = (node: TestNode, change = {}, signal = forever()) =>
 
 /** Returns the token of the enrollment that is waiting on a node. */
 async function tokenOf(node: TestNode, name = 'late'): Promise<string> {
-  const find = () => node.party.gatherings().find((gathering) => gathering.name === name);
+  const find = () => node.party.gatherings().find((enrollment) => enrollment.name === name);
   await until(`${name} waits`, () => find() !== undefined);
   return find()?.token ?? '';
 }
@@ -50,13 +53,13 @@ const code = (work: Promise<unknown>): Promise<string> =>
 
 describe('an enrollment', () => {
   it('creates the key with the members that join by token while discovery is down', async () => {
-    const proposer = await apart(4, TROUBLE);
+    const proposer = await startPartitioned(4, DISCOVERY_ERROR);
     const key = create(proposer);
     const token = await tokenOf(proposer);
     expect(token).toMatch(/^bzzz-join1[a-z2-7]+$/);
     expect(proposer.events).toContainEqual({
       kind: 'session.gathering',
-      data: { name: 'late', token, reason: TROUBLE, need: 3, have: 1 },
+      data: { name: 'late', token, reason: DISCOVERY_ERROR, need: 3, have: 1 },
     });
     expect(proposer.log.join('\n')).not.toContain(token);
     const joiners = [cluster.node(1), cluster.node(3)];
@@ -87,7 +90,7 @@ describe('an enrollment', () => {
   });
 
   it('does not start if discovery works and there are simply too few members', async () => {
-    const proposer = await apart(3, undefined);
+    const proposer = await startPartitioned(3, undefined);
     expect(await code(create(proposer))).toBe('INSUFFICIENT_PERSISTENT_PARTIES');
     expect(proposer.party.gatherings()).toEqual([]);
     expect(proposer.events).toEqual([]);
@@ -98,7 +101,7 @@ describe('an enrollment', () => {
     ['no member has the role', { composition: { persistent: 2, delegate: 1 } }],
     ['the request names its participants', { parties: undefined, participants: 'all' }],
   ])('fails at once, even with discovery down, if %s', async (_, change) => {
-    const proposer = await apart(3, TROUBLE);
+    const proposer = await startPartitioned(3, DISCOVERY_ERROR);
     const all = cluster.nodes.map(({ peerId }) => peerId);
     const asked = 'participants' in change ? { ...change, participants: all } : change;
     expect(await code(create(proposer, asked))).toMatch(/^INSUFFICIENT_/);
@@ -106,15 +109,15 @@ describe('an enrollment', () => {
   });
 
   it('does not start for an invalid request', async () => {
-    const proposer = await apart(3, TROUBLE);
-    const stranger = 'stranger';
-    expect(await code(create(proposer, { requesters: [stranger] }))).toBe('NOT_A_MEMBER');
+    const proposer = await startPartitioned(3, DISCOVERY_ERROR);
+    const nonMember = 'stranger';
+    expect(await code(create(proposer, { requesters: [nonMember] }))).toBe('NOT_A_MEMBER');
     expect(await code(create(proposer, { threshold: 5 }))).toBe('INVALID_THRESHOLD');
     expect(proposer.party.gatherings()).toEqual([]);
   });
 
   it('fails at the deadline with the reason for the discovery failure', async () => {
-    const proposer = await apart(3, TROUBLE);
+    const proposer = await startPartitioned(3, DISCOVERY_ERROR);
     const timers = proposer.clock.running();
     // Leave enough time for a host to join on a busy machine.
     const failure = create(proposer, { timeoutMs: 3_000 }).catch((thrown: unknown) => thrown);
@@ -123,15 +126,15 @@ describe('an enrollment', () => {
     expect(error).toMatchObject({
       code: 'INSUFFICIENT_PERSISTENT_PARTIES',
       message: '3 persistent parties needed, 2 available',
-      details: { need: 3, have: 2, trouble: TROUBLE },
+      details: { need: 3, have: 2, trouble: DISCOVERY_ERROR },
     });
-    expect((error as { why: string }).why).toContain(TROUBLE);
+    expect((error as { why: string }).why).toContain(DISCOVERY_ERROR);
     expect(proposer.party.gatherings()).toEqual([]);
     expect(proposer.clock.running()).toBe(timers);
   });
 
   it("reserves the key's name until the client disconnects", async () => {
-    const proposer = await apart(3, TROUBLE);
+    const proposer = await startPartitioned(3, DISCOVERY_ERROR);
     const client = new AbortController();
     const timers = proposer.clock.running();
     const key = code(create(proposer, {}, client.signal));
@@ -146,7 +149,7 @@ describe('an enrollment', () => {
   });
 
   it('takes another member if one that joined has left', async () => {
-    const proposer = await apart(4, TROUBLE);
+    const proposer = await startPartitioned(4, DISCOVERY_ERROR);
     const key = create(proposer);
     const token = await tokenOf(proposer);
     await join(cluster.node(1), token);
@@ -158,7 +161,7 @@ describe('an enrollment', () => {
   });
 
   it('ends when the node drains', async () => {
-    const proposer = await apart(3, TROUBLE);
+    const proposer = await startPartitioned(3, DISCOVERY_ERROR);
     const key = code(create(proposer));
     await tokenOf(proposer);
     await proposer.party.drain(1_000);
@@ -166,7 +169,7 @@ describe('an enrollment', () => {
   });
 
   it('can be joined only with its own token when two are waiting', async () => {
-    const proposer = await apart(4, TROUBLE);
+    const proposer = await startPartitioned(4, DISCOVERY_ERROR);
     const [early, late] = [create(proposer, { name: 'early', parties: 2 }), create(proposer)];
     const [a, b] = [await tokenOf(proposer, 'early'), await tokenOf(proposer)];
     expect(a).not.toBe(b);
@@ -178,7 +181,7 @@ describe('an enrollment', () => {
   });
 
   it('on an unreachable host fails to join with PEER_UNREACHABLE and leaks no timer', async () => {
-    const proposer = await apart(3, TROUBLE);
+    const proposer = await startPartitioned(3, DISCOVERY_ERROR);
     cluster.sighted = () => {};
     const key = code(create(proposer, { timeoutMs: 300 }));
     const node = cluster.node(1);

@@ -68,19 +68,19 @@ const signing = (change: Partial<SignProposal> = {}): SignProposal => {
   };
   return { ...base, requestId: change.requestId ?? requestIdOf(base) };
 };
-const tokenFor = (sealed: SignedProposal, peerId: PeerId, signer = evil) => {
+const tokenFor = (signed: SignedProposal, peerId: PeerId, signer = evil) => {
   const index = key.parties.find((party) => party.peerId === peerId)?.index ?? 1;
-  return signJoinToken(clusterId, sealed.sid, [{ peerId, index }], 10_000, { signer, random });
+  return signJoinToken(clusterId, signed.sid, [{ peerId, index }], 10_000, { signer, random });
 };
 const propose = async (
   proposal: KeygenProposal | SignProposal,
   parts: Partial<Parameters<typeof wire.propose>[0]> = {},
   signer = evil,
 ) => {
-  const sealed = signProposal(proposal, signer);
+  const signed = signProposal(proposal, signer);
   const body = wire.propose({
-    proposal: sealed.envelope,
-    token: tokenFor(sealed, victim),
+    proposal: signed.envelope,
+    token: tokenFor(signed, victim),
     message,
     ...parts,
   });
@@ -138,19 +138,19 @@ describe('a malicious member', () => {
     expect(brought).toMatchObject({ code: 'UNAUTHORISED' });
     const inside = cluster.node(0).deps.direct;
     const next = () => signProposal(signing({ proposer: proposer.peerId }), proposer);
-    const ask = async (token: (sealed: SignedProposal) => Uint8Array) => {
-      const sealed = next();
-      const body = wire.propose({ proposal: sealed.envelope, token: token(sealed), message });
+    const ask = async (token: (signed: SignedProposal) => Uint8Array) => {
+      const signed = next();
+      const body = wire.propose({ proposal: signed.envelope, token: token(signed), message });
       return wire.readAnswer(await inside.request(victim, TOPICS.propose, body));
     };
-    const nobody = (sealed: SignedProposal) =>
-      signJoinToken(clusterId, sealed.sid, [], 10_000, { signer: proposer, random });
+    const nobody = (signed: SignedProposal) =>
+      signJoinToken(clusterId, signed.sid, [], 10_000, { signer: proposer, random });
     expect(await ask(nobody)).toMatchObject({ code: 'UNAUTHORISED' });
     expect(await ask(() => new Uint8Array())).toMatchObject({ code: 'BAD_MESSAGE' });
     expect(await ask(() => good)).toMatchObject({ code: 'BAD_MESSAGE' });
-    expect(await ask((sealed) => tokenFor(sealed, victim))).toMatchObject({ code: 'BAD_MESSAGE' });
+    expect(await ask((signed) => tokenFor(signed, victim))).toMatchObject({ code: 'BAD_MESSAGE' });
     const other = cluster.node(2).peerId;
-    expect(await ask((sealed) => tokenFor(sealed, other, proposer))).toMatchObject({
+    expect(await ask((signed) => tokenFor(signed, other, proposer))).toMatchObject({
       code: 'UNAUTHORISED',
     });
     expect(live()).toEqual([0, 0, 0]);
@@ -158,10 +158,10 @@ describe('a malicious member', () => {
 
   it("S2: cannot substitute a message that does not match the proposal's hash", async () => {
     const proposer = cluster.node(0).signer;
-    const sealed = signProposal(signing({ proposer: proposer.peerId }), proposer);
-    const token = tokenFor(sealed, victim, proposer);
+    const signed = signProposal(signing({ proposer: proposer.peerId }), proposer);
+    const token = tokenFor(signed, victim, proposer);
     for (const swapped of [utf8Bytes('another'), null]) {
-      const body = wire.propose({ proposal: sealed.envelope, token, message: swapped });
+      const body = wire.propose({ proposal: signed.envelope, token, message: swapped });
       const answer = await cluster.node(0).deps.direct.request(victim, TOPICS.propose, body);
       expect(['BAD_MESSAGE', 'CONFLICT']).toContain(wire.readAnswer(answer)?.code);
     }
@@ -170,17 +170,17 @@ describe('a malicious member', () => {
 
   it('cannot retry a refused session, and the refusing node shows the reason', async () => {
     const proposal = signing();
-    const sealed = signProposal(proposal, evil);
+    const signed = signProposal(proposal, evil);
     const body = wire.propose({
-      proposal: sealed.envelope,
-      token: tokenFor(sealed, victim),
+      proposal: signed.envelope,
+      token: tokenFor(signed, victim),
       message,
     });
     const ask = async () =>
       wire.readAnswer(await direct.request(victim, TOPICS.propose, body))?.code;
     expect(await ask()).toBe('REFUSED_BY_POLICY');
     expect(await ask()).toBe('CONFLICT');
-    const shown = cluster.node(1).party.sessions.get(sealed.sid);
+    const shown = cluster.node(1).party.sessions.get(signed.sid);
     expect(shown.parties.find(({ peerId }) => peerId === victim)?.state).toBe('refused');
   });
 

@@ -35,7 +35,7 @@ beforeAll(async () => {
 afterAll(() => cluster.stop());
 
 /** Generates a key as another program would, and returns an import request for each party. */
-function elsewhere(name: string, suiteName: SuiteName, extra: Partial<ImportKeyRequest> = {}) {
+function externalKey(name: string, suiteName: SuiteName, extra: Partial<ImportKeyRequest> = {}) {
   const suite = suiteOf(suiteName);
   const { key, shares } = makeKey(suite, 2, 3);
   const open = publicToJson({
@@ -55,26 +55,26 @@ function elsewhere(name: string, suiteName: SuiteName, extra: Partial<ImportKeyR
     }),
   );
   // Deliberately not in peer id order.
-  const seats = [2, 0, 1];
-  const participants = seats.map((i) => cluster.node(i).peerId);
-  const request = (seat: number, change: Partial<ImportKeyRequest> = {}): ImportKeyRequest => ({
+  const indices = [2, 0, 1];
+  const participants = indices.map((i) => cluster.node(i).peerId);
+  const request = (index: number, change: Partial<ImportKeyRequest> = {}): ImportKeyRequest => ({
     name,
-    keyPackage: own[seat] ?? '',
+    keyPackage: own[index] ?? '',
     publicKeyPackage: open,
     participants,
     ...extra,
     ...change,
   });
-  const bring = (seat: number, change: Partial<ImportKeyRequest> = {}) =>
-    cluster.node(seats[seat] ?? 0).party.importKey(request(seat, change), forever());
+  const importShare = (index: number, change: Partial<ImportKeyRequest> = {}) =>
+    cluster.node(indices[index] ?? 0).party.importKey(request(index, change), forever());
   return {
     key,
     own,
     open,
     request,
-    bring,
+    bring: importShare,
     participants,
-    nodeOf: (seat: number) => seats[seat] ?? 0,
+    nodeOf: (index: number) => indices[index] ?? 0,
   };
 }
 const codeOf = (promise: Promise<unknown>) =>
@@ -97,14 +97,14 @@ it('a memory-only holder also wipes its share from an earlier import', () => {
 
 describe('an imported key', () => {
   it('exists once every holder has imported its share, and keeps its public key', async () => {
-    const { bring, participants, key } = elsewhere('brought', 'ed25519');
-    expect(await bring(0)).toEqual({
+    const { bring: importShare, participants, key } = externalKey('brought', 'ed25519');
+    expect(await importShare(0)).toEqual({
       state: 'waiting',
       key: null,
       waitingFor: participants.slice(1),
     });
-    expect(await bring(2)).toMatchObject({ state: 'waiting', waitingFor: [participants[1]] });
-    const done = await bring(1);
+    expect(await importShare(2)).toMatchObject({ state: 'waiting', waitingFor: [participants[1]] });
+    const done = await importShare(1);
     expect(done).toMatchObject({
       state: 'done',
       waitingFor: [],
@@ -125,14 +125,14 @@ describe('an imported key', () => {
   });
 
   it('in the binary BIP 340 format produces signatures that other libraries verify', async () => {
-    const { bring, own, open, key } = elsewhere('taproot', 'secp256k1-tr');
-    const binary = (seat: number) => ({
-      keyPackage: toHex(keyToBytes(keyFromJson(own[seat] ?? ''))),
+    const { bring: importShare, own, open, key } = externalKey('taproot', 'secp256k1-tr');
+    const binary = (index: number) => ({
+      keyPackage: toHex(keyToBytes(keyFromJson(own[index] ?? ''))),
       publicKeyPackage: toHex(publicToBytes(publicFromJson(open))),
     });
-    await bring(0, binary(0));
-    await bring(1, binary(1));
-    expect(await bring(2, binary(2))).toMatchObject({ state: 'done' });
+    await importShare(0, binary(0));
+    await importShare(1, binary(1));
+    expect(await importShare(2, binary(2))).toMatchObject({ state: 'done' });
     const message = utf8Bytes('spend');
     const { party } = cluster.node(1);
     const signed = await party.sign({ key: 'taproot', message, fresh: false }, forever());
@@ -170,8 +170,8 @@ describe('an imported key', () => {
   });
 
   it('K3: never leaks a share into a log line, event or frame', async () => {
-    const { bring, own } = elsewhere('canary', 'ed25519');
-    for (const seat of [0, 1, 2]) await bring(seat);
+    const { bring: importShare, own } = externalKey('canary', 'ed25519');
+    for (const index of [0, 1, 2]) await importShare(index);
     await until('known', () =>
       cluster
         .node(3)
@@ -190,8 +190,8 @@ describe('an imported key', () => {
   });
 
   it('is fully validated before anything is stored or sent', async () => {
-    const good = elsewhere('odd', 'ed25519');
-    const other = elsewhere('odd', 'ed25519');
+    const good = externalKey('odd', 'ed25519');
+    const other = externalKey('odd', 'ed25519');
     const cases: [string, Partial<ImportKeyRequest>, string][] = [
       ['the public file of another key', { publicKeyPackage: other.open }, 'BAD_MESSAGE'],
       ['another party’s share', { keyPackage: good.own[1] ?? '' }, 'BAD_REQUEST'],
@@ -215,16 +215,16 @@ describe('an imported key', () => {
   });
 
   it('with a different configuration is a separate import that needs its own agreement', async () => {
-    const { bring, participants } = elsewhere('terms', 'ed25519');
-    await bring(0);
-    await bring(1, { policy: 'approve' });
-    expect(await bring(2)).toMatchObject({ state: 'waiting', waitingFor: [participants[1]] });
-    expect(await bring(1)).toMatchObject({ state: 'done' });
+    const { bring: importShare, participants } = externalKey('terms', 'ed25519');
+    await importShare(0);
+    await importShare(1, { policy: 'approve' });
+    expect(await importShare(2)).toMatchObject({ state: 'waiting', waitingFor: [participants[1]] });
+    expect(await importShare(1)).toMatchObject({ state: 'done' });
   });
 
   it('cannot be completed twice by a holder that makes the first attempt fail', async () => {
-    const { bring, key, nodeOf, participants } = elsewhere('twice', 'ed25519');
-    const honest = [0, 1].map((seat) => cluster.node(nodeOf(seat)));
+    const { bring: importShare, key, nodeOf, participants } = externalKey('twice', 'ed25519');
+    const honest = [0, 1].map((index) => cluster.node(nodeOf(index)));
     const faulty = cluster.node(nodeOf(2));
     const unfinished = () =>
       Promise.all(honest.map(({ deps }) => deps.keystore.pendingSessions())).then((all) =>
@@ -238,9 +238,9 @@ describe('an imported key', () => {
       await expect.poll(unfinished, { timeout: 30_000 }).toHaveLength(2);
       throw new Error('refused');
     };
-    await bring(0);
-    await bring(1);
-    await expect(bring(2)).rejects.toThrow();
+    await importShare(0);
+    await importShare(1);
+    await expect(importShare(2)).rejects.toThrow();
     keystore.putPending = putPending;
     await until('the attempt has ended', () =>
       cluster.nodes.every(({ party }) => party.liveSessions === 0),
@@ -251,49 +251,50 @@ describe('an imported key', () => {
     await cluster.boot(cluster.node(nodeOf(0)));
     expect(await unfinished()).toHaveLength(2);
     const replaced = participants.with(1, cluster.node(3).peerId);
-    await expect(bring(0, { participants: replaced })).rejects.toThrow(
+    await expect(importShare(0, { participants: replaced })).rejects.toThrow(
       `included ${participants[1]}`,
     );
     const waitingFor = honest.map(({ peerId }) => peerId);
-    expect(await bring(2)).toMatchObject({ state: 'waiting', waitingFor });
-    expect(await bring(0)).toMatchObject({ state: 'waiting' });
+    expect(await importShare(2)).toMatchObject({ state: 'waiting', waitingFor });
+    expect(await importShare(0)).toMatchObject({ state: 'waiting' });
     expect(await unfinished()).toHaveLength(1);
-    expect(await bring(1)).toMatchObject({ key: { publicKey: toHex(key.groupKey) } });
+    expect(await importShare(1)).toMatchObject({ key: { publicKey: toHex(key.groupKey) } });
     await expect.poll(unfinished).toEqual([]);
   });
 
   it('can be retried under its name while a silent holder keeps the first attempt open', async () => {
-    const { bring, nodeOf } = elsewhere('stalled', 'ed25519');
-    const pendingAt = (seat: number) => cluster.node(nodeOf(seat)).deps.keystore.pendingSessions();
+    const { bring: importShare, nodeOf } = externalKey('stalled', 'ed25519');
+    const pendingAt = (index: number) =>
+      cluster.node(nodeOf(index)).deps.keystore.pendingSessions();
     const faulty = cluster.node(nodeOf(2));
     faulty.deps.keystore.putPending = () => new Promise(() => {});
-    await bring(0);
-    await bring(2);
-    const first = codeOf(bring(1));
+    await importShare(0);
+    await importShare(2);
+    const first = codeOf(importShare(1));
     await expect.poll(() => pendingAt(0), { timeout: 30_000 }).toHaveLength(1);
-    for (const seat of [0, 1]) await bring(seat);
+    for (const index of [0, 1]) await importShare(index);
     expect(await first).toBe('CANCELLED');
     await expect.poll(async () => [await pendingAt(0), await pendingAt(1)]).toEqual([[], []]);
     Reflect.deleteProperty(faulty.deps.keystore, 'putPending');
-    expect(await bring(2)).toMatchObject({ state: 'done' });
+    expect(await importShare(2)).toMatchObject({ state: 'done' });
   });
 
   it('can be imported only once, unless the first key was retired', async () => {
-    const { bring, nodeOf } = elsewhere('once', 'ed25519');
-    for (const seat of [0, 1, 2]) await bring(seat);
-    await expect(bring(2, { name: 'copy' })).rejects.toThrow('already imported as once');
+    const { bring: importShare, nodeOf } = externalKey('once', 'ed25519');
+    for (const index of [0, 1, 2]) await importShare(index);
+    await expect(importShare(2, { name: 'copy' })).rejects.toThrow('already imported as once');
     const { party } = cluster.node(nodeOf(2));
     await party.retireKey({ key: 'once' });
     await until('it is retired', () => party.key('once').waitingFor === undefined);
-    expect(await bring(2, { name: 'copy' })).toMatchObject({ state: 'waiting' });
+    expect(await importShare(2, { name: 'copy' })).toMatchObject({ state: 'waiting' });
   });
 
   it('uses the configuration that the operator corrected, not the original one', async () => {
-    const { bring, participants } = elsewhere('corrected', 'ed25519');
-    await bring(0);
-    await bring(1);
-    await bring(0, { policy: 'approve' });
-    expect(await bring(2)).toMatchObject({ state: 'waiting', waitingFor: [participants[0]] });
+    const { bring: importShare, participants } = externalKey('corrected', 'ed25519');
+    await importShare(0);
+    await importShare(1);
+    await importShare(0, { policy: 'approve' });
+    expect(await importShare(2)).toMatchObject({ state: 'waiting', waitingFor: [participants[0]] });
   });
 
   it('has the share of an unrecorded attempt deleted on startup', async () => {
@@ -315,8 +316,8 @@ describe('an imported key', () => {
   });
 
   it('does not count as imported on a host that received it by a reshare', async () => {
-    const { bring, nodeOf, participants, request } = elsewhere('handed', 'ed25519');
-    for (const seat of [0, 1, 2]) await bring(seat);
+    const { bring: importShare, nodeOf, participants, request } = externalKey('handed', 'ed25519');
+    for (const index of [0, 1, 2]) await importShare(index);
     const { deps, party, peerId } = cluster.node(3);
     await until('it is known', () => deps.keyring.byName('handed').length > 0);
     const reshare = { key: 'handed', participants: [...participants, peerId] };
@@ -327,8 +328,8 @@ describe('an imported key', () => {
   });
 
   it('keeps the holders of its last attempt when an earlier attempt completes', async () => {
-    const { key, participants } = elsewhere('late', 'ed25519');
-    const desk = new ImportDesk(cluster.node(0).deps);
+    const { key, participants } = externalKey('late', 'ed25519');
+    const manager = new ImportDesk(cluster.node(0).deps);
     const proposal = {
       v: 1,
       requesters: [],
@@ -340,22 +341,22 @@ describe('an imported key', () => {
       parties: participants.map((peerId) => ({ peerId })),
       imported: key,
     } as unknown as KeygenProposal;
-    const terms = importConfigOf(proposal)!;
+    const config = importConfigOf(proposal)!;
     const [earlier, last] = ['01', '02'].map((byte) => byte.repeat(32) as SessionId) as [
       SessionId,
       SessionId,
     ];
-    desk.add(terms, { share: { index: 1, signingShare: new Uint8Array(32) }, public: key });
-    await desk.spend({ sid: last, proposal, envelope: new Uint8Array() });
-    const retry = () => codeOf(desk.checkRetry({ ...terms, parties: terms.parties.slice(1) }));
-    await desk.completed(earlier, key.groupKey);
+    manager.add(config, { share: { index: 1, signingShare: new Uint8Array(32) }, public: key });
+    await manager.spend({ sid: last, proposal, envelope: new Uint8Array() });
+    const retry = () => codeOf(manager.checkRetry({ ...config, parties: config.parties.slice(1) }));
+    await manager.completed(earlier, key.groupKey);
     expect(await retry()).toBe('CONFLICT');
-    await desk.completed(last, key.groupKey);
+    await manager.completed(last, key.groupKey);
     expect(await retry()).toBe('accepted');
   });
 
   it('is refused by a holder that did not import it', async () => {
-    const { key, participants } = elsewhere('forced', 'ed25519');
+    const { key, participants } = externalKey('forced', 'ed25519');
     const evil = cluster.node(0);
     const random = testRandom('import');
     const proposal: KeygenProposal = {
@@ -379,11 +380,11 @@ describe('an imported key', () => {
       requesters: [evil.peerId],
       imported: { groupKey: key.groupKey, verifyingShares: key.verifyingShares },
     };
-    const sealed = signProposal(proposal, evil.signer);
+    const signed = signProposal(proposal, evil.signer);
     const victim = proposal.parties[0]!;
     const deps = { signer: evil.signer, random };
-    const token = signJoinToken(clusterId, sealed.sid, [victim], 10_000, deps);
-    const body = wire.propose({ proposal: sealed.envelope, token, message: null });
+    const token = signJoinToken(clusterId, signed.sid, [victim], 10_000, deps);
+    const body = wire.propose({ proposal: signed.envelope, token, message: null });
     const answer = await evil.deps.direct.request(victim.peerId, TOPICS.propose, body);
     expect(wire.readAnswer(answer)).toMatchObject({
       code: 'REFUSED_BY_POLICY',

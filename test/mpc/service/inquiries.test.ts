@@ -15,13 +15,13 @@ let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
 /** Sends an inquiry about a key generation that never happened. */
-async function inquire(asker: TestNode, victim: TestNode, proposer: Signer): Promise<void> {
-  const parties = [victim, asker].map(({ peerId }, i) => ({
+async function inquire(requester: TestNode, victim: TestNode, proposer: Signer): Promise<void> {
+  const parties = [victim, requester].map(({ peerId }, i) => ({
     peerId,
     index: i + 1,
     role: 'persistent' as const,
   }));
-  const sealed = signProposal(
+  const signed = signProposal(
     {
       v: 1,
       kind: 'keygen',
@@ -35,15 +35,15 @@ async function inquire(asker: TestNode, victim: TestNode, proposer: Signer): Pro
       threshold: 2,
       parties,
       purpose: '',
-      requesters: [asker.peerId],
+      requesters: [requester.peerId],
       policy: 'auto',
     },
     proposer,
   );
-  const question = { v: 1 as const, sid: sealed.sid, proposal: sealed.envelope };
-  const inquiry = pack('inquiry', signMessage(clusterId, asker.signer, 'inquiry', question));
-  const body = wire.message(sealed.sid, inquiry);
-  await asker.deps.direct.send(victim.peerId, TOPICS.message, body);
+  const question = { v: 1 as const, sid: signed.sid, proposal: signed.envelope };
+  const inquiry = pack('inquiry', signMessage(clusterId, requester.signer, 'inquiry', question));
+  const body = wire.message(signed.sid, inquiry);
+  await requester.deps.direct.send(victim.peerId, TOPICS.message, body);
 }
 
 const refusalsOf = ({ disk }: TestNode): number =>
@@ -51,12 +51,12 @@ const refusalsOf = ({ disk }: TestNode): number =>
 
 it('inquiries about fake sessions store at most 256 refusals per member, none for others', async () => {
   cluster = await TestCluster.start(2);
-  const [victim, asker] = cluster.nodes as [TestNode, TestNode];
-  const stranger = await testSigner('stranger');
-  for (let i = 0; i < 20; i++) await inquire(asker, victim, stranger);
+  const [victim, requester] = cluster.nodes as [TestNode, TestNode];
+  const nonMember = await testSigner('stranger');
+  for (let i = 0; i < 20; i++) await inquire(requester, victim, nonMember);
   await new Promise((resolve) => setTimeout(resolve, 200));
   expect(refusalsOf(victim)).toBe(0);
-  for (let i = 0; i < 400; i++) await inquire(asker, victim, asker.signer);
+  for (let i = 0; i < 400; i++) await inquire(requester, victim, requester.signer);
   await new Promise((resolve) => setTimeout(resolve, 500));
   expect(refusalsOf(victim)).toBe(256);
   // Other proposers can still create keys.
@@ -68,7 +68,7 @@ it('inquiries about fake sessions store at most 256 refusals per member, none fo
 
 it('holders respond BUSY after 24 consecutive refreshes of a key by any requesters', async () => {
   cluster = await TestCluster.start(3);
-  const [holder, other, asker] = cluster.nodes as [TestNode, TestNode, TestNode];
+  const [holder, other, requester] = cluster.nodes as [TestNode, TestNode, TestNode];
   await holder.party.createKey(
     { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 },
     forever(),
@@ -82,9 +82,9 @@ it('holders respond BUSY after 24 consecutive refreshes of a key by any requeste
   }
   await expect(holder.party.changeKey({ key: 'k' }, forever())).rejects.toThrow('24 times');
   // The restart resets the requester's count, but the other holders keep their own.
-  await cluster.kill(asker);
-  await cluster.boot(asker);
-  await expect(asker.party.changeKey({ key: 'k' }, forever())).rejects.toMatchObject({
+  await cluster.kill(requester);
+  await cluster.boot(requester);
+  await expect(requester.party.changeKey({ key: 'k' }, forever())).rejects.toMatchObject({
     code: 'BUSY',
   });
   expect(epochs()).toEqual([24, 24, 24]);

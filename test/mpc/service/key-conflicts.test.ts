@@ -4,10 +4,10 @@ import { encode } from '../../../src/base/codec.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import type { KeyConfig } from '../../../src/mpc/types.ts';
 import { forever, type TestNode, until } from './cluster.ts';
-import { consented, converged, entryAt, idsOf, key, Scene, sign } from './key-scenes.ts';
+import { consented, converged, entryAt, idsOf, KeyFixture, key, sign } from './key-scenes.ts';
 
-let scene: Scene;
-afterEach(() => scene.cluster.stop());
+let fixture: KeyFixture;
+afterEach(() => fixture.cluster.stop());
 
 const rate = (perMinute: number): Partial<KeyConfig> => ({ limits: { perMinute } });
 const conflictsAt = ({ party }: TestNode) => party.key(key).conflicts ?? [];
@@ -18,8 +18,8 @@ const resolve = ({ party }: TestNode, { peerId }: TestNode) =>
 async function applyAt(node: TestNode, ...changes: readonly (Partial<KeyConfig> | null)[]) {
   for (const rules of changes) {
     const entry = entryAt(node);
-    const terms = rules && { ...keyConfigOf(entry.key), ...rules };
-    const agreed = consented(entry.key, entry.changeCount, terms, scene.nodes.slice(0, 2));
+    const config = rules && { ...keyConfigOf(entry.key), ...rules };
+    const agreed = consented(entry.key, entry.changeCount, config, fixture.nodes.slice(0, 2));
     await node.deps.keyring.addChange(entry.key.keyId, agreed);
   }
 }
@@ -29,14 +29,14 @@ async function fork(
   own: readonly (Partial<KeyConfig> | null)[],
   others: readonly Partial<KeyConfig>[],
 ) {
-  scene = await Scene.start(3, {}, { consents: () => false });
-  const [a, b, c] = scene.nodes;
+  fixture = await KeyFixture.start(3, {}, { consents: () => false });
+  const [a, b, c] = fixture.nodes;
   await Promise.all([applyAt(a, ...own), applyAt(b, ...others), applyAt(c, ...others)]);
   await until(
     'the conflict is known',
     () => conflictsAt(a).length === 2 && conflictsAt(b).length === 1,
   );
-  return scene.nodes;
+  return fixture.nodes;
 }
 
 describe('two rival changes', () => {
@@ -69,7 +69,7 @@ describe('two rival changes', () => {
     await until('no conflict is left', () =>
       [a, b, c].every((node) => conflictsAt(node).length === 0),
     );
-    await scene.restart(a);
+    await fixture.restart(a);
     expect((await a.party.changeKey({ key }, forever())).epoch).toBe(1);
     await sign(a, 'afterwards');
   });
@@ -87,9 +87,9 @@ describe('two rival changes', () => {
 
   it('are no longer reported for a host that was corrected while offline', async () => {
     const [a, b] = await fork([rate(50)], [rate(60)]);
-    await scene.cluster.kill(a);
+    await fixture.cluster.kill(a);
     await a.deps.keyring.trust(entryAt(b).state);
-    await scene.cluster.boot(a);
+    await fixture.cluster.boot(a);
     b.party.peerConnected(a.peerId);
     await until('the conflict is gone', () => conflictsAt(b).length === 0);
   });
@@ -128,10 +128,10 @@ describe('two rival changes', () => {
 });
 
 it('a new member on a forged branch reports the conflict, and `key trust` rescues it', async () => {
-  scene = await Scene.start(5, { limits: { messageBytes: 8 } });
-  const [x, y, c, d, newcomer] = scene.nodes;
+  fixture = await KeyFixture.start(5, { limits: { messageBytes: 8 } });
+  const [x, y, c, d, newcomer] = fixture.nodes;
   const first = entryAt(c);
-  await scene.cluster.kill(newcomer);
+  await fixture.cluster.kill(newcomer);
   await c.party.changeKey({ key, threshold: 3, participants: idsOf([x, y, c, d]) }, forever());
   await converged([x, y, c, d], 1);
 
@@ -139,13 +139,13 @@ it('a new member on a forged branch reports the conflict, and `key trust` rescue
   const { limits: _limits, ...loose } = keyConfigOf(entryAt(c).key);
   const changes = [consented(first.key, 0, loose, [x, y])];
   const forged = encode({ v: 3, links: [first.linkBytes, entryAt(c).linkBytes], changes });
-  scene.cluster.net.tamper = ({ from, to }) =>
+  fixture.cluster.net.tamper = ({ from, to }) =>
     [from, to].includes(newcomer.peerId) ? 'drop' : 'pass';
-  await scene.cluster.boot(newcomer);
+  await fixture.cluster.boot(newcomer);
   await newcomer.deps.keyring.add(forged);
-  await scene.cluster.kill(newcomer);
-  scene.cluster.net.tamper = () => 'pass';
-  await scene.cluster.boot(newcomer);
+  await fixture.cluster.kill(newcomer);
+  fixture.cluster.net.tamper = () => 'pass';
+  await fixture.cluster.boot(newcomer);
   await until('it sees the conflict', () => conflictsAt(newcomer).length > 0);
   expect(entryAt(newcomer).key.limits).toBeUndefined();
 
@@ -154,18 +154,18 @@ it('a new member on a forged branch reports the conflict, and `key trust` rescue
   const trusted = await newcomer.party.trustKey({ key, configHash: entryAt(c).configHash });
   expect(trusted).toMatchObject({ limits: { messageBytes: 8 } });
   expect(trusted.conflicts).toBeUndefined();
-  await c.party.changeKey({ key, participants: idsOf(scene.nodes) }, forever());
-  await converged(scene.nodes, 2);
+  await c.party.changeKey({ key, participants: idsOf(fixture.nodes) }, forever());
+  await converged(fixture.nodes, 2);
 });
 
 describe('key forget', () => {
   it('deletes and blocks a key that this host does not hold, and can be undone', async () => {
-    scene = await Scene.start(4);
-    const [a, , , d] = scene.nodes;
+    fixture = await KeyFixture.start(4);
+    const [a, , , d] = fixture.nodes;
     const { keyId } = entryAt(a).key;
     await expect(a.party.forgetKeys({ key })).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
     expect(await d.party.forgetKeys({ key })).toEqual({ forgotten: [keyId], kept: [] });
-    await scene.restart(d);
+    await fixture.restart(d);
     await until('it was offered again', () => d.log.some((line) => line.includes('was forgotten')));
     expect(d.party.keyCount).toBe(0);
     await d.party.forgetKeys({ key: keyId, undo: true });
@@ -176,16 +176,16 @@ describe('key forget', () => {
   });
 
   it('deletes a key that the other holders will not retire, once the share is wiped', async () => {
-    scene = await Scene.start(3, {}, { consents: () => false });
-    const [a] = scene.nodes;
+    fixture = await KeyFixture.start(3, {}, { consents: () => false });
+    const [a] = fixture.nodes;
     await a.party.retireKey({ key, wipe: true });
     expect((await a.party.forgetKeys({ key })).forgotten).toHaveLength(1);
     expect(a.party.sessions.waiting()).toEqual([]);
   });
 
   it('by creator keeps the keys that this host holds', async () => {
-    scene = await Scene.start(4);
-    const [a, b, , d] = scene.nodes;
+    fixture = await KeyFixture.start(4);
+    const [a, b, , d] = fixture.nodes;
     const request = { name: 'held', suite: 'ed25519', threshold: 2, participants: idsOf([b, d]) };
     const held = await a.party.createKey(request, forever());
     await until('d has both', () => d.deps.keyring.size === 2);

@@ -12,11 +12,11 @@ import { planChange } from '../../../src/mpc/protocols/dkg/plan-change.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { manyCertificates } from '../../support/many-keys.ts';
 import { memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';
-import { clusterId, forever, putBack, type TestNode, until } from './cluster.ts';
-import { consented, converged, entryAt, idsOf, key, Scene, send, sign } from './key-scenes.ts';
+import { clusterId, forever, restoreDisk, type TestNode, until } from './cluster.ts';
+import { consented, converged, entryAt, idsOf, KeyFixture, key, send, sign } from './key-scenes.ts';
 
-let scene: Scene;
-afterEach(() => scene.cluster.stop());
+let fixture: KeyFixture;
+afterEach(() => fixture.cluster.stop());
 
 const SHORT = { limits: { messageBytes: 8 } };
 const TOO_LONG = 'longer than eight bytes';
@@ -26,30 +26,30 @@ const refresh = ({ party }: TestNode, timeoutMs = 20_000) =>
 const pendingAt = ({ deps }: TestNode) => deps.keystore.pendingSessions();
 
 async function tighten(): Promise<void> {
-  await scene.nodes[0].party.changeRules({ key, ...SHORT }, forever());
-  await converged(scene.cluster.nodes.filter(({ up }) => up));
+  await fixture.nodes[0].party.changeRules({ key, ...SHORT }, forever());
+  await converged(fixture.cluster.nodes.filter(({ up }) => up));
 }
 
 describe('K6: agreed rules stay in force', () => {
   it("when a holder presents a reshare's link without the changes before it", async () => {
-    scene = await Scene.start(5);
-    const [a, b, faulty, d, messenger] = scene.nodes;
+    fixture = await KeyFixture.start(5);
+    const [a, b, faulty, d, messenger] = fixture.nodes;
     const first = entryAt(a).linkBytes;
     await tighten();
     const participants = idsOf([a, b, faulty, d]);
-    const link = await scene.withheldLink(faulty, () =>
+    const link = await fixture.withheldLink(faulty, () =>
       a.party.changeKey({ key, participants }, forever()),
     );
     for (const node of [a, b, d])
       await send(messenger, node, encode({ v: 2, links: [first, link] }));
-    await scene.restart(a, b, d);
+    await fixture.restart(a, b, d);
     for (const node of [a, b, d]) expect(entryAt(node).key).toMatchObject(SHORT);
     await expect(sign(a, TOO_LONG)).rejects.toMatchObject(refused);
   });
 
   it('and the certificate stays small when a holder presents all refreshes but no change', async () => {
-    scene = await Scene.start(4);
-    const [a, b, faulty, messenger] = scene.nodes;
+    fixture = await KeyFixture.start(4);
+    const [a, b, faulty, messenger] = fixture.nodes;
     const links = [entryAt(a).linkBytes];
     await tighten();
     for (let epoch = 1; epoch <= 4; epoch++) {
@@ -57,7 +57,7 @@ describe('K6: agreed rules stay in force', () => {
       await converged([a, b, faulty], epoch);
       links.push(entryAt(a).linkBytes);
     }
-    links.push(await scene.withheldLink(faulty, () => refresh(faulty)));
+    links.push(await fixture.withheldLink(faulty, () => refresh(faulty)));
     for (const node of [a, b]) await send(messenger, node, encode({ v: 2, links }));
     for (const node of [a, b]) {
       expect(entryAt(node).key).toMatchObject({ ...SHORT, epoch: 5 });
@@ -67,11 +67,11 @@ describe('K6: agreed rules stay in force', () => {
   });
 
   it('when t of the original holders sign a different history', async () => {
-    scene = await Scene.start(5, SHORT);
-    const [a, x, y, d, e] = scene.nodes;
+    fixture = await KeyFixture.start(5, SHORT);
+    const [a, x, y, d, e] = fixture.nodes;
     const first = entryAt(a);
-    await a.party.changeKey({ key, threshold: 3, participants: idsOf(scene.nodes) }, forever());
-    await converged(scene.nodes, 1);
+    await a.party.changeKey({ key, threshold: 3, participants: idsOf(fixture.nodes) }, forever());
+    await converged(fixture.nodes, 1);
     const { limits: _limits, ...loose } = keyConfigOf(entryAt(a).key);
     const detour = { ...keyConfigOf(first.key), policy: 'approve' as const };
     const changes = [
@@ -88,26 +88,26 @@ describe('K6: agreed rules stay in force', () => {
 
 describe('a holder that withholds its statement', () => {
   it('K7: cannot leave the other holders with incompatible shares', async () => {
-    scene = await Scene.start(4);
-    const [a, b, faulty, messenger] = scene.nodes;
+    fixture = await KeyFixture.start(4);
+    const [a, b, faulty, messenger] = fixture.nodes;
     const links: Uint8Array[] = [];
-    await scene.cluster.kill(faulty);
+    await fixture.cluster.kill(faulty);
     const backup = new Map(faulty.disk);
     for (let round = 0; round < 2; round++) {
-      await scene.cluster.boot(faulty);
-      links.push(await scene.withheldLink(faulty, () => refresh(faulty)));
+      await fixture.cluster.boot(faulty);
+      links.push(await fixture.withheldLink(faulty, () => refresh(faulty)));
       // Having forgotten the session, the faulty host refuses it, which frees the epoch.
-      putBack(faulty, backup);
-      await scene.cluster.boot(faulty);
+      restoreDisk(faulty, backup);
+      await fixture.cluster.boot(faulty);
       await until('the session has failed', () =>
         [a, b].every(({ party }) => party.liveSessions === 0),
       );
-      await scene.cluster.kill(faulty);
+      await fixture.cluster.kill(faulty);
     }
     await Promise.all([send(messenger, a, links[0]!), send(messenger, b, links[1]!)]);
     expect(entryAt(a).key.sid).not.toBe(entryAt(b).key.sid);
     await converged([a, b], 1);
-    await scene.restart(a, b);
+    await fixture.restart(a, b);
     await sign(a, 'after');
 
     // The share of the losing link stays until the next epoch.
@@ -115,31 +115,31 @@ describe('a holder that withholds its statement', () => {
     expect(a.party.keysWithRivalShares()).toMatchObject([{ name: key }]);
     await a.party.changeKey({ key, participants: idsOf([a, b, messenger]) }, forever());
     await converged([a, b], 2);
-    await scene.restart(a, b);
+    await fixture.restart(a, b);
     expect(await Promise.all([a, b].map(pendingAt))).toEqual([[], []]);
   });
 
   it('K7: cannot get refreshes to overtake the reshare that it is withholding', async () => {
-    scene = await Scene.start(5);
-    const [a, b, faulty, d, messenger] = scene.nodes;
+    fixture = await KeyFixture.start(5);
+    const [a, b, faulty, d, messenger] = fixture.nodes;
     const first = entryAt(a);
-    await scene.cluster.kill(faulty);
+    await fixture.cluster.kill(faulty);
     const backup = new Map(faulty.disk);
-    await scene.cluster.boot(faulty);
+    await fixture.cluster.boot(faulty);
     const participants = idsOf([a, b, faulty, d]);
-    const link = await scene.withheldLink(faulty, () =>
+    const link = await fixture.withheldLink(faulty, () =>
       a.party.changeKey({ key, participants }, forever()),
     );
     // The new holder goes offline, so the reshare is not retried; the faulty host refuses it.
-    await scene.cluster.kill(d);
-    putBack(faulty, backup);
-    await scene.cluster.boot(faulty);
+    await fixture.cluster.kill(d);
+    restoreDisk(faulty, backup);
+    await fixture.cluster.boot(faulty);
     await until('the session has failed', () =>
       [a, b].every(({ party }) => party.liveSessions === 0),
     );
     await refresh(faulty);
     await converged([a, b, faulty], 1);
-    await scene.restart(a, b);
+    await fixture.restart(a, b);
     await expect(refresh(faulty)).rejects.toThrow(/unfinished reshare/);
     await tighten();
     await expect(refresh(faulty)).rejects.toThrow(/unfinished reshare/);
@@ -151,7 +151,7 @@ describe('a holder that withholds its statement', () => {
         b,
       ]),
     ];
-    await scene.cluster.kill(faulty);
+    await fixture.cluster.kill(faulty);
     await send(messenger, a, encode({ v: 3, links: [first.linkBytes, link], changes }));
     await converged([a, b], 1);
     expect(entryAt(b)).toMatchObject({ changes: 2, reshareEpoch: null });
@@ -159,9 +159,9 @@ describe('a holder that withholds its statement', () => {
   });
 
   it('cannot block its own removal', async () => {
-    scene = await Scene.start(4);
-    const [a, b, faulty, d] = scene.nodes;
-    scene.withhold(faulty);
+    fixture = await KeyFixture.start(4);
+    const [a, b, faulty, d] = fixture.nodes;
+    fixture.withhold(faulty);
     faulty.deps.keyring.addEpoch = () => new Promise(() => {});
     await expect(refresh(a, 1_500)).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
     await a.party.changeKey({ key, participants: idsOf([a, b, d]), timeoutMs: 120_000 }, forever());
@@ -171,9 +171,9 @@ describe('a holder that withholds its statement', () => {
   });
 
   it('cannot make unfinished keys accumulate shares without bound', async () => {
-    scene = await Scene.start(3);
-    const [a, , faulty] = scene.nodes;
-    scene.withhold(faulty);
+    fixture = await KeyFixture.start(3);
+    const [a, , faulty] = fixture.nodes;
+    fixture.withhold(faulty);
     faulty.deps.keyring.add = () => new Promise(() => {});
     const create = (i: number) => {
       const request = {
@@ -192,9 +192,9 @@ describe('a holder that withholds its statement', () => {
   });
 
   it('cannot block its removal by stalling the sessions of an honest proposer', async () => {
-    scene = await Scene.start(3);
-    const [a, b, faulty] = scene.nodes;
-    scene.withhold(faulty);
+    fixture = await KeyFixture.start(3);
+    const [a, b, faulty] = fixture.nodes;
+    fixture.withhold(faulty);
     faulty.deps.keyring.add = () => new Promise(() => {});
     const create = (i: number) => {
       const participants = idsOf([a, b, faulty]);
@@ -203,7 +203,7 @@ describe('a holder that withholds its statement', () => {
     };
     await Promise.allSettled(Array.from({ length: 64 }, (_, i) => create(i)));
     await expect(create(64)).rejects.toMatchObject({ code: 'BUSY' });
-    await scene.cluster.kill(faulty);
+    await fixture.cluster.kill(faulty);
     await a.party.changeKey({ key, participants: idsOf([a, b]), timeoutMs: 120_000 }, forever());
     await converged([a, b], 1);
     // The same host proposed the reshare, although it may not start other key sessions.
@@ -211,9 +211,9 @@ describe('a holder that withholds its statement', () => {
   });
 
   it('cannot make a host rerun a session that it attested and then evicted', async () => {
-    scene = await Scene.start(3);
-    const [a, , faulty] = scene.nodes;
-    const { sealed, body } = planChange(
+    fixture = await KeyFixture.start(3);
+    const [a, , faulty] = fixture.nodes;
+    const { sealed: signed, body } = planChange(
       { key, timeoutMs: 60_000 },
       entryAt(faulty),
       { unfit: new Set(), away: new Set() },
@@ -223,34 +223,34 @@ describe('a holder that withholds its statement', () => {
     // Only the pending share remains once the first run's records have been evicted.
     const share = { index: 1, signingShare: new Uint8Array(32).fill(1) };
     const attached = encode({ keyId: entryAt(a).key.keyId });
-    await a.deps.keystore.putPending(sealed.sid, { share, epoch: 1, attached }, () => true);
+    await a.deps.keystore.putPending(signed.sid, { share, epoch: 1, attached }, () => true);
     const answer = await faulty.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));
     expect(wire.readAnswer(answer)).toMatchObject({ code: 'CONFLICT' });
-    await faulty.deps.direct.request(a.peerId, TOPICS.cancel, wire.cancel(sealed.sid, 'no'));
-    expect(await pendingAt(a)).toEqual([sealed.sid]);
+    await faulty.deps.direct.request(a.peerId, TOPICS.cancel, wire.cancel(signed.sid, 'no'));
+    expect(await pendingAt(a)).toEqual([signed.sid]);
   });
 
   it('cannot have an attested share erased by making its host refuse afterwards', async () => {
-    scene = await Scene.start(3);
-    const [a, , faulty] = scene.nodes;
-    const { signed: sealed } = openLink(
-      await scene.withheldLink(faulty, () => refresh(faulty)),
+    fixture = await KeyFixture.start(3);
+    const [a, , faulty] = fixture.nodes;
+    const { signed: sealed: signed } = openLink(
+      await fixture.withheldLink(faulty, () => refresh(faulty)),
       clusterId,
     );
-    const payload = { v: 1, sid: sealed.sid, reason: 'cancelled', complaint: null } as const;
+    const payload = { v: 1, sid: signed.sid, reason: 'cancelled', complaint: null } as const;
     await a.deps.sessions.refusals.put(
-      sealed,
+      signed,
       signMessage(clusterId, a.signer, 'refusal', payload),
     );
-    await scene.restart(a);
+    await fixture.restart(a);
     await until('the session has ended', () => a.party.liveSessions === 0);
-    await scene.restart(a);
-    expect(await pendingAt(a)).toEqual([sealed.sid]);
+    await fixture.restart(a);
+    expect(await pendingAt(a)).toEqual([signed.sid]);
   });
 
   it('cannot crash a session with the certificate of another suite', async () => {
-    scene = await Scene.start(3);
-    const [a, , faulty] = scene.nodes;
+    fixture = await KeyFixture.start(3);
+    const [a, , faulty] = fixture.nodes;
     const other = { name: 'other', suite: 'secp256k1', threshold: 2, parties: 3 };
     await faulty.party.createKey(other, forever());
     const packet = pack('certificate', faulty.deps.keyring.get('other').linkBytes);
@@ -264,20 +264,20 @@ describe('a holder that withholds its statement', () => {
   });
 
   it('leaves no pending share behind after `key retire --wipe`', async () => {
-    scene = await Scene.start(3);
-    const [a, b, faulty] = scene.nodes;
-    await scene.withheldLink(faulty, () => refresh(faulty));
+    fixture = await KeyFixture.start(3);
+    const [a, b, faulty] = fixture.nodes;
+    await fixture.withheldLink(faulty, () => refresh(faulty));
     expect(await pendingAt(a)).toHaveLength(1);
     for (const { party } of [a, b]) await party.retireKey({ key, wipe: true });
-    await scene.restart(a, b);
+    await fixture.restart(a, b);
     expect(await Promise.all([a, b].map(pendingAt))).toEqual([[], []]);
     expect(await a.deps.keystore.activeKeys()).toEqual([]);
   });
 });
 
 it("a member cannot take over a key's name with a fabricated key", async () => {
-  scene = await Scene.start(4);
-  const [a, , , faulty] = scene.nodes;
+  fixture = await KeyFixture.start(4);
+  const [a, , , faulty] = fixture.nodes;
   const ghosts = await Promise.all(['x', 'y', 'z'].map((name) => testSigner(`ghost ${name}`)));
   const [made] = manyCertificates(1, clusterId, ghosts, testRandom('ghosts'), {
     called: () => key,
@@ -288,52 +288,52 @@ it("a member cannot take over a key's name with a fabricated key", async () => {
 
 describe('a host that was restored from a backup', () => {
   async function restored(): Promise<void> {
-    scene = await Scene.start(3);
-    const [, b, c] = scene.nodes;
-    await scene.cluster.kill(c);
+    fixture = await KeyFixture.start(3);
+    const [, b, c] = fixture.nodes;
+    await fixture.cluster.kill(c);
     await tighten();
-    await scene.cluster.kill(b);
+    await fixture.cluster.kill(b);
     await markKeysRestored(memoryKeyValue(c.disk).sub('keys'));
-    await scene.cluster.boot(c);
+    await fixture.cluster.boot(c);
   }
 
   it('neither signs nor consents until t other holders have responded', async () => {
     await restored();
-    const [a, b, c] = scene.nodes;
+    const [a, b, c] = fixture.nodes;
     await converged([a, c]);
     expect(c.party.key(key)).toMatchObject({ status: 'stopped', restored: true });
     await expect(sign(c, 'short')).rejects.toMatchObject(refused);
     await expect(c.party.retireKey({ key })).rejects.toMatchObject(refused);
-    await scene.cluster.boot(b);
+    await fixture.cluster.boot(b);
     c.party.peerConnected(b.peerId);
     await until('it is confirmed', () => c.party.key(key).status === 'active');
-    await scene.cluster.kill(a);
+    await fixture.cluster.kill(a);
     await sign(c, 'short');
   });
 
   it('is not confirmed by holders with a different configuration', async () => {
-    scene = await Scene.start(3);
-    const [a, b, c] = scene.nodes;
-    await scene.cluster.kill(c);
+    fixture = await KeyFixture.start(3);
+    const [a, b, c] = fixture.nodes;
+    await fixture.cluster.kill(c);
     const first = entryAt(c);
     await tighten();
     // Give it a longer history, so that the others appear to be merely behind.
     for (const [number, perMinute] of [50, 51].entries()) {
-      const terms = { ...keyConfigOf(first.key), limits: { perMinute } };
+      const config = { ...keyConfigOf(first.key), limits: { perMinute } };
       await c.deps.keyring.addChange(
         first.key.keyId,
-        consented(entryAt(c).key, number, terms, [a, b]),
+        consented(entryAt(c).key, number, config, [a, b]),
       );
     }
     await markKeysRestored(memoryKeyValue(c.disk).sub('keys'));
-    await scene.cluster.boot(c);
+    await fixture.cluster.boot(c);
     await until('both have answered', () => c.party.key(key).conflicts?.length === 2);
     expect(c.party.key(key)).toMatchObject({ status: 'stopped', restored: true });
   });
 
   it('signs after `key start`', async () => {
     await restored();
-    const [, , c] = scene.nodes;
+    const [, , c] = fixture.nodes;
     expect(await c.party.startKey(key)).toMatchObject({ status: 'active' });
     await sign(c, 'short');
   });

@@ -22,7 +22,7 @@ export const entryAt = ({ deps }: TestNode): KeyEntry => deps.keyring.get(key);
 
 type Five = [TestNode, TestNode, TestNode, TestNode, TestNode];
 
-export class Scene {
+export class KeyFixture {
   readonly cluster: TestCluster;
   readonly nodes: Five;
 
@@ -32,13 +32,17 @@ export class Scene {
   }
 
   /** Starts `count` hosts, of which the first three hold a 2-of-3 key. */
-  static async start(count: number, rules: object = {}, setup?: ClusterOptions): Promise<Scene> {
+  static async start(
+    count: number,
+    rules: object = {},
+    setup?: ClusterOptions,
+  ): Promise<KeyFixture> {
     const cluster = await TestCluster.start(count, setup);
     const participants = idsOf(cluster.nodes.slice(0, 3));
     const request = { name: key, suite: 'ed25519', threshold: 2, participants, ...rules };
     await cluster.node(0).party.createKey(request, forever());
     await keyEverywhere(cluster);
-    return new Scene(cluster);
+    return new KeyFixture(cluster);
   }
 
   /** Makes `faulty` withhold its statements and any certificate that it assembles. */
@@ -91,10 +95,10 @@ export const send = (from: TestNode, to: TestNode, certificate: Uint8Array): Pro
 export function consented(
   before: KeyInfo,
   number: number,
-  terms: KeyConfig | null,
+  config: KeyConfig | null,
   by: readonly TestNode[],
 ) {
-  const { id, body } = createChange(before, number, terms);
+  const { id, body } = createChange(before, number, config);
   const consents = by.map(({ signer }) => signConsent(id, Date.now(), clusterId, signer).envelope);
   return { body, consents };
 }

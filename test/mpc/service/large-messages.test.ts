@@ -225,21 +225,21 @@ describe('a message above 1 MiB is refused', () => {
   it('by a key with a lower limit, another suite or a rule that forbids it', async () => {
     await keyOf(3, 2, [0, 1, 2]);
     const all = cluster.nodes.map(({ peerId }) => peerId);
-    const terms = { threshold: 2, participants: all };
+    const config = { threshold: 2, participants: all };
     const { party } = cluster.node(0);
     await party.createKey(
-      { name: 'short', suite: 'ed25519', limits: { messageBytes: MIB }, ...terms },
+      { name: 'short', suite: 'ed25519', limits: { messageBytes: MIB }, ...config },
       forever(),
     );
-    await party.createKey({ name: 'coins', suite: 'secp256k1-tr', ...terms }, forever());
-    await party.createKey({ name: 'raw', suite: 'ed25519', allow: ['raw'], ...terms }, forever());
+    await party.createKey({ name: 'coins', suite: 'secp256k1-tr', ...config }, forever());
+    await party.createKey({ name: 'raw', suite: 'ed25519', allow: ['raw'], ...config }, forever());
     const asked = (key: string, bytes = message) =>
       party.sign({ key, message: inParts(bytes), fresh: false }, forever());
     // A message too large to parse is still not allowed as `raw` if it looks like another format.
     const like = new Uint8Array(Buffer.concat([Buffer.from('SSHSIG'), message]));
     await expect(asked('raw', like)).rejects.toMatchObject({ details: { rule: 'form' } });
     expect((await asked('raw')).cached).toBe(false);
-    await party.createKey({ name: 'ssh', suite: 'ed25519', allow: ['ssh'], ...terms }, forever());
+    await party.createKey({ name: 'ssh', suite: 'ed25519', allow: ['ssh'], ...config }, forever());
     // biome-ignore lint/correctness/useYield: nobody may read from it.
     const unread = async function* (): AsyncGenerator<Uint8Array> {
       throw new Error('it was read');

@@ -74,14 +74,14 @@ it('S4: a coordinator learns of a refusal even if the response to its proposal w
 it('S3: a holder whose share is repaired signs its own earlier request', async () => {
   const judge = refuses('node2');
   await start(2, 3, { judge });
-  const [loser, helper] = [cluster.node(0), cluster.node(1)];
-  await cluster.kill(loser);
-  for (const row of [...loser.disk.keys()]) if (row.includes('shares!a/')) loser.disk.delete(row);
-  await cluster.boot(loser);
+  const [victim, helper] = [cluster.node(0), cluster.node(1)];
+  await cluster.kill(victim);
+  for (const row of [...victim.disk.keys()]) if (row.includes('shares!a/')) victim.disk.delete(row);
+  await cluster.boot(victim);
   const signing = sign();
   await until('the helper takes part', () => helper.party.liveSessions === 1);
-  await loser.party.repairKey({ key: 'release', peer: loser.peerId }, forever());
-  expect((await signing).signers).toEqual([loser.peerId, helper.peerId].sort());
+  await victim.party.repairKey({ key: 'release', peer: victim.peerId }, forever());
+  expect((await signing).signers).toEqual([victim.peerId, helper.peerId].sort());
 });
 
 it('S3: a requester learns of a newer epoch from a holder that refused it earlier', async () => {

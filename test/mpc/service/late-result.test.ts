@@ -4,23 +4,30 @@
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { TOPICS } from '../../../src/mpc/runtime/wire.ts';
-import { forever, keyEverywhere, putBack, TestCluster, type TestNode, until } from './cluster.ts';
+import {
+  forever,
+  keyEverywhere,
+  restoreDisk,
+  TestCluster,
+  type TestNode,
+  until,
+} from './cluster.ts';
 
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
 it('S1: an existing result ends the session of a holder that had to fetch the proposal', async () => {
   cluster = await TestCluster.start(3);
-  const [asked, late, silent] = cluster.nodes as [TestNode, TestNode, TestNode];
+  const [requester, late, silent] = cluster.nodes as [TestNode, TestNode, TestNode];
   const key = { name: 'release', suite: 'ed25519', threshold: 3, parties: 3 };
-  await asked.party.createKey(key, forever());
+  await requester.party.createKey(key, forever());
   await keyEverywhere(cluster);
   const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
   const disks = cluster.nodes.map(({ disk }) => new Map(disk));
-  const { signature, address } = await asked.party.sign(request, forever());
+  const { signature, address } = await requester.party.sign(request, forever());
   await until('it is published', () => cluster.records.byAddress.has(address ?? ''));
   for (const node of cluster.nodes) await cluster.kill(node);
-  for (const [i, node] of cluster.nodes.entries()) putBack(node, disks[i]!);
+  for (const [i, node] of cluster.nodes.entries()) restoreDisk(node, disks[i]!);
   for (const node of cluster.nodes) await cluster.boot(node);
 
   // The third holder is required but silent, so the result can only come from the DHT.
@@ -31,7 +38,7 @@ it('S1: an existing result ends the session of a holder that had to fetch the pr
     isLost ||= isFirst;
     return isFirst ? 'drop' : 'pass';
   };
-  expect((await asked.party.sign(request, forever())).signature).toBe(signature);
+  expect((await requester.party.sign(request, forever())).signature).toBe(signature);
   const begun = () => late.events.filter(({ data }) => data.event === 'started').length;
   await until('it takes part', () => begun() === 2, 5_000);
   await until('its session is over', () => late.party.liveSessions === 0, 5_000);

@@ -27,7 +27,7 @@ const ask = (node: TestNode, signal = forever(), timeoutMs = 60_000) =>
 
 const signings = ({ party }: TestNode) => party.sessions.list().filter((s) => s.kind === 'sign');
 /** Counts the sessions in which a node's operator was prompted. */
-const questions = ({ events }: TestNode) =>
+const prompts = ({ events }: TestNode) =>
   events.filter(({ kind, data }) => kind === 'session.approval' && data.state === 'waiting').length;
 const asked = async (node: TestNode): Promise<string> => {
   const waiting = () => signings(node).find(({ approval }) => approval?.state === 'waiting');
@@ -45,7 +45,7 @@ it('an approval applies to later sessions and survives a restart', async () => {
   await cluster.kill(b);
   await cluster.boot(b);
   await sessions(a, 4);
-  expect(questions(b)).toBe(1);
+  expect(prompts(b)).toBe(1);
   await until('one has answered', () => signings(a)[0]?.waitingFor?.length === 1);
   expect(signings(a)[0]).toMatchObject({ waitingFor: [c.peerId] });
   // The first session's id still resolves to the pending approval.
@@ -65,7 +65,7 @@ it('a denial ends the request on that host only, and a new request prompts again
   const answer = ask(a);
   await b.party.sessions.deny(await asked(b), 'not on a Friday');
   await sessions(a, 3);
-  expect([questions(b), questions(c) > 1]).toEqual([1, true]);
+  expect([prompts(b), prompts(c) > 1]).toEqual([1, true]);
   await c.party.sessions.deny(await asked(c), '');
   expect(await answer).toMatchObject({
     error: { code: 'REFUSED_BY_POLICY', details: { rule: 'approval' } },
@@ -85,7 +85,7 @@ it('an approval can be revoked until the signature exists', async () => {
   await b.party.sessions.deny(first, 'a mistake');
   expect(await answer).toMatchObject({ error: { code: 'REFUSED_BY_POLICY' } });
   await ask(a, forever(), 300);
-  expect(questions(b)).toBe(2);
+  expect(prompts(b)).toBe(2);
 });
 
 it('revoking the approval of a withdrawn request makes the next request prompt again', async () => {

@@ -119,9 +119,9 @@ it('a note is limited to one line of visible text and a maximum size in bytes', 
 it('a note is accepted only if the requester signed it for this session', async () => {
   await start();
   const [requester, relay] = [cluster.node(0), cluster.node(1)];
-  const sealedOf = async (text: string) =>
+  const proposalOf = async (text: string) =>
     requester.deps.sessions.find((await sign(text)).sessionId).signed;
-  const [session, other] = [await sealedOf('a'), await sealedOf('b')];
+  const [session, other] = [await proposalOf('a'), await proposalOf('b')];
   const open = (envelope: Uint8Array) => openMeta(envelope, session, quietLogger);
   expect(open(signMeta(NOTE, session, requester.signer))).toBe(NOTE);
   expect(signMeta('x'.repeat(256), session, requester.signer).length).toBeLessThan(

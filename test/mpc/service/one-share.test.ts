@@ -21,16 +21,16 @@ import {
   type ClusterOptions,
   clusterId,
   forever,
-  putBack,
+  restoreDisk,
   TestCluster,
   type TestNode,
   until,
 } from './cluster.ts';
 
 let cluster: TestCluster;
-const twins: TestNode[] = [];
+const clones: TestNode[] = [];
 afterEach(async () => {
-  for (const twin of twins.splice(0)) if (twin.up) await cluster.kill(twin);
+  for (const clone of clones.splice(0)) if (clone.up) await cluster.kill(clone);
   await cluster?.stop();
 });
 
@@ -118,11 +118,11 @@ describe.each([
     await setUp(suite, t, n);
     const [a, b] = cluster.nodes as [TestNode, TestNode];
     await burst(a, 4);
-    for (const node of [a, b]) twins.push(await cluster.copy(node));
+    for (const node of [a, b]) clones.push(await cluster.clone(node));
     const ends: string[] = [];
     for (let round = 0; round < 2; round++) {
       // Both processes with the same identity coordinate, and both receive every package.
-      const [one, two] = twins as [TestNode, TestNode];
+      const [one, two] = clones as [TestNode, TestNode];
       const all = await Promise.all([burst(a, 2), burst(one, 2), burst(two, 1), burst(b, 1)]);
       ends.push(...all.flat());
     }
@@ -138,7 +138,7 @@ describe.each([
     const { boot } = b;
     await burst(a, 3);
     await cluster.kill(b);
-    putBack(b, backup);
+    restoreDisk(b, backup);
     // The new run reuses the boot counter of the run that just ended.
     b.boot = boot - 1;
     await cluster.boot(b);
@@ -182,11 +182,11 @@ describe.each([
 
   it('when two coordinators, attempts or sessions use the same commitment', async () => {
     await setUp(suite, t, n);
-    const drivers = cluster.nodes.slice(0, 2) as [TestNode, TestNode];
+    const coordinators = cluster.nodes.slice(0, 2) as [TestNode, TestNode];
     // Only packages of preprocessed commitments can be presented twice.
-    for (const driver of drivers) {
-      await burst(driver, 1);
-      await until('a pool', () => driver.party.readySignatures('main') >= 4);
+    for (const coordinator of coordinators) {
+      await burst(coordinator, 1);
+      await until('a pool', () => coordinator.party.readySignatures('main') >= 4);
     }
     let forged = 0;
     const sids: Received['message']['sid'][] = [];
@@ -200,10 +200,10 @@ describe.each([
       const again = [
         { by: author, sid, body: { ...body, counter: body.counter + 1 } },
         { by: author, sid: sids.at(-2) ?? sid, body },
-        ...drivers.map(({ peerId }) => ({ by: peerId, sid, body })),
+        ...coordinators.map(({ peerId }) => ({ by: peerId, sid, body })),
       ];
       for (const one of again) {
-        const { signer } = cluster.nodes.find(({ peerId }) => peerId === one.by) ?? drivers[0];
+        const { signer } = cluster.nodes.find(({ peerId }) => peerId === one.by) ?? coordinators[0];
         const envelope = signMessage(one.sid, one.body, { clusterId, signer });
         const packed = {
           from: one.by,
@@ -213,17 +213,17 @@ describe.each([
         for (const { peerId } of cluster.nodes) {
           if (peerId === one.by) continue;
           forged++;
-          const told = { ...packed, to: peerId };
-          cluster.net.frames.push(told);
+          const frameCopy = { ...packed, to: peerId };
+          cluster.net.frames.push(frameCopy);
           // Deliver some forgeries before the original package and some after it.
-          if (forged % 2 === 0) cluster.net.inject(told);
-          else setTimeout(() => cluster.net.inject(told), forged % 5);
+          if (forged % 2 === 0) cluster.net.inject(frameCopy);
+          else setTimeout(() => cluster.net.inject(frameCopy), forged % 5);
         }
       }
       return 'pass';
     };
     for (let round = 0; round < 2; round++) {
-      await Promise.all(drivers.map((node) => burst(node, 2)));
+      await Promise.all(coordinators.map((node) => burst(node, 2)));
     }
     expect(forged).toBeGreaterThan(20);
     expectOneShareEach(`${forged} packages forged, ${suite}`, 6);

@@ -68,16 +68,16 @@ describe('a signature that a client has received', () => {
   it('P2, S6: survives a crash of all hosts, even before it was published', async () => {
     cluster = await TestCluster.start(3);
     const { nodes, records } = cluster;
-    const wish = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
-    await cluster.node(0).party.createKey(wish, forever());
+    const keyRequest = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
+    await cluster.node(0).party.createKey(keyRequest, forever());
     await until('the key is known', () => nodes.every((n) => n.party.keys().length === 1));
     const before = records.byAddress.size;
-    records.far = () => new Promise(() => {});
+    records.beforePublish = () => new Promise(() => {});
     const given = await sign(cluster.node(0));
     for (const node of nodes) await cluster.kill(node);
     expect(records.byAddress.size).toBe(before);
 
-    records.far = () => Promise.resolve();
+    records.beforePublish = () => Promise.resolve();
     for (const node of nodes) await cluster.boot(node);
     const again = await sign(cluster.node(0));
     expect(again).toMatchObject({ cached: true, signature: given.signature });
@@ -89,9 +89,9 @@ describe('a signature that a client has received', () => {
   it('P2, S6: still wins if a fresh signature is made before it was published', async () => {
     cluster = await TestCluster.start(3);
     const node = cluster.node(0);
-    const wish = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
-    await node.party.createKey(wish, forever());
-    cluster.records.far = () => new Promise(() => {});
+    const keyRequest = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
+    await node.party.createKey(keyRequest, forever());
+    cluster.records.beforePublish = () => new Promise(() => {});
     let [answer, fresh] = ['', ''];
     // Either signature can win, so repeat until the older one does.
     while (answer === fresh) {
@@ -107,11 +107,11 @@ describe('a signature that a client has received', () => {
   it('is not published again after a full store rejected it', async () => {
     cluster = await TestCluster.start(3);
     const { nodes, records } = cluster;
-    const wish = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
-    await cluster.node(0).party.createKey(wish, forever());
+    const keyRequest = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
+    await cluster.node(0).party.createKey(keyRequest, forever());
     await until('the key is known', () => nodes.every((n) => n.party.keys().length === 1));
     const asked = new Set<string>();
-    records.far = async (node) => {
+    records.beforePublish = async (node) => {
       asked.add(node);
       throw refused('quota', 'older than the results that this full store has kept');
     };

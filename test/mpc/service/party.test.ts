@@ -34,7 +34,7 @@ const sign = (node: TestNode, text: string, change = {}) =>
   node.party.sign({ key: 'release', message: utf8Bytes(text), fresh: false, ...change }, forever());
 
 /** Verifies a signature with node:crypto, given only hex strings. */
-function opensslSays(publicKey: string, text: string, signature: string): boolean {
+function verifiesWithOpenssl(publicKey: string, text: string, signature: string): boolean {
   const [key, bytes] = [Buffer.from(publicKey, 'hex'), Buffer.from(signature, 'hex')];
   return opensslAccepts(key, Buffer.from(text), bytes);
 }
@@ -61,8 +61,8 @@ describe('party service', () => {
     for (const [i, node] of nodes.entries()) {
       const text = `message ${i}`;
       const signed = await sign(node, text);
-      expect(opensslSays(key.publicKey, text, signed.signature)).toBe(true);
-      expect(opensslSays(key.publicKey, 'another', signed.signature)).toBe(false);
+      expect(verifiesWithOpenssl(key.publicKey, text, signed.signature)).toBe(true);
+      expect(verifiesWithOpenssl(key.publicKey, 'another', signed.signature)).toBe(false);
       expect(signed).toMatchObject({ cached: false, suite: 'ed25519', publicKey: key.publicKey });
       expect(signed.signers).toHaveLength(3);
       expect(signed.messageHash).toBe(createHash('sha256').update(text).digest('hex'));
@@ -129,17 +129,17 @@ describe('party service', () => {
     await keyEverywhere(cluster);
     const [first, second, holder] = [cluster.node(0), cluster.node(1), cluster.node(2)];
     cluster.net.cut(first.peerId, second.peerId);
-    let goOn: () => void = () => {};
-    const looked = new Promise<void>((resolve) => (goOn = resolve));
+    let resume: () => void = () => {};
+    const looked = new Promise<void>((resolve) => (resume = resolve));
     let looks = 0;
-    cluster.records.slow = async (node) => {
+    cluster.records.beforeLocalRead = async (node) => {
       if (node === holder.name && ++looks === 1) await looked;
     };
     const late = sign(second, 'race');
     await until('the holder looks for a result', () => looks === 1);
     const early = await sign(first, 'race');
     await until('the holder has it', () => holder.party.liveSessions === 0);
-    goOn();
+    resume();
     expect(await late).toMatchObject({ signature: early.signature, sessionId: early.sessionId });
   });
 
@@ -163,7 +163,7 @@ describe('party service', () => {
     const key = await makeKey(cluster.node(0), 2, 3, { requesters: [observer.peerId] });
     await keyEverywhere(cluster);
     const signed = await sign(observer, 'mine');
-    expect(opensslSays(key.publicKey, 'mine', signed.signature)).toBe(true);
+    expect(verifiesWithOpenssl(key.publicKey, 'mine', signed.signature)).toBe(true);
     expect(signed.signers).not.toContain(observer.peerId);
     await expect(sign(cluster.node(0), 'theirs')).rejects.toMatchObject({
       code: 'REFUSED_BY_POLICY',
@@ -314,7 +314,7 @@ describe('party service', () => {
     await keyEverywhere(cluster);
     await cluster.kill(cluster.node(2));
     const signed = await sign(cluster.node(0), 'two left');
-    expect(opensslSays(key.publicKey, 'two left', signed.signature)).toBe(true);
+    expect(verifiesWithOpenssl(key.publicKey, 'two left', signed.signature)).toBe(true);
     await cluster.kill(cluster.node(1));
     await expect(sign(cluster.node(0), 'alone')).rejects.toMatchObject({
       code: 'INSUFFICIENT_PARTIES',
@@ -350,7 +350,7 @@ describe('party service', () => {
     );
     const again = await sign(cluster.node(3), 'outlive');
     expect(again.cached).toBe(true);
-    expect(opensslSays(key.publicKey, 'outlive', again.signature)).toBe(true);
+    expect(verifiesWithOpenssl(key.publicKey, 'outlive', again.signature)).toBe(true);
     void lost;
   });
 
@@ -394,26 +394,26 @@ describe('party service', () => {
       roles: ['persistent', 'persistent', 'persistent', 'observer'],
     });
     const key = await makeKey(cluster.node(0), 2, 3);
-    const onlooker = cluster.node(3);
-    await until('seen', () => onlooker.party.sessions.list().length === 1);
+    const observer = cluster.node(3);
+    await until('seen', () => observer.party.sessions.list().length === 1);
     await until('every host reports completion', () =>
-      onlooker.party.sessions
+      observer.party.sessions
         .get(key.sessionId)
         .parties.every(({ state }) => state === 'completed'),
     );
-    expect(onlooker.events.map(({ kind }) => kind)).toContain('session.completed');
+    expect(observer.events.map(({ kind }) => kind)).toContain('session.completed');
     expect(nodes[0]!.events.map(({ kind }) => kind)).toContain('key.created');
   });
 
   it('shows a signing session as completed on a host that did not take part', async () => {
     await start(4, { roles: ['persistent', 'persistent', 'persistent', 'observer'] });
     await makeKey(cluster.node(0), 2, 3);
-    const onlooker = cluster.node(3);
-    await until('the key is known', () => onlooker.party.keys().length === 1);
+    const observer = cluster.node(3);
+    await until('the key is known', () => observer.party.keys().length === 1);
     const { sessionId } = await sign(cluster.node(0), 'm');
-    const seen = () => onlooker.party.sessions.list().find((one) => one.sessionId === sessionId);
+    const seen = () => observer.party.sessions.list().find((one) => one.sessionId === sessionId);
     await until('ended', () => ![undefined, 'proposed', 'running'].includes(seen()?.state));
-    expect(onlooker.party.sessions.get(sessionId)).toMatchObject({
+    expect(observer.party.sessions.get(sessionId)).toMatchObject({
       state: 'completed',
       reported: true,
     });

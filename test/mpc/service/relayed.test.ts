@@ -24,8 +24,8 @@ beforeAll(async () => {
   [requester, holder, relay, outsider] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode];
   const participants = cluster.nodes.slice(0, 3).map(({ peerId }) => peerId);
   const limits = { messageBytes: 64 };
-  const wish = { name: 'release', suite: 'ed25519', threshold: 2, participants, limits };
-  await cluster.node(0).party.createKey(wish, forever());
+  const keyRequest = { name: 'release', suite: 'ed25519', threshold: 2, participants, limits };
+  await cluster.node(0).party.createKey(keyRequest, forever());
   await keyEverywhere(cluster);
 });
 afterAll(() => cluster.stop());

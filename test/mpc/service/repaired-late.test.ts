@@ -10,37 +10,37 @@ afterEach(() => cluster.stop());
 it('a late repair does not replace a newer share', async () => {
   cluster = await TestCluster.start(3);
   const { nodes, net } = cluster;
-  const wish = { name: 'release', suite: 'ed25519', threshold: 2 };
-  await cluster.node(0).party.createKey({ ...wish, parties: 3 }, forever());
+  const keyRequest = { name: 'release', suite: 'ed25519', threshold: 2 };
+  await cluster.node(0).party.createKey({ ...keyRequest, parties: 3 }, forever());
   await keyEverywhere(cluster);
   // The highest peer id is not a dealer, so the key can be refreshed without its share.
-  const inLine = [...nodes].sort((a, b) => (a.peerId < b.peerId ? -1 : 1));
-  const [a, , loser] = inLine as [TestNode, TestNode, TestNode];
-  await cluster.kill(loser);
-  for (const row of [...loser.disk.keys()]) if (row.includes('shares!a/')) loser.disk.delete(row);
-  await cluster.boot(loser);
-  expect(loser.party.key('release').status).toBe('lost');
+  const sorted = [...nodes].sort((a, b) => (a.peerId < b.peerId ? -1 : 1));
+  const [a, , victim] = sorted as [TestNode, TestNode, TestNode];
+  await cluster.kill(victim);
+  for (const row of [...victim.disk.keys()]) if (row.includes('shares!a/')) victim.disk.delete(row);
+  await cluster.boot(victim);
+  expect(victim.party.key('release').status).toBe('lost');
 
   const held: SeenFrame[] = [];
   net.tamper = (frame) => {
-    if (frame.topic !== TOPICS.message || frame.to !== loser.peerId) return 'pass';
+    if (frame.topic !== TOPICS.message || frame.to !== victim.peerId) return 'pass';
     const { sid } = wire.readMessage(frame.body);
     if (a.deps.sessions.get(sid)?.signed.proposal.kind !== 'repair') return 'pass';
     held.push(frame);
     return 'drop';
   };
-  const repair = a.party.repairKey({ key: 'release', peer: loser.peerId }, forever()).then(
+  const repair = a.party.repairKey({ key: 'release', peer: victim.peerId }, forever()).then(
     () => 'repaired',
     () => 'not repaired',
   );
   await until('both helpers have sent their parts', () => held.length === 2);
   await a.party.changeKey({ key: 'release' }, forever());
-  const standing = () => {
-    const { status, epoch } = loser.party.key('release');
+  const shareStatus = () => {
+    const { status, epoch } = victim.party.key('release');
     return `${status} ${epoch}`;
   };
-  await until('it has its new share', () => standing() === 'active 1');
-  for (const frame of held) net.inject({ ...frame, to: loser.peerId });
+  await until('it has its new share', () => shareStatus() === 'active 1');
+  for (const frame of held) net.inject({ ...frame, to: victim.peerId });
   expect(await repair).toBe('not repaired');
-  expect(standing()).toBe('active 1');
+  expect(shareStatus()).toBe('active 1');
 });

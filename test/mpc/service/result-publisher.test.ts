@@ -6,7 +6,7 @@ import { ResultPublisher } from '../../../src/mpc/protocols/sign/result-publishe
 import { quietLogger, testClock } from '../../support/world.ts';
 
 /** Creates a publisher whose store takes `takesMs` per record. */
-function setup(takesMs: number, busy: () => boolean, standing: readonly Uint8Array[] = []) {
+function setup(takesMs: number, busy: () => boolean, stored: readonly Uint8Array[] = []) {
   const clock = testClock();
   const published: number[] = [];
   const kept: string[] = [];
@@ -24,7 +24,7 @@ function setup(takesMs: number, busy: () => boolean, standing: readonly Uint8Arr
         }),
       keep: async (address) => {
         kept.push(address);
-        return standing;
+        return stored;
       },
       publish: async (_address, record) => void spread.push(record),
       candidates: async () => [],
@@ -76,8 +76,8 @@ describe('unpublished results', () => {
   it('S6: are published by a witness if they replace the stored result', async () => {
     const cidOf = (i: number) => contentCid(Uint8Array.of(i)).bytes;
     const [small, middle, large] = [0, 1, 2].sort((a, b) => compareBytes(cidOf(a), cidOf(b)));
-    const standing = [Uint8Array.of(middle!)];
-    const { publisher, spread, result, pass } = setup(20, () => true, standing);
+    const stored = [Uint8Array.of(middle!)];
+    const { publisher, spread, result, pass } = setup(20, () => true, stored);
     for (const i of [small, middle, large]) publisher.witness(result(i!));
     await pass(3_100);
     expect(spread).toEqual([Uint8Array.of(small!)]);

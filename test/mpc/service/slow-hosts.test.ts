@@ -7,18 +7,20 @@ let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
 /** Signs once. Returns the number of DHT lookups and of hosts that gossiped the session's start. */
-async function signOnce(text: string): Promise<{ readonly sought: number; readonly told: number }> {
-  const asked = cluster.node(0).party;
-  const before = cluster.records.sought.length;
+async function signOnce(
+  text: string,
+): Promise<{ readonly lookups: number; readonly gossiped: number }> {
+  const requester = cluster.node(0).party;
+  const before = cluster.records.lookups.length;
   const request = { key: 'release', message: utf8Bytes(text), fresh: false };
-  const { sessionId } = await asked.sign(request, forever());
+  const { sessionId } = await requester.sign(request, forever());
   const { party } = cluster.node(1);
   const seen = () => party.sessions.list().find((one) => one.sessionId === sessionId)?.events ?? [];
   // The proposer always gossips the end, after any earlier events.
   await until('the end is gossiped', () => seen().some(({ kind }) => kind === 'completed'));
   return {
-    sought: cluster.records.sought.length - before,
-    told: seen().filter(({ kind }) => kind === 'joined').length,
+    lookups: cluster.records.lookups.length - before,
+    gossiped: seen().filter(({ kind }) => kind === 'joined').length,
   };
 }
 
@@ -30,9 +32,9 @@ it('slow hosts skip progress gossip and DHT lookups once they know their latency
   await signOnce('fast');
   cluster.net.delayMs = 180;
   const first = await signOnce('slow at once');
-  expect(first.sought).toBe(1);
-  expect(first.told).toBeGreaterThan(0);
+  expect(first.lookups).toBe(1);
+  expect(first.gossiped).toBeGreaterThan(0);
   // Each host learns the latency from the sessions in which it signs.
   for (let i = 0; i < 4; i++) await signOnce(`slow ${i}`);
-  expect(await signOnce('slow still')).toEqual({ sought: 0, told: 0 });
+  expect(await signOnce('slow still')).toEqual({ lookups: 0, gossiped: 0 });
 });

@@ -115,13 +115,13 @@ function stepSum(
 }
 
 class SumSession extends Session<Sum> {
-  constructor(context: ProtocolContext, { sealed, body }: Plan<SumProposal>, own: number) {
+  constructor(context: ProtocolContext, { sealed: signed, body }: Plan<SumProposal>, own: number) {
     super(context, {
-      sealed,
+      sealed: signed,
       body,
-      parties: peersOf(sealed.proposal),
+      parties: peersOf(signed.proposal),
       state: { numbers: new Map([[context.self, own]]), done: false },
-      step: (state, input) => stepSum(sealed.proposal, own, state, input),
+      step: (state, input) => stepSum(signed.proposal, own, state, input),
     });
   }
 
@@ -145,12 +145,12 @@ class SumKind implements SessionKind<SumProposal> {
     return { parties: peersOf(proposal), needed: proposal.parties.length };
   }
 
-  async admit(from: PeerId, sealed: SignedProposal<SumProposal>, body: ProposeBody): Promise<void> {
-    const { proposal } = sealed;
+  async admit(from: PeerId, signed: SignedProposal<SumProposal>, body: ProposeBody): Promise<void> {
+    const { proposal } = signed;
     checkCommon(proposal, this.#context.registry.policy);
     checkSender(from, proposal.proposer, proposal.parties);
-    redeem(sealed, body, seatOf(this.#context.self, proposal.parties), this.#context);
-    await this.#open({ sealed, body });
+    redeem(signed, body, seatOf(this.#context.self, proposal.parties), this.#context);
+    await this.#open({ sealed: signed, body });
   }
 
   describe({ proposal }: SignedProposal<SumProposal>): SessionDescription {

@@ -9,22 +9,22 @@ afterEach(() => cluster.stop());
 
 it("S6: a request gets the running session's result even if it was not delivered here", async () => {
   cluster = await TestCluster.start(3);
-  const [asked, late] = [cluster.node(0), cluster.node(2)];
+  const [requester, late] = [cluster.node(0), cluster.node(2)];
   // Without preprocessing, all holders are contacted and so have the proposal.
   cluster.net.tamper = ({ topic }) => (topic === TOPICS.nonces ? 'drop' : 'pass');
   const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
-  await asked.party.createKey(key, forever());
+  await requester.party.createKey(key, forever());
   await keyEverywhere(cluster);
-  let isTold = false;
+  let isReported = false;
   cluster.net.tamper = ({ from, to, topic }) => {
     if (topic === TOPICS.nonces) return 'drop';
     if (from !== late.peerId && to !== late.peerId) return 'pass';
-    const first = topic === TOPICS.propose && !isTold;
-    isTold ||= first;
+    const first = topic === TOPICS.propose && !isReported;
+    isReported ||= first;
     return first ? 'pass' : 'drop';
   };
   const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
-  const signed = await asked.party.sign(request, forever());
+  const signed = await requester.party.sign(request, forever());
   await until('the session runs there', () =>
     late.events.some(({ data }) => data.event === 'started'),
   );
@@ -40,26 +40,26 @@ it("a request keeps its own deadline, however long the other host's session last
   await patient.party.createKey({ ...key, policy: 'approve' }, forever());
   await keyEverywhere(cluster);
   const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
-  const asked = patient.party.sign(request, forever());
+  const requester = patient.party.sign(request, forever());
   await until('the session runs there', () => hasty.party.liveSessions > 0);
   const late = hasty.party.sign({ ...request, timeoutMs: 200 }, forever());
   await expect(late).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
   // The other host's session is still waiting for approval.
   const [session] = hasty.party.sessions.list();
   await hasty.party.sessions.approve(session?.sessionId ?? '');
-  expect((await asked).attempts).toBeGreaterThan(0);
+  expect((await requester).attempts).toBeGreaterThan(0);
 });
 
 it('S3: a request outlives the session of a client with a shorter deadline', async () => {
   cluster = await TestCluster.start(2);
-  const [asked] = cluster.nodes as [TestNode];
+  const [requester] = cluster.nodes as [TestNode];
   const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 2 };
-  await asked.party.createKey(key, forever());
+  await requester.party.createKey(key, forever());
   await keyEverywhere(cluster);
   cluster.net.tamper = () => 'drop';
   const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
-  const hasty = asked.party.sign({ ...request, timeoutMs: 200 }, forever());
-  const patient = asked.party.sign(request, forever());
+  const hasty = requester.party.sign({ ...request, timeoutMs: 200 }, forever());
+  const patient = requester.party.sign(request, forever());
   await expect(hasty).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
   cluster.net.tamper = () => 'pass';
   expect((await patient).signers).toHaveLength(2);
@@ -67,15 +67,15 @@ it('S3: a request outlives the session of a client with a shorter deadline', asy
 
 it('S3: a request outlives a client that disconnected before the session started', async () => {
   cluster = await TestCluster.start(2);
-  const [asked, other] = cluster.nodes as [TestNode, TestNode];
+  const [requester, other] = cluster.nodes as [TestNode, TestNode];
   const key = { name: 'release', suite: 'ed25519', threshold: 2, parties: 2 };
-  await asked.party.createKey(key, forever());
+  await requester.party.createKey(key, forever());
   await keyEverywhere(cluster);
   await cluster.kill(other);
   const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
   const client = new AbortController();
-  const gone = asked.party.sign(request, client.signal);
-  const stays = asked.party.sign(request, forever());
+  const gone = requester.party.sign(request, client.signal);
+  const stays = requester.party.sign(request, forever());
   setTimeout(() => client.abort(), 50);
   await expect(gone).rejects.toMatchObject({ code: 'INTERRUPTED' });
   await cluster.boot(other);

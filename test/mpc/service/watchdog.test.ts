@@ -20,7 +20,7 @@ async function watched(live: readonly Live[]) {
   const sessions = await SessionStore.open({ ...deps, kv, clusterId, signer });
   const keyId = '01'.repeat(32) as KeyId;
   const request = { clusterId, keyId, purpose: '', messageHash: new Uint8Array(32) };
-  const sealed = signProposal(
+  const signed = signProposal(
     {
       v: 1,
       kind: 'sign',
@@ -38,15 +38,21 @@ async function watched(live: readonly Live[]) {
     proposer,
   );
   const peers = [proposer.peerId, signer.peerId];
-  await sessions.register(sealed, peers, 2, { participating: false, sync: false });
+  await sessions.register(signed, peers, 2, { participating: false, sync: false });
   const watch = new Watch({ ...deps, sessions }, 10_000, () => live);
-  return { clock, sealed, sessions, watch, state: () => sessions.get(sealed.sid)?.view.state };
+  return {
+    clock,
+    sealed: signed,
+    sessions,
+    watch,
+    state: () => sessions.get(signed.sid)?.view.state,
+  };
 }
 
 it('S1: expires a session on time however often its proposal is repeated', async () => {
-  const { clock, sealed, watch, state } = await watched([]);
+  const { clock, sealed: signed, watch, state } = await watched([]);
   for (let second = 0; second < 10; second++) {
-    watch.observe(sealed);
+    watch.observe(signed);
     clock.advance(1_000);
   }
   expect(state()).toBe('expired');
@@ -55,13 +61,13 @@ it('S1: expires a session on time however often its proposal is repeated', async
 
 it('S1: expires a refused session even if an inquiry resumed its machine', async () => {
   const woken = { ended: false, lastProgress: 0 } as Mutable<Live>;
-  const { clock, sealed, sessions, watch, state } = await watched([woken]);
-  woken.sid = sealed.sid;
-  watch.observe(sealed);
-  await sessions.append(sealed.sid, 'refused');
+  const { clock, sealed: signed, sessions, watch, state } = await watched([woken]);
+  woken.sid = signed.sid;
+  watch.observe(signed);
+  await sessions.append(signed.sid, 'refused');
   clock.advance(1_000);
   woken.ended = true;
-  expect(await sessions.append(sealed.sid, 'failed')).toBeUndefined();
+  expect(await sessions.append(signed.sid, 'failed')).toBeUndefined();
   clock.advance(7_000);
   expect(state()).toBe('expired');
 });

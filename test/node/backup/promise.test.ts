@@ -4,7 +4,13 @@
  */
 import { afterEach, expect, it } from 'vitest';
 import { collect } from '../../../src/node/backup/collect.ts';
-import { forever, putBack, TestCluster, type TestNode, until } from '../../mpc/service/cluster.ts';
+import {
+  forever,
+  restoreDisk,
+  TestCluster,
+  type TestNode,
+  until,
+} from '../../mpc/service/cluster.ts';
 import { memoryKeyValue, testClock } from '../../support/world.ts';
 import { head, identity } from './contents.ts';
 
@@ -56,7 +62,7 @@ it('a promise to a change of a key is kept after a restore, and the change compl
   );
   const disk = await restored(c);
   await cluster.kill(c);
-  putBack(c, disk);
+  restoreDisk(c, disk);
   cluster.net.tamper = () => 'pass';
   await cluster.boot(c);
   expect((await change).epoch).toBe(1);

@@ -28,8 +28,8 @@ import {
   converged,
   entryAt,
   idsOf,
+  KeyFixture,
   key,
-  Scene,
   sign,
 } from '../../mpc/service/key-scenes.ts';
 import { createRng, type Rng } from '../random.ts';
@@ -57,7 +57,7 @@ class Campaign {
   readonly stats = { ...NO_CLUSTER_STATS };
   readonly lines: string[] = [];
   readonly #rng: Rng;
-  #scene!: Scene;
+  #scene!: KeyFixture;
   /** The terms that operators agreed to, in order. This is the judge's record. */
   readonly #agreed: KeyConfig[] = [];
   /** Every link that was in force, oldest first. */
@@ -84,12 +84,12 @@ class Campaign {
   async run(): Promise<void> {
     const rng = this.#rng;
     let approves = true;
-    this.#scene = await Scene.start(
+    this.#scene = await KeyFixture.start(
       5,
       {},
       {
         consents: () => approves,
-        doctor: (name, deps) => (FAULTY.includes(name) ? this.#corrupt(deps) : deps),
+        patchDeps: (name, deps) => (FAULTY.includes(name) ? this.#corrupt(deps) : deps),
       },
     );
     try {

@@ -103,7 +103,7 @@ describe('a crash during key generation (K2, K4)', () => {
     const ends = new Map<string, number>();
     for (let seed = 1; seed <= 40; seed++) {
       const rng = createRng(seed * 7919);
-      const lossy = { loss: seed % 3 === 0 ? 0.1 : 0, echoes: 0.1 };
+      const lossy = { loss: seed % 3 === 0 ? 0.1 : 0, duplicates: 0.1 };
       const net = new Network({ threshold: 2, parties: 3, suite, seed, ...lossy }).start();
       const late = seed % 2 === 0 ? 0.6 : 0;
       for (let round = 0; round < 2; round++) {

@@ -23,7 +23,7 @@ const keyEpoch = (n = 1, epoch = 0): KeyEpoch => ({
 function makeStore() {
   const wiped: TakenPair[] = [];
   const store = new NonceStore({ limits: LIMITS, wipe: (pair) => void wiped.push(pair) });
-  return { stock: store, wiped };
+  return { store, wiped };
 }
 const pair = (): TakenPair => ({
   nonces: { secret: 'nonces' },
@@ -39,7 +39,7 @@ const pooled = (holder: number, seq: number, holderBoot = 1): PooledCommitment =
 
 describe('N1: the nonce store', () => {
   it('returns a pair only once, and only for its coordinator, key and epoch', () => {
-    const { stock: store } = makeStore();
+    const { store } = makeStore();
     const one = pair();
     const seq = store.add(keyEpoch(), peer(1), 1, one);
     expect(store.take(keyEpoch(), peer(2), seq)).toBeUndefined();
@@ -51,7 +51,7 @@ describe('N1: the nonce store', () => {
   });
 
   it('never reuses a sequence number, even after all pairs were wiped', () => {
-    const { stock: store } = makeStore();
+    const { store } = makeStore();
     const seqs = [1, 2, 1].map((n) => store.add(keyEpoch(n), peer(n), 1, pair()));
     store.clear();
     seqs.push(store.add(keyEpoch(), peer(1), 1, pair()));
@@ -60,7 +60,7 @@ describe('N1: the nonce store', () => {
   });
 
   it('wipes the pairs of a coordinator that restarted', () => {
-    const { stock: store, wiped } = makeStore();
+    const { store, wiped } = makeStore();
     const old = pair();
     const seq = store.add(keyEpoch(), peer(1), 1, old);
     store.add(keyEpoch(), peer(1), 2, pair());
@@ -69,7 +69,7 @@ describe('N1: the nonce store', () => {
   });
 
   it('P3: wipes the oldest pairs and lists when it is full', () => {
-    const { stock: store, wiped } = makeStore();
+    const { store, wiped } = makeStore();
     for (let i = 0; i < 10; i++) store.add(keyEpoch(), peer(1), 1, pair());
     expect([store.size, wiped.length]).toEqual([4, 6]);
     for (let n = 2; n <= 4; n++) store.add(keyEpoch(n), peer(1), 1, pair());
