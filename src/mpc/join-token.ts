@@ -8,7 +8,9 @@
  * useless, because each entry is bound to a peer id that the Noise handshake authenticates.
  * @module
  */
+
 import { z } from 'zod';
+import { BoundedMap } from '../base/bounded-map.ts';
 import type { ClusterId, Millis, PeerId, SessionId } from '../base/brands.ts';
 import { toHex } from '../base/bytes.ts';
 import { decode, encode, field } from '../base/codec.ts';
@@ -120,13 +122,13 @@ const LEDGER_ENTRIES = 4 * LIMITS.activeSessions;
  * refused before they had a record.
  */
 export class TokenLedger {
-  readonly #receivedAt = new Map<string, Millis>();
-  readonly #used = new Map<SessionId, true>();
+  readonly #receivedAt = new BoundedMap<string, Millis>(LEDGER_ENTRIES);
+  readonly #used = new BoundedMap<SessionId, true>(LEDGER_ENTRIES);
 
   /** Records the first arrival of a token, which starts its lifetime. */
   receive(token: JoinToken, now: Millis): void {
     const id = toHex(token.jti);
-    if (!this.#receivedAt.has(id)) remember(this.#receivedAt, id, now);
+    if (this.#receivedAt.get(id) === undefined) this.#receivedAt.set(id, now);
   }
 
   /**
@@ -143,24 +145,17 @@ export class TokenLedger {
         details: { reason: 'expired' },
       });
     }
-    if (this.#used.has(token.sid)) {
+    if (this.#used.get(token.sid)) {
       throw new BzzzError('CONFLICT', 'this host was asked to take part in this session before', {
         hint: 'nothing to do; if the session failed, ask again',
         details: { reason: 'reused' },
       });
     }
-    remember(this.#used, token.sid, true as const);
+    this.#used.set(token.sid, true);
   }
 
   /** Makes a token usable again. Call it only if the session did not start and sent no message. */
   release(sid: SessionId): void {
     this.#used.delete(sid);
   }
-}
-
-function remember<K, V>(map: Map<K, V>, key: K, value: V): void {
-  map.set(key, value);
-  if (map.size <= LEDGER_ENTRIES) return;
-  const oldest = map.keys().next();
-  if (oldest.done !== true) map.delete(oldest.value);
 }

@@ -23,6 +23,7 @@ import { readStoredEnvelope } from '../../base/envelope.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, KeyValue, KeyValueOp, Logger, Signer } from '../../base/ports.ts';
 import { isKeygen, isPerRequest, isSigning, metaSchema, openProposal } from '../proposal.ts';
 import type { SignedProposal } from '../types.ts';
@@ -106,7 +107,7 @@ export class SessionStore {
   readonly approvals: ApprovalStore;
   readonly #deps: SessionStoreDeps;
   readonly #entries = new Map<SessionId, Entry>();
-  readonly #listeners = new Set<(opened: OpenedEvent) => void>();
+  readonly #listeners = new Listeners<OpenedEvent>();
 
   private constructor(deps: SessionStoreDeps, refusals: RefusalStore, approvals: ApprovalStore) {
     this.#deps = deps;
@@ -259,14 +260,13 @@ export class SessionStore {
     const opened = signEvent(clusterId, signer, sid, last, content);
     this.#insert(opened);
     await kv.put(`e/${sid}/${eventKey(opened)}`, opened.envelope);
-    for (const listener of this.#listeners) listener(opened);
+    this.#listeners.emit(opened);
     return opened;
   }
 
   /** Calls `listener` after each of this node's own events has been written to disk. */
   onOwnEvent(listener: (opened: OpenedEvent) => void): Cancel {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    return this.#listeners.add(listener);
   }
 
   /** Returns the valid prefix of this node's own chain. */

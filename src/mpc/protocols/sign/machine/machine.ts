@@ -9,9 +9,9 @@
  */
 
 import type { PeerId } from '../../../../base/brands.ts';
-import { BzzzError, isBadMessage } from '../../../../base/errors.ts';
+import { assert, BzzzError, isBadMessage } from '../../../../base/errors.ts';
 import { checkMessageHash, checkProposalMatchesKey } from '../../../policy/request.ts';
-import { onApproved } from './approval.ts';
+import type { KeyShare } from '../../../types.ts';
 import type { Supersession } from './arbiter.ts';
 import { ChallengeNeeded, deferInput, recordChallenge } from './challenge.ts';
 import { onCommitRequest } from './commit.ts';
@@ -461,6 +461,25 @@ function onWithdraw(context: StepContext, refusal: Refusal): void {
     ...(rule === undefined ? {} : { details: { rule } }),
   });
   fail(context, 'failed', error.toShape());
+}
+
+/**
+ * Starts signing with the key share that the operator released. Under the `approve` policy the
+ * machine has no share until then, so no message from a peer can make it sign.
+ *
+ * This approval may be the last one needed, so the holder coordinates at once instead of waiting
+ * for another coordinator to repeat its request.
+ */
+function onApproved(context: StepContext, share: KeyShare): void {
+  const { state, deps } = context;
+  const { session, phase } = state;
+  if ((phase !== 'ready' && phase !== 'running') || session.start.share !== undefined) return;
+  assert(session.holders.get(deps.self) === share.index, 'the share of this holder');
+  state.session = { ...session, start: { ...session.start, share } };
+  emit(context, 'approved');
+  if (phase !== 'running' || state.supersededBy !== undefined) return;
+  clearTimer(context, 'coordinator');
+  startAttempt(context);
 }
 
 function onRefuse(context: StepContext, from: PeerId, refusal: Refusal): void {
