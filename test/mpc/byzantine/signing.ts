@@ -21,8 +21,8 @@ import type { SignedProposal, SignProposal } from '../../../src/mpc/types.ts';
 import { CLUSTER, type Decoded, type Net, peer, type Wire } from '../protocols/sign/net.ts';
 import { Pools } from '../protocols/sign/pools.ts';
 import { realNet, signerOf } from '../protocols/sign/real-net.ts';
-import { BAD_POINTS, BAD_SCALARS } from './dealt.ts';
-import { attack, type Protocol, type Size } from './rows.ts';
+import { BAD_POINTS, BAD_SCALARS } from './dkg.ts';
+import { attack, type Protocol, type Size } from './matrix.ts';
 
 const SIGNING = ['signing', 'pooled'] as const satisfies readonly Protocol[];
 const message = utf8Bytes('what the honest ones want to sign');

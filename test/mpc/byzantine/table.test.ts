@@ -1,11 +1,11 @@
 /**
- * Runs every attack of the Byzantine attack matrix (rows.ts) against each protocol that it applies
+ * Runs every attack of the Byzantine attack matrix (matrix.ts) against each protocol that it applies
  * to, with three and with five parties.
  */
 import { describe, expect, it } from 'vitest';
-import './dealt.ts';
+import './dkg.ts';
 import './signing.ts';
-import { EXEMPTIONS, PROTOCOLS, ROWS, type Row, SIZES, testOf } from './rows.ts';
+import { EXEMPTIONS, PROTOCOLS, ROWS, type Row, SIZES, testOf } from './matrix.ts';
 
 const rows = Object.keys(ROWS) as Row[];
 

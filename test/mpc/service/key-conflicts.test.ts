@@ -4,7 +4,7 @@ import { encode } from '../../../src/base/codec.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import type { KeyConfig } from '../../../src/mpc/types.ts';
 import { forever, type TestNode, until } from './cluster.ts';
-import { consented, converged, entryAt, idsOf, KeyFixture, key, sign } from './key-scenes.ts';
+import { consented, converged, entryAt, idsOf, KeyFixture, key, sign } from './key-fixture.ts';
 
 let fixture: KeyFixture;
 afterEach(() => fixture.cluster.stop());

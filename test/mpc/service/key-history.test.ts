@@ -13,7 +13,16 @@ import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { manyCertificates } from '../../support/many-keys.ts';
 import { memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';
 import { clusterId, forever, restoreDisk, type TestNode, until } from './cluster.ts';
-import { consented, converged, entryAt, idsOf, KeyFixture, key, send, sign } from './key-scenes.ts';
+import {
+  consented,
+  converged,
+  entryAt,
+  idsOf,
+  KeyFixture,
+  key,
+  send,
+  sign,
+} from './key-fixture.ts';
 
 let fixture: KeyFixture;
 afterEach(() => fixture.cluster.stop());

@@ -31,7 +31,7 @@ import {
   KeyFixture,
   key,
   sign,
-} from '../../mpc/service/key-scenes.ts';
+} from '../../mpc/service/key-fixture.ts';
 import { createRng, type Rng } from '../random.ts';
 import type { SeedResult } from '../seeds.ts';
 import { Violation } from '../violation.ts';

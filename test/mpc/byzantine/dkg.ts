@@ -33,7 +33,7 @@ import {
   TTL_MS,
 } from '../protocols/dkg/network.ts';
 import { makeKey, reshareNetwork, type TestKey } from '../protocols/dkg/reshare/support.ts';
-import { attack, type Protocol, type Size } from './rows.ts';
+import { attack, type Protocol, type Size } from './matrix.ts';
 
 const DKG_PROTOCOLS = ['keygen', 'refresh', 'reshare'] as const satisfies readonly Protocol[];
 const RESHARE_PROTOCOLS = ['refresh', 'reshare'] as const satisfies readonly Protocol[];
