@@ -142,7 +142,7 @@ describe('a key with format rules', () => {
   it('certifies only the OpenPGP user id of its own export', async () => {
     const { publicKey } = await make('pgp', ['openpgp']);
     const certify = (userId: string) => {
-      const { preimage: shown: preimage } = openPgpKey(Buffer.from(publicKey, 'hex'), userId);
+      const { preimage } = openPgpKey(Buffer.from(publicKey, 'hex'), userId);
       const message = createHash('sha512').update(preimage).digest();
       return cluster
         .node(0)

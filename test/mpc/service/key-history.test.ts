@@ -242,7 +242,7 @@ describe('a holder that withholds its statement', () => {
   it('cannot have an attested share erased by making its host refuse afterwards', async () => {
     fixture = await KeyFixture.start(3);
     const [a, , faulty] = fixture.nodes;
-    const { signed: sealed: signed } = openLink(
+    const { signed } = openLink(
       await fixture.withheldLink(faulty, () => refresh(faulty)),
       clusterId,
     );
