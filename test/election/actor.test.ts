@@ -1,4 +1,6 @@
-/** The actor that runs the election machine: order, late timers, limits, failures. */
+/**
+ * Tests the runner of the election machine: input order, late timers, queue limits and failures.
+ */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { millis, type PeerId, type Term } from '../../src/base/brands.ts';
 import { type ActorDeps, ElectionActor } from '../../src/election/actor.ts';
@@ -13,7 +15,7 @@ import { TIMING } from './service-lab.ts';
 const three = [admit(ben), admit(cyd), promote(ben), promote(cyd)] as const;
 
 let clock: TestClock;
-/** How far the clock is ahead of its timers: the event loop was blocked so long. */
+/** How long the event loop was blocked, which makes the clock run ahead of its timers. */
 let behind: number;
 let chain: Chain;
 let turns: (() => void)[];
@@ -26,7 +28,7 @@ const settle = async (): Promise<void> => {
   for (let i = 0; i < 5; i++) await Promise.resolve();
 };
 
-/** Ben's actor, with `persist` and turns of the loop in the test's hands. */
+/** Creates ben's actor. The test controls when writes and event loop iterations complete. */
 function make(): ElectionActor {
   const word = (effect: ElectionEffect): string =>
     effect.type === 'send' ? `${effect.message.type} to ${effect.to.slice(-4)}` : effect.type;
@@ -77,7 +79,7 @@ const beat = (term: number, round: number): ElectionInput => {
   return from(ada.peerId, { type: 'beat', term: term as Term, round, rosterTerm, epoch });
 };
 
-/** Runs the turns that are waited for now. */
+/** Completes the event loop iterations that are currently awaited. */
 async function turn(): Promise<number> {
   const due = turns.splice(0);
   for (const resolve of due) resolve();
@@ -132,7 +134,7 @@ describe('the election actor', () => {
     expect(said).toEqual(['persist']);
   });
 
-  it('starts a candidacy after its time-out and one turn of the event loop', async () => {
+  it('campaigns after the election timeout and one event loop iteration', async () => {
     await led();
     clock.advance(TIMING.timeoutMs + 3 * TIMING.staggerMs);
     expect(preVotes()).toBe(0);
@@ -140,19 +142,19 @@ describe('the election actor', () => {
     expect(preVotes()).toBe(2);
   });
 
-  it('starts no candidacy if the heartbeat was only delayed by its own event loop (E7)', async () => {
+  it('does not campaign if its own event loop delayed the heartbeat (E7)', async () => {
     await led();
     clock.advance(TIMING.timeoutMs + 3 * TIMING.staggerMs);
     actor.feed(beat(1, 2));
     await turn();
     expect(preVotes()).toBe(0);
-    // The timer runs on from the beat.
+    // The timeout restarts at the heartbeat.
     clock.advance(TIMING.timeoutMs + 3 * TIMING.staggerMs);
     await turn();
     expect(preVotes()).toBe(2);
   });
 
-  it('waits several turns of the event loop if the timer was late', async () => {
+  it('waits several event loop iterations if the timer was late', async () => {
     await led();
     behind = 10_000;
     clock.advance(TIMING.timeoutMs + 3 * TIMING.staggerMs);
@@ -163,7 +165,7 @@ describe('the election actor', () => {
     expect(preVotes()).toBe(0);
   });
 
-  it('handles a tick after the inputs that are already waiting', async () => {
+  it('handles a tick after the inputs that are already queued', async () => {
     await led();
     actor.feed(beat(2, 2));
     actor.feed(beat(2, 3));
@@ -175,7 +177,7 @@ describe('the election actor', () => {
     expect(said.filter((word) => word.startsWith('beat-reply'))).toHaveLength(2);
   });
 
-  it('handles a change of the roster before all other inputs', async () => {
+  it('handles a roster change before all other inputs', async () => {
     actor.start();
     const stranger = from(cyd.peerId, { type: 'stand', term: 1 as Term });
     chain = chainWith([admit(ben)]);
@@ -188,7 +190,7 @@ describe('the election actor', () => {
     expect(said.at(-1)).toMatch(/^beat-reply/);
   });
 
-  it('limits waiting messages, but still accepts requests of this node (P3)', async () => {
+  it('bounds queued messages, but still accepts local requests (P3)', async () => {
     actor.start();
     actor.feed(beat(1, 1));
     for (let i = 0; i < 1_500; i++) actor.feed(beat(1, 2 + i));
@@ -213,7 +215,7 @@ describe('the election actor', () => {
     expect(said).toEqual(['persist']);
   });
 
-  it('closes after the running write, and stops its timer', async () => {
+  it('waits for the pending write when it closes, and stops its timer', async () => {
     actor.start();
     actor.feed(beat(1, 1));
     let closed = false;

@@ -1,4 +1,4 @@
-/** Test data for leader certificates: a roster with voters, and votes of any kind. */
+/** Fixtures for leader certificates: a roster, and builders for valid and invalid votes. */
 import type { Epoch, PeerId, Term } from '../../src/base/brands.ts';
 import { compareText } from '../../src/base/bytes.ts';
 import { encode } from '../../src/base/codec.ts';
@@ -11,7 +11,7 @@ import { signLeaderHead } from '../../src/election/record/head.ts';
 import type { Chain } from '../../src/roster/chain.ts';
 import { ada, admit, ben, chainWith, cyd, dov, eve, promote } from '../roster/support.ts';
 
-/** The voters: epochs 0 and 1 ada, 2 and 3 also ben, from 4 on also cyd; never dov and eve. */
+/** Ada is a voter from epoch 0, ben from epoch 2 and cyd from epoch 4. Dov and eve never vote. */
 export const CHAIN = chainWith([
   ...[admit(ben), promote(ben), admit(cyd), promote(cyd)],
   ...[admit(dov), admit(eve)],
@@ -29,7 +29,7 @@ export const vote = (of: { term?: number; epoch?: number; candidate?: Signer } =
   candidate: (of.candidate ?? ada).peerId,
 });
 
-/** Votes of `voters`, in the order of a certificate. */
+/** Returns the votes of `voters` in certificate order. */
 export const votesBy = (
   voters: readonly Signer[],
   of: Parameters<typeof vote>[0] = {},
@@ -39,7 +39,7 @@ export const votesBy = (
     .sort((a, b) => compareText(a.peerId, b.peerId))
     .map((voter) => signVote(clusterId, voter, vote(of)));
 
-/** Encodes a certificate without any check. */
+/** Encodes a certificate without validating it. */
 export const rawCertificate = (
   votes: readonly Uint8Array[],
   fields: { term?: number; epoch?: number; leader?: PeerId; v?: number } = {},
@@ -61,7 +61,7 @@ export function certificateOf(
 
 export const NOON = Date.UTC(2026, 0, 1, 12);
 
-/** A head of `leader`, valid unless the options say otherwise. */
+/** Returns a leader head, which is valid unless the options make it invalid. */
 export function headOf(
   leader: Signer = ada,
   of: { seq?: number; time?: number; by?: Signer } & Parameters<typeof certificateOf>[1] = {},
@@ -71,7 +71,7 @@ export function headOf(
   return signLeaderHead((of.chain ?? CHAIN).genesis.clusterId, by, { certificate, seq, time });
 }
 
-/** The violation, or the code and text of a refusal that names none. */
+/** Returns the violation that `work` throws, or the error's text if it names none. */
 export function violationOf(work: () => unknown): string {
   try {
     work();

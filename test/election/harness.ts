@@ -1,7 +1,7 @@
 /**
- * A cluster of election machines for tests. The test moves the clock, and decides which messages are
- * delivered, lost or delayed. Effects are carried out in order, as on a node. Whenever a node sends
- * something, the harness checks it against the disk of that node (E1, E2, E3, E8).
+ * A scripted cluster of election machines. The test advances the clock and decides which messages
+ * are delivered, dropped or delayed. Effects run in order, as on a real node. The harness checks
+ * each outgoing message against the sender's disk (E1, E2, E3, E8).
  */
 import { expect } from 'vitest';
 import { type Millis, millis, type PeerId, type Term } from '../../src/base/brands.ts';
@@ -30,18 +30,18 @@ export const TIMING: Timing = {
   minTermMs: millis(1_000),
 };
 
-/** The disk of a new host. */
+/** The hard state of a new host. */
 export const NOTHING: HardState = { term: 0 as Term, votedFor: null, accepted: null };
 
-/** A message on its way, or two nodes about to compare their rosters. */
+/** A message in flight, or a pending roster exchange. */
 interface Letter {
   readonly from: PeerId;
   readonly to: PeerId;
-  /** null for an exchange. */
+  /** null for a roster exchange. */
   readonly message: Message | null;
 }
 
-/** One node: its memory, its disk, and its planned failures. */
+/** One node: its volatile state, its disk and its injected failures. */
 export interface Host {
   readonly name: PeerId;
   /** Undefined while the process is not running. */
@@ -53,9 +53,9 @@ export interface Host {
   paused: boolean;
   /** All effects since the start, for assertions. */
   readonly effects: ElectionEffect[];
-  /** The process dies before the first effect of this type. */
+  /** The process crashes before the first effect of this type. */
   diesBefore: ElectionEffect['type'] | undefined;
-  /** Writes of the next entries fail. */
+  /** If set, appending an entry fails with this error. */
   appendError: BzzzError | undefined;
   ranking: readonly PeerId[] | undefined;
   /** Overrides parts of the machine's context. */
@@ -80,7 +80,7 @@ export class Cluster {
   readonly timing: Timing;
   /** The random number that all nodes get. */
   chance = 0;
-  /** Also record heartbeats without an effect. */
+  /** If true, also record heartbeats that have no effect. */
   tellBeats = false;
   readonly #cuts = new Set<string>();
   readonly #leaders = new Map<number, PeerId>();
@@ -117,7 +117,7 @@ export class Cluster {
 
   role = (name: string): string => this.state(name).role;
 
-  /** The leader as each node knows it: `A:A1 B:A1 C:-`. */
+  /** Returns the leader and term that each node knows, as in `A:A1 B:A1 C:-`. */
   leaders(): string {
     const running = [...this.hosts.values()].filter(({ state }) => state !== undefined);
     return running
@@ -137,7 +137,7 @@ export class Cluster {
     return found as Extract<ElectionEffect, { type: T }>[];
   }
 
-  /** The recorded lines since the last call. */
+  /** Returns the transcript lines recorded since the last call. */
   told(): readonly string[] {
     const lines = this.#lines;
     this.#lines = [];
@@ -164,20 +164,20 @@ export class Cluster {
     }
   }
 
-  /** SIGKILL: the memory and all messages to this node are lost. */
+  /** Simulates SIGKILL: the node loses its volatile state and its incoming messages. */
   kill(name: string): void {
     this.host(name).state = undefined;
     this.#lose((letter) => letter.to === name);
   }
 
-  /** Closes the connections of a dead process, which the others notice at once. */
+  /** Closes a dead process's connections, which the others notice immediately. */
   close(name: string): void {
     for (const host of this.hosts.values()) {
       if (host.name !== name) this.link(host.name, name, false);
     }
   }
 
-  /** Connects two nodes, which first compare their rosters. */
+  /** Connects two nodes, which first sync their rosters. */
   connect(one: string, other: string): void {
     this.#exchange(one as PeerId, other as PeerId);
     for (const [at, peer] of [
@@ -193,7 +193,7 @@ export class Cluster {
     this.input(at, { type: 'link', peer: peer as PeerId, live });
   }
 
-  /** SIGSTOP: messages to this node wait. */
+  /** Simulates SIGSTOP: messages to this node are queued. */
   pause(name: string): void {
     this.host(name).paused = true;
   }
@@ -225,14 +225,14 @@ export class Cluster {
     this.#carryOut(host, step);
   }
 
-  /** Asks `name` to change the roster; the answer is `done ID` or `refused ID`. */
+  /** Asks `name` for a roster change. The transcript then shows `done ID` or `refused ID`. */
   propose(name: string, id: string, change: Change): void {
     this.input(name, { type: 'propose', id, change, time: 1_000 });
   }
 
   tick = (name: string): void => this.input(name, { type: 'tick' });
 
-  /** Delivers a message that no node has sent. */
+  /** Injects a message that no node has sent. */
   say(from: string, to: string, message: Message): void {
     this.input(to, { type: 'message', from: from as PeerId, message });
   }
@@ -285,7 +285,7 @@ export class Cluster {
     throw new Error(`letters without end: ${this.#waiting()}`);
   }
 
-  /** Moves the clock. Timers fire, and messages are delivered at once. */
+  /** Advances the clock, firing timers and delivering messages immediately. */
   run(ms: number): void {
     const end = this.now + ms;
     this.settle();
@@ -303,7 +303,7 @@ export class Cluster {
     throw new Error('ticks without end');
   }
 
-  /** Moves the clock without firing timers. */
+  /** Advances the clock without firing timers. */
   pass(ms: number): void {
     this.now = millis(this.now + ms);
   }
@@ -357,7 +357,7 @@ export class Cluster {
     const { from, to, message } = letter;
     if (this.hosts.get(to)?.state === undefined || this.#cuts.has(from + to)) return;
     if (message === null) this.#exchange(from, to);
-    // Beyond the safe integers no host can read a term.
+    // A term beyond the safe integers would fail to decode on a real host.
     else if (Number.isSafeInteger(message.term)) this.say(from, to, message);
   }
 
@@ -393,7 +393,7 @@ export class Cluster {
     for (const input of then) this.input(host.name, input);
   }
 
-  /** @returns the input that follows from the effect, if any. */
+  /** Performs an effect and returns the input that results from it, if any. */
   #perform(host: Host, effect: ElectionEffect): ElectionInput | undefined {
     const from = host.name;
     if (effect.type === 'persist') host.disk = effect.hard;

@@ -1,4 +1,7 @@
-/** Duties of the leader: never two runs at once, in whatever order promotions and demotions come. */
+/**
+ * Tests the supervisor of leader tasks. Runs must never overlap, in any order of promotions and
+ * demotions.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { millis, type Term } from '../../src/base/brands.ts';
@@ -24,7 +27,7 @@ const tick: TaskInput = { type: 'tick' };
 
 type Script = readonly (TaskInput | readonly [number, TaskInput])[];
 
-/** Feeds inputs, each at its instant; `effects` are those of the last one. */
+/** Feeds each input at its time, and returns the effects of the last one. */
 function play(...inputs: Script) {
   let state: TaskState = TASK_IDLE;
   let effects: readonly string[] = [];
@@ -80,13 +83,13 @@ const ROWS: readonly (readonly [string, Script, string, readonly string[]])[] = 
   ['slow stop, told once', [promote(1), demote(1), [50, tick], [99, tick]], 'stopping', []],
 ];
 
-describe('the state machine of a duty', () => {
+describe('the leader task state machine', () => {
   it.each(ROWS)('%s', (_name, inputs, at, effects) => {
     const result = play(...inputs);
     expect([result.at, result.effects]).toEqual([at, effects]);
   });
 
-  it('has no fault any more after progress', () => {
+  it('clears a stall when the task reports progress', () => {
     const stalled: Script = [promote(1), [50, progress], [250, tick]];
     expect(play(...stalled).fault).toBe('stalled');
     expect(play(...stalled, [260, progress]).fault).toBeUndefined();
@@ -95,7 +98,7 @@ describe('the state machine of a duty', () => {
     expect(play(promote(1), ended).fault).toBe('ended by itself');
   });
 
-  it('never has two runs, nor one of a term that has ended, in any order of inputs', () => {
+  it('never has two runs or a run of an ended term, in any order of inputs', () => {
     const termed = fc.record({
       type: fc.constantFrom('promote', 'demote'),
       term: fc.integer({ min: 1, max: 6 }).map(term),
@@ -112,7 +115,7 @@ describe('the state machine of a duty', () => {
         let demoted = 0;
         let last = 0;
         for (const given of inputs) {
-          // Only a run that there is can end.
+          // Only an existing run can end.
           if (given.type === 'ended' && running === null) continue;
           if (given.type === 'ended') running = null;
           if (given.type === 'demote') demoted = Math.max(demoted, given.term);
@@ -186,8 +189,8 @@ function setup(heed = true) {
   };
 }
 
-describe('the runner of duties', () => {
-  it('starts a run on promotion, and has ended it when the demotion resolves', async () => {
+describe('the leader task runner', () => {
+  it('starts a run on promotion, and ends it before the demotion resolves', async () => {
     const { runner, log } = setup();
     runner.promote(term(1));
     await settle();
@@ -197,7 +200,7 @@ describe('the runner of duties', () => {
     expect(runner.health()).toMatchObject({ status: 'healthy', term: null });
   });
 
-  it('runs nothing if promotion and demotion follow each other at once', async () => {
+  it('runs nothing if a demotion immediately follows the promotion', async () => {
     const { runner, log, most } = setup();
     runner.promote(term(1));
     const over = runner.demote(term(1));
@@ -210,7 +213,7 @@ describe('the runner of duties', () => {
     expect(most()).toBe(1);
   });
 
-  it('delays the next run until the last one has ended, and reports that', async () => {
+  it('delays the next run until the previous one has ended, and reports the delay', async () => {
     const { runner, log, clock, ends, most } = setup(false);
     runner.promote(term(1));
     await settle();
@@ -236,7 +239,7 @@ describe('the runner of duties', () => {
     expect(runner.health()).toMatchObject({ status: 'healthy', term: 2 });
   });
 
-  it('reports a run without progress, until it continues', async () => {
+  it('reports a stalled run until it makes progress', async () => {
     const { runner, clock, beat } = setup();
     runner.promote(term(1));
     await settle();
@@ -253,7 +256,7 @@ describe('the runner of duties', () => {
     expect(runner.health()).toMatchObject({ reason: 'jobs: stalled', errors: 2 });
   });
 
-  it('restarts a run that ended by itself, but not after the demotion', async () => {
+  it('restarts a run that ended unexpectedly, but not after the demotion', async () => {
     const { runner, clock, crash, log } = setup();
     runner.promote(term(1));
     await settle();
@@ -271,7 +274,7 @@ describe('the runner of duties', () => {
     expect(log).toEqual(['start 1', 'end 1', 'start 1', 'end 1']);
   });
 
-  it('ignores progress of a run that has ended', async () => {
+  it('ignores progress from a run that has ended', async () => {
     const { runner, clock, beats, ends } = setup(false);
     runner.promote(term(1));
     await settle();
@@ -287,7 +290,7 @@ describe('the runner of duties', () => {
     expect(runner.health().status).toBe('healthy');
   });
 
-  it('runs the duty of each term, one at a time', async () => {
+  it('runs the task once per term, one run at a time', async () => {
     const { runner, log, most } = setup();
     for (const n of [1, 2, 3]) {
       runner.promote(term(n));

@@ -1,9 +1,9 @@
-/** A candidate that never wins may have an old roster; see candidate.ts. */
+/** Tests how a candidate behaves after repeated failed elections. */
 import { expect, it } from 'vitest';
 import { wakeAt } from '../../src/election/machine/machine.ts';
 import { Cluster } from './harness.ts';
 
-it('after several failed attempts, a candidate compares its roster with a few members at a time', () => {
+it('a candidate that keeps failing syncs its roster with a few members at a time', () => {
   const cluster = new Cluster({ voters: 'AB', others: 'CDEFG' });
   cluster.start();
   const asked: (readonly string[])[] = [];
@@ -15,11 +15,11 @@ it('after several failed attempts, a candidate compares its roster with a few me
   }
   expect(asked.slice(0, 3).flat()).toEqual([]);
   expect(asked.slice(3).every((lines) => lines.length === 4)).toBe(true);
-  // Also members that do not vote: after a change of voters one of them may be all that is left.
+  // Non-voters are included, because after a voter change they may be the only ones left.
   expect([...new Set(asked.slice(3, 5).flat())].sort()).toEqual(['B', 'C', 'D', 'E', 'F', 'G']);
 });
 
-it('the next election comes soon after another voter connects', () => {
+it('a candidate resets its back-off when another voter connects', () => {
   const cluster = new Cluster({ voters: 'ABC' });
   const waits = (): number => wakeAt(cluster.state('A')) - cluster.now;
   const SOON_MS = 400;

@@ -1,4 +1,6 @@
-/** The leader: heartbeats, their answers, transfers and the end of a leadership; see leader.ts. */
+/**
+ * Tests the leader role of the election machine: heartbeats, quorum checks, transfer and step-down.
+ */
 import { describe, expect, it } from 'vitest';
 import { wakeAt } from '../../src/election/machine/machine.ts';
 import type { Message } from '../../src/election/machine/types.ts';
@@ -24,7 +26,7 @@ const transfer = (cluster: Cluster, to: string | undefined, id = 't', force = tr
   });
 
 describe('heartbeats', () => {
-  it('are sent to voters in each round, and to other members in every fifth one', () => {
+  it('go to voters in every round, and to other members in every fifth', () => {
     const cluster = new Cluster({ voters: 'AB', others: 'D' });
     cluster.elect('A');
     const heard = { B: 0, D: 0 };
@@ -42,7 +44,7 @@ describe('heartbeats', () => {
     expect(heard).toEqual({ B: 10, D: 2 });
   });
 
-  it('count from the time at which they were sent, even if answered late', () => {
+  it('count from their send time, even if the reply is late', () => {
     const cluster = three();
     cluster.cut('A', 'C');
     cluster.pass(50);
@@ -62,7 +64,7 @@ describe('heartbeats', () => {
     expect(cluster.effectsOf('A', 'deposed')).toMatchObject([{ term: 1, trigger: 'quorum' }]);
   });
 
-  it('that were answered before, or are unknown, have no effect when answered', () => {
+  it('ignore replies to unknown or already acknowledged rounds', () => {
     const cluster = three();
     const leader = cluster.state('A');
     cluster.say('B', 'A', beatReply(1, 99_999));
@@ -75,7 +77,7 @@ describe('heartbeats', () => {
     expect(cluster.state('A')).toBe(before);
   });
 
-  it('are counted by leaders only, and in their term', () => {
+  it('replies count only on the leader, and only in its term', () => {
     const cluster = three();
     const [follower, leader] = [cluster.state('B'), cluster.state('A')];
     cluster.say('C', 'B', beatReply(1, 1));
@@ -84,7 +86,7 @@ describe('heartbeats', () => {
     expect(cluster.state('A')).toBe(leader);
   });
 
-  it('end the leadership if the answer has a higher term', () => {
+  it('depose the leader if a reply has a higher term', () => {
     const cluster = three();
     cluster.say('B', 'A', beatReply(4, 0));
     expect(cluster.told()).toEqual(transcript`
@@ -95,7 +97,7 @@ describe('heartbeats', () => {
     `);
   });
 
-  it('get missing entries to a voter with an older roster', () => {
+  it('make the leader send missing entries to a voter with an older roster', () => {
     const cluster = three();
     const { chain } = cluster.host('B');
     cluster.host('B').chain = cluster.toy.grow(chain, admit('D'));
@@ -119,7 +121,7 @@ describe('heartbeats', () => {
     expect(cluster.host('A').chain.epoch).toBe(5);
   });
 
-  it('are followed by missing entries, but not after each heartbeat', () => {
+  it('do not trigger a resend of missing entries in every round', () => {
     const cluster = three();
     cluster.cut('A', 'C');
     cluster.propose('A', 'w', admit('D'));
@@ -136,8 +138,8 @@ describe('heartbeats', () => {
   });
 });
 
-describe('a majority for the leader', () => {
-  it('is counted over all voters, not over the connected ones', () => {
+describe("the leader's quorum", () => {
+  it('is counted over all voters, not just the connected ones', () => {
     const cluster = new Cluster({ voters: 'ABCDE' });
     cluster.elect('A');
     for (const name of 'CDE') cluster.kill(name);
@@ -148,7 +150,7 @@ describe('a majority for the leader', () => {
     expect(cluster.host('A').disk.term).toBe(1);
   });
 
-  it('includes a new voter, which has one time-out to answer', () => {
+  it('gives a new voter one timeout to reply', () => {
     const cluster = new Cluster({ voters: 'A', others: 'B' });
     cluster.start('A');
     cluster.run(0);
@@ -160,7 +162,7 @@ describe('a majority for the leader', () => {
   });
 });
 
-describe('a transfer of leadership', () => {
+describe('a leadership transfer', () => {
   it('goes to the highest-ranked voter that is connected and up to date', () => {
     const cluster = three();
     cluster.cut('AC', 'B');
@@ -217,7 +219,7 @@ describe('a transfer of leadership', () => {
     expect(cluster.leaders()).toBe('A:B2 B:B2 C:B2');
   });
 
-  it('ends after one time-out without a successor, and the leader stays', () => {
+  it('is cancelled after one timeout without a successor, and the leader stays', () => {
     const cluster = three();
     transfer(cluster, 'B');
     cluster.drop('A>B stand');
@@ -272,15 +274,15 @@ describe('stepping down', () => {
     expect(alone.role('A')).toBe('leader');
   });
 
-  it('delays this node’s next candidacy by two time-outs', () => {
+  it('delays this node’s next campaign by two timeouts', () => {
     const cluster = three();
     cluster.input('A', { type: 'step-down', id: 's' });
     expect(wakeAt(cluster.state('A'))).toBe(cluster.now + 1_000);
   });
 });
 
-describe('a leader that is replaced', () => {
-  it('refuses all waiting requests', () => {
+describe('a deposed leader', () => {
+  it('refuses all pending requests', () => {
     const cluster = three();
     cluster.propose('A', 'gathered', admit('D'));
     cluster.propose('A', 'wished', admit('E'));
@@ -293,7 +295,7 @@ describe('a leader that is replaced', () => {
     ]);
   });
 
-  it('refuses waiting changes if it was demoted itself', () => {
+  it('refuses pending changes if it was demoted itself', () => {
     const cluster = three();
     cluster.propose('A', 'one', demote('A'));
     cluster.propose('A', 'two', admit('E'));

@@ -1,4 +1,4 @@
-/** How roster entries are requested, proposed, signed and certified; see roster-entries.ts. */
+/** Tests how the election machine proposes, signs and certifies roster entries (Paxos). */
 import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
@@ -31,7 +31,7 @@ const refusals = (cluster: Cluster, name = 'A'): readonly string[] =>
 const done = (cluster: Cluster, name = 'A'): readonly string[] =>
   cluster.effectsOf(name, 'done').map(({ id, epoch: at }) => `${id} @${at}`);
 
-/** What A gathers signatures for. */
+/** Returns the body of A's pending proposal. */
 function gathered(cluster: Cluster): EntryBody {
   const body = cluster.host('A').disk.accepted?.body;
   if (body === undefined) throw new Error('A signed nothing');
@@ -45,7 +45,7 @@ describe('a requested change', () => {
     expect(refusals(cluster, 'B')).toEqual(['w NOT_LEADER']);
   });
 
-  it('is refused by the rules of membership, and the next one follows', () => {
+  it('is refused if it breaks the membership rules, and the next one proceeds', () => {
     const cluster = three();
     cluster.propose('A', 'again', admit('B'));
     cluster.propose('A', 'nobody', remove('X'));
@@ -66,7 +66,7 @@ describe('a requested change', () => {
     expect(done(cluster)).toEqual(['one @5', 'three @6']);
   });
 
-  it('is refused if too many are waiting (P3)', () => {
+  it('is refused if too many are queued (P3)', () => {
     const cluster = three();
     for (let n = 0; n <= LIMITS.rosterQueue; n++) cluster.propose('A', `w${n}`, admit('D'));
     expect(refusals(cluster)).toEqual([]);
@@ -92,7 +92,7 @@ describe('a requested change', () => {
   });
 });
 
-describe('a request whose caller no longer waits', () => {
+describe('an abandoned request', () => {
   it('is dropped if it was not proposed yet', () => {
     const cluster = three();
     cluster.propose('A', 'one', admit('D'));
@@ -112,7 +112,7 @@ describe('a request whose caller no longer waits', () => {
     expect([...done(cluster), ...refusals(cluster)]).toEqual([]);
   });
 
-  it('is not answered when the leader is lost', () => {
+  it('gets no response when leadership is lost', () => {
     const cluster = three();
     cluster.propose('A', 'one', admit('D'));
     cluster.input('A', { type: 'abandon', id: 'one' });
@@ -123,7 +123,7 @@ describe('a request whose caller no longer waits', () => {
 });
 
 describe('a signature for a proposal', () => {
-  /** A asks for signatures; nothing has arrived yet. */
+  /** Returns a cluster in which A has sent a proposal that nobody has received yet. */
   function asking(): { readonly cluster: Cluster; readonly body: EntryBody; hash: Uint8Array } {
     const cluster = three('D');
     cluster.propose('A', 'w', admit('E'));
@@ -166,7 +166,7 @@ describe('a signature for a proposal', () => {
     expect(cluster.effectsOf('A', 'append')).toEqual([]);
   });
 
-  it('counts once, for the open proposal and in its term', () => {
+  it('counts once, and only for the pending proposal in its term', () => {
     const cluster = new Cluster({ voters: 'ABCDE' });
     cluster.elect('A');
     cluster.propose('A', 'w', admit('F'));
@@ -206,14 +206,14 @@ describe('a signature for a proposal', () => {
     expect(cluster.mail.map(({ message }) => message?.type)).not.toContain('propose');
   });
 
-  it('refused with a higher term ends the leadership', () => {
+  it('that is refused with a higher term deposes the leader', () => {
     const { cluster, hash } = asking();
     cluster.say('B', 'A', proposeReply(8, hash, null));
     expect(refusals(cluster)).toEqual(['w LEADERSHIP_LOST']);
     expect(cluster.host('A').disk.term).toBe(8);
   });
 
-  it('refused by a voter with a newer roster makes the leader fetch that', () => {
+  it('that a voter with a newer roster refuses makes the leader fetch that roster', () => {
     const { cluster, hash } = asking();
     cluster.say('B', 'A', proposeReply(1, hash, null, { epoch: epoch(6) }));
     expect(cluster.effectsOf('A', 'exchange')).toEqual([{ type: 'exchange', with: 'B' }]);
@@ -231,7 +231,7 @@ describe('a signature for a proposal', () => {
   });
 });
 
-describe('asked to sign an entry, a voter signs', () => {
+describe('a voter that receives a proposal signs', () => {
   const bodyAt = (cluster: Cluster, extra: Partial<EntryBody> = {}): EntryBody => ({
     v: 1,
     epoch: epoch(5),
@@ -256,7 +256,7 @@ describe('asked to sign an entry, a voter signs', () => {
     expect(cluster.effectsOf('B', 'persist')).toHaveLength(before + 1);
   });
 
-  it('only one entry for an epoch and term (E8), also after a restart', () => {
+  it('only one entry per epoch and term (E8), even after a restart', () => {
     const cluster = three();
     cluster.host('B').diesBefore = 'send';
     cluster.say('A', 'B', proposal(1, bodyAt(cluster)));
@@ -290,7 +290,7 @@ describe('asked to sign an entry, a voter signs', () => {
     expect(cluster.host('B').disk.accepted).toBeNull();
   });
 
-  it('nothing if it is not a voter any more', () => {
+  it('nothing if it is no longer a voter', () => {
     const cluster = three('D');
     const prev = cluster.host('D').chain.hash;
     cluster.say('A', 'D', proposal(1, bodyAt(cluster, { prev, change: admit('E') })));
@@ -309,7 +309,7 @@ describe('asked to sign an entry, a voter signs', () => {
 });
 
 describe('an entry that the leader cannot store', () => {
-  it('ends the leadership, because another voter’s disk may work', () => {
+  it('deposes the leader, because another voter’s disk may work', () => {
     const cluster = three();
     cluster.host('A').appendError = new BzzzError('DISK_FAILED', 'no space');
     cluster.propose('A', 'w', admit('D'));
@@ -321,7 +321,7 @@ describe('an entry that the leader cannot store', () => {
     expect(cluster.epochs()).toBe('A4 B5 C5');
   });
 
-  it('ends it without a refusal if no caller is waiting', () => {
+  it('deposes the leader without a refusal if no caller is waiting', () => {
     const cluster = three();
     cluster.host('A').appendError = new BzzzError('DISK_FAILED', 'no space');
     cluster.propose('A', 'w', admit('D'));
@@ -331,7 +331,7 @@ describe('an entry that the leader cannot store', () => {
     expect(cluster.role('A')).toBe('follower');
   });
 
-  it('makes the only voter wait before its next candidacy', () => {
+  it('makes a sole voter wait before its next campaign', () => {
     const cluster = new Cluster({ voters: 'A' });
     cluster.start();
     cluster.tick('A');
@@ -373,7 +373,7 @@ describe('certified entries from other nodes', () => {
     expect(done(cluster)).toEqual(['w @5']);
   });
 
-  it('refuse a request for another entry of that epoch', () => {
+  it('cause a request for a different entry of that epoch to be refused', () => {
     const cluster = three();
     cluster.propose('A', 'w', admit('D'));
     cluster.host('A').chain = cluster.toy.grow(cluster.host('A').chain, admit('E'));
@@ -401,7 +401,7 @@ describe('certified entries from other nodes', () => {
     cluster.propose('A', 'w', admit('D'));
     const state = cluster.state('A');
     if (state.role !== 'leader') throw new Error('A does not lead');
-    // As if what was gathered were forgotten: the disk still knows it.
+    // Drop the proposal from memory. The hard state still has it.
     cluster.host('A').state = { ...state, proposal: null };
     cluster.propose('A', 'x', admit('E'));
     cluster.run(200);
@@ -420,7 +420,7 @@ describe('consecutive changes', () => {
     expect(cluster.leaders()).toBe('A:A1 B:A1 C:A1 D:A1');
   });
 
-  it('are each signed by the voters of the epoch before', () => {
+  it('are each signed by the voters of the previous epoch', () => {
     const cluster = new Cluster({ voters: 'AB', others: 'C' });
     cluster.elect('A');
     cluster.propose('A', 'up', promote('C'));

@@ -1,4 +1,6 @@
-/** Which terms are accepted; see terms.ts. No peer can block elections forever. */
+/**
+ * Tests which terms the election machine accepts. No peer may be able to block elections forever.
+ */
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { Message } from '../../src/election/machine/types.ts';
@@ -27,17 +29,17 @@ const LARGEST = Number.MAX_SAFE_INTEGER;
 const MINUTE = 60_000;
 const MOMENTS = 5_000;
 
-/** Three voters, led by A in term 1, and an observer. */
+/** Returns a cluster of three voters and an observer, led by A in term 1. */
 function withObserver(): Cluster {
   const cluster = new Cluster({ voters: 'ABC', others: 'D' });
   cluster.elect('A');
   return cluster;
 }
 
-/** What a host makes of the message when it comes over the wire. */
+/** Encodes and decodes a message, as the transport would. */
 const sent = (message: Message): Message => decodeMessage(encodeMessage(message));
 
-/** One of each type; the entry is one that everybody has. */
+/** One message of each type. The entry is one that all nodes already have. */
 const CLAIMS: readonly (readonly [string, (n: number, cluster: Cluster) => Message])[] = [
   ['pre-vote', (n) => preVote(n)],
   ['pre-vote-reply', (n) => preVoteReply(n, 'term')],
@@ -61,7 +63,7 @@ it('a certificate of an earlier term changes nothing', () => {
   expect(cluster.host('C').state).toEqual(state);
 });
 
-it('a heartbeat of a non-voter leads to an exchange only if the rosters differ', () => {
+it('a heartbeat from a non-voter triggers a roster sync only if the rosters differ', () => {
   const cluster = withObserver();
   cluster.link('B', 'D', true);
   cluster.mail.length = 0;
@@ -126,7 +128,7 @@ describe('a lying voter', () => {
   });
 
   it.each(CLAIMS)(
-    'raises none and deposes nobody by its %s of a term far ahead',
+    'cannot raise a term or depose a leader with a %s of a far higher term',
     (_type, claim) => {
       for (const n of [2 + LIMITS.termStep, LIMITS.unprovenTerm, LIMITS.term - 1]) {
         const cluster = withObserver();
@@ -205,11 +207,11 @@ describe('a host that missed many elections', () => {
     const { leader } = cluster.state('A');
     expect(leader?.term).toBeGreaterThan(FAR);
     expect(cluster.state('C').leader).toEqual(leader);
-    // It does not depose anybody on its way.
+    // It deposes no leader while catching up.
     expect(cluster.effectsOf('A', 'deposed').concat(cluster.effectsOf('B', 'deposed'))).toEqual([]);
   });
 
-  it('adopts the term of the only other voter, although there was no leader in it', () => {
+  it('adopts the term of the only other voter, even though that term had no leader', () => {
     const cluster = withObserver();
     for (const name of 'ABC') cluster.kill(name);
     cluster.host('B').disk = { ...NOTHING, term: term(FAR) };
@@ -220,7 +222,7 @@ describe('a host that missed many elections', () => {
   });
 });
 
-describe('a voter with a much too high term after damage to its disk', () => {
+describe('a voter whose corrupted disk returns a far too high term', () => {
   function withWildC(wild = FAR): Cluster {
     const cluster = withObserver();
     cluster.kill('C');
@@ -236,7 +238,7 @@ describe('a voter with a much too high term after damage to its disk', () => {
   });
 
   it.each([1 + 2 * LIMITS.termStep, FAR])(
-    'of %i follows again once it was demoted, and votes again once promoted',
+    'with term %i follows again after a demotion, and votes again after a promotion',
     (wild) => {
       const cluster = withWildC(wild);
       cluster.propose('A', 'w', demote('C'));
@@ -276,7 +278,7 @@ it('a voter votes once in a term, even if it learns late that it was demoted and
   cluster.propose('B', 'up', promote('C'));
   cluster.settle();
   expect(cluster.epochs()).toBe('B7 A7 C5 D6');
-  // A has lost B, and reaches C for a moment.
+  // A has lost B, and briefly reaches C.
   cluster.heal();
   cluster.cut('AC', 'BD');
   cluster.link('A', 'B', false);
@@ -284,7 +286,7 @@ it('a voter votes once in a term, even if it learns late that it was demoted and
   cluster.tick('A');
   for (const pick of ['A>C pre-vote', 'C>A', 'A>C vote', 'C>A']) cluster.deliver(pick);
   expect(cluster.leaders()).toBe('B:B1 A:A2 C:- D:B1');
-  // Then C reaches the others. From D it has the roster by which it does not vote.
+  // Then C reaches the others, and gets from D a roster in which it is not a voter.
   cluster.mail.length = 0;
   cluster.heal();
   cluster.cut('A', 'BCD');
@@ -297,7 +299,7 @@ it('a voter votes once in a term, even if it learns late that it was demoted and
   cluster.run(100);
   cluster.input('B', { type: 'transfer', id: 't', to: peer('C'), force: true });
   cluster.run(5_000);
-  // The harness looks for two leaders of one term.
+  // The harness itself checks for two leaders in one term.
   expect(cluster.state('B').leader?.term).toBeGreaterThan(2);
   expect(cluster.state('C').leader).toEqual(cluster.state('B').leader);
   expect(cluster.host('C').disk.ahead).toBeUndefined();

@@ -1,4 +1,4 @@
-/** Which votes are granted and which count; see voter.ts and candidate.ts. */
+/** Tests which votes the election machine grants, and which votes a candidate counts. */
 import { describe, expect, it } from 'vitest';
 import { wakeAt } from '../../src/election/machine/machine.ts';
 import type { ElectionCrypto } from '../../src/election/machine/types.ts';
@@ -18,7 +18,7 @@ import {
 } from './messages.ts';
 import { RUBBISH, transcript } from './transcript.ts';
 
-/** Three hosts without a leader, past the grace of a start. */
+/** Returns a cluster without a leader, after the startup grace period. */
 function leaderless(voters = 'ABC', others = ''): Cluster {
   const cluster = new Cluster({ voters, others });
   cluster.start();
@@ -26,7 +26,7 @@ function leaderless(voters = 'ABC', others = ''): Cluster {
   return cluster;
 }
 
-/** B stands in term 1, with the word of C; its requests for votes are on their way. */
+/** Returns a cluster in which A is a candidate in term 1 and its vote requests are in flight. */
 function candidate(voters = 'ABC', others = ''): Cluster {
   const cluster = leaderless(voters, others);
   cluster.tick('A');
@@ -43,7 +43,7 @@ function candidate(voters = 'ABC', others = ''): Cluster {
 
 const sealsOf = (cluster: Cluster, name: string): ElectionCrypto => cluster.toy.sealsOf(peer(name));
 
-/** A vote that `voter` sealed, with any detail wrong. */
+/** Returns a vote signed by `voter`, with the fields in `wrong` overridden. */
 function sealed(cluster: Cluster, voter: string, wrong: object = {}): Uint8Array {
   const right = { term: term(1), epoch: cluster.host('A').chain.epoch, candidate: peer('A') };
   return sealsOf(cluster, voter).signVote({ ...right, ...wrong });
@@ -175,7 +175,7 @@ describe('a vote is granted', () => {
     expect(cluster.answer('B')).toMatchObject({ accepted: { ballot: 1, body } });
   });
 
-  it('and delays the voter’s own candidacy', () => {
+  it('and delays the voter’s own campaign', () => {
     const cluster = leaderless();
     const before = wakeAt(cluster.state('C'));
     cluster.say('A', 'C', vote(1));
@@ -203,7 +203,7 @@ describe('two simultaneous candidates', () => {
     expect(cluster.leaders()).toBe('A:A1 B:A1');
   });
 
-  it('help a newer roster, and after two failures each other; then one of them goes on', () => {
+  it('yield to a newer roster, and after two failures to each other, but one keeps campaigning', () => {
     const newer = { epoch: epoch(5) };
     for (const [failures, ask, refusal, role] of [
       [0, preVote(1), 'led', 'pre-candidate'],
@@ -223,7 +223,7 @@ describe('two simultaneous candidates', () => {
     }
   });
 
-  it('that yield to each other do not try again at the same time', () => {
+  it('that yield to each other do not retry at the same time', () => {
     const waits = [0, 0.9].map((chance) => {
       const cluster = leaderless();
       cluster.chance = chance;
@@ -275,7 +275,7 @@ describe('a vote does not count', () => {
     expect(cluster.role('A')).toBe('leader');
   });
 
-  it('of an unknown voter', () => {
+  it('from an unknown voter', () => {
     const cluster = candidate('ABC', 'D');
     cluster.say('D', 'A', voteReply(1, sealed(cluster, 'D')));
     expect(told(cluster)).toEqual(['A: ignores vote-reply of D: not a voter']);
@@ -303,7 +303,7 @@ describe('a vote does not count', () => {
     expect(cluster.state('B')).toBe(follower);
   });
 
-  it('of an earlier candidacy', () => {
+  it('from an earlier candidacy', () => {
     const cluster = candidate();
     cluster.say('C', 'B', beat(3));
     cluster.run(300);
@@ -322,7 +322,7 @@ describe('a vote does not count', () => {
   });
 });
 
-describe('an answer to a candidate', () => {
+describe('a reply to a candidate', () => {
   it('with a higher term ends the candidacy, and the next one follows soon', () => {
     const cluster = candidate();
     cluster.say('B', 'A', voteReply(6, null, { refusal: 'term' }));
@@ -358,7 +358,7 @@ describe('an answer to a candidate', () => {
     },
   );
 
-  it('that refuses does not delay the next candidacy', () => {
+  it('that refuses does not delay the next campaign', () => {
     const cluster = leaderless();
     cluster.tick('A');
     cluster.say('B', 'A', preVoteReply(0, 'led'));
@@ -381,7 +381,7 @@ describe('an answer to a candidate', () => {
     expect(cluster.role('A')).toBe('candidate');
   });
 
-  it('that refuses a pre-vote increases the pause, up to half a time-out', () => {
+  it('that refuses a pre-vote increases the back-off, up to half a timeout', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.elect('A');
     cluster.cut('A', 'C');
@@ -411,7 +411,7 @@ describe('evidence of a double vote', () => {
     const cluster = candidate();
     const one = sealed(cluster, 'B');
     const later = sealed(cluster, 'B', { term: term(2), candidate: peer('C') });
-    // It was no voter in between, and went back to a term that it had voted in.
+    // A vote for another epoch is legal: the peer was demoted and returned to this term.
     const again = sealed(cluster, 'B', { epoch: epoch(9), candidate: peer('C') });
     cluster.input('A', { type: 'votes', votes: [one, one, later, again, RUBBISH] });
     expect(evidence(cluster)).toEqual([]);
@@ -441,14 +441,14 @@ describe('a vote that cannot be checked', () => {
 });
 
 describe('an entry that voters accepted from an earlier leader', () => {
-  /** A entry for the next epoch, made in `made`, that a voter reports under `ballot`. */
+  /** Returns an entry for the next epoch that a voter reports as accepted under `ballot`. */
   const accepted = (cluster: Cluster, name: string, ballot: number, extra: object = {}) => {
     const { epoch: at, hash: prev } = cluster.host('A').chain;
     const body = { v: 1 as const, epoch: epoch(at + 1), term: term(1), prev, time: 0 };
     return { ballot: term(ballot), body: { ...body, change: admit(name), ...extra } };
   };
 
-  /** A becomes leader of term 9 by the votes of B and C, who report what they signed. */
+  /** Elects A in term 9 with the votes of B and C, which report these accepted entries. */
   function leaderBy(...reports: readonly (ReturnType<typeof accepted> | null)[]): Cluster {
     const cluster = leaderless('ABCDE');
     cluster.host('A').disk = { ...cluster.host('A').disk, term: term(8) };

@@ -1,4 +1,4 @@
-/** Short ways to write changes and messages by hand. */
+/** Builders for roster changes and election messages in tests. */
 import type { Epoch, PeerId, Term } from '../../src/base/brands.ts';
 import type { Message, RosterPosition } from '../../src/election/machine/types.ts';
 import type { Change, EntryBody } from '../../src/roster/entry.ts';

@@ -1,4 +1,6 @@
-/** What the election reports to the rest of the node: certificates, duties, events and health. */
+/**
+ * Tests what the election reports to the rest of the node: certificates, hooks, events and health.
+ */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../src/base/brands.ts';
 import type { Signer } from '../../src/base/ports.ts';
@@ -27,7 +29,7 @@ let witnessed: (readonly Uint8Array[])[];
 let asked: PeerId[];
 let logged: Readonly<Record<string, unknown>>[];
 const logger = { ...quietLogger, info: (fields: object) => void logged.push({ ...fields }) };
-/** What the leader answers when it is asked for its certificate. */
+/** The leader's response to a certificate request. */
 let certificate: Uint8Array | null;
 let trigger: string | undefined;
 let history: TermHistory;
@@ -135,7 +137,7 @@ describe('a follower', () => {
     ['one of another leader', () => certificateOf(cyd, 4, [ada, cyd])],
     ['one of too few votes', () => certificateOf(ada, 4, [ada])],
     ['one with the vote of no voter', () => certificateOf(ada, 4, [ada, dov])],
-  ])('asks again after an invalid certificate (%s)', async (_what, make) => {
+  ])('retries after an invalid certificate (%s)', async (_what, make) => {
     certificate = make();
     follows(ada, 4);
     await settle();
@@ -148,7 +150,7 @@ describe('a follower', () => {
     expect(news.proofOf(term(4))).toBeDefined();
   });
 
-  it('stops asking after some attempts, or when there is another leader', async () => {
+  it('stops retrying after several attempts, or when the leader changes', async () => {
     follows(ada, 4);
     for (let i = 0; i < 20; i++) {
       await settle();
@@ -179,7 +181,7 @@ describe('a leader', () => {
     follows(ben, n);
   };
 
-  it('starts its duties after its election, and stops them with its term', () => {
+  it('starts its tasks after the election, and stops them when its term ends', () => {
     const seen: string[] = [];
     const duty = (name: string) => ({
       start: (n: Term) => void seen.push(`${name} ${n} ${watch.current?.leader === ben.peerId}`),
@@ -215,7 +217,7 @@ describe('a leader', () => {
 });
 
 describe('a refused message', () => {
-  it('is reported only once in a while', () => {
+  it('is reported at a limited rate', () => {
     const refuse = (from: Signer): void =>
       news.messageRefused({
         type: 'ignored',
@@ -250,14 +252,14 @@ describe('evidence against a voter', () => {
     expect(again.add({ voter: cyd.peerId, votes: pair() })).toBe(false);
   });
 
-  it('is skipped if it is damaged on disk', async () => {
+  it('is skipped if it is corrupted on disk', async () => {
     const store = memoryKeyValue(new Map([['x', Uint8Array.of(1)]]));
     expect((await EvidenceStore.open(store, quietLogger)).all).toEqual([]);
   });
 });
 
 describe('a failed election', () => {
-  it('is logged at once, then only once in a while, and with the next leader', () => {
+  it('is logged immediately, then at a limited rate, and again with the next leader', () => {
     for (let i = 0; i < 30; i++) {
       news.failed();
       clock.advance(1_000);
@@ -282,7 +284,7 @@ describe('the health of the election', () => {
     failureCause: 'why',
   };
 
-  it('is good with a leader, and otherwise names what is missing', () => {
+  it('is healthy with a leader, and otherwise names what is missing', () => {
     const leadership = { leader: ada.peerId, term: term(1) };
     expect(electionHealth({ ...facts, leadership })).toEqual({ status: 'healthy' });
     expect(electionHealth(facts)).toEqual({ status: 'degraded', reason: 'no leader for 3 s' });

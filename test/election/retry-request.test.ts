@@ -1,4 +1,4 @@
-/** Requests to the leader while leaders change: the rows of the table in retry-request.ts. */
+/** Tests the retry loop for roster changes across leader changes. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Epoch, PeerId, Term } from '../../src/base/brands.ts';
 import { BzzzError, type ErrorCode } from '../../src/base/errors.ts';
@@ -16,7 +16,7 @@ const epoch = (n: number): Epoch => n as Epoch;
 let clock: TestClock;
 let watch: LeaderWatch;
 let asked: string[];
-/** What each attempt comes to, in order; the last one stays. */
+/** The outcome of each attempt, in order. The last one repeats. */
 let ends: (ErrorCode | Epoch | 'never')[];
 let so: Epoch | undefined;
 let looked: number;
@@ -55,7 +55,7 @@ const run = (withinMs = 1_000): Promise<Epoch> =>
     { clock, watch, missing: () => ['cyd' as PeerId] },
   );
 
-/** Lets time pass in small steps until the promise settles. */
+/** Advances the clock in small steps until the promise settles. */
 async function outcome(work: Promise<Epoch>): Promise<unknown> {
   let result: unknown;
   work.then(
@@ -74,7 +74,7 @@ async function outcome(work: Promise<Epoch>): Promise<unknown> {
 }
 
 describe('a request to the leader', () => {
-  it('is answered at once if there is a leader', async () => {
+  it('completes immediately if there is a leader', async () => {
     watch.set(lead('ada', 1));
     ends = [epoch(7)];
     expect(await outcome(run())).toBe(7);
@@ -93,7 +93,7 @@ describe('a request to the leader', () => {
   });
 
   it.each<ErrorCode>(['NOT_LEADER', 'BUSY', 'DRAINING', 'LEADERSHIP_LOST', 'TIMEOUT'])(
-    'asks again after %s',
+    'is retried after %s',
     async (code) => {
       watch.set(lead('ada', 1));
       ends = [code, epoch(8)];
@@ -102,7 +102,7 @@ describe('a request to the leader', () => {
     },
   );
 
-  it('goes to the new leader if the old one does not answer', async () => {
+  it('goes to the new leader if the old one does not respond', async () => {
     watch.set(lead('ada', 1));
     ends = ['never', epoch(9)];
     const work = run();
@@ -116,7 +116,7 @@ describe('a request to the leader', () => {
   });
 
   it.each<ErrorCode>(['CONFLICT', 'NOT_FOUND', 'INVITATION_USED'])(
-    'takes %s for done when an earlier attempt may have done it and the roster says so',
+    'succeeds despite %s if an earlier attempt was ambiguous and the roster has the change',
     async (code) => {
       watch.set(lead('ada', 1));
       so = epoch(4);
@@ -127,7 +127,7 @@ describe('a request to the leader', () => {
     },
   );
 
-  it('is refused if the change was not made before', async () => {
+  it('is refused if no earlier attempt applied the change', async () => {
     watch.set(lead('ada', 1));
     ends = ['TIMEOUT', 'CONFLICT'];
     expect(await outcome(run())).toMatchObject({ code: 'CONFLICT' });
@@ -147,7 +147,7 @@ describe('a request to the leader', () => {
     expect(clock.now()).toBeGreaterThanOrEqual(1_000);
   });
 
-  it('succeeds after its time-out only if the roster has the change', async () => {
+  it('succeeds after its timeout only if the roster has the change', async () => {
     watch.set(lead('ada', 1));
     ends = ['never'];
     so = epoch(5);
@@ -159,7 +159,7 @@ describe('a request to the leader', () => {
     });
   });
 
-  it('fails at once when the election stops on this node', async () => {
+  it('fails immediately when the election stops on this node', async () => {
     const waiting = run();
     watch.set(lead('ada', 1));
     ends = ['never'];

@@ -1,4 +1,4 @@
-/** Requests of other members to the leader. */
+/** Tests how the leader serves other members' requests. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../src/base/brands.ts';
 import type { DirectHandler } from '../../src/base/ports.ts';
@@ -35,8 +35,8 @@ const ask = async (from: PeerId, topic: string, body: Uint8Array): Promise<Uint8
   return answer;
 };
 
-describe('the leader, asked by other members,', () => {
-  it('transfers leadership for voters only', async () => {
+describe('the leader', () => {
+  it('accepts transfer and step-down requests only from voters', async () => {
     const transfer = leaderWire.transfer.encode({ to: null, force: true });
     for (const topic of [LEADER_TOPICS.transfer, LEADER_TOPICS.stepDown]) {
       await expect(ask(member, topic, transfer)).rejects.toMatchObject({ code: 'NOT_A_VOTER' });
@@ -57,7 +57,7 @@ describe('the leader, asked by other members,', () => {
     expect(await proofOf(8)).toBeNull();
   });
 
-  it('says why it was elected, but not to a host of a version that could not read that', async () => {
+  it("includes the election's trigger only for hosts whose version can read it", async () => {
     const question = leaderWire.term.encode({ term });
     const told = async (from: PeerId) =>
       leaderWire.certificate.decode(await ask(from, LEADER_TOPICS.certificate, question));

@@ -1,4 +1,7 @@
-/** Several election services in one process, with a network in memory and real signatures. */
+/**
+ * Runs several election services in one process, with real signatures, an in-memory network and
+ * virtual time. The clock advances by 1 ms per event loop iteration, so runs are deterministic.
+ */
 import type { PeerId, Term } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
 import type { KeyValue, Signer } from '../../src/base/ports.ts';
@@ -40,7 +43,7 @@ export interface LabNode {
   readonly roster: RosterService;
   readonly election: ElectionService;
   readonly events: { readonly kind: string; readonly data: Readonly<Record<string, unknown>> }[];
-  /** Begins and ends of duties by term, in order. */
+  /** The calls of the leadership hooks, in order, as `start TERM` and `stop TERM`. */
   readonly duties: string[];
   alive: boolean;
 }
@@ -54,14 +57,17 @@ export interface LabSettings {
 
 export const admit = (signer: Signer): Change => paper.admit(signer);
 
-/** Must be stopped after each test. */
+/** Call `stop` after each test. */
 export class ElectionLab {
   readonly net = new MemoryNet();
   readonly nodes: LabNode[] = [];
   readonly #disks = new Map<PeerId, Map<string, Uint8Array>>();
   readonly #entries: readonly Uint8Array[];
 
-  /** @param voters number of SIGNERS that are voters; @param members number that are members. */
+  /**
+   * @param voters how many of `SIGNERS` are voters.
+   * @param members how many are members.
+   */
   constructor(voters: number, members = voters) {
     const others = SIGNERS.slice(1);
     const chain = paper.chainWith([
@@ -134,7 +140,7 @@ export class ElectionLab {
     return this.nodes.filter((node) => node.alive);
   }
 
-  /** SIGKILL: its messages are lost, and the others see its streams close. */
+  /** Simulates SIGKILL: the node's messages are lost, and the others see its streams close. */
   async kill(node: LabNode): Promise<void> {
     node.alive = false;
     this.net.leave(node.peerId);

@@ -1,4 +1,4 @@
-/** Elections and changes of the roster between several nodes in one process. */
+/** Tests elections and roster changes among several election services, in virtual time. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { millis, type PeerId, type Term } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
@@ -22,7 +22,7 @@ import {
 
 let lab: ElectionLab;
 const term = (n: number): Term => n as Term;
-/** Time-outs that a busy machine does not confuse with what must be faster. */
+/** A long election timeout, to show that something happens without waiting for it. */
 const SLOW = { timeoutMs: millis(2_000) };
 
 afterEach(() => lab.stop());
@@ -32,7 +32,7 @@ async function started(voters: number, settings: LabSettings = {}, members = vot
   return lab.start(members, settings);
 }
 
-/** How often each peer was admitted, by the chain of a node. */
+/** Counts how often each peer was admitted in a node's chain. */
 const admissions = (node: LabNode): Map<PeerId, number> => {
   const counts = new Map<PeerId, number>();
   for (const { entry } of node.roster.chain.links) {
@@ -45,7 +45,7 @@ const admissions = (node: LabNode): Map<PeerId, number> => {
 const kinds = (node: LabNode): readonly string[] => node.events.map(({ kind }) => kind);
 
 describe('an election', () => {
-  it('gives three voters one leader, and all of them its certificate', async () => {
+  it('elects one of three voters, and all of them get its certificate', async () => {
     const nodes = await started(3);
     const leader = await lab.leader();
     await until('all have the proof', () =>
@@ -69,7 +69,7 @@ describe('an election', () => {
     expect(nodes.filter((node) => node.election.isLeader)).toHaveLength(1);
   });
 
-  it('makes a founder the leader at once, which can then add voters', async () => {
+  it('makes a founder the leader immediately, so that it can add voters', async () => {
     const [ada, ben] = await started(1, {}, 3);
     await until('it leads', () => ada?.election.isLeader === true, 200);
     for (const node of lab.nodes.slice(1)) await ada?.roster.promote(node.peerId);
@@ -88,7 +88,7 @@ describe('an election', () => {
     await lab.kill(first);
     const at = steadyClock.now();
     const next = await lab.leader(lab.living, before);
-    // Far below the time-out: a closed stream says that the leader is gone.
+    // This is well below the timeout, because the closed stream reveals the failure.
     expect(steadyClock.now() - at).toBeLessThan(1_200);
     expect(next.election.term).toBeGreaterThan(before);
     expect(next.election.history()[0]?.trigger).toBe('closed');
@@ -121,7 +121,7 @@ describe('an election', () => {
     expect(await lab.leader()).toBe(leader);
   });
 
-  it('succeeds after an earlier version stored a term that is too high', async () => {
+  it('succeeds after an older version stored an impossibly high term', async () => {
     const spoilt = (store: KeyValue): KeyValue => {
       const hard = { v: 1, term: Number.MAX_SAFE_INTEGER, votedFor: null, accepted: null };
       void store.put('hard', encode(hard));
@@ -145,7 +145,7 @@ describe('an election', () => {
     await Promise.all(lab.nodes.map((node) => node.election.start()));
     const leader = await lab.leader();
     expect(leader.election.term).toBeGreaterThan(far);
-    // It waits too long to stand itself, so nothing but the proof can tell it of that term.
+    // Its timeout is too long for it to campaign, so only the certificate can move it to that term.
     const late = await lab.make(SIGNERS[2], { timing: { timeoutMs: millis(600_000) } });
     await late.election.start();
     expect(await lab.leader()).toBe(leader);
@@ -209,7 +209,7 @@ describe('an election', () => {
   });
 });
 
-describe('a change of the roster', () => {
+describe('a roster change', () => {
   it('can be made by any voter, which has the new entry afterwards', async () => {
     const nodes = await started(3);
     await lab.leader();
@@ -223,7 +223,7 @@ describe('a change of the roster', () => {
     await lab.agreed();
   });
 
-  it('is refused by the rules of membership, whichever node leads', async () => {
+  it('is refused if it breaks the membership rules, on the leader and on a follower', async () => {
     await started(3);
     const leader = await lab.leader();
     const follower = await lab.follower();
@@ -338,7 +338,7 @@ describe('leadership', () => {
     }
   });
 
-  it('is transferred before a node stops, without a time-out (P1)', async () => {
+  it('is transferred before a node stops, without a timeout (P1)', async () => {
     await started(3, { timing: SLOW });
     const old = await lab.leader();
     const at = steadyClock.now();
@@ -378,7 +378,7 @@ describe('leadership', () => {
     expect(leader.election.term).toBe(before);
   });
 
-  it('is limited to its term: messages of an old leader are refused (E5)', async () => {
+  it('is fenced by its term, so messages from a stale leader are rejected (E5)', async () => {
     await started(3);
     const old = await lab.leader();
     const follower = await lab.follower();
@@ -396,7 +396,7 @@ describe('leadership', () => {
     });
   });
 
-  it('requests of a stopped node fail with DRAINING', async () => {
+  it('fails pending requests with DRAINING when the node stops', async () => {
     await started(3);
     const leader = await lab.leader();
     const others = lab.living.filter((node) => node !== leader);
@@ -409,21 +409,24 @@ describe('leadership', () => {
   });
 });
 
-describe('taking away a voter while another one is disconnected', () => {
-  it.each(['remove', 'demote'] as const)('is refused at first: %s', async (kind) => {
-    await started(3);
-    const leader = await lab.leader();
-    const [away, other] = lab.living.filter((node) => node !== leader) as [LabNode, LabNode];
-    await lab.kill(away);
-    const change = (peer: LabNode['peerId']): Change =>
-      kind === 'demote' ? { kind, peer } : { kind, peer, reason: 'removed' };
-    await expect(leader.election.propose(change(other.peerId))).rejects.toMatchObject({
-      code: 'REFUSED_BY_POLICY',
-      hint: expect.stringContaining(`bzzz roster demote ${away.peerId}`),
-    });
-    await leader.election.propose({ kind: 'demote', peer: away.peerId });
-    await leader.election.propose(change(other.peerId));
-    await sleep(1_000);
-    expect(leader.election.isLeader).toBe(true);
-  });
+describe('removing or demoting a voter while another one is disconnected', () => {
+  it.each(['remove', 'demote'] as const)(
+    'is refused until the disconnected voter is demoted: %s',
+    async (kind) => {
+      await started(3);
+      const leader = await lab.leader();
+      const [away, other] = lab.living.filter((node) => node !== leader) as [LabNode, LabNode];
+      await lab.kill(away);
+      const change = (peer: LabNode['peerId']): Change =>
+        kind === 'demote' ? { kind, peer } : { kind, peer, reason: 'removed' };
+      await expect(leader.election.propose(change(other.peerId))).rejects.toMatchObject({
+        code: 'REFUSED_BY_POLICY',
+        hint: expect.stringContaining(`bzzz roster demote ${away.peerId}`),
+      });
+      await leader.election.propose({ kind: 'demote', peer: away.peerId });
+      await leader.election.propose(change(other.peerId));
+      await sleep(1_000);
+      expect(leader.election.isLeader).toBe(true);
+    },
+  );
 });

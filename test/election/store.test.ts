@@ -1,4 +1,4 @@
-/** The stored data of the election: state of the machine, fence and history of terms. */
+/** Tests the election's persistence: the hard state, the term fence and the term history. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Epoch, PeerId, Term } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
@@ -65,7 +65,7 @@ describe('the stored election state', () => {
     expect(synced).toEqual([true]);
   });
 
-  it('prevents the start if it is damaged, so that the node cannot vote twice', async () => {
+  it('prevents startup if it is corrupted, so that the node cannot vote twice', async () => {
     const bytes = encode({ v: 1, term: 4, votedFor: ada, accepted: null });
     const flipped = new Uint8Array(bytes);
     flipped[0] = 0xff;
@@ -90,11 +90,11 @@ describe('the stored election state', () => {
   });
 });
 
-describe('a stored term that is too high for any election', () => {
+describe('an impossibly high stored term', () => {
   const made = term(Number.MAX_SAFE_INTEGER);
   const known = { rosterTerm: term(7), leaderTerms: [term(9), term(8)], isVoter: true };
 
-  it('is replaced by one after all terms in which the host can have voted', () => {
+  it('is replaced by a term above all in which the host may have voted', () => {
     const hard = hardOf({ term: made, votedFor: ada });
     const mended = withoutImpossibleTerm(hard, known);
     expect(mended).toEqual({
@@ -120,7 +120,7 @@ describe('a stored term that is too high for any election', () => {
   });
 });
 
-describe('the fence against old leaders', () => {
+describe('the term fence', () => {
   it('rises by a few steps at most, and ignores a stored term that is too high', async () => {
     const map = new Map<string, Uint8Array>();
     const fence = await TermFence.open(memoryKeyValue(map), term(3));
@@ -133,7 +133,7 @@ describe('the fence against old leaders', () => {
     expect((await TermFence.open(memoryKeyValue(map), term(3))).term).toBe(3);
   });
 
-  it('accepts the highest term and refuses lower ones, also after a restart (E5)', async () => {
+  it('accepts the highest term and rejects lower ones, even after a restart (E5)', async () => {
     const map = new Map<string, Uint8Array>();
     const fence = await TermFence.open(memoryKeyValue(map), term(3));
     await fence.check(term(3));
@@ -148,7 +148,7 @@ describe('the fence against old leaders', () => {
     await expect(again.check(term(4))).rejects.toMatchObject({ code: 'STALE_TERM' });
   });
 
-  it('returns with the machine from a term without a leader, also after a restart', async () => {
+  it('is lowered when the machine leaves a leaderless term, and stays so after a restart', async () => {
     const map = new Map<string, Uint8Array>();
     const fence = await TermFence.open(memoryKeyValue(map), term(2));
     await fence.check(term(9));
@@ -185,13 +185,13 @@ describe('the fence against old leaders', () => {
     expect(fence.term).toBe(3);
   });
 
-  it('prevents the start if it is damaged', async () => {
+  it('prevents startup if it is corrupted', async () => {
     const store = memoryKeyValue(new Map([['fence', Uint8Array.of(1, 2)]]));
     await expect(TermFence.open(store, term(1))).rejects.toMatchObject({ code: 'DISK_FAILED' });
   });
 });
 
-describe('the history of terms', () => {
+describe('the term history', () => {
   const open = (
     map: Map<string, Uint8Array>,
     clock = testClock(1_000),
@@ -204,7 +204,7 @@ describe('the history of terms', () => {
       log: quietLogger,
     });
 
-  it('keeps what leaders told of their elections apart, for earlier versions', async () => {
+  it('stores reported triggers separately, so that older versions can read the records', async () => {
     const [map, told] = [new Map<string, Uint8Array>(), new Map<string, Uint8Array>()];
     const history = await open(map, testClock(1_000), told);
     history.begin({ leader: ben, term: term(3) }, 'start');
@@ -246,7 +246,7 @@ describe('the history of terms', () => {
     expect(again.records).toEqual(told);
   });
 
-  it('continues the record of a leader that was disconnected', async () => {
+  it('reopens the record of a leader that was only disconnected', async () => {
     const clock = testClock(1_000);
     const history = await open(new Map(), clock);
     history.begin({ leader: ada, term: term(1) }, 'start');
@@ -258,7 +258,7 @@ describe('the history of terms', () => {
     ]);
   });
 
-  it('is limited in memory and on disk', async () => {
+  it('is bounded in memory and on disk', async () => {
     const map = new Map<string, Uint8Array>();
     const history = await open(map);
     for (let n = 1; n <= 300; n++) history.begin({ leader: ada, term: term(n) }, 'timeout');
@@ -268,7 +268,7 @@ describe('the history of terms', () => {
     expect((await open(map)).records[0]?.term).toBe(300);
   });
 
-  it('skips a damaged record, and tolerates a failing disk', async () => {
+  it('skips a corrupted record, and tolerates a failing disk', async () => {
     const map = new Map([['0000000001', Uint8Array.of(9)]]);
     expect((await open(map)).records).toEqual([]);
     const failing: KeyValue = {

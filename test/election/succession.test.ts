@@ -1,10 +1,10 @@
-/** Duration of a failover for a given round trip, in virtual time. */
+/** Tests how long a failover takes for a given round-trip time, in virtual time. */
 import { describe, expect, it } from 'vitest';
 import { succession, successions, within } from './succession.ts';
 
 const LINES = [0, 10, 40, 120, 240, 300, 400, 500];
 const RUNS = 50;
-/** Stagger, writes and the work of the hosts. */
+/** Allowance for the stagger, disk writes and processing. */
 const WORK_MS = 100;
 
 describe.each([3, 5])('a failover of %i voters', (voters) => {
@@ -24,13 +24,13 @@ describe.each([3, 5])('a failover of %i voters', (voters) => {
   });
 });
 
-it('time-outs grow after each failure, so that elections succeed on very slow networks', () => {
+it('timeouts grow after each failure, so that elections succeed on very slow networks', () => {
   const line = { voters: 3, roundTripMs: 1_500, ownRanks: true, measured: false };
   expect(succession(line, 1)).toBeLessThan(20_000);
 });
 
 it.each([1, 4])(
-  'voter %i leads soon where it alone reaches the others, which ask all the time',
+  'voter %i is elected soon if only it can reach the others, even though they keep campaigning',
   (hub) => {
     const line = { voters: 5, roundTripMs: 40, ownRanks: true, measured: true, hub };
     expect(within(successions(line, RUNS), 1)).toBeLessThan(30_000);

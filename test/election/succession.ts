@@ -1,6 +1,6 @@
 /**
- * Measures failovers in virtual time: the leader dies, and the machines of the other voters elect
- * the next one over a network with a given round trip. No daemon, no real network or clock.
+ * Measures failover time in a simulation. The leader dies, and the other voters' state machines
+ * elect a successor over a virtual network with a given round-trip time.
  */
 import type { Millis, PeerId, Term } from '../../src/base/brands.ts';
 import { beginElection, stepElection, wakeAt } from '../../src/election/machine/machine.ts';
@@ -17,13 +17,16 @@ import { type Link, Toy } from '../sim/toy.ts';
 export interface Line {
   readonly voters: number;
   readonly roundTripMs: number;
-  /** Each host ranks itself first, as after a short interruption. Otherwise all ranks are equal. */
+  /**
+   * If true, each host ranks itself first, as after a brief outage. Otherwise all agree on the
+   * ranks.
+   */
   readonly ownRanks: boolean;
   /** Whether the hosts have measured the round trip. */
   readonly measured: boolean;
   /** `BZZZ_ELECTION_TIMEOUT`. @default 1,000 */
   readonly timeoutMs?: number;
-  /** Only this voter can reach the others. By default all reach each other. */
+  /** If set, only this voter can reach the others. */
   readonly hub?: number;
 }
 
@@ -31,7 +34,7 @@ const LIMIT_MS = 120_000;
 const DIES_AT = 50;
 const WRITE_MS = 2;
 
-/** @returns ms until there is a new leader; Infinity if there is none after two minutes. */
+/** Returns the ms until a new leader is elected, or Infinity if that takes over two minutes. */
 export function succession(line: Line, seed: number): number {
   const { voters, roundTripMs, ownRanks, measured, timeoutMs = 1_000, hub } = line;
   const rng = createRng(seed);
@@ -68,7 +71,7 @@ export function succession(line: Line, seed: number): number {
     });
   };
   const carryOut = (self: PeerId, effects: readonly ElectionEffect[]): void => {
-    let after = rng.between(0.5, 1.5); // the work of this host
+    let after = rng.between(0.5, 1.5); // processing time
     for (const effect of effects) {
       if (effect.type === 'persist') after += WRITE_MS;
       if (effect.type === 'elected') electedAt = Math.min(electedAt, time.now);
@@ -92,13 +95,13 @@ export function succession(line: Line, seed: number): number {
   return electedAt - DIES_AT;
 }
 
-/** Sorted durations of several failovers. */
+/** Returns the sorted durations of several failovers. */
 export function successions(line: Line, count: number): readonly number[] {
   const times = Array.from({ length: count }, (_, seed) => succession(line, seed + 1));
   return times.sort((a, b) => a - b);
 }
 
-/** The quantile `part` of these durations. */
+/** Returns the `part` quantile of the sorted durations. */
 export const within = (times: readonly number[], part: number): number =>
   times[Math.min(times.length - 1, Math.floor(part * times.length))] ?? Number.POSITIVE_INFINITY;
 

@@ -21,7 +21,7 @@ import type { Toy } from '../sim/toy.ts';
 
 const SIGNS = { admit: '+', remove: '-', promote: '^', demote: 'v' } as const;
 
-/** `+D` admits, `-D` removes, `^D` makes D a voter, `vD` ends that. */
+/** `+D` admits D, `-D` removes it, `^D` promotes it and `vD` demotes it. */
 export const changeWord = (change: Change): string =>
   change.kind === 'recover'
     ? `recover ${change.voters.join()}`
@@ -35,7 +35,7 @@ const acceptedWord = (accepted: Accepted | null): string =>
 export const hardWord = ({ term, votedFor, accepted }: HardState): string =>
   `${term} for ${votedFor ?? 'nobody'}${acceptedWord(accepted)}`;
 
-/** A message without its sender. */
+/** Formats a message, without its sender. */
 export function messageWord(toy: Toy, message: Message): string {
   const { type, term } = message;
   switch (message.type) {
@@ -70,7 +70,7 @@ function entryWord(toy: Toy, bytes: Uint8Array): string {
   return `${bodyWord(body)} in ${ballot} by ${[...signers].join()}`;
 }
 
-/** The text for an effect; undefined if its messages already show it. */
+/** Formats an effect. Returns undefined if its messages already show it. */
 export function effectWord(toy: Toy, effect: ElectionEffect): string | undefined {
   switch (effect.type) {
     case 'persist':
@@ -101,12 +101,12 @@ export function effectWord(toy: Toy, effect: ElectionEffect): string | undefined
   }
 }
 
-/** The expected text, from a template. Empty lines are ignored. */
+/** Template tag for an expected transcript. Empty lines are ignored. */
 export const transcript = (text: TemplateStringsArray): readonly string[] =>
   (text[0] ?? '')
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '');
 
-/** `'ABC'` as three peers. */
+/** Converts `'ABC'` to three peer ids. */
 export const peers = (names: string): readonly PeerId[] => [...names] as PeerId[];

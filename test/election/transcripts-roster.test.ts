@@ -1,6 +1,6 @@
 /**
- * Complete message sequences of roster changes, also when the leader dies. transcript.ts explains
- * the lines.
+ * Message-by-message transcripts of roster changes, including leader crashes. transcript.ts
+ * explains the notation.
  */
 import { describe, expect, it } from 'vitest';
 import { Cluster } from './harness.ts';
@@ -30,7 +30,7 @@ describe('a roster change', () => {
     `);
   });
 
-  it('waits until a majority has the entry before (Schultz et al. 2021, §3)', () => {
+  it('waits until a majority has the previous entry (Schultz et al. 2021, §3)', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.elect('A');
     cluster.propose('A', 'one', admit('D'));
@@ -140,7 +140,7 @@ describe('a roster change', () => {
     cluster.settle();
     cluster.close('A');
     cluster.run(10);
-    // Other signatures under another ballot, but the same body: one hash.
+    // The signatures and the ballot differ, but the body and therefore the hash are the same.
     expect(cluster.told().slice(-6)).toEqual(transcript`
       B -> C: propose 2 +D @5
       C: keeps 2 for B, +D @5 in 2
@@ -191,7 +191,7 @@ describe('a roster change', () => {
     expect(cluster.epochs()).toBe('A4 B4 C4');
   });
 
-  it('removes a dead leader under its successor', () => {
+  it('lets a successor remove the dead leader', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.elect('A');
     cluster.kill('A');

@@ -1,6 +1,6 @@
 /**
- * Complete message sequences of elections. Hosts are A, B, C and so on, ranked in this order.
- * transcript.ts explains the lines.
+ * Message-by-message transcripts of elections. The hosts are A, B, C and so on, ranked in that
+ * order. transcript.ts explains the notation.
  */
 import { describe, expect, it } from 'vitest';
 import { Cluster } from './harness.ts';
@@ -8,7 +8,7 @@ import { admit, peer } from './messages.ts';
 import { transcript } from './transcript.ts';
 
 describe('an election', () => {
-  it('of the only voter ends at once', () => {
+  it('with a sole voter ends immediately', () => {
     const cluster = new Cluster({ voters: 'A' });
     cluster.start();
     cluster.tick('A');
@@ -45,7 +45,7 @@ describe('an election', () => {
     expect(cluster.leaders()).toBe('A:A1 B:A1 C:A1');
   });
 
-  it('begins at once when the leader’s connection closes, with the next in rank', () => {
+  it('is started by the next in rank as soon as the leader’s connection closes', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.elect('A');
     cluster.kill('A');
@@ -97,7 +97,7 @@ describe('an election', () => {
     expect(cluster.role('C')).toBe('leader');
   });
 
-  it('begins after one time-out if the leader does not respond', () => {
+  it('begins after one timeout if the leader does not respond', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.elect('A');
     cluster.cut('A', 'BC');
@@ -126,7 +126,7 @@ describe('an election', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.start();
     cluster.pass(700);
-    // A and B both have the word of C before they hear of each other.
+    // A and B both get C's pre-vote before they hear from each other.
     cluster.tick('A');
     cluster.tick('B');
     cluster.deliver('A>C pre-vote');
@@ -207,7 +207,7 @@ describe('pre-vote (Ongaro 2014, §9.6)', () => {
 });
 
 describe('a leadership ends', () => {
-  it('by a transfer, without a time-out', () => {
+  it('by a transfer, without a timeout', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.elect('A');
     cluster.input('A', { type: 'transfer', id: 't', to: peer('C'), force: true });
@@ -234,7 +234,7 @@ describe('a leadership ends', () => {
     `);
   });
 
-  it('by stepping down, after which that node is the last candidate', () => {
+  it('by stepping down, after which that node campaigns last', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.elect('A');
     cluster.input('A', { type: 'step-down', id: 's' });
@@ -266,7 +266,7 @@ describe('a leadership ends', () => {
     `);
   });
 
-  it('after one time-out without a majority (E4)', () => {
+  it('after one timeout without a quorum (E4)', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.elect('A');
     cluster.cut('A', 'BC');
@@ -287,7 +287,7 @@ describe('a leadership ends', () => {
     cluster.told();
     cluster.drop('B>A');
     cluster.wake('A');
-    // It does not know yet that time has passed.
+    // A has not yet noticed that time has passed.
     cluster.propose('A', 'w', admit('D'));
     cluster.settle();
     expect(cluster.told()).toEqual(transcript`

@@ -1,9 +1,11 @@
-/** The warm-up: failovers in memory that do not block the event loop. */
+/** Tests the JIT warm-up, which simulates failovers in memory without blocking the event loop. */
 import { expect, it } from 'vitest';
 import { warmUp } from '../../src/election/warm-up.ts';
 import { systemRandom } from '../../src/system/system.ts';
 
-/** The least that one take needs: two rounds of votes and two entries among two that are there. */
+/**
+ * A lower bound on the inputs per failover: two voting rounds and two entries between two voters.
+ */
 const INPUTS = 15;
 
 it('the warm-up runs the given number of failovers without blocking the event loop', async () => {

@@ -1,4 +1,4 @@
-/** Encoding of election messages, and the signatures that the machine uses. */
+/** Tests the encoding of election messages and the signatures that the machine uses. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { Epoch, PeerId, Term } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
@@ -63,8 +63,8 @@ const messages = (): readonly Message[] => {
   ];
 };
 
-describe('messages of the election', () => {
-  it('of each type are decoded unchanged', () => {
+describe('election messages', () => {
+  it('of each type round-trip unchanged', () => {
     const all = messages();
     for (const message of all) expect(decodeMessage(encodeMessage(message))).toEqual(message);
     expect(new Set(all.map(({ type }) => type)).size).toBe(10);
@@ -84,7 +84,7 @@ describe('messages of the election', () => {
     ['a change of a kind unknown', () => propose({ kind: 'crown', peer: ben.peerId })],
     ['a hash that is too short', () => reply({ hash: new Uint8Array(31) })],
     ['a signature that is too large', () => reply({ signature: new Uint8Array(513) })],
-  ])('with %s are refused', (_what, make) => {
+  ])('with %s are rejected', (_what, make) => {
     expect(() => decodeMessage(encode(make()))).toThrow(
       expect.objectContaining({ code: 'BAD_MESSAGE' }),
     );
@@ -113,7 +113,7 @@ describe('messages of the election', () => {
     ...over,
   });
 
-  it('are refused above the size limit before they are decoded', () => {
+  it('above the size limit are rejected before decoding', () => {
     expect(() => decodeMessage(new Uint8Array(LIMITS.noteBytes + 1))).toThrow(/at most/);
   });
 
@@ -124,8 +124,8 @@ describe('messages of the election', () => {
   });
 });
 
-describe('signatures of the election', () => {
-  it('are verified with content and signer', () => {
+describe('election signatures', () => {
+  it('yield their content and signer when verified', () => {
     const vote = { term: term(5), epoch: epoch(7), candidate: ben.peerId };
     expect(seals.openVote(seals.signVote(vote))).toEqual({ ...vote, voter: ada.peerId });
     const signature = seals.signEntry(body, term(5));

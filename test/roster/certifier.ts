@@ -1,4 +1,6 @@
-/** A fake election: the test chooses the leader, and all voters sign its proposals. */
+/**
+ * A fake election for roster tests: the test chooses the leader, and all voters sign its proposals.
+ */
 import type { Epoch, PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { type Change, majority } from '../../src/roster/entry.ts';
@@ -8,9 +10,9 @@ import { entryAfter, signerOf } from './support.ts';
 
 export class PaperElection {
   leader: PeerId | undefined;
-  /** Awaited before each entry is made. */
+  /** Awaited before each entry is created. */
   before: () => Promise<void> = async () => {};
-  /** Runs after an entry was made, before its proposer gets the answer. May throw. */
+  /** Runs after an entry is created and before its proposer gets the response. May throw. */
   after: () => Promise<void> = async () => {};
   readonly #rosters = new Map<PeerId, RosterService>();
 
@@ -30,7 +32,7 @@ export class PaperElection {
     };
   }
 
-  /** Like `ElectionService`, proposes with the roster of the leader. */
+  /** Proposes against the leader's roster, as `ElectionService` does. */
   async #propose(change: Change, invitationId?: Uint8Array): Promise<Epoch> {
     await this.before();
     const roster = this.leader && this.#rosters.get(this.leader);

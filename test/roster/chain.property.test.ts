@@ -1,4 +1,7 @@
-/** Random histories of a roster, compared with a simple model of its rules. */
+/**
+ * Model-based property tests: random roster histories are compared with a simple model of the
+ * rules.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -31,9 +34,9 @@ interface Act {
   readonly who: number;
   readonly role: Role;
   readonly noVoter: boolean;
-  /** Which of the possible majorities signs. */
+  /** Selects which of the possible majorities signs. */
   readonly turn: number;
-  /** How far the ballot is above the term of the body: an entry that a later leader took over. */
+  /** How far the ballot exceeds the body's term, as when a later leader finishes an entry. */
   readonly late: number;
   readonly newTerm: boolean;
   readonly invitation: boolean;
@@ -57,7 +60,7 @@ interface Model {
   gone: Set<PeerId>;
 }
 
-/** Names one or two of the pool, `turn` places apart. */
+/** Returns one or two peers from the pool, `turn` positions apart. */
 const namedBy = ({ who, turn }: Act): PeerId[] => {
   const named = [pool[who]!.peerId, pool[(who + turn) % pool.length]!.peerId];
   return [...new Set(named)].sort();
@@ -72,7 +75,7 @@ const changeOf = (each: Act): Change => {
   return { kind, peer };
 };
 
-/** The rules once more, in their plainest form. */
+/** The reference model of the membership rules. */
 function allowed({ members, voters }: Model, change: Change): boolean {
   if (change.kind === 'recover') {
     return change.voters.every((peer) => members.get(peer)?.role === 'persistent');
@@ -107,10 +110,10 @@ function apply(model: Model, change: Change): void {
   }
 }
 
-/** Every operator consented to every recovery. */
+/** A consent check that accepts every recovery. */
 const everything = () => true;
 
-/** The next entry as an honest majority, or all voters of a recovery, would sign it. */
+/** Returns the next entry as an honest majority, or all voters of a recovery, would sign it. */
 function entryOf(chain: Chain, change: Change, each: Act, i: number): Entry {
   if (change.kind === 'recover') return recoveryAfter(chain, change.voters.map(signerOf));
   const { voters, term: now } = chain.view;
@@ -125,7 +128,7 @@ function entryOf(chain: Chain, change: Change, each: Act, i: number): Entry {
   return entryAfter(chain, change, { body, by, ballot: inTerm + each.late });
 }
 
-/** Plays a history; acts that the model forbids must be refused by the chain, and are left out. */
+/** Applies a history. The chain must reject each action that the model forbids. */
 function play(acts: readonly Act[]): { chain: Chain; model: Model; refused: number } {
   const model: Model = {
     members: new Map([[ada.peerId, { role: 'persistent', noVoter: false }]]),
@@ -170,7 +173,7 @@ describe('a roster with a random history', () => {
         expect(chain.view.voters.length).toBeGreaterThan(0);
         const recovered = entriesOf(chain).filter(({ body }) => body.change.kind === 'recover');
         expect(chain.view.recoveries).toEqual(recovered.map(({ body }) => body.epoch));
-        // E2 terms never fall, and no ballot is below its body's term.
+        // E2: terms never decrease, and no ballot is below its body's term.
         const terms = entriesOf(chain).map(({ body }) => body.term);
         expect(terms).toEqual([...terms].sort((a, b) => a - b));
         for (const { body, ballot } of entriesOf(chain)) {
@@ -179,7 +182,7 @@ describe('a roster with a random history', () => {
       }),
       { numRuns: 120 },
     );
-    // Both sides of the rules were exercised.
+    // Both accepted and rejected changes were exercised.
     expect(Math.min(refused, grown)).toBeGreaterThan(30);
   });
 
@@ -197,7 +200,7 @@ describe('a roster with a random history', () => {
           const batch = turned ? slice.toReversed() : slice;
           if (fits) chain = extendChain(before, batch, everything).chain;
           else expect(() => extendChain(before, batch, everything)).toThrow(/came before entry/);
-          // Never anything but a prefix of the one chain.
+          // The result is always a prefix of the full chain.
           expect(bytesOf(chain)).toEqual(bytesOf(whole).slice(0, chain.view.epoch));
         };
         for (const [from, to] of cuts) deliver(from, to);
@@ -214,7 +217,7 @@ describe('a roster with a random history', () => {
     fc.assert(
       fc.property(history, (acts) => {
         const { chain } = play(acts);
-        // Another leader took every entry over: the same bodies, higher ballots.
+        // As if another leader had finished every entry: the same bodies, with higher ballots.
         const again = chain.links.map(({ entry, voters }) =>
           entry.body.change.kind === 'recover'
             ? entry
@@ -229,7 +232,7 @@ describe('a roster with a random history', () => {
     );
   });
 
-  test('is refused if any byte of an entry is changed', () => {
+  test('is rejected if any byte of an entry is changed', () => {
     fc.assert(
       fc.property(
         history,

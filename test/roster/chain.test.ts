@@ -1,3 +1,4 @@
+/** Tests how the roster chain verifies entries, applies the membership rules and detects forks. */
 import { describe, expect, test } from 'vitest';
 import { fromHex, toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -50,7 +51,7 @@ describe('the view of a roster', () => {
     expect([view.clusterName, view.tag]).toEqual(['lab', genesis.tag]);
   });
 
-  test('distinguishes members, former members and strangers', () => {
+  test('distinguishes members, former members and non-members', () => {
     const chain = chainWith([admit(ben), admit(cyd, { role: 'observer' }), remove(ben)]);
     expect(chain.view.statusOf(ben.peerId)).toBe('removed');
     expect(chain.view.statusOf(cyd.peerId)).toBe('member');
@@ -78,7 +79,7 @@ describe('the view of a roster', () => {
   });
 });
 
-describe('a roster refuses', () => {
+describe('a roster rejects', () => {
   const chain = chainWith([admit(ben)]);
   const refuses = (make: Parameters<typeof entryAfter>) =>
     codeOf(() => extendChain(chain, [entryAfter(...make)]));
@@ -103,7 +104,7 @@ describe('a roster refuses', () => {
   test('the signature of a member that is not a voter', () => {
     expect(refuses([chain, admit(cyd), { by: [ben] }])).toBe('BAD_MESSAGE');
   });
-  test('the signature of a stranger', () => {
+  test('the signature of a non-member', () => {
     expect(refuses([chain, admit(cyd), { by: [eve] }])).toBe('BAD_MESSAGE');
   });
   test('a second admission of a member', () => {
@@ -118,7 +119,7 @@ describe('a roster refuses', () => {
     expect(refuses([chain, remove(ada)])).toBe('BAD_MESSAGE');
     expect(refuses([chain, demote(ada)])).toBe('BAD_MESSAGE');
   });
-  test('an invitation used a second time, also after its first user was removed', () => {
+  test('a reused invitation, even after its first user was removed', () => {
     const invitationId = new Uint8Array(16).fill(7);
     const used = extendChain(chain, [entryAfter(chain, admit(cyd), { body: { invitationId } })]);
     const again = entryAfter(used.chain, admit(dov), { body: { invitationId } });
@@ -135,7 +136,7 @@ describe('a roster refuses', () => {
     expect(chain.view.epoch).toBe(1);
     expect(chain.view.statusOf(cyd.peerId)).toBe('stranger');
   });
-  test('the entry of another cluster', () => {
+  test('an entry from another cluster', () => {
     const foreign = chainWith([admit(ben)], genesisOf('other'));
     expect(codeOf(() => extendChain(createChain(genesisOf()), entriesOf(foreign)))).toBe(
       'BAD_MESSAGE',
@@ -143,7 +144,7 @@ describe('a roster refuses', () => {
   });
 });
 
-describe('by the rules of membership', () => {
+describe('under the membership rules', () => {
   const rule = (chain: ReturnType<typeof chainWith>, change: Parameters<typeof checkChange>[2]) =>
     codeOf(() => checkChange(chain.membership, chain.genesis.policy, change, undefined));
 
@@ -162,7 +163,7 @@ describe('by the rules of membership', () => {
     expect(view.members.get(dov.peerId)?.voter).toBe(true);
   });
 
-  test('a member is marked from its demotion until its next promotion', () => {
+  test('a member is marked as demoted until its next promotion', () => {
     const changes = [admit(ben), promote(ben), demote(ben), promote(ben)];
     const marks = changes.map((_, i) => {
       const { members } = chainWith(changes.slice(0, i + 1)).view;
@@ -194,7 +195,7 @@ describe('by the rules of membership', () => {
     const without = extendChain(chain, [entryAfter(chain, remove(ada), { by: [ben, cyd] })]).chain;
     expect(without.view.voters).toEqual([ben.peerId, cyd.peerId].sort());
     expect(without.view.statusOf(ada.peerId)).toBe('removed');
-    // Two voters: both must sign, the removed founder no longer counts.
+    // With two voters left, both must sign. The removed founder no longer counts.
     expect(
       codeOf(() => extendChain(without, [entryAfter(without, admit(dov), { by: [ada, ben] })])),
     ).toBe('BAD_MESSAGE');
@@ -203,7 +204,7 @@ describe('by the rules of membership', () => {
   });
 });
 
-describe('contradicting entries', () => {
+describe('conflicting entries', () => {
   const base = chainWith([admit(ben)]);
   const ours = extendChain(base, [entryAfter(base, admit(cyd))]).chain;
   const rival = entryAfter(base, admit(dov));
@@ -221,7 +222,7 @@ describe('contradicting entries', () => {
     }
   });
 
-  test('are not a fork if one is not certified, because anybody can invent it', () => {
+  test('are not a fork if one is uncertified, because anyone can forge that', () => {
     const forged = entryAfter(base, admit(dov), { by: [eve] });
     expect(codeOf(() => extendChain(ours, [forged]))).toBe('BAD_MESSAGE');
   });
@@ -231,7 +232,7 @@ describe('contradicting entries', () => {
     expect(codeOf(() => extendChain(base, entries))).toBe('ROSTER_FORK');
   });
 
-  test('are none if the same entries arrive again', () => {
+  test('are not reported when the same entries arrive again', () => {
     const { chain, added } = extendChain(ours, entriesOf(ours));
     expect(chain).toBe(ours);
     expect(added).toEqual([]);
@@ -250,7 +251,7 @@ describe('the checkpoint of an invitation', () => {
     expect(isCheckpointReached(extendChain(begun, entriesOf(whole)).chain)).toBe(true);
   });
 
-  test('excludes a roster without it, even if that is certified', () => {
+  test('rules out a roster that lacks it, even a certified one', () => {
     const other = extendChain(base, [entryAfter(base, admit(dov))]).chain;
     const begun = createChain(whole.genesis, checkpoint);
     expect(codeOf(() => extendChain(begun, entriesOf(other)))).toBe('ROSTER_FORK');

@@ -1,3 +1,4 @@
+/** Tests the verification of roster entries as DHT records. */
 import { describe, expect, test } from 'vitest';
 import { createChain, extendChain } from '../../src/roster/chain.ts';
 import { entryRecord, verifyEntryRecord } from '../../src/roster/entry-record.ts';
@@ -52,7 +53,7 @@ describe('A3 the record of a roster entry', () => {
     expect(codeOf(() => verifyEntryRecord(loaded, 5, one))).toBe('BAD_MESSAGE');
   });
 
-  test('is verified in the same time in a long roster as in a short one', () => {
+  test('takes no more work to verify in a long roster than in a short one', () => {
     const short = chainWith([admit(ben)]);
     const looksAt = (of: typeof chain): number => {
       let looks = 0;
@@ -69,13 +70,13 @@ describe('A3 the record of a roster entry', () => {
     expect(looksAt(chainWith([admit(ben), ...many]))).toBe(looksAt(short));
   });
 
-  test('is refused under another epoch', () => {
+  test('is rejected under another epoch', () => {
     expect(codeOf(() => verifyEntryRecord(chain, 3, entryRecord(chain, 2)!))).toBe('BAD_MESSAGE');
     expect(codeOf(() => verifyEntryRecord(chain, 0, entryRecord(chain, 1)!))).toBe('BAD_MESSAGE');
     expect(codeOf(() => verifyEntryRecord(chain, 1, entryRecord(chain, 0)!))).toBe('BAD_MESSAGE');
   });
 
-  test('of another cluster is refused', () => {
+  test('from another cluster is rejected', () => {
     const other = chainWith([admit(ben)], genesisOf('other'));
     expect(codeOf(() => verifyEntryRecord(chain, 1, entryRecord(other, 1)!))).toBe('BAD_MESSAGE');
     expect(codeOf(() => verifyEntryRecord(chain, 0, entryRecord(other, 0)!))).toBe('BAD_MESSAGE');
@@ -87,7 +88,7 @@ describe('A3 the record of a roster entry', () => {
     expect(codeOf(() => verifyEntryRecord(short, 4, bytesOf(chain)[3]!))).toBe('BAD_MESSAGE');
   });
 
-  test('is a fork if it is certified and contradicts the roster', () => {
+  test('is a fork if it is certified and conflicts with the roster', () => {
     const base = chainWith([admit(ben)]);
     const rival = entryAfter(base, admit(eve));
     expect(codeOf(() => verifyEntryRecord(chain, 2, rival.bytes))).toBe('ROSTER_FORK');

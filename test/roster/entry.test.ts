@@ -1,3 +1,4 @@
+/** Tests the encoding of roster entries and the verification of their quorum certificates. */
 import { describe, expect, test } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
@@ -50,7 +51,7 @@ describe('a roster entry', () => {
     [3, 2],
     [4, 3],
     [5, 3],
-  ])('E8 of %i voters needs exactly %i signatures', (n, need) => {
+  ])('E8 with %i voters needs exactly %i signatures', (n, need) => {
     const voters = [ada, ben, cyd, dov, eve].slice(0, n);
     expect(majority(n)).toBe(need);
     const enough = signedBy(...voters.slice(0, need));
@@ -69,7 +70,7 @@ describe('a roster entry', () => {
     expect(verifyCertified(clusterId, other, voters)).toHaveLength(2);
   });
 
-  test('is invalid with a signature of a peer that is not a voter', () => {
+  test('is invalid with a signature from a non-voter', () => {
     const entry = signedBy(ada, ben, fay);
     expect(codeOf(() => verifyCertified(clusterId, entry, peers(ada, ben, cyd)))).toBe(
       'BAD_MESSAGE',
@@ -83,7 +84,7 @@ describe('a roster entry', () => {
     );
   });
 
-  test('is refused if its signatures are not sorted', () => {
+  test('is rejected if its signatures are not sorted', () => {
     const sorted = signedBy(ada, ben);
     const turned = decodeEntry(
       clusterId,
@@ -92,20 +93,20 @@ describe('a roster entry', () => {
     expect(codeOf(() => verifyCertified(clusterId, turned, peers(ada, ben)))).toBe('BAD_MESSAGE');
   });
 
-  test('is refused with a signature for another body', () => {
+  test('is rejected with a signature for another body', () => {
     const other = signBody(clusterId, ada, { ...body, time: body.time + 1 }, ballot);
     const entry = assembleEntry(clusterId, body, ballot, [other]);
     expect(codeOf(() => verifyCertified(clusterId, entry, peers(ada)))).toBe('BAD_MESSAGE');
   });
 
-  test('is refused with a signature for another cluster', () => {
+  test('is rejected with a signature for another cluster', () => {
     const foreign = signBody(genesisOf('other').clusterId, ada, body, ballot);
     const bytes = encode({ v: 1, body: signedBy(ada).bodyBytes, ballot, signatures: [foreign] });
     const entry = decodeEntry(clusterId, bytes);
     expect(codeOf(() => verifyCertified(clusterId, entry, peers(ada)))).toBe('BAD_MESSAGE');
   });
 
-  test('E8 is refused with signatures of different ballots', () => {
+  test('E8 is rejected with signatures for different ballots', () => {
     const voters = peers(ada, ben, cyd);
     const under = (n: number, who: Signer) => signBody(clusterId, who, body, term(n));
     for (const named of [3, 4]) {
@@ -126,7 +127,7 @@ describe('a roster entry', () => {
     expect(verifyCertified(clusterId, later, voters)).toHaveLength(2);
   });
 
-  test('E2 is refused with a ballot lower than its term', () => {
+  test('E2 is rejected with a ballot lower than its term', () => {
     const inTerm = { ...body, term: term(5) };
     const under = (n: number) =>
       assembleEntry(clusterId, inTerm, term(n), [signBody(clusterId, ada, inTerm, term(n))]);
@@ -147,7 +148,7 @@ describe('a roster entry', () => {
     for (const each of open) expect(codeOf(each)).toBe('BAD_MESSAGE');
   });
 
-  test('is refused if any byte is changed', () => {
+  test('is rejected if any byte is changed', () => {
     const { bytes } = signedBy(ada, ben);
     const voters = peers(ada, ben, cyd);
     let tried = 0;
@@ -195,11 +196,11 @@ describe('the encoding of a roster entry', () => {
       { change: promote(gus), invitationId: new Uint8Array(16) },
     ],
     ['a short invitation id', { invitationId: new Uint8Array(15) }],
-  ])('is refused: %s', (_, change) => {
+  ])('is rejected: %s', (_, change) => {
     expect(codeOf(() => decodeEntry(clusterId, encoded(change)))).toBe('BAD_MESSAGE');
   });
 
-  test('is refused with too many signatures before any is verified', () => {
+  test('is rejected with too many signatures, before any is verified', () => {
     const { bodyBytes, signatures } = signedBy(ada);
     const many = Array.from({ length: LIMITS.parties + 1 }, () => signatures[0]!);
     const bytes = encode({ v: 1, body: bodyBytes, ballot, signatures: many });
@@ -211,7 +212,7 @@ describe('the encoding of a roster entry', () => {
     ).toBe('BAD_MESSAGE');
   });
 
-  test('is refused above the size limit', () => {
+  test('is rejected above the size limit', () => {
     const bytes = new Uint8Array(LIMITS.rosterEntryBytes + 1);
     expect(() => decodeEntry(clusterId, bytes)).toThrow(/at most/);
   });

@@ -1,3 +1,4 @@
+/** Tests the roster exchange, in which two hosts sync their membership logs over a stream. */
 import { encode as encodeCbor } from '@ipld/dag-cbor';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -32,7 +33,7 @@ import {
 const nodeAt = (signer: Signer, chain: Chain, length?: number): Promise<TestNode> =>
   openNode(signer, { entries: bytesOf(chain).slice(0, length) });
 
-/** Both ends of an exchange at once. */
+/** Runs both sides of an exchange concurrently. */
 async function meet(a: TestNode, b: TestNode, streams = streamPair()) {
   const run = (me: TestNode, other: TestNode, stream: TestStream) =>
     runExchange(stream, {
@@ -54,7 +55,7 @@ async function outcomes(a: TestNode, b: TestNode): Promise<ExchangeOutcome[]> {
 const codes = (results: readonly PromiseSettledResult<unknown>[]): string[] =>
   results.map((r) => (r.status === 'rejected' ? (r.reason as BzzzError).code : 'ok'));
 
-/** Frames by hand against one real end. */
+/** Runs one real side, and lets the test script the peer's frames. */
 function against(node: TestNode, remote: Signer, timeoutMs?: number) {
   const [mine, theirs] = streamPair(8);
   const { roster, clock } = node;
@@ -98,7 +99,7 @@ describe('the roster exchange', () => {
     [64, 'answers'],
     [65, 'opens'],
     [151, 'answers'],
-  ])('recognises a member that was away since epoch %i when it %s', async (at, part) => {
+  ])('recognises a member that has been offline since epoch %i when it %s', async (at, part) => {
     const current = await nodeAt(ada, long);
     const away = await nodeAt(cyd, long, at);
     const pair = part === 'answers' ? ([current, away] as const) : ([away, current] as const);
@@ -108,7 +109,7 @@ describe('the roster exchange', () => {
     expect(away.roster.view.head).toEqual(current.roster.view.head);
   });
 
-  test('tells a host about a member that was admitted while it was away', async () => {
+  test('tells a host about a member that was admitted while it was offline', async () => {
     const ahead = await nodeAt(ben, long, 4);
     const behind = await nodeAt(cyd, long, 2);
     const [a, b] = await outcomes(ahead, behind);
@@ -123,7 +124,7 @@ describe('the roster exchange', () => {
     const sent = streams[0].written
       .map((frame) => decodeMessage(frame))
       .flatMap((message) => (message.type === 'entries' ? message.entries : []));
-    // From the newest sample that both have: at most as much again as is missing.
+    // Starting from the newest shared sample sends at most twice the missing entries.
     expect(sent.length).toBeGreaterThanOrEqual(12);
     expect(sent.length).toBeLessThan(26);
   });
@@ -140,7 +141,7 @@ describe('the roster exchange', () => {
     expect(sent.length).toBeLessThan(60);
   });
 
-  test('gives a stranger the roster, but does not make it a member', async () => {
+  test('gives a non-member the roster, but does not make it a member', async () => {
     const member = await nodeAt(ada, long);
     const stranger = await openNode(eve);
     const [a, b] = await outcomes(member, stranger);
@@ -202,7 +203,7 @@ describe('the roster exchange', () => {
   });
 });
 
-describe('contradicting rosters', () => {
+describe('conflicting rosters', () => {
   const base = extendChain(createChain(genesisOf()), entriesOf(long).slice(0, 20)).chain;
   const grow = (from: Chain, count: number, first: Signer): Chain => {
     let chain = extendChain(from, [entryAfter(from, admit(first))]).chain;
@@ -235,7 +236,7 @@ describe('contradicting rosters', () => {
     expect(b.roster.view.head).toEqual(right.view.head);
   });
 
-  test('E8 are proven to the other side with the contradicting entry', async () => {
+  test('E8 are proven to the other side with the conflicting entry', async () => {
     const left = grow(base, 1, eve);
     const right = grow(base, 1, dov);
     const finder = against(await nodeAt(ben, left), ada);
@@ -279,7 +280,7 @@ describe('a peer that breaks the exchange protocol', () => {
     samples: [{ epoch: 2, hash: chain.view.head }],
   });
 
-  // What is certified stays, whoever brought it.
+  // Certified entries are kept, even if a misbehaving peer sent them.
   const LEARNT = 'a head that its entries do not lead to';
 
   test.each<[string, (talk: ReturnType<typeof against>) => Promise<unknown>]>([
@@ -374,14 +375,14 @@ describe('a peer that breaks the exchange protocol', () => {
     if (what === 'another cluster') expect(error.message).toContain('another cluster');
     const learnt = what === LEARNT ? 'member' : 'stranger';
     expect(node.roster.view.statusOf(eve.peerId)).toBe(learnt);
-    // It was told why before the stream is closed.
+    // The peer is told the reason before the stream closes.
     const heard = talk.stream;
     let last = decodeMessage(await heard.read());
     while (last.type !== 'refuse') last = decodeMessage(await heard.read());
     expect(last.error.code).toBe('BAD_MESSAGE');
   });
 
-  test('by endless requests is cut off', async () => {
+  test('by sending endless requests is cut off', async () => {
     const node = await nodeAt(ben, chain);
     const talk = against(node, ada);
     await talk.stream.write(helloOf(chain));
@@ -399,7 +400,7 @@ describe('a peer that breaks the exchange protocol', () => {
     expect(asked).toBeLessThan(LIMITS.rosterRounds + 50);
   });
 
-  test('by not reading answers gets only a limited number of them', async () => {
+  test('by not reading responses gets only a bounded number of them', async () => {
     const node = await nodeAt(ben, chain);
     const talk = against(node, ada);
     let accepted = 0;
@@ -409,14 +410,14 @@ describe('a peer that breaks the exchange protocol', () => {
     })();
     flood.catch(() => {});
     await new Promise((resolve) => setTimeout(resolve, 50));
-    // 8 frames fit into the pipe each way, 4 into the outbox, a few are in hand.
+    // Each pipe holds 8 frames, the outbox holds 4, and a few are being processed.
     expect(accepted).toBeLessThan(40);
     node.clock.advance(LIMITS.nonMemberMs);
     expect((await refusalOf(talk.result)).code).toBe('TIMEOUT');
     talk.stream.close();
   });
 
-  test('by silence gets a time-out', async () => {
+  test('by staying silent times out', async () => {
     const node = await nodeAt(ben, chain);
     const talk = against(node, ada, 2_000);
     await talk.hear();

@@ -1,3 +1,4 @@
+/** Tests the creation and decoding of a cluster's genesis. */
 import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { encode } from '../../src/base/codec.ts';
@@ -8,7 +9,7 @@ import { ada, ben, codeOf, genesisOf } from './support.ts';
 const salt = utf8Bytes('0123456789abcdef');
 
 describe('a genesis document', () => {
-  test('is decoded unchanged, with the same cluster id', () => {
+  test('round-trips with the same cluster id', () => {
     const genesis = genesisOf();
     expect(decodeGenesis(genesis.bytes)).toEqual(genesis);
     expect(genesis.clusterId).toMatch(/^[0-9a-f]{64}$/);
@@ -25,7 +26,7 @@ describe('a genesis document', () => {
     expect(new Set(ids).size).toBe(4);
   });
 
-  test('that is altered is refused or has another cluster id', () => {
+  test('that is altered is rejected or has another cluster id', () => {
     const { bytes, clusterId } = genesisOf();
     for (let bit = 0; bit < bytes.length * 8; bit += 3) {
       const altered = new Uint8Array(bytes);
@@ -48,7 +49,7 @@ describe('a genesis document', () => {
   );
 
   test.each(['', 'any', 'Lab', '-a', '_a', 'a.b', 'a b', 'a/b', 'ä', 'lab\n', 'x'.repeat(64)])(
-    'cluster name %j is refused, because it cannot stand in an address',
+    'rejects the cluster name %j, which is not valid in an address',
     (name) => {
       expect(isClusterName(name)).toBe(false);
       expect(codeOf(() => createGenesis({ name, salt, founder: ada.peerId }))).toBe('BAD_USAGE');
@@ -56,7 +57,7 @@ describe('a genesis document', () => {
   );
 
   test.each(['a b', 'x\u001b[31m', '-x', 'x'.repeat(64), ''])(
-    'refuses the host name %j',
+    'rejects the host name %j',
     (name) => {
       const make = () =>
         createGenesis({ name: 'lab', salt, founder: ada.peerId, founderName: name });
@@ -70,7 +71,7 @@ describe('a genesis document', () => {
     ['a short salt', { salt: salt.subarray(1) }],
     ['a founder that no key encodes to', { founder: `12D3KooW${'z'.repeat(44)}` }],
     ['no room for a voter', { policy: { maxMembers: 256, maxVoters: 0 } }],
-  ])('is refused with %s', (_, change) => {
+  ])('is rejected with %s', (_, change) => {
     const good = {
       v: 1,
       name: 'lab',

@@ -1,3 +1,4 @@
+/** Tests issuing, listing and revoking invitations. */
 import { describe, expect, test } from 'vitest';
 import { toHex } from '../../src/base/bytes.ts';
 import { LIMITS } from '../../src/base/limits.ts';
@@ -53,14 +54,14 @@ describe('issuing an invitation', () => {
   });
 
   test.each([0, -1, 999, Number.NaN, LIMITS.invitationTtlMs + 1, Number.POSITIVE_INFINITY])(
-    'refuses a life of %d ms',
+    'rejects a TTL of %d ms',
     async (ttlMs) => {
       const node = await openNode(ada);
       expect((await refusalOf(bookOf(node).issue({ ...options, ttlMs }))).code).toBe('BAD_USAGE');
     },
   );
 
-  test('makes one short string for several hosts, with an ordinary invitation for each', async () => {
+  test('creates one short string for several hosts, with an ordinary invitation for each', async () => {
     const node = await openNode(ada);
     const book = bookOf(node);
     const { text } = await book.issue({ ...options, hosts: 32 });
@@ -77,7 +78,7 @@ describe('issuing an invitation', () => {
     expect(await book.list()).toHaveLength(32);
   });
 
-  test('P3 is limited in number, and old invitations are forgotten', async () => {
+  test('P3 is limited in number, and old invitations are deleted', async () => {
     const node = await openNode(ada);
     const book = bookOf(node);
     for (let i = 0; i < 3; i++) await book.issue(options);
@@ -126,9 +127,9 @@ describe('revoking an invitation', () => {
     expect((await book.list())[0]?.state).toBe('revoked');
   });
 
-  test('refuses a prefix that matches no invitation or several', async () => {
+  test('rejects a prefix that matches no invitation or several', async () => {
     const book = bookOf(await openNode(ada));
-    // 17 ids over 16 first digits: two begin alike.
+    // Among 17 ids, at least two share their first hex digit.
     const ids: string[] = [];
     for (let i = 0; i < 17; i++) ids.push((await book.issue(options)).id);
     const digit = [...'0123456789abcdef'].find(
@@ -149,14 +150,14 @@ describe('revoking an invitation', () => {
     expect([error.code, error.why]).toEqual(['CONFLICT', expect.stringContaining(cyd.peerId)]);
   });
 
-  test('ends all that are left of a string for several hosts, and no other', async () => {
+  test('revokes all unused invitations of a multi-host string, and no others', async () => {
     const node = await openNode(ada);
     const book = bookOf(node);
     const { text, id } = await book.issue({ ...options, hosts: 3 });
     const other = await book.issue(options);
     const [used, ...left] = [...parseInvitation(text).further, parseInvitation(text)];
     await node.roster.propose(admit(cyd), used!.token.id);
-    // As `bzzz invite ls` prints them: the first digits, which are the same for all three.
+    // Use the prefix that `bzzz invite ls` prints, which is the same for all three.
     expect(await book.revoke(id.slice(0, 16))).toBe(id);
     for (const { token } of left) expect(await book.statusOf(token.id)).toBe('revoked');
     expect((await book.list()).map(({ state }) => state).sort()).toEqual(

@@ -1,3 +1,4 @@
+/** Tests the encoding and parsing of invitation strings. */
 import { describe, expect, test } from 'vitest';
 import { sha256, toHex, utf8Bytes } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -67,7 +68,7 @@ describe('an invitation string', () => {
     );
   });
 
-  test('is refused if any character is changed, without revealing the secret', () => {
+  test('is rejected if any character is changed, without revealing the secret', () => {
     for (let at = 0; at < text.length; at++) {
       const other = text[at] === 'a' ? 'b' : 'a';
       const why = whyNot(text.slice(0, at) + other + text.slice(at + 1));
@@ -75,7 +76,7 @@ describe('an invitation string', () => {
     }
   });
 
-  test('is refused if it is cut off', () => {
+  test('is rejected if it is truncated', () => {
     for (let end = 0; end < text.length; end += 3) whyNot(text.slice(0, end));
   });
 
@@ -87,16 +88,16 @@ describe('an invitation string', () => {
     ['bzzz1a!b', 'it contains "!"'],
     [`${text}aaaaaaaa`, 'the checksum'],
     [`bzzz1${'a'.repeat(100_000)}`, 'it is too long'],
-  ])('%.20j is refused with the reason: %s', (wrong, why) => {
+  ])('%.20j is rejected with the reason: %s', (wrong, why) => {
     expect(whyNot(wrong)).toContain(why);
   });
 
-  test('with the secret of another token is refused', () => {
+  test('with the secret of another token is rejected', () => {
     const other = sha256(utf8Bytes('another secret'));
     expect(whyNot(encodeInvitation({ ...parts, secret: other }))).toContain('secret');
   });
 
-  test('with the token of another cluster is refused', () => {
+  test('with the token of another cluster is rejected', () => {
     const foreign = signToken(ada, { ...token, clusterId: genesisOf('other').clusterId });
     expect(whyNot(encodeInvitation({ ...parts, signedToken: foreign }))).toContain('signature');
   });
@@ -106,7 +107,7 @@ describe('an invitation string', () => {
     expect(parseInvitation(byBen).issuer).toBe(ben.peerId);
   });
 
-  test('cannot be made with an invalid address', () => {
+  test('cannot be created with an invalid address', () => {
     for (const address of ['nonsense', `/dns4/${'x'.repeat(300)}/tcp/1`]) {
       expect(codeOf(() => encodeInvitation({ ...parts, addresses: [address] }))).toBe('BAD_USAGE');
     }

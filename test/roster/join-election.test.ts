@@ -1,3 +1,4 @@
+/** Tests joining and leaving a cluster that has several voters and a changing leader. */
 import { encode as encodeCbor } from '@ipld/dag-cbor';
 import { describe, expect, test } from 'vitest';
 import { toHex } from '../../src/base/bytes.ts';
@@ -24,7 +25,7 @@ import {
   refusalOf,
 } from './support.ts';
 
-/** Voters ada, ben and cyd, member dov; nobody leads yet. */
+/** Sets up the voters ada, ben and cyd and the member dov, with no leader yet. */
 async function voters(): Promise<Record<'a' | 'b' | 'c' | 'd', Host> & { net: Net }> {
   const voting = [admit(ben), admit(cyd), admit(dov), promote(ben), promote(cyd)];
   const entries = bytesOf(chainWith(voting));
@@ -34,7 +35,7 @@ async function voters(): Promise<Record<'a' | 'b' | 'c' | 'd', Host> & { net: Ne
   return { net, a: await add(ada), b: await add(ben), c: await add(cyd), d: await add(dov) };
 }
 
-describe('a request to join, with an election,', () => {
+describe('a join request in a cluster with an election', () => {
   test('is forwarded by any member to the leader first', async () => {
     const { net, a, b, c, d } = await voters();
     net.election!.leader = cyd.peerId;
@@ -44,7 +45,7 @@ describe('a request to join, with an election,', () => {
     for (const { roster } of [a, b, c, d]) {
       expect(roster.view.statusOf(eve.peerId)).toBe('member');
     }
-    // The leader itself asks nobody.
+    // The leader itself forwards nothing.
     expect(verdict(await c.petitions.serveJoin(ask(await invite(c), fay), fay.peerId))).toBe('ok');
     expect(net.asked).toHaveLength(1);
   });
@@ -72,7 +73,7 @@ describe('a request to join, with an election,', () => {
     expect(d.clock.now()).toBeLessThan(2_000);
   });
 
-  test('is decided by the member that received it if that becomes the leader', async () => {
+  test('is decided by the receiving member if it becomes the leader', async () => {
     const { net, a } = await voters();
     const petition = ask(await invite(a), eve);
     a.clock.after(500, () => {
@@ -94,7 +95,7 @@ describe('a request to join, with an election,', () => {
     expect(net.asked.length).toBeGreaterThan(20);
   });
 
-  test('fails at once if no voter can be reached', async () => {
+  test('fails immediately if no voter is reachable', async () => {
     const { net, a, d } = await voters();
     const petition = ask(await invite(a), eve);
     for (const who of [ada, ben, cyd]) net.cut.add(who.peerId);
@@ -118,7 +119,7 @@ describe('a request to join, with an election,', () => {
     expect(net.asked).toContain(ben.peerId);
   });
 
-  test('goes to the next leader if the first one does not answer', async () => {
+  test('goes to the next leader if the first one does not respond', async () => {
     const { net, b, d } = await voters();
     net.election!.leader = ada.peerId;
     const petition = ask(await invite(b), eve);
@@ -131,11 +132,11 @@ describe('a request to join, with an election,', () => {
     );
   });
 
-  test('one petition decided by two leaders at once is one admission', async () => {
+  test('results in one admission if two leaders decide it concurrently', async () => {
     const { net, a, b, d } = await voters();
     net.election!.leader = ada.peerId;
     const petition = ask(await invite(a), eve);
-    // Both judge before either proposes.
+    // Both decide before either proposes.
     let judged = 0;
     net.election!.before = async () => {
       judged++;
@@ -162,7 +163,7 @@ describe('an invitation that another voter issued', () => {
     expect(await join(good)).toBe('ok');
   });
 
-  test('is refused for now if its issuer does not answer, with a hint', async () => {
+  test('is refused temporarily, with a hint, if its issuer does not respond', async () => {
     const { net, a, b } = await voters();
     net.election!.leader = ben.peerId;
     const petition = ask(await invite(a), eve);
@@ -174,7 +175,7 @@ describe('an invitation that another voter issued', () => {
     expect(JSON.stringify(answer)).toContain('another voter');
     net.cut.clear();
     expect(verdict(await b.petitions.serveJoin(petition, eve.peerId))).toBe('ok');
-    // Once used, the answer needs no issuer, and waits for none.
+    // Once the invitation is used, a retry succeeds without asking the issuer.
     net.cut.add(ada.peerId);
     expect(net.issuers).toHaveLength(2);
     expect(verdict(await b.petitions.serveJoin(petition, eve.peerId))).toBe('ok');
@@ -199,7 +200,7 @@ describe('an invitation that another voter issued', () => {
     expect((await refusalOf(invite(b))).code).toBe('NOT_A_VOTER');
   });
 
-  test('is known only to members that ask in the right form', async () => {
+  test('has its status disclosed only to members that send a well-formed query', async () => {
     const { a } = await voters();
     const { token } = await invite(a);
     const query = encodeQuery(token.id);
@@ -228,7 +229,7 @@ describe('revoking an invitation during an admission', () => {
     });
     for (let i = 0; i < 10; i++) await new Promise((resolve) => setImmediate(resolve));
     expect(returned).toBe(false);
-    // Nobody else gets in meanwhile.
+    // No other host can join in the meantime.
     net.election!.before = async () => {};
     const other = await a.petitions.serveJoin(ask(invitation, fay), fay.peerId);
     expect(verdict(other)).toBe('INVITATION_REVOKED');

@@ -1,3 +1,4 @@
+/** Tests the rules for granting requests to join or leave the cluster. */
 import { describe, expect, test } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Signer } from '../../src/base/ports.ts';
@@ -35,7 +36,7 @@ const petitionBy = (issuer: Signer, peer: PeerId): JoinRequest => ({
   },
 });
 
-describe('an invitation of another voter', () => {
+describe('an invitation from another voter', () => {
   const judge = (chain: Chain, nowMs = 0, book: TokenStatus | 'silent' = 'issued') =>
     decideJoin(chain, petitionBy(ben, dov.peerId), { nowMs, tokenStatus: book });
   const voting = [admit(ben), promote(ben)];
@@ -74,7 +75,7 @@ describe('an invitation of another voter', () => {
     }
   });
 
-  test('does not bring back a removed host by another place of the same string', () => {
+  test('does not readmit a removed host with another ticket from the same string', () => {
     const before = chainWith(voting);
     const place = (n: number) => Uint8Array.of(...new Uint8Array(15).fill(3), n);
     const body = { invitationId: place(0) };
@@ -94,7 +95,7 @@ describe('an invitation of another voter', () => {
     expect(other.kind).toBe('change');
   });
 
-  test('is invalid after its issuer was removed, even if that was admitted again', () => {
+  test('is invalid after its issuer was removed, even if the issuer was admitted again', () => {
     const removed = [...voting, remove(ben)];
     expect(codeOf(() => judge(chainWith(removed)))).toBe('INVALID_INVITATION');
     expect(codeOf(() => judge(chainWith([...removed, admit(ben)])))).toBe('INVALID_INVITATION');
@@ -129,7 +130,7 @@ describe('a request to leave', () => {
     expect(codeOf(() => ask(chainWith([admit(ben)]), 1))).toBe('NOT_A_MEMBER');
   });
 
-  test('may be repeated, and is answered with the same epoch', () => {
+  test('is idempotent, and returns the same epoch', () => {
     const chain = chainWith([admit(ben), admit(cyd), remove(cyd)]);
     expect(ask(chain, 2)).toEqual({ kind: 'already', epoch: 3 });
   });

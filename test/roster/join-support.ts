@@ -1,4 +1,4 @@
-/** Hosts that issue invitations, answer petitions and join, for the tests of joining. */
+/** Test hosts that issue invitations, serve membership requests and join. */
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { Signer } from '../../src/base/ports.ts';
@@ -19,11 +19,11 @@ export interface Host extends TestNode {
   readonly lines: string[];
 }
 
-/** Members that call each other directly. Hosts in `cut` do not answer. */
+/** Members that call each other directly. Hosts in `cut` do not respond. */
 export class Net {
   readonly hosts = new Map<PeerId, Host>();
   readonly cut = new Set<PeerId>();
-  /** Members to which petitions were forwarded, in order. */
+  /** The members to which requests were forwarded, in order. */
   readonly asked: PeerId[] = [];
   /** Issuers that were asked about an invitation. */
   readonly issuers: PeerId[] = [];
@@ -95,13 +95,13 @@ export const ask = (
   extra: { name?: string } = {},
 ): Uint8Array => encodeJoin(invitation, who, { have: epoch(0), ...extra });
 
-/** The code of a refusal, or `ok`. */
+/** Returns the error code of a refusal, or `ok`. */
 export const verdict = (answer: Uint8Array): string => {
   const decoded = decodeMembershipResponse(answer);
   return decoded.ok ? 'ok' : decoded.error.code;
 };
 
-/** Advances the clock until `work` has ended. */
+/** Advances the clock until `work` has settled. */
 export async function patiently<T>(clock: TestClock, work: Promise<T>): Promise<T> {
   let done = false;
   const watched = work.finally(() => {

@@ -1,3 +1,6 @@
+/**
+ * Tests joining and leaving a cluster with a single voter, including forged and replayed requests.
+ */
 import { decode as decodeCbor, encode as encodeCbor } from '@ipld/dag-cbor';
 import { describe, expect, test } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -36,7 +39,7 @@ import {
   refusalOf,
 } from './support.ts';
 
-/** Founder ada, member ben; ben's chain is up to date. */
+/** Sets up the founder ada and the member ben, whose chain is up to date. */
 async function pair(): Promise<{ net: Net; founder: Host; member: Host }> {
   const net = new Net();
   const founder = await net.add(ada);
@@ -80,7 +83,7 @@ describe('joining the cluster', () => {
     }
   });
 
-  test('is refused while no voter can be reached, and can be tried again', async () => {
+  test('is refused while no voter is reachable, and can be retried', async () => {
     const { net, founder, member } = await pair();
     const invitation = await invite(founder);
     net.cut.add(ada.peerId);
@@ -104,7 +107,7 @@ describe('joining the cluster', () => {
     ]);
     expect(answers.map(verdict)).toEqual(['ok', 'ok', 'ok']);
     expect(founder.roster.view.epoch).toBe(2);
-    // Long after its expiry too: the answer may have been lost.
+    // This holds even long after expiry, because the response may have been lost.
     founder.clock.advance(48 * HOUR);
     expect(verdict(await founder.petitions.serveJoin(petition, cyd.peerId))).toBe('ok');
   });
@@ -136,7 +139,7 @@ describe('joining the cluster', () => {
   });
 });
 
-describe('an invitation or petition is refused, with the reason in both logs, if it is', () => {
+describe('an invitation or join request is refused, with the reason in both logs, if it is', () => {
   const refused = async (host: Host, petition: Uint8Array, remote: PeerId, code: string) => {
     const before = host.roster.view.epoch;
     const answer = await host.petitions.serveJoin(petition, remote);
@@ -191,7 +194,7 @@ describe('an invitation or petition is refused, with the reason in both logs, if
     const options = { ...common, addresses };
     const foreign = parseInvitation((await book.issue(options)).text);
     await refused(founder, ask(foreign, cyd), cyd.peerId, 'INVITATION_FOREIGN');
-    // Dressed up as one of ours, its seals do not hold.
+    // Relabelled with our cluster id, its signatures fail to verify.
     const outer = decodeCbor(ask(foreign, cyd)) as object;
     const dressed = encodeCbor({ ...outer, clusterId: founder.roster.view.clusterId });
     await refused(founder, dressed, cyd.peerId, 'BAD_MESSAGE');
@@ -204,7 +207,7 @@ describe('an invitation or petition is refused, with the reason in both logs, if
     await refused(founder, new Uint8Array(LIMITS.rosterFrameBytes + 1), cyd.peerId, 'BAD_MESSAGE');
   });
 
-  test('presented by another host than the one that made it', async () => {
+  test('presented by a host other than its author', async () => {
     const { founder, member } = await pair();
     const petition = ask(await invite(founder), cyd);
     await refused(founder, petition, dov.peerId, 'INVALID_INVITATION');
@@ -224,7 +227,7 @@ describe('an invitation or petition is refused, with the reason in both logs, if
     expect(error.why).toContain(ben.peerId);
   });
 
-  test('signed by a stranger', async () => {
+  test('signed by a non-member', async () => {
     const founder = await new Net().add(ada);
     const invitation = await invite(founder);
     const signedToken = signToken(eve, invitation.token);
@@ -254,7 +257,7 @@ describe('an invitation or petition is refused, with the reason in both logs, if
     const founder = await new Net().add(ada);
     const invitation = await invite(founder);
     const { clusterId } = founder.roster.view;
-    // The relay has the token and the proof of cyd's petition, and wraps them for dov.
+    // A forwarding member has the token and proof of cyd's request, and reuses them for dov.
     const proof = signerOfSecret(invitation.secret).seal(
       `bzzz/${clusterId}/join/1`,
       encodeCbor({ v: 1, id: invitation.token.id, peer: cyd.peerId }),
@@ -272,7 +275,7 @@ describe('an invitation or petition is refused, with the reason in both logs, if
     const invitation = await invite(founder);
     const token = { ...invitation.token, id: new Uint8Array(16).fill(5) };
     const { clusterId } = founder.roster.view;
-    // Two tokens that name one key: only an issuer can make them, by mistake or on purpose.
+    // Two tokens with the same key. Only an issuer can create these, by mistake or on purpose.
     const proof = signerOfSecret(invitation.secret).seal(
       `bzzz/${clusterId}/join/1`,
       encodeCbor({ v: 1, id: invitation.token.id, peer: cyd.peerId }),
@@ -322,7 +325,7 @@ describe('an invitation or petition is refused, with the reason in both logs, if
     expect(isFinalRefusal('NOT_A_MEMBER')).toBe(false);
   });
 
-  test('forwarded by a stranger', async () => {
+  test('forwarded by a non-member', async () => {
     const founder = await new Net().add(ada);
     const petition = ask(await invite(founder), cyd);
     const answer = await founder.petitions.serveForwarded(petition, eve.peerId);
@@ -360,7 +363,7 @@ describe('an invitation or petition is refused, with the reason in both logs, if
 });
 
 describe('the secret of an invitation', () => {
-  test('is in no petition, log or stored data', async () => {
+  test('appears in no request, log or stored data', async () => {
     const { founder, member } = await pair();
     const invitation = await invite(founder);
     const petition = ask(invitation, cyd);
@@ -376,12 +379,12 @@ describe('the secret of an invitation', () => {
 });
 
 describe('a joining host', () => {
-  test('refuses a roster without the checkpoint of its invitation', async () => {
+  test('rejects a roster that lacks the checkpoint of its invitation', async () => {
     const founder = await new Net().add(ada);
     await founder.roster.admit(ben.peerId, { role: 'persistent' });
     const { genesis, checkpoint } = await invite(founder);
     expect(checkpoint.epoch).toBe(1);
-    // The founder's key certified another history too, which somebody offers.
+    // The founder's key has also certified another history, which a peer now offers.
     const rival = chainWith([admit(dov), admit(cyd)]);
     const joining = await openNode(cyd, { genesis, checkpoint });
     const answer = encodeCbor({ v: 1, ok: true, epoch: 2, entries: [...bytesOf(rival)] });
@@ -395,7 +398,7 @@ describe('a joining host', () => {
     expect(await acceptJoinResponse(roster, empty)).toBe(false);
   });
 
-  test('gets the first entries with the answer, and the rest by the roster exchange', async () => {
+  test('gets the first entries with the response, and the rest from the roster exchange', async () => {
     const founder = await new Net().add(ada);
     for (let i = 0; i < 40; i++) {
       await founder.roster.admit(ben.peerId, { role: 'persistent' });
@@ -434,7 +437,7 @@ describe('leaving the cluster', () => {
     expect((await again).code).toBe('NOT_A_MEMBER');
   });
 
-  test('a member that is disconnected before the answer learns of it from the roster', async () => {
+  test('a member that is disconnected before the response learns the outcome from the roster', async () => {
     const { founder, member } = await pair();
     const serve = founder.petitions.serveForwarded.bind(founder.petitions);
     founder.petitions.serveForwarded = async (petition, from) => {
@@ -462,7 +465,7 @@ describe('leaving the cluster', () => {
     expect(member.roster.status).toBe('member');
   });
 
-  test('nobody can remove another member with its petition or an old one', async () => {
+  test('a leave request cannot be replayed or used to remove another member', async () => {
     const { founder } = await pair();
     const { clusterId } = founder.roster.view;
     const old = encodeLeave(clusterId, ben, { since: epoch(1), have: epoch(1) });

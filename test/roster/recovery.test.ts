@@ -1,3 +1,4 @@
+/** Tests roster recovery, by which operators replace the voters after a majority is lost. */
 import { describe, expect, test } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Signer } from '../../src/base/ports.ts';
@@ -40,7 +41,7 @@ import {
 
 const all = () => true;
 const ids = (...who: Signer[]): PeerId[] => who.map((s) => s.peerId).sort();
-/** Ada, ben, cyd and dov vote, eve does not; epoch 7. */
+/** At epoch 7, ada, ben, cyd and dov are voters and eve is not. */
 const members: Change[] = [ben, cyd, dov, eve].map((who) => admit(who));
 const four = chainWith([...members, ...[ben, cyd, dov].map(promote)]);
 
@@ -49,7 +50,7 @@ interface Survivor extends TestNode {
   readonly lines: string[];
 }
 
-/** Hosts on one network, each with the chain `four` unless told otherwise. */
+/** Hosts on one network, each with the chain `four` by default. */
 class Hosts {
   readonly net = new MemoryNet();
 
@@ -64,7 +65,7 @@ class Hosts {
   }
 }
 
-/** Lets messages travel until `ready`; fails when nothing comes of it. */
+/** Delivers messages until `ready` is true, and fails if it never is. */
 async function settles(ready: () => boolean): Promise<void> {
   for (let turn = 0; turn < 500 && !ready(); turn++) {
     await new Promise<void>((resolve) => setImmediate(resolve));
@@ -124,7 +125,7 @@ describe('a recovery in the roster', () => {
     ['with another time', recoveryAfter(four, [ben], { body: { time: 1 } })],
     ['under a higher ballot', recoveryAfter(four, [ben], { ballot: 2 })],
     ['of a voter that never was a member', recoveryAfter(four, [fay])],
-  ])('is refused: %s', (_, entry) => {
+  ])('is rejected: %s', (_, entry) => {
     expect(codeOf(() => extendChain(four, [entry], all))).toBe('BAD_MESSAGE');
   });
 
@@ -151,12 +152,12 @@ describe('a recovery in the roster', () => {
   });
 });
 
-describe('a recovery is accepted', () => {
+describe('a host', () => {
   const good = recoveryAfter(four, [ben, cyd]);
   const whole = extendChain(four, [good], all).chain;
   const later = extendChain(whole, [entryAfter(whole, remove(ada))]).chain;
 
-  test('by no host without consent', async () => {
+  test('rejects a recovery without consent', async () => {
     const { lines, logger } = loggedLines();
     const { roster } = await openNode(dov, { entries: bytesOf(four), logger });
     const forged = recoveryAfter(four, [eve]);
@@ -168,7 +169,7 @@ describe('a recovery is accepted', () => {
     expect(lines.join()).toContain(`roster recover --voters ${eve.peerId}`);
   });
 
-  test('by no host without consent, but the entries before it are', async () => {
+  test('appends the entries before a recovery that lacks consent', async () => {
     const { roster } = await openNode(eve, { entries: bytesOf(four).slice(0, 2) });
     expect((await refusalOf(roster.extend(bytesOf(later)))).code).toBe('RECOVERY_UNCONFIRMED');
     expect(roster.view.epoch).toBe(7);
@@ -178,7 +179,7 @@ describe('a recovery is accepted', () => {
     expect(roster.consent).toBeUndefined();
   });
 
-  test('by no host that consented to other voters or at another head', async () => {
+  test('rejects a recovery if it consented to other voters or at another head', async () => {
     const { roster } = await openNode(eve, { entries: bytesOf(four) });
     await roster.consentTo(ids(ben));
     expect((await refusalOf(roster.extend([good.bytes]))).code).toBe('RECOVERY_UNCONFIRMED');
@@ -188,7 +189,7 @@ describe('a recovery is accepted', () => {
     expect([error.code, early.roster.view.epoch]).toEqual(['RECOVERY_UNCONFIRMED', 7]);
   });
 
-  test('from the own disk after a restart', async () => {
+  test('accepts a recovery from its own disk after a restart', async () => {
     const { roster, disk } = await openNode(eve, { entries: bytesOf(four) });
     await roster.consentTo(ids(ben, cyd));
     await roster.extend([good.bytes]);
@@ -196,7 +197,7 @@ describe('a recovery is accepted', () => {
     expect([again.view.recoveries, again.consent]).toEqual([[8], undefined]);
   });
 
-  test('by a host that was invited after it, up to the checkpoint of its invitation', async () => {
+  test('that was invited after a recovery accepts it, up to the checkpoint of its invitation', async () => {
     const checkpoint = { epoch: later.view.epoch, head: later.view.head };
     const { roster } = await openNode(fay, { checkpoint });
     await roster.extend(bytesOf(later));
@@ -208,7 +209,7 @@ describe('a recovery is accepted', () => {
     expect([error.code, early.roster.view.epoch]).toEqual(['RECOVERY_UNCONFIRMED', 7]);
   });
 
-  test('instead of a false one that a joining host got first', async () => {
+  test('that is joining replaces a forged recovery with the genuine roster', async () => {
     const { lines, logger } = loggedLines();
     const begin = chainWith(members);
     const forged = extendChain(begin, [recoveryAfter(begin, [eve])], all).chain;
@@ -222,12 +223,12 @@ describe('a recovery is accepted', () => {
     expect(lines.join()).toContain('a list of members was given up');
     const { roster: again } = await openNode(fay, { disk, genesis: null });
     expect(again.view.head).toEqual(later.view.head);
-    // Past its checkpoint nothing is given up any more.
+    // Past the checkpoint, nothing is rolled back any more.
     expect((await refusalOf(roster.extend(bytesOf(astray)))).code).toBe('ROSTER_FORK');
     expect(roster.view.head).toEqual(later.view.head);
   });
 
-  test('instead of a false one, of which no entry remains', async () => {
+  test('keeps no entry of a forged roster that it has replaced', async () => {
     const begin = chainWith(members);
     const forged = extendChain(begin, [recoveryAfter(begin, [eve])], all).chain;
     const astray = [remove(ada), remove(ben), remove(cyd)].reduce(
@@ -244,7 +245,7 @@ describe('a recovery is accepted', () => {
     expect(bytesOf(again.chain)).toEqual(bytesOf(later).slice(0, 5));
   });
 
-  test('without losing entries if the new ones are refused', () => {
+  test('keeps its entries if the replacement is rejected', () => {
     const checkpoint = { epoch: later.view.epoch, head: later.view.head };
     const begin = chainWith(members);
     const forged = extendChain(begin, [recoveryAfter(begin, [eve])], all).chain;
@@ -285,8 +286,8 @@ describe('consent to a recovery', () => {
   });
 });
 
-describe('making a recovery', () => {
-  test('with one of two voters lost succeeds at once', async () => {
+describe('performing a recovery', () => {
+  test('succeeds immediately when one of two voters is lost', async () => {
     const pair = chainWith([admit(ben), promote(ben)]);
     const hosts = new Hosts();
     const { recovery, roster, lines } = await hosts.up(ben, undefined, pair);
@@ -302,7 +303,7 @@ describe('making a recovery', () => {
     expect(audit).toContain('ada burnt down');
     expect(audit).toContain(`"oldVoters":${JSON.stringify(pair.view.voters)}`);
     expect(audit).toContain(`"newVoters":${JSON.stringify(voters)}`);
-    // Typed again it is not done again.
+    // Repeating the command does not create a second recovery.
     expect(await recovery.recover([ben.peerId])).toMatchObject({ state: 'done', epoch: 4 });
     expect(roster.view.recoveries).toEqual([3]);
   });
@@ -324,7 +325,7 @@ describe('making a recovery', () => {
     expect(await c.recovery.recover(voters)).toMatchObject({ state: 'done', epoch: 8 });
     await settles(() => b.roster.view.epoch === 8);
     expect(b.roster.view.head).toEqual(c.roster.view.head);
-    // Eve is no voter: it asks again by itself.
+    // Eve is not a new voter, so she gets the entry by retrying.
     e.clock.advance(2_000);
     await settles(() => e.roster.view.epoch === 8);
     expect(e.roster.view.head).toEqual(c.roster.view.head);
@@ -437,7 +438,7 @@ describe('making a recovery', () => {
     }
     expect(b.recovery.pending()?.waitingFor).toEqual([cyd.peerId]);
     expect(b.roster.view.epoch).toBe(7);
-    // Nor do they stand in the way of the right one.
+    // They do not block the valid signature either.
     const c = await hosts.up(cyd);
     expect((await c.recovery.recover(voters)).state).toBe('done');
     expect(b.roster.view.epoch).toBe(8);
@@ -451,7 +452,7 @@ describe('making a recovery', () => {
 });
 
 describe('after a recovery', () => {
-  test('the old and the new roster refuse each other, with the reason in both logs', async () => {
+  test('the old and the new roster reject each other, with the reason in both logs', async () => {
     const b = await openNode(ben, { entries: bytesOf(four) });
     await b.roster.consentTo(ids(ben));
     await b.roster.extend([recoveryAfter(four, [ben]).bytes]);
@@ -477,7 +478,7 @@ describe('after a recovery', () => {
     expect(late.roster.view.head).toEqual(b.roster.view.head);
   });
 
-  test('an invented recovery of strangers is not a fork', () => {
+  test('a forged recovery that names non-members is not a fork', () => {
     const gone = extendChain(four, [entryAfter(four, remove(eve))]).chain;
     const own = recoveryAfter(four, [eve]);
     expect(codeOf(() => extendChain(gone, [own]))).toBe('ROSTER_FORK');

@@ -1,3 +1,4 @@
+/** Tests the roster service: loading, changing and extending the roster, and its write queue. */
 import { describe, expect, test } from 'vitest';
 import type { Epoch, Term } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -29,7 +30,7 @@ import {
   term,
 } from './support.ts';
 
-/** A store whose batches fail while `broken` says so. */
+/** Wraps a store so that its batches fail while `broken` returns true. */
 const breakable = (broken: () => boolean) => (store: KeyValue) => {
   const wrap = (inner: KeyValue): KeyValue => ({
     ...inner,
@@ -42,7 +43,7 @@ const breakable = (broken: () => boolean) => (store: KeyValue) => {
   return wrap(store);
 };
 
-/** Notes for each write whether it was synced. */
+/** Wraps a store to record whether each write was synced. */
 const watched = (log: boolean[]) => (store: KeyValue) => {
   const wrap = (inner: KeyValue): KeyValue => ({
     ...inner,
@@ -84,7 +85,7 @@ describe('opening the roster service', () => {
     expect(synced).not.toContain(false);
   });
 
-  test('refuses a stored roster with altered, missing or swapped entries', async () => {
+  test('rejects a stored roster with altered, missing or swapped entries', async () => {
     const entries = bytesOf(chainWith([admit(ben), admit(cyd), remove(ben)]));
     const { disk } = await openNode(ada, { entries });
     const keys = [...disk.keys()].filter((key) => key.includes('entry/')).sort();
@@ -122,7 +123,7 @@ describe('opening the roster service', () => {
     expect(roster.checkpointReached).toBe(true);
   });
 
-  test('does not store a checkpoint that contradicts the roster', async () => {
+  test('does not store a checkpoint that conflicts with the roster', async () => {
     const { disk } = await openNode(ada, { entries: bytesOf(chainWith([admit(ben)])) });
     const checkpoint = { epoch: epoch(1), head: new Uint8Array(32) };
     expect((await refusalOf(openNode(ada, { disk, checkpoint }))).code).toBe('ROSTER_FORK');
@@ -176,7 +177,7 @@ describe('E3 the only voter signs one entry for each epoch and term', () => {
   });
 });
 
-describe('changes of the roster', () => {
+describe('roster changes', () => {
   test('by a node that is not a voter are refused', async () => {
     const { roster } = await openNode(ben, { entries: bytesOf(chainWith([admit(ben)])) });
     for (const work of [
@@ -219,7 +220,7 @@ describe('changes of the roster', () => {
     ['a member again', admit(ben), 'CONFLICT'],
     ['removing a stranger', remove(eve), 'NOT_FOUND'],
     ['promoting an observer', promote(cyd), 'REFUSED_BY_POLICY'],
-  ] as const)('%s is refused with a code of its own', async (_, change, code) => {
+  ] as const)('%s is refused with its own error code', async (_, change, code) => {
     const entries = bytesOf(chainWith([admit(ben), admit(cyd, { role: 'observer' })]));
     const { roster } = await openNode(ada, { entries });
     expect((await refusalOf(roster.propose(change))).code).toBe(code);
@@ -233,7 +234,7 @@ describe('changes of the roster', () => {
     expect([body.epoch, body.term]).toEqual([2, 7]);
   });
 
-  test('P5 are not made if the disk fails, and can be repeated', async () => {
+  test('P5 are not applied if the disk fails, and can be retried', async () => {
     let broken = false;
     const { roster, disk } = await openNode(ada, { store: breakable(() => broken) });
     const heard: number[] = [];
@@ -303,7 +304,7 @@ describe('the roster service with an election', () => {
     expect([meanwhile, body.epoch, leader.view.epoch]).toEqual([1, 6, 6]);
   });
 
-  test('passes on refusals of the rules and of the election', async () => {
+  test('passes on errors from the membership rules and from the election', async () => {
     const { election, nodes } = await cluster();
     expect((await refusalOf(nodes[1]!.admit(cyd.peerId, { role: 'observer' }))).code).toBe(
       'CONFLICT',
@@ -312,7 +313,7 @@ describe('the roster service with an election', () => {
     expect((await refusalOf(nodes[1]!.remove(cyd.peerId))).code).toBe('NO_LEADER');
   });
 
-  test('refuses changes with the reason after the election was switched off', async () => {
+  test('refuses changes, with the reason, after elections are disabled', async () => {
     const { nodes } = await cluster();
     nodes[0]!.useCertifier(undefined);
     const error = await refusalOf(nodes[0]!.remove(cyd.peerId));
@@ -322,7 +323,7 @@ describe('the roster service with an election', () => {
     expect(error.hint).toContain('BZZZ_ELECTION_ENABLED=true');
   });
 
-  test('refuses changes with a special reason if there is one', async () => {
+  test('refuses changes with a custom error if one is set', async () => {
     const { nodes } = await cluster();
     nodes[0]!.useCertifier(undefined, () => new BzzzError('NOT_SUPPORTED', 'restored'));
     expect((await refusalOf(nodes[0]!.demote(ada.peerId))).message).toBe('restored');
@@ -395,7 +396,7 @@ describe('the write queue of the roster', () => {
     expect(roster.view.epoch).toBe(1);
   });
 
-  test('P3 is limited, and refuses further writes at once', async () => {
+  test('P3 is bounded, and rejects further writes immediately', async () => {
     const { roster } = await openNode(ada);
     let release = () => {};
     const gate = new Promise<void>((resolve) => {
@@ -408,7 +409,7 @@ describe('the write queue of the roster', () => {
     expect(await roster.extend([])).toBe(0);
   });
 
-  test('closes after the running writes', async () => {
+  test('waits for pending writes when it closes', async () => {
     const { roster, disk } = await openNode(ada);
     const admitted = roster.admit(ben.peerId, { role: 'persistent' });
     await roster.close();

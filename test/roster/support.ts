@@ -1,4 +1,4 @@
-/** Test data for rosters: identities, a genesis, entries with chosen signers, and streams. */
+/** Roster fixtures: identities, a genesis, entries with chosen signers, and in-memory streams. */
 import type { Epoch, PeerId, Term } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { BzzzError, type ErrorCode } from '../../src/base/errors.ts';
@@ -62,7 +62,7 @@ export function bodyAfter(chain: Chain, change: Change, extra: Partial<EntryBody
   return { v: 1, epoch, term: view.term, prev: view.head, change, time: 1_000 * epoch, ...extra };
 }
 
-/** The next entry of a chain, signed by the first majority of its voters unless told otherwise. */
+/** Returns a chain's next entry, signed by default by the first majority of its voters. */
 export function entryAfter(
   chain: Chain,
   change: Change,
@@ -88,7 +88,7 @@ export function signedAgain(
   return assembleEntry(clusterId, body, term(ballot), signatures);
 }
 
-/** The recovery that makes `voters` the voters, signed by them, or by `by`. */
+/** Returns a recovery that installs `voters`, signed by them or by `by`. */
 export function recoveryAfter(
   chain: Chain,
   voters: readonly Signer[],
@@ -140,7 +140,7 @@ export interface TestNode {
   readonly roster: RosterService;
 }
 
-/** The roster service of a node, on a new or given disk, with `entries`. */
+/** Opens a node's roster service on a new or given disk, and appends `entries`. */
 export async function openNode(
   signer: Signer,
   options: {

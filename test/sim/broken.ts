@@ -1,6 +1,6 @@
 /**
- * Preloaded into a simulator (`node --import`): the sources are changed as they are loaded, by the
- * edits in the environment; see mutate.ts.
+ * Module loader hook for mutation tests. Preloaded with `node --import`, it applies the edits in
+ * `SIM_EDITS` to source files as they are loaded (see mutate.ts).
  */
 import { registerHooks } from 'node:module';
 import type { Edit } from './mutants.ts';

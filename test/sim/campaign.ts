@@ -1,4 +1,6 @@
-/** Many seeds in a row, what they amount to, and how a failing one is shown. */
+/**
+ * Runs the election simulator over a range of seeds, sums up the statistics and formats failures.
+ */
 import type { Stats } from './checker.ts';
 import { runSeed, type SeedResult } from './run-seed.ts';
 
@@ -6,9 +8,9 @@ export interface CampaignOptions {
   readonly from: number;
   readonly seeds: number;
   readonly outcomes?: boolean;
-  /** Other violations end their run and count for nothing. */
+  /** If set, violations of other invariants end their run but are not counted. */
   readonly only?: readonly string[] | undefined;
-  /** Runs on after a violation, to count them. */
+  /** Continue after a violation, in order to count them all. */
   readonly keepGoing?: boolean;
 }
 
@@ -22,7 +24,7 @@ export interface Campaign {
   readonly failures: readonly SeedResult[];
 }
 
-/** Lines of a failing run that are shown. */
+/** Number of trace lines shown for a failing run. */
 const TAIL = 60;
 
 export function runSeeds(options: CampaignOptions): Campaign {
@@ -34,7 +36,7 @@ export function runSeeds(options: CampaignOptions): Campaign {
   let ms = 0;
   let refusals = 0;
   let ran = 0;
-  // Refusals are errors, and where they come from is of no interest before one seed fails.
+  // Refusals create many errors. Their stack traces matter only when a failing seed is rerun.
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
   for (let seed = from; seed < from + seeds; seed++) {
@@ -67,12 +69,12 @@ export function summary({
   return [
     `${seeds} seeds in ${seconds.toFixed(1)} s: ${events} events,`,
     `${minutes.toFixed(0)} simulated minutes, ${elections} elections,`,
-    `${certified} roster changes certified, ${refusals} wishes refused,`,
-    `${fenced} acts of lower terms fenced, ${crashes} crashes, ${failures.length} violations`,
+    `${certified} roster changes certified, ${refusals} requests refused,`,
+    `${fenced} stale messages fenced, ${crashes} crashes, ${failures.length} violations`,
   ].join(' ');
 }
 
-/** The violation, the command that repeats it, and the end of its trace. */
+/** Formats the violation, the command that reproduces it, and the end of its trace. */
 export function describeFailure({ seed, violation }: SeedResult, outcomes = false): string {
   const again = runSeed(seed, { trace: true, outcomes });
   const flag = outcomes ? ' --outcomes' : '';

@@ -1,4 +1,7 @@
-/** What many seeds must show; the quick run takes the first ones, the long run the others. */
+/**
+ * Runs each deterministic simulator over a range of seeds, and asserts that it found no violation
+ * and exercised enough. The regular tests use the first seeds and the long test the following ones.
+ */
 import { spawn } from 'node:child_process';
 import { resolve } from 'node:path';
 import { expect } from 'vitest';
@@ -12,12 +15,12 @@ export interface Seeds {
   readonly seeds: number;
 }
 
-/** E1 to E8 hold for whole clusters of election machines. */
+/** Asserts invariants E1 to E8 for simulated clusters of election machines. */
 export function electionHolds({ from, seeds }: Seeds): void {
   const campaign = runSeeds({ from, seeds });
   console.log(summary(campaign));
   expect(campaign.failures.map((failure) => describeFailure(failure)).join('\n')).toBe('');
-  // A run in which nothing happens finds nothing.
+  // Guard against runs that pass because nothing happens in them.
   expect(campaign.stats.elections).toBeGreaterThan(2 * seeds);
   expect(campaign.stats.certified).toBeGreaterThan(2 * seeds);
   expect(campaign.stats.fenced).toBeGreaterThan(seeds / 2);
@@ -30,7 +33,7 @@ export interface Ended {
   readonly output: string;
 }
 
-/** Runs a simulator in a process of its own: its stand-ins come when modules are loaded. */
+/** Runs a simulator in a child process, because it installs its fakes when modules are loaded. */
 export function simulate(
   what: Simulated,
   flags: readonly string[],
@@ -52,7 +55,7 @@ export function simulate(
 const count = (output: string, what: string): number =>
   Number(new RegExp(`(\\d+) ${what}`).exec(output)?.[1]);
 
-/** Runs the seeds on two cores. @returns what each half printed in its first line. */
+/** Runs the seeds on two cores, asserts success, and returns each half's summary line. */
 async function noneFails(what: Simulated, { from, seeds }: Seeds): Promise<string[]> {
   const half = seeds / 2;
   const runs = await Promise.all(
@@ -68,11 +71,11 @@ async function noneFails(what: Simulated, { from, seeds }: Seeds): Promise<strin
   });
 }
 
-/** S1 to S6, N1, N2, K1, K2 and K4 hold for whole clusters of party services. */
+/** Asserts invariants S1 to S6, N1, N2, K1, K2 and K4 for simulated clusters that run sessions. */
 export async function sessionsHold(seeds: Seeds): Promise<void> {
   const half = seeds.seeds / 2;
   for (const summary of await noneFails('sessions', seeds)) {
-    // A run in which nothing happens finds nothing.
+    // Guard against runs that pass because nothing happens in them.
     expect(count(summary, 'keys made')).toBeGreaterThan(half / 2);
     expect(count(summary, 'signatures answered')).toBeGreaterThan(half);
     expect(count(summary, 'refusals')).toBeGreaterThan(half / 2);
@@ -80,7 +83,7 @@ export async function sessionsHold(seeds: Seeds): Promise<void> {
   }
 }
 
-/** A1, A2, A5, A8 and A9 hold for whole clusters that keep versions. */
+/** Asserts invariants A1, A2, A5, A8 and A9 for simulated clusters that store versions. */
 export async function versionsHold(seeds: Seeds): Promise<void> {
   const half = seeds.seeds / 2;
   for (const summary of await noneFails('versions', seeds)) {
@@ -92,12 +95,12 @@ export async function versionsHold(seeds: Seeds): Promise<void> {
   }
 }
 
-/** The properties in keys/judge.ts hold for the key ring and the share store. */
+/** Asserts the key simulator's properties for the key ring and the share store. */
 export async function keysHold(seeds: Seeds): Promise<void> {
   const summaries = await noneFails('keys', seeds);
   const share = (what: string): number =>
     summaries.reduce((sum, summary) => sum + count(summary, `with ${what}`), 0) / seeds.seeds;
-  // A run in which nothing happens finds nothing.
+  // Guard against runs that pass because nothing happens in them.
   expect(share('reshares')).toBeGreaterThan(0.3);
   expect(share('resolved forks')).toBeGreaterThan(0.03);
   expect(share('switches to a rival link')).toBeGreaterThan(0.03);

@@ -1,11 +1,11 @@
 /**
- * What must hold, checked after every step, by names of the project's invariants. The checker
- * keeps its own account of what left each node and what its disk had, and asks no machine.
+ * The election simulator's invariant checker (E1 to E8 in docs/invariants.md). It runs after every
+ * step, and keeps its own record of what each node sent and persisted.
  *
- * Some checks look at what a node does inside (marked `inside`): a vote that leaves before it is on
- * the disk is a fault, even if the disk survives this time. With `outcomes` they are off, and only
- * what harms the cluster counts: two leaders in a term, two votes of one voter, a fork, a deposed
- * leader. The tests of the simulator itself run both ways.
+ * White-box checks (`#whiteBox`) look inside a node: sending a vote before it is durable is a
+ * violation even if no crash follows. With `outcomes` they are off, and only visible harm counts:
+ * two leaders in a term, a double vote, a fork, or a healthy leader being deposed. The mutation
+ * tests run in both modes.
  */
 import type { Epoch, Millis, PeerId, Term } from '../../src/base/brands.ts';
 import { equalBytes } from '../../src/base/bytes.ts';
@@ -40,25 +40,25 @@ export interface Stats {
   crashes: number;
 }
 
-/** What the checker knows of one node. */
+/** The checker's record of one node. */
 interface Account {
-  /** Votes that left it, by term. */
+  /** The votes that the node has sent, by term. */
   readonly votes: Map<number, PeerId>;
-  /** Signatures that left it: hash by `epoch ballot`. */
+  /** The entry hashes that the node has signed, keyed by `epoch ballot`. */
   readonly signed: Map<string, number>;
-  /** The leader that it hears, by its own account of messages and closed streams. */
+  /** The term of the leader that the node follows, and when it last heard from that leader. */
   led: { readonly term: Term; readonly at: Millis } | null;
-  /** As leader: its clock when each member last answered. */
+  /** For a leader: the local time of each member's last reply. */
   readonly answers: Map<PeerId, Millis>;
-  /** Its clock at its election, and at the last change of its roster since. */
+  /** The local time of its election, or of its latest roster change since then. */
   ledSince: Millis;
-  /** The last record with a vote or a signature. */
+  /** The last hard state that contained a vote or an accepted entry. */
   promised: HardState;
-  /** Highest term that left it; survives everything. */
+  /** The highest term that the node has sent. It survives crashes. */
   spoken: number;
-  /** Clock after its last sleep or late timer. */
+  /** The local time at which its last suspension or timer delay ended. */
   wokeAt: Millis;
-  /** Whether it votes, by the roster of its last step. */
+  /** Whether the node was a voter in its last step. */
   isVoter: boolean;
 }
 
@@ -70,13 +70,13 @@ export class Checker {
   readonly #leaders = new Map<number, PeerId>();
   readonly #electorates = new Map<number, Epoch>();
   readonly #roles = new Map<number, PeerId>();
-  /** By epoch, the hash that is or could be certified. */
+  /** For each epoch, the hash of the entry that is chosen in the Paxos sense. */
   readonly #chosen = new Map<number, number>();
   readonly #acceptors = new Map<string, Set<PeerId>>();
   readonly #links = new Map<number, Link>();
   readonly #churn: Churn;
   readonly wishes: Wishes;
-  /** Set when the cluster must stay as it is. */
+  /** Set during the final phase, in which no election may happen. */
   quiet = false;
 
   constructor(world: World, outcomes: boolean) {
@@ -105,7 +105,7 @@ export class Checker {
 
   started(node: SimNode): void {
     const account = this.#account(node);
-    // A restarted voter counts as having just heard a leader.
+    // A restarted voter acts as if it had just heard from a leader.
     account.led = { term: node.hard.term, at: node.localNow };
     account.answers.clear();
     account.wokeAt = node.localNow;
@@ -118,12 +118,14 @@ export class Checker {
     this.wishes.died(node);
   }
 
-  /** Another record stands on the disk than the node wrote last. */
+  /** The node's disk now holds a different hard state from the one that it wrote last. */
   damaged(node: SimNode, after: HardState): void {
     this.#account(node).spoken = after.term;
   }
 
-  /** What a voter's disk must still have, or it could break a promise: see `damaged`. */
+  /**
+   * Returns the oldest hard state that a disk may roll back to without losing a vote or signature.
+   */
   promised(node: SimNode): HardState {
     return this.#account(node).promised;
   }
@@ -133,8 +135,8 @@ export class Checker {
     const account = this.#account(node);
     if (after.votedFor !== null || after.accepted !== before.accepted) account.promised = after;
     if (!account.isVoter && after.term < before.term) {
-      // Its votes were of rosters that have ended. Who is elected in one of those terms is fenced by
-      // the majority that removed or demoted it: E1 is judged by all votes.
+      // Its votes were for outdated rosters. A leader elected in one of those terms is fenced off
+      // by the majority that removed or demoted this node. E1 is still checked over all votes.
       account.spoken = after.term;
       for (const voted of account.votes.keys()) if (voted > after.term) account.votes.delete(voted);
     } else if (after.term < before.term) {
@@ -167,7 +169,7 @@ export class Checker {
     }
   }
 
-  /** Two chains that meet. */
+  /** Checks that one chain is a prefix of the other. */
   compare(a: Link, b: Link): void {
     const epoch = Math.min(a.epoch, b.epoch);
     if (!equalBytes(ancestor(a, epoch).hash, ancestor(b, epoch).hash)) {
@@ -183,7 +185,7 @@ export class Checker {
     }
   }
 
-  // -- what leaves a node
+  // -- outgoing messages
 
   sent(node: SimNode, to: PeerId, message: Message): void {
     const { term } = message;
@@ -214,7 +216,7 @@ export class Checker {
         return;
       case 'pre-vote':
         if (this.quiet && !isAstray(node, leaderOf(this.#world)))
-          this.fail('E7', `${node.id} stands though nothing happened`);
+          this.fail('E7', `${node.id} campaigns without any fault`);
         return;
       default:
         return;
@@ -237,7 +239,7 @@ export class Checker {
     }
     votes.set(term, candidate);
     const { hard } = node;
-    this.#inside('E3', hard.term >= term, () => `a vote in ${term} leaves before it is durable`);
+    this.#inside('E3', hard.term >= term, () => `a vote in ${term} is sent before it is durable`);
     if (hard.term !== term) return;
     this.#inside('E3', hard.votedFor === candidate, () => {
       return `${node.id} votes for ${candidate} in ${term}, its disk has ${hard.votedFor}`;
@@ -249,7 +251,7 @@ export class Checker {
     const { timeoutMs } = this.#world.plan.timing;
     this.#inside('E4', node.state?.role !== 'leader', () => `${node.id} leads and pre-votes`);
     const alive = led !== null && node.localNow - led.at < timeoutMs - 1;
-    this.#inside('E4', !alive, () => `${node.id} grants a pre-vote and has its leader`);
+    this.#inside('E4', !alive, () => `${node.id} grants a pre-vote and has a leader`);
   }
 
   #signs(node: SimNode, signature: Uint8Array): void {
@@ -262,7 +264,7 @@ export class Checker {
     this.#accepts(signer, { ballot, body });
   }
 
-  /** A voter signed, or its disk says that it did: what a majority signed may be certified. */
+  /** Records that a voter accepted an entry. An entry that a majority has accepted is chosen. */
   #accepts(signer: PeerId, { ballot, body }: Accepted): void {
     const hash = indexOf(this.#world.toy.hash(body));
     const node = this.#world.nodes.get(signer);
@@ -311,15 +313,15 @@ export class Checker {
       account.led = null;
     } else if (input.type === 'campaign' || input.type === 'roster') {
       if (input.type === 'roster') account.ledSince = node.localNow;
-      // An operator's word, or the leader's vote that is gone, counts as a lost leader.
+      // A requested campaign, or the leader's demotion, counts as losing the leader.
       if (state.lost !== null) account.led = null;
     }
     if (account.led !== null && state.hard.term > account.led.term) account.led = null;
     if (before.role === 'leader' && state.role !== 'leader') {
       account.led = null;
-      // Its duties would go on beside those of the next leader.
+      // Without this effect, its leader tasks would keep running alongside the next leader's.
       const told = step.effects.some((effect) => effect.type === 'deposed');
-      if (!told) this.fail('E7', `${node.id} leads no more and does not say so`);
+      if (!told) this.fail('E7', `${node.id} stopped leading without a deposed effect`);
     }
     if (before.role === 'leader' && state.role === 'leader') this.#leads(node, account, state);
   }
@@ -336,7 +338,7 @@ export class Checker {
     this.#wantsProof(node, from, before, step);
     if (message.term < before.hard.term) this.#refusesStale(node, from, message, before, step);
     else if (message.type === 'beat' || message.type === 'propose') {
-      // Whether an act counts is seen by whether it is answered.
+      // A node has accepted a leader's message if it replies to it.
       const counts = step.effects.some((effect) => answersAct(effect, from));
       if (counts) account.led = { term: message.term, at: node.localNow };
     } else if (message.type === 'beat-reply') {
@@ -349,17 +351,17 @@ export class Checker {
     }
   }
 
-  /** E7: a member that does not vote by the receiver's roster ends no term and no leadership. */
+  /** E7: a member that the receiver does not list as a voter cannot raise its term or depose it. */
   #heedsNoTerm(node: SimNode, from: PeerId, before: ElectionState, { state }: ElectionStep): void {
     if (before.role === 'leader' && state.role !== 'leader') {
-      this.fail('E7', `${node.id} is deposed by the word of ${from}, which has no vote`);
+      this.fail('E7', `${node.id} is deposed by a message from ${from}, which is not a voter`);
     }
     this.#inside('E7', state.hard.term === before.hard.term, () => {
-      return `${node.id} takes term ${state.hard.term} from ${from}, which has no vote`;
+      return `${node.id} takes term ${state.hard.term} from ${from}, which is not a voter`;
     });
   }
 
-  /** E7: one voter's word brings no other to a term far ahead, unless elections fail without it. */
+  /** E7: one voter cannot move another to a much higher term, unless elections keep failing. */
   #wantsProof(node: SimNode, from: PeerId, before: ElectionState, { state }: ElectionStep): void {
     const nearest = knownTerm(before.hard, node.roster.facts) + LIMITS.termStep;
     this.#inside(
@@ -371,7 +373,7 @@ export class Checker {
     );
   }
 
-  /** A vote, or the promise of one, goes to nobody with an older roster than the voter's. */
+  /** A node grants no vote or pre-vote to a candidate whose roster is older than its own. */
   #prefersNewer(
     node: SimNode,
     from: PeerId,
@@ -386,7 +388,7 @@ export class Checker {
     });
   }
 
-  /** E5: nothing that a leader of the past does has an effect. */
+  /** E5: a message from a stale term has no effect. */
   #refusesStale(
     node: SimNode,
     from: PeerId,
@@ -415,12 +417,12 @@ export class Checker {
     this.#roles.set(term, node.id);
   }
 
-  /** E4: a leader that a majority has not answered for one time-out leads no more. */
+  /** E4: a leader steps down if no majority has replied for one election timeout. */
   #leads(node: SimNode, account: Account, state: ElectionState): void {
     const { heartbeatMs, timeoutMs } = this.#world.plan.timing;
     const slack = 2 * heartbeatMs;
     const now = node.localNow;
-    if (wakeAt(state) > now + slack) this.fail('E4', `${node.id} leads and sleeps`);
+    if (wakeAt(state) > now + slack) this.fail('E4', `${node.id} leads without a heartbeat timer`);
     const earliest = now - timeoutMs - slack;
     if (account.ledSince > earliest || account.wokeAt > now - slack) return;
     const { voters } = node.head.facts;
@@ -430,7 +432,7 @@ export class Checker {
       if (at !== undefined && at > earliest) heard++;
     }
     if (heard < majorityOf(voters.length)) {
-      this.fail('E4', `${node.id} leads, ${heard} of ${voters.length} voters answered lately`);
+      this.fail('E4', `${node.id} leads, ${heard} of ${voters.length} voters replied recently`);
     }
   }
 
@@ -441,7 +443,7 @@ export class Checker {
     if (known !== undefined) this.fail('E1', `${known} and ${node.id} are elected in ${term}`);
     this.#leaders.set(term, node.id);
     this.#electorates.set(term, epoch);
-    if (this.quiet) this.fail('E7', `${node.id} is elected though nothing happened`);
+    if (this.quiet) this.fail('E7', `${node.id} is elected without any fault`);
     const voters = ancestor(node.head, epoch).facts.voters;
     const from = new Set<PeerId>();
     for (const bytes of votes) {
@@ -459,7 +461,7 @@ export class Checker {
     this.#churn.elected(node);
   }
 
-  /** The epoch whose voters elected a leader in `term`. */
+  /** Returns the epoch whose voters elected the leader of `term`. */
   electedIn(term: Term): Epoch | undefined {
     return this.#electorates.get(term);
   }
@@ -468,15 +470,15 @@ export class Checker {
     this.fail('E3', `${node.id} has evidence against ${voter}`);
   }
 
-  // -- E7: who deposes a leader that has its majority; see churn.ts
+  // -- E7: a leader with a connected majority is not deposed (see churn.ts)
 
   deposed(node: SimNode, term: Term, trigger: Trigger): void {
-    if (this.quiet) this.fail('E7', `${node.id} is deposed though nothing happened`);
+    if (this.quiet) this.fail('E7', `${node.id} is deposed without any fault`);
     const wrong = this.#churn.deposed(node, term, trigger);
     if (wrong !== undefined) this.fail('E7', wrong);
   }
 
-  /** Something is wrong with the node itself, for so long from now on. */
+  /** Records a fault in the node itself, lasting `forMs` from now. */
   disturbNode(node: SimNode, forMs = 0): void {
     this.#churn.disturbNode(node, forMs);
     const account = this.#account(node);
@@ -487,17 +489,17 @@ export class Checker {
     this.#churn.disturbPair(a, b);
   }
 
-  /** A message came so late that it counts as a fault. */
+  /** Records that a message arrived late enough to count as a fault. */
   late(a: number, b: number, message: Message): void {
     this.#churn.late(a, b, message);
-    // From before the peace: a hand-over is carried out, and a term that was left since counts again.
+    // A transfer request or a higher term delayed from the fault phase may cause an election.
     const receiver = this.#world.list[b];
     const isAhead = receiver !== undefined && message.term > receiver.hard.term;
     if (message.type === 'stand' || isAhead) this.quiet = false;
   }
 }
 
-/** What only the leader of its term does. */
+/** Whether only a leader sends this message. */
 const acts = ({ type }: Message): boolean =>
   type === 'beat' || type === 'propose' || type === 'entry' || type === 'stand';
 

@@ -1,6 +1,6 @@
 /**
- * E7: nobody deposes a leader that has had a connected majority without a fault for long. Keeps an
- * account of when something was last wrong with a node or with the way between two.
+ * Checks invariant E7 in the election simulator: a leader is not deposed once it has long had a
+ * connected, fault-free majority. Tracks the time of the last fault of each node and each link.
  */
 import type { PeerId, Term } from '../../src/base/brands.ts';
 import { LIMITS } from '../../src/base/limits.ts';
@@ -9,12 +9,12 @@ import type { SimNode } from './node.ts';
 import { majorityOf } from './toy.ts';
 import type { World } from './world.ts';
 
-/** Time-outs without a fault after which a leader must be safe. */
+/** Number of fault-free election timeouts after which a leader must be stable. */
 const LONG = 3;
 
 /**
- * A voter whose disk came back with a term far above the leader's follows nobody until it was
- * demoted. It goes on trying, and is no part of a majority.
+ * Whether a voter's disk returned a term far above the leader's. Such a voter follows nobody until
+ * it is demoted, keeps campaigning, and does not count toward a majority.
  */
 export const isAstray = (node: SimNode, leader: SimNode | undefined): boolean =>
   leader !== undefined && node.hard.term > leader.hard.term + LIMITS.termStep;
@@ -22,12 +22,12 @@ export const isAstray = (node: SimNode, leader: SimNode | undefined): boolean =>
 export class Churn {
   readonly #world: World;
   readonly #count: number;
-  /** World time, by `a * count + b`. */
+  /** Simulation time of each link's last fault, indexed by `a * count + b`. */
   readonly #pairs: Float64Array;
-  /** World time until which something was wrong with a node itself. */
+  /** Simulation time at which each node's last fault ends. */
   readonly #nodes: Float64Array;
   readonly #electedAt: Float64Array;
-  /** World time at which a node first stood in a term; NaN where the old leader asked for it. */
+  /** Simulation time of the first candidacy in each term, or NaN if it was a transfer. */
   readonly #stoodAt = new Map<number, number>();
   #lateAskAt = Number.NEGATIVE_INFINITY;
 
@@ -49,7 +49,7 @@ export class Churn {
     this.#pairs[b * this.#count + a] = this.#world.now;
   }
 
-  /** A promise of a vote that comes late may elect somebody whom nobody wants any more. */
+  /** A late vote or pre-vote may legitimately trigger an election long after it was sent. */
   late(a: number, b: number, message: Message): void {
     this.disturbPair(a, b);
     const harmless = message.type === 'beat' || message.type === 'beat-reply';
@@ -64,12 +64,12 @@ export class Churn {
     if (votedFor === node.id && !this.#stoodAt.has(term)) this.#stoodAt.set(term, this.#world.now);
   }
 
-  /** The leader itself asked somebody to stand in `term`. */
+  /** Records that the election of `term` is a leadership transfer. */
   handedOver(term: Term): void {
     this.#stoodAt.set(term, Number.NaN);
   }
 
-  /** @returns what is wrong with it, if anything is. */
+  /** Returns a description of the violation, if this leader should not have been deposed. */
   deposed(node: SimNode, term: Term, trigger: Trigger): string | undefined {
     const { plan, now } = this.#world;
     const { voters } = node.head.facts;
@@ -77,13 +77,13 @@ export class Churn {
     if (!voters.includes(node.id)) return undefined;
     const next = node.state?.hard.term ?? term;
     const at = next > term ? (this.#stoodAt.get(next) ?? Number.NaN) : now;
-    // Who stood lawfully before there was this majority has the higher term for good.
+    // A node that campaigned before the majority became stable legitimately has a higher term.
     const held = at - Math.max(this.#unbrokenSince(node, voters), this.#lateAskAt);
     if (!(held > LONG * plan.timing.timeoutMs)) return undefined;
     return `${node.id} is deposed (${trigger}) with a majority for ${Math.round(held)} ms`;
   }
 
-  /** Since when the leader and a majority have been up and connected without a fault. */
+  /** Returns the time since which the leader and a majority have been connected without a fault. */
   #unbrokenSince(leader: SimNode, voters: readonly PeerId[]): number {
     const { nodes, net } = this.#world;
     const since: number[] = [];

@@ -1,15 +1,17 @@
 /**
- * A disk as LevelDB leaves it: a synced write takes everything before it along; when the power
- * fails, an end of what came after is gone; when only the process dies, nothing is. Writes take
- * their time, and none overtakes another: src/storage/group-commit.ts.
+ * A simulated disk with LevelDB's durability. A synced write also makes all earlier writes durable.
+ * A power failure loses a suffix of the unsynced writes, and a process crash loses none. Writes
+ * take time and complete in order, as in src/storage/group-commit.ts.
  */
 import { BzzzError } from '../../src/base/errors.ts';
 import type { KeyValue, KeyValueOp } from '../../src/base/ports.ts';
 
-/** A process: it may die at each step of a write, and then nothing more is done or answered. */
+/**
+ * The process that uses the disk. It may crash at any stage of a write, which then never returns.
+ */
 export interface DiskUser {
   passes(moment: 'write' | 'written' | 'sync' | 'synced'): Promise<void>;
-  /** Never resolves for a dead one. */
+  /** Never resolves if the process has crashed. */
   lives(): Promise<void>;
 }
 
@@ -20,23 +22,23 @@ interface Undo {
 
 export class Disk {
   readonly #now: Map<string, Uint8Array>;
-  /** What takes back the writes that are not synced, oldest first. */
+  /** Undo records for the unsynced writes, oldest first. */
   #tail: Undo[] = [];
-  /** The newest write of each process. */
+  /** The latest write of each process. */
   readonly #last = new WeakMap<DiskUser, Promise<void>>();
-  /** Every write fails. */
+  /** If true, every write fails. */
   full = false;
 
   constructor(contents: ReadonlyMap<string, Uint8Array> = new Map()) {
     this.#now = new Map(contents);
   }
 
-  /** What is there now, synced or not. */
+  /** The current contents, including unsynced writes. */
   get contents(): ReadonlyMap<string, Uint8Array> {
     return this.#now;
   }
 
-  /** Whether a key is there, and would be after a power failure. */
+  /** Whether a key exists and would survive a power failure. */
   isSynced(key: string): boolean {
     return this.#now.has(key) && !this.#tail.some((undo) => undo.key === key);
   }
@@ -45,13 +47,16 @@ export class Disk {
     return [...this.#now.keys()].filter((key) => key.startsWith(prefix)).sort();
   }
 
-  /** A file is gone: no write was made, and none brings it back. */
+  /** Deletes a key permanently and without a write, as if a file were lost. */
   lose(key: string): void {
     this.#tail = this.#tail.filter((undo) => undo.key !== key);
     this.#now.delete(key);
   }
 
-  /** Takes back the newest `share` of what is not synced. */
+  /**
+   * Rolls back the newest unsynced writes.
+   * @param share the fraction to roll back.
+   */
   losePower(share: number): void {
     const lost = Math.ceil(this.#tail.length * share);
     for (const { key, before } of this.#tail.splice(this.#tail.length - lost).reverse()) {
@@ -61,7 +66,7 @@ export class Disk {
     this.#tail = [];
   }
 
-  /** The store as one process sees it: once that has died, nothing is written or answered. */
+  /** Returns the store for one process. After that process crashes, no call completes. */
   port(process: DiskUser, prefix = ''): KeyValue {
     const write = async (ops: readonly KeyValueOp[], sync = false): Promise<void> => {
       const before = this.#last.get(process);

@@ -1,14 +1,14 @@
 /**
- * `Direct` and `Gossip` of one process on a network of the tests. Both networks have it: the
- * simulated one and `support/memory-net.ts`. They bring over what is sent, as their `Carrier` says,
- * and call the methods here when something arrives.
+ * The `Direct` and `Gossip` ports of one process on a test network. Both the simulated network and
+ * `support/memory-net.ts` use it. A network supplies a `Carrier` for outgoing messages, and calls
+ * the methods of `Endpoint` for incoming ones.
  */
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError, toBzzzError } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { Direct, DirectHandler, Gossip, NoteHandler } from '../../src/base/ports.ts';
 
-/** What arrives. */
+/** An incoming message. */
 export interface Frame {
   readonly from: PeerId;
   readonly topic: string;
@@ -16,7 +16,7 @@ export interface Frame {
 }
 
 export interface Carrier extends Pick<Direct, 'note' | 'connected'>, Pick<Gossip, 'publish'> {
-  /** Resolves with the answer of the handler there. */
+  /** Resolves to the response of the remote handler. */
   deliver(
     to: PeerId,
     topic: string,
@@ -37,7 +37,7 @@ export class Endpoint {
     this.direct = {
       send: async (to, topic, body, ttlMs = LIMITS.directTtlMs) => {
         await carrier.deliver(to, topic, body, ttlMs).catch((error: unknown) => {
-          // A handler's failure is the receiver's affair; only reachability is the sender's.
+          // `send` reports only an unreachable peer, not a failure of its handler.
           if (toBzzzError(error).code === 'PEER_UNREACHABLE') throw error;
         });
       },
@@ -58,7 +58,10 @@ export class Endpoint {
     };
   }
 
-  /** A message arrives. @throws BAD_MESSAGE where nobody handles its topic. */
+  /**
+   * Delivers a request.
+   * @throws BAD_MESSAGE if its topic has no handler.
+   */
   async answer({ from, topic, body }: Frame): Promise<Uint8Array | undefined> {
     const handler = this.#handlers.get(topic);
     if (handler === undefined) throw new BzzzError('BAD_MESSAGE', `no handler for ${topic}`);
@@ -69,13 +72,13 @@ export class Endpoint {
     this.#notes.get(topic)?.(from, new Uint8Array(body));
   }
 
-  /** Gossip arrives. */
+  /** Delivers a gossip message. */
   hear({ from, topic, body }: Frame): void {
     const [, accept, handler] = this.#subscriptions.get(topic) ?? [];
     if (accept?.(from, body)) handler?.(from, body);
   }
 
-  /** Streams to a peer came up, or the last one is lost. */
+  /** Reports that a peer has connected or disconnected. */
   see(peer: PeerId, live: boolean): void {
     for (const watch of this.#watchers) watch(peer, live);
   }

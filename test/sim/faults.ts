@@ -1,4 +1,6 @@
-/** What happens to a cluster, and what its operators ask of it. */
+/**
+ * Fault injection for the election simulator: crashes, pauses, partitions and operator requests.
+ */
 import type { PeerId, Term } from '../../src/base/brands.ts';
 import { equalBytes } from '../../src/base/bytes.ts';
 import type { Change, EntryBody } from '../../src/roster/entry.ts';
@@ -8,7 +10,7 @@ import type { Fault } from './plan.ts';
 import { pickWeighted } from './random.ts';
 import type { World } from './world.ts';
 
-/** Lets faults happen for as long as the plan says. */
+/** Schedules random faults until the plan's fault phase ends. */
 export function unleash(world: World): void {
   const { plan, rng } = world;
   const until = world.now + plan.chaosMs;
@@ -20,7 +22,7 @@ export function unleash(world: World): void {
   world.at(rng.between(0, 2 * plan.timing.timeoutMs), next);
 }
 
-/** The leader of the highest term, as an onlooker would name it. */
+/** Returns the leader with the highest term, if any. */
 export function leaderOf(world: World): SimNode | undefined {
   let best: SimNode | undefined;
   for (const node of world.list) {
@@ -159,8 +161,8 @@ function campaign(world: World, node: SimNode): void {
 }
 
 /**
- * A hand-over lies in a buffer while its target is cut off and the others elect a leader, who
- * changes the roster; then the target gets the new roster, and the hand-over.
+ * Delays a TimeoutNow message while its target is partitioned, and the others elect a leader that
+ * changes the roster. The target then receives the new roster, followed by the stale message.
  */
 function lateStand(world: World, leader: SimNode | undefined): void {
   const { rng, net, plan } = world;
@@ -173,7 +175,7 @@ function lateStand(world: World, leader: SimNode | undefined): void {
   leader.give({ type: 'transfer', id, force: true, to: target.id });
   net.holdStand = false;
   net.cut((a, b) => a === target.index || b === target.index, false);
-  // The others see its end at once, so that the next leader is there before the target gives up.
+  // The others notice the crash immediately, so they elect a leader before the target times out.
   for (const { index } of world.list) {
     if (index !== leader.index) net.part(leader.index, index, true);
   }
@@ -183,9 +185,9 @@ function lateStand(world: World, leader: SimNode | undefined): void {
   world.at(rng.between(0.5, 0.75) * timeoutMs, () => {
     const next = leaderOf(world);
     if (next === undefined || next === target) return net.heal();
-    // A stream takes the place of one that is dead, and one side never learned that it died.
+    // A new stream replaces the dead one, whose failure one side never noticed.
     net.setOpen(leader.index, target.index, true);
-    // Whoever follows says nothing by itself: only the new leader would tell the target.
+    // Keep the target from the new leader. Followers send nothing that would reveal the new term.
     const pair = target.index + next.index;
     const parts = (a: number, b: number): boolean => a === target.index || b === target.index;
     net.cut((a, b) => parts(a, b) && a + b === pair, false);
@@ -195,7 +197,7 @@ function lateStand(world: World, leader: SimNode | undefined): void {
   });
 }
 
-/** Whoever leads promotes whom it can. */
+/** Makes the current leader promote a non-voter, if there is one. */
 function promote(world: World): void {
   const leader = leaderOf(world);
   if (leader === undefined || !leader.runs) return;
@@ -204,7 +206,7 @@ function promote(world: World): void {
   if (onlooker !== undefined) ask(world, leader, { kind: 'promote', peer: onlooker });
 }
 
-/** The leader dies and all others stand at one instant. */
+/** Crashes the leader and makes all other nodes campaign at the same instant. */
 function duel(world: World, leader: SimNode | undefined): void {
   leader?.crash();
   world.at(2, () => {
@@ -226,7 +228,7 @@ function handOver(world: World, node: SimNode | undefined): void {
   node.give({ type: 'transfer', id, force, ...to });
 }
 
-/** Asks a node for a change; it may refuse. */
+/** Asks a node for a roster change, which it may refuse. */
 export function ask(world: World, node: SimNode, change: Change): string {
   const id = `w${world.unique()}`;
   const abandoned = !world.peaceful && world.rng.chance(0.1);
@@ -244,7 +246,7 @@ function wish(world: World, node: SimNode | undefined): void {
   if (change !== undefined) ask(world, node, change);
 }
 
-/** A change that the rules may allow by what this node knows. */
+/** Returns a random change that is plausible according to this node's roster. */
 function drawChange(world: World, node: SimNode): Change | undefined {
   const { rng, plan } = world;
   const { members, voters } = node.head.facts;
@@ -259,7 +261,7 @@ function drawChange(world: World, node: SimNode): Change | undefined {
     kinds.push({ kind: 'promote', peer }, { kind: 'promote', peer });
     if (rng.chance(0.5)) kinds.push({ kind: 'remove', peer, reason: 'removed' });
   }
-  // Small sets of voters bite: they shrink to one as often as they grow.
+  // Small voter sets expose the most bugs, so shrink them as often as they grow.
   if (voters.length > 1) {
     kinds.push({ kind: 'demote', peer: rng.pick(voters) });
     kinds.push({ kind: 'remove', peer: rng.pick(voters), reason: 'left' });
@@ -267,7 +269,7 @@ function drawChange(world: World, node: SimNode): Change | undefined {
   return kinds.length === 0 ? undefined : rng.pick(kinds);
 }
 
-/** Hits the leader when a change is half made: signed by few, or certified and not yet spread. */
+/** Fails the leader mid-change, when the entry is partly signed or not yet distributed. */
 function changeThenFault(world: World, leader: SimNode | undefined): void {
   if (leader === undefined || !leader.runs) return;
   const { rng } = world;
@@ -287,7 +289,7 @@ function changeThenFault(world: World, leader: SimNode | undefined): void {
   else world.at(rng.between(0, 30), hit);
 }
 
-/** The leader is removed or loses its vote. */
+/** Removes or demotes the leader. */
 function dropLeader(world: World, leader: SimNode | undefined): void {
   if (leader === undefined || !leader.runs) return;
   const peer = leader.id;
@@ -296,8 +298,8 @@ function dropLeader(world: World, leader: SimNode | undefined): void {
 }
 
 /**
- * A leader whose memory was set back proposes a second entry in its term to voters that signed the
- * first. A lawful voter does nothing, so the run is not disturbed.
+ * Simulates a leader with rolled-back memory, which proposes a second entry under the same ballot
+ * to voters that signed the first. Correct voters ignore it, so it is not recorded as a fault.
  */
 function proposeTwice(world: World, leader: SimNode | undefined): void {
   if (leader?.state?.role !== 'leader' || leader.state.proposal === null) return;

@@ -1,4 +1,4 @@
-/** Members that say what is not so, and disks that come back with what was not written last. */
+/** Byzantine faults for the election simulator: forged messages and corrupted disks. */
 import type { Term } from '../../src/base/brands.ts';
 import type { Message } from '../../src/election/machine/types.ts';
 import type { SimNode } from './node.ts';
@@ -12,10 +12,9 @@ const TYPES = [
 ];
 
 /**
- * A member claims a term that it is not in, a leadership that it does not have, or a roster of
- * another age. Of one that does not vote by the receiver's roster nothing comes, so the run is not
- * disturbed. A voter can force an election, and no more; it does not vote twice here, because no
- * protocol with a bare majority withstands that.
+ * Sends a message with a false term, leadership claim or roster position. A lie from a non-voter
+ * must have no effect, so it is not recorded as a fault. A voter can at most force an election. It
+ * never votes twice here, because no protocol with majority quorums tolerates that.
  */
 export function lie(world: World, liar: SimNode, node: SimNode): void {
   const { facts } = node.head;
@@ -41,7 +40,7 @@ function letterOf({ rng }: World, liar: SimNode, node: SimNode): Message {
     case 'vote':
       return { type, term, transfer: rng.chance(0.5), ...standing };
     case 'vote-reply': {
-      // A vote that it never gave for this: of another term, for itself.
+      // A validly signed vote, but for another term and for itself.
       const lawful = { term: 1 as Term, epoch: facts.epoch, candidate: liar.id };
       const vote = refusal === null ? liar.seals.signVote(lawful) : null;
       return { type, term, refusal, vote, accepted: null, ...standing };
@@ -58,9 +57,9 @@ function letterOf({ rng }: World, liar: SimNode, node: SimNode): Message {
 }
 
 /**
- * A process dies and finds another record: a term that no election reached, or an older one. An old
- * record still has what the voter promised; one that forgets a vote makes it a liar, and that is why
- * a restored voter keeps silent.
+ * Crashes a node and corrupts its hard state, with either a far too high term or an older state.
+ * The older state keeps all votes and signatures. Forgetting one would be Byzantine, which is why a
+ * voter restored from a backup stays out of elections.
  */
 export function damageDisk(world: World, node: SimNode): void {
   const { rng, checker } = world;

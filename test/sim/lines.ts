@@ -1,38 +1,38 @@
 /**
- * The lines between hosts in virtual time: which directions are cut, between whom a stream is open,
- * and whether a message is lost, doubled, or so late that others overtake it. One seeded source
- * decides. Who uses the lines says what a message is, and what happens when it arrives.
+ * The link model that the simulators share. It tracks which directions are partitioned and which
+ * streams are open, and uses a seeded generator to decide whether a message is lost, duplicated or
+ * delayed. Each simulator defines its own messages and their delivery.
  */
 import type { Rng } from './random.ts';
 
-/** What happens to messages: chances from 0 to 1, times in ms. */
+/** Network conditions. Probabilities are from 0 to 1, and times are in ms. */
 export interface Weather {
   readonly drop: number;
   readonly duplicate: number;
-  /** Mean of a message's way. */
+  /** Mean one-way delay. */
   readonly delay: number;
-  /** Share of messages that take up to `straggleMs`. */
+  /** Fraction of messages that take up to `straggleMs`. */
   readonly straggle: number;
   readonly straggleMs: number;
 }
 
-/** What the lines ask of a simulated world. */
+/** The parts of a simulation that the link model needs. */
 export interface Sky {
   readonly rng: Rng;
   readonly plan: Weather;
-  /** Nothing is lost, doubled or late. */
+  /** If true, no message is lost, duplicated or delayed unusually. */
   readonly peaceful: boolean;
 }
 
 export class Lines<Host> {
-  /** Added to the weather's, while a fault lasts. */
+  /** Extra loss probability during a fault. */
   loss = 0;
   readonly #sky: Sky;
   readonly #longestMs: number;
   readonly #cut = new Pairs<Host>();
   readonly #open = new Pairs<Host>();
 
-  /** @param longestMs what a message takes at most that is no straggler. */
+  /** @param longestMs the maximum delay of a message that is not a straggler. */
   constructor(sky: Sky, longestMs = 40) {
     this.#sky = sky;
     this.#longestMs = longestMs;
@@ -70,14 +70,14 @@ export class Lines<Host> {
     return !peaceful && rng.chance(plan.duplicate);
   }
 
-  /** How long one message takes. */
+  /** Returns a random delay for one message. */
   delay(): number {
     const { plan, rng, peaceful } = this.#sky;
     if (!peaceful && rng.chance(plan.straggle)) return rng.between(0, plan.straggleMs);
     return 0.05 + Math.min(rng.exponential(plan.delay), this.#longestMs);
   }
 
-  /** When the copies of a message arrive, in ms from now; none when it is lost. */
+  /** Returns the delay in ms of each delivery of a message. Empty if the message is lost. */
   copies(): readonly number[] {
     if (this.loses()) return [];
     const first = this.delay();
@@ -85,7 +85,7 @@ export class Lines<Host> {
   }
 }
 
-/** Ordered pairs. */
+/** A set of ordered pairs. */
 class Pairs<Host> {
   readonly #of = new Map<Host, Set<Host>>();
 

@@ -1,6 +1,6 @@
 /**
- * Ways to break the machine on purpose, one rule each. Every snippet occurs exactly once in its
- * file; `expects` are the invariants of which one must be found broken.
+ * Mutants of the election machine, each of which breaks one rule. Every snippet must occur exactly
+ * once in its file.
  */
 import type { Invariant } from './violation.ts';
 
@@ -13,17 +13,17 @@ export interface Edit {
 export interface Mutant {
   readonly name: string;
   readonly edits: readonly Edit[];
-  /** With every check on. */
+  /** The simulator must report one of these invariants when all checks are on. */
   readonly expects: readonly Invariant[];
-  /** By what harms the cluster alone, where a run is long enough for the harm; see checker.ts. */
+  /** The same with white-box checks off. Empty if runs are too short to show harm. */
   readonly outcomes: readonly Invariant[];
-  /** The first seed that finds it, in each of these two ways, where it is not 1; see mutate.ts. */
+  /** The first seed that detects the mutant in each of the two modes. @default [1, 1] */
   readonly seeds?: readonly [expects: number, outcomes: number];
 }
 
 export const MUTANTS: readonly Mutant[] = [
   {
-    name: 'nothing is durable',
+    name: 'the hard state is never persisted',
     edits: [
       {
         file: 'src/election/machine/step-context.ts',
@@ -36,7 +36,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: [1, 5],
   },
   {
-    name: 'the vote alone is not durable',
+    name: 'the vote is not persisted',
     edits: [
       {
         file: 'src/election/machine/step-context.ts',
@@ -49,7 +49,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: [1, 25],
   },
   {
-    name: 'half of the voters are enough',
+    name: 'half of the voters form a quorum',
     edits: [
       {
         file: 'src/roster/entry.ts',
@@ -62,7 +62,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: [1, 2],
   },
   {
-    name: 'acts of a lower term are accepted',
+    name: 'messages from a stale term are accepted',
     edits: [
       {
         file: 'src/election/machine/rules.ts',
@@ -75,7 +75,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: [9, 9],
   },
   {
-    name: 'no pre-vote is asked for',
+    name: 'the pre-vote is skipped',
     edits: [
       {
         file: 'src/election/machine/candidate.ts',
@@ -88,7 +88,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: [34, 34],
   },
   {
-    name: 'a voter that has its leader grants pre-votes',
+    name: 'a voter that has a leader grants pre-votes',
     edits: [
       {
         file: 'src/election/machine/voter.ts',
@@ -128,7 +128,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: [6, 6],
   },
   {
-    name: 'a new leader forgets what its electors signed',
+    name: 'a new leader ignores the entries that its voters accepted',
     edits: [
       {
         file: 'src/election/machine/candidate.ts',
@@ -141,7 +141,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: [6, 6],
   },
   {
-    name: 'of two inherited entries the one with the lower ballot is taken',
+    name: 'a new leader picks the accepted entry with the lower ballot',
     edits: [
       {
         file: 'src/election/machine/rules.ts',
@@ -154,7 +154,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: [999, 999],
   },
   {
-    name: 'a roster of a higher term leaves the term as it is',
+    name: 'a higher term in the roster is not adopted',
     edits: [
       {
         file: 'src/election/machine/machine.ts',
@@ -172,7 +172,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: [62, 62],
   },
   {
-    name: 'a term counts whichever member names it',
+    name: 'a higher term from a non-voter is adopted',
     edits: [
       {
         file: 'src/election/machine/terms.ts',
@@ -185,7 +185,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: [25, 25],
   },
   {
-    name: 'a voter can use the terms up',
+    name: 'a voter can exhaust the terms',
     edits: [
       {
         file: 'src/election/machine/rules.ts',
@@ -203,7 +203,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: [25, 230],
   },
   {
-    name: 'a term far ahead counts without proof',
+    name: 'a far higher term is adopted without proof',
     edits: [
       {
         file: 'src/election/machine/rules.ts',
@@ -216,7 +216,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: [25, 1],
   },
   {
-    name: 'nothing but proof brings a voter to a term far ahead',
+    name: 'a far higher term needs proof even while elections fail',
     edits: [
       {
         file: 'src/election/machine/terms.ts',
@@ -229,7 +229,7 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: [52, 52],
   },
   {
-    name: 'a leader without a majority goes on',
+    name: 'a leader without a quorum does not step down',
     edits: [
       {
         file: 'src/election/machine/leader.ts',

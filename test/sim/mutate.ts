@@ -1,4 +1,4 @@
-/** Runs a simulator with one rule of the program broken. */
+/** Mutation testing: runs a simulator in a child process with edits applied to the source code. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -10,26 +10,26 @@ const root = resolve(import.meta.dirname, '../..');
 export interface Search {
   readonly name: string;
   readonly edits: readonly Edit[];
-  /** The simulator's command line. */
+  /** The simulator's entry script. */
   readonly script: string;
-  /** More arguments of it. */
+  /** Additional arguments for the script. */
   readonly flags: readonly string[];
-  /** The seed that found it last. When it does no more, those behind it are tried. */
+  /** The seed that last detected the mutant. If it no longer does, later seeds are tried. */
   readonly from: number;
 }
 
-/** Seeds that are tried at most. */
+/** Maximum number of seeds to try. */
 const SEEDS = 1_000;
-/** So many more than it took last are worth a word: each costs time in every run. */
+/** Warn if detection takes this many extra seeds, since each one slows down every test run. */
 const FAR = 50;
 
 export interface Outcome {
-  /** The first line about the violation; undefined when none was found. */
+  /** The first line of the violation, or undefined if none was found. */
   readonly violation: string | undefined;
   readonly output: string;
 }
 
-/** @throws when a snippet is not in its file exactly once. */
+/** @throws if a snippet does not occur exactly once in its file. */
 export function runMutant({ name, edits, script, flags, from }: Search): Outcome {
   for (const { file, snippet } of edits) {
     const found = readFileSync(join(root, file), 'utf8').split(snippet).length - 1;
@@ -49,6 +49,6 @@ export function runMutant({ name, edits, script, flags, from }: Search): Outcome
     throw new Error(`the simulator ended with ${status}: ${output}`);
   const [, seed, violation] = /^seed (\d+): (.*)$/m.exec(stdout) ?? [];
   if (seed !== undefined && Number(seed) > from + FAR)
-    console.warn(`${name}: found by seed ${seed}, no more by ${from}; write that down`);
+    console.warn(`${name}: detected by seed ${seed} instead of ${from}; update the recorded seed`);
   return { violation, output };
 }

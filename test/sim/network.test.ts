@@ -1,8 +1,8 @@
-/** The simulated streams do what the real ones do. */
+/** Checks that the election simulator's streams behave like real ones. */
 import { expect, it, vi } from 'vitest';
 import { World } from './world.ts';
 
-it('compares rosters on each new stream, also while an exchange over the old one hangs', () => {
+it('syncs rosters on a new stream even if an exchange on the old stream is still pending', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const world = new World(seed, { trace: false, outcomes: false });
     world.run(250);

@@ -1,6 +1,6 @@
 /**
- * Streams between nodes. Directions are cut, with or without either side noticing; what lay in a
- * kernel's buffer may arrive when a cut heals.
+ * The election simulator's network. Each direction of a link can be cut, with or without the nodes
+ * noticing. Messages sent into a partition may arrive when it heals, as if buffered by the kernel.
  */
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Message } from '../../src/election/machine/types.ts';
@@ -14,12 +14,12 @@ interface Held {
   readonly message: Message;
 }
 
-/** A message this late is a fault; below it, it is weather. */
+/** A delay above this counts as a fault. */
 const LATE_MS = 40;
 
-/** Its hosts are indices of nodes. */
+/** Hosts are identified by node index. */
 export class Network extends Lines<number> {
-  /** The next hand-over lies in a buffer until a cut heals. */
+  /** If true, the next TimeoutNow message is held back until a partition heals. */
   holdStand = false;
   readonly #world: World;
   readonly #count: number;
@@ -32,12 +32,12 @@ export class Network extends Lines<number> {
     for (let a = 0; a < count; a++) for (let b = 0; b <= a; b++) this.setOpen(a, b, true);
   }
 
-  /** Whether both directions work, as far as it is known. */
+  /** Whether the stream is open and both directions work. */
   connects(a: number, b: number): boolean {
     return this.passes(a, b) && this.isOpen(a, b);
   }
 
-  /** Bytes on a stream; nothing where there is none. */
+  /** Sends a message, or drops it if there is no open stream. */
   send(from: PeerId, to: PeerId, message: Message): void {
     const { plan, rng, nodes } = this.#world;
     const source = nodes.get(from);
@@ -58,7 +58,7 @@ export class Network extends Lines<number> {
     for (const ms of copies) this.#carry(source, target, message, ms);
   }
 
-  /** Cuts the directions for which `is` says so, and no other. */
+  /** Cuts exactly the directions that the predicate selects, and restores all others. */
   cut(is: (from: number, to: number) => boolean, noticed: boolean): void {
     const { rng, checker } = this.#world;
     for (let a = 0; a < this.#count; a++) {
@@ -74,13 +74,16 @@ export class Network extends Lines<number> {
     }
   }
 
-  /** Ends every cut; what was held arrives, late. */
+  /** Ends all partitions and delivers the held messages late. */
   heal(): void {
     this.cut(() => false, false);
     this.release(2 * LATE_MS);
   }
 
-  /** What was held arrives within `ms`, cut or not: the cut came behind it on its way. */
+  /**
+   * Delivers the held messages within `ms`, even across a partition that began after they were
+   * sent.
+   */
   release(ms: number): void {
     const { rng } = this.#world;
     const held = this.#held;
@@ -94,7 +97,7 @@ export class Network extends Lines<number> {
     }
   }
 
-  /** The stream between two closes; both learn it soon when `noticed`, else when it is up again. */
+  /** Closes a stream. The nodes learn of it soon if `noticed`, and otherwise when it reopens. */
   part(a: number, b: number, noticed: boolean): void {
     if (!this.isOpen(a, b)) return;
     this.setOpen(a, b, false);
@@ -102,7 +105,7 @@ export class Network extends Lines<number> {
     if (noticed) this.#tell(a, b, false, this.#world.rng.between(0, 20));
   }
 
-  /** Streams of a node that came up, to all that are up. */
+  /** Opens streams from a newly started node to all running nodes. */
   joinAll(a: number): void {
     for (let b = 0; b < this.#count; b++) {
       if (b !== a && this.passes(a, b)) {
@@ -134,7 +137,7 @@ export class Network extends Lines<number> {
     ]) {
       if (self === undefined || other === undefined) continue;
       this.#world.at(after, () => {
-        // The end of a stream cannot be heard through a cut.
+        // A node cannot see a stream close across a partition.
         const heard = live || !this.isCut(other.index, self.index);
         if (heard && self.head.facts.members.has(other.id))
           self.give({ type: 'link', peer: other.id, live });
@@ -153,7 +156,9 @@ export class Network extends Lines<number> {
     });
   }
 
-  /** Strangers exchange rosters: one of the two may be told that it was removed. */
+  /**
+   * Whether both list each other as members. If not, they sync rosters, which may reveal a removal.
+   */
   #admits(source: SimNode, target: SimNode): boolean {
     const known = target.head.facts.members.has(source.id);
     if (known && source.head.facts.members.has(target.id)) return true;

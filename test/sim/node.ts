@@ -1,7 +1,7 @@
 /**
- * One node: the shell around a machine, reduced to what decides about safety. One input at a time;
- * effects in order; writes take time, and the process may die between any two effects. After a
- * crash only the disk is left: what `persist` and `append` had finished.
+ * One node of the election simulator: the real state machine in a minimal runner. It handles one
+ * input at a time and performs effects in order. Writes take time, and the process may crash
+ * between any two effects. Only completed `persist` and `append` writes survive a crash.
  */
 import type { Millis, PeerId, Term } from '../../src/base/brands.ts';
 import { toBzzzError } from '../../src/base/errors.ts';
@@ -27,18 +27,18 @@ export class SimNode {
   readonly id: PeerId;
   readonly seals: ElectionCrypto;
   readonly #world: World;
-  /** The order of all peers in which this node ranks voters. */
+  /** This node's ranking of all peers. */
   readonly #order: readonly PeerId[];
 
-  // -- the disk
+  // -- durable state
   hard: HardState;
   head: Link;
 
-  // -- the process
+  // -- volatile state
   up = false;
   paused = false;
   state: ElectionState | undefined;
-  /** Local clock: `offset + rate * world time`. */
+  /** The local clock is `offset + rate * simulation time`. */
   rate: number;
   offset = 0;
   #view: Link;
@@ -47,11 +47,13 @@ export class SimNode {
   #effects: readonly ElectionEffect[] = [];
   #next = 0;
   #running = false;
-  /** A write is under way. */
+  /** True while a write is in progress. */
   #busy = false;
   #tickDue = false;
   #timerAt = Number.POSITIVE_INFINITY;
-  /** Counts processes: what an older one left on the agenda is void. */
+  /**
+   * Incremented at each crash, which invalidates the events that earlier incarnations scheduled.
+   */
   #life = 0;
   #timers = 0;
   readonly #exchanging = new Set<PeerId>();
@@ -86,7 +88,7 @@ export class SimNode {
     return this.up && !this.paused;
   }
 
-  // -- life
+  // -- lifecycle
 
   start(): void {
     this.up = true;
@@ -99,7 +101,7 @@ export class SimNode {
     this.#pump();
   }
 
-  /** Everything but the disk is gone. */
+  /** Discards all volatile state. */
   crash(): void {
     if (!this.up) return;
     this.#world.say(this, 'dies');
@@ -125,7 +127,7 @@ export class SimNode {
   resume(): void {
     if (!this.up || !this.paused) return;
     this.paused = false;
-    this.#world.say(this, 'goes on');
+    this.#world.say(this, 'resumes');
     this.#world.checker.disturbNode(this);
     this.#pump();
   }
@@ -136,7 +138,7 @@ export class SimNode {
     this.#pump();
   }
 
-  /** The chain grew by other means than an `append` of the machine. */
+  /** Adopts a longer chain from a roster exchange. */
   adopt(head: Link): void {
     if (!this.up || head.epoch <= this.head.epoch) return;
     this.#grow(head);
@@ -145,7 +147,7 @@ export class SimNode {
     this.#pump();
   }
 
-  // -- one input at a time
+  // -- input loop
 
   #pump(): void {
     if (this.#running) return;
@@ -159,7 +161,7 @@ export class SimNode {
         this.#handle(ROSTER);
         continue;
       }
-      // Late timers fire before or after what waits.
+      // A late timer may fire before or after the queued inputs.
       const tickFirst = this.#tickDue && (this.#inbox.length === 0 || this.#world.rng.chance(0.3));
       const input = tickFirst ? TICK : this.#inbox.shift();
       if (input === undefined) break;
@@ -267,7 +269,7 @@ export class SimNode {
     }
   }
 
-  /** A synced write: not there, or there and perhaps not noticed, when the process dies in it. */
+  /** Performs a synced write. A crash may lose it, or keep it without the node learning of that. */
   #write(before: Moment, write: () => void, after: () => void): void {
     if (this.#dies(before)) return;
     const { plan, rng, slowDisks } = this.#world;
@@ -327,7 +329,7 @@ export class SimNode {
 
   #dies(moment: Moment | undefined): boolean {
     if (moment === undefined || !this.#world.strikes(moment)) return false;
-    this.#world.say(this, `is struck: ${moment}`);
+    this.#world.say(this, `crashes at: ${moment}`);
     this.crash();
     return true;
   }
@@ -353,7 +355,7 @@ export class SimNode {
     });
   }
 
-  /** No timer is late any more, and no exchange is slow. */
+  /** Discards delayed timers and slow exchanges when the fault phase ends. */
   rearm(): void {
     this.#exchanging.clear();
     this.#timerAt = Number.POSITIVE_INFINITY;
@@ -362,7 +364,7 @@ export class SimNode {
 
   #ring(): void {
     if (this.state === undefined) return;
-    // The machine may have put its waking off meanwhile.
+    // The machine may have postponed its deadline in the meantime.
     if (wakeAt(this.state) > this.localNow && !this.#busy) {
       this.#arm();
       return;

@@ -1,13 +1,13 @@
 /**
- * What one seed is about: how large the cluster is, how its clocks run, what its network and disks
- * do to it, and which faults it is aimed at. Everything is drawn before the run begins.
+ * Draws the parameters of one election simulation from its seed: cluster size, clock skew, network
+ * and disk behaviour, and the mix of faults (swarm testing).
  */
 import { type Millis, millis, type PeerId } from '../../src/base/brands.ts';
 import type { Timing } from '../../src/election/machine/types.ts';
 import type { Weather } from './lines.ts';
 import type { Rng } from './random.ts';
 
-/** Instants at which a process may die. */
+/** The points at which a process may crash. */
 export type Moment =
   | 'persist'
   | 'persisted'
@@ -20,7 +20,7 @@ export type Moment =
   | 'elected'
   | 'beat';
 
-/** Disturbances; their weights are the seed's character. */
+/** The kinds of faults and requests. Each seed gives them different weights. */
 export type Fault =
   | 'crash'
   | 'crash-leader'
@@ -49,38 +49,38 @@ export type Fault =
 
 export interface Plan extends Weather {
   readonly peers: readonly PeerId[];
-  /** The first so many vote at the beginning. */
+  /** The first `voters` peers start as voters. */
   readonly voters: number;
-  /** The next so many are members that do not. */
+  /** The next `members` peers start as non-voting members. */
   readonly members: number;
   readonly timing: Timing;
-  /** Clocks differ by so much that time-outs mean nothing; only safety is promised then. */
+  /** Clock skew is so large that timeouts are meaningless. Only safety is checked then. */
   readonly wild: boolean;
-  /** How far rates are from 1. */
+  /** Maximum deviation of a clock's rate from 1. */
   readonly skew: number;
-  /** Whether hosts know how long their messages take. */
+  /** Whether nodes know their round-trip time. */
   readonly measures: boolean;
-  /** Mean of one way of a roster exchange, which may wait behind other work. */
+  /** Mean one-way delay of a roster exchange, which may be queued behind other work. */
   readonly exchangeMs: number;
-  /** Share of messages behind a cut that arrive when it heals, as bytes in a kernel do. */
+  /** Fraction of the messages sent into a partition that arrive when it heals. */
   readonly hold: number;
-  /** Share of cuts and deaths that the other side notices at once. */
+  /** Fraction of partitions and crashes that peers notice immediately. */
   readonly notice: number;
-  /** Processes that die are back within milliseconds. */
+  /** If true, crashed processes restart within milliseconds. */
   readonly quick: boolean;
-  /** Share of writes that take time, and how long at most. */
+  /** Fraction of writes that are slow, and their maximum duration. */
   readonly disk: number;
   readonly diskMs: number;
-  /** Share of timers that fire late. */
+  /** Fraction of timers that fire late. */
   readonly lateTimer: number;
   /**
-   * When the machine sees a new roster: with an input of its own before all that waits, with one
-   * behind all that waits, or at once, ahead of that input.
+   * When the machine sees a new roster: with a `roster` input before all queued inputs (`first`),
+   * with one after them (`last`), or immediately, ahead of that input (`live`).
    */
   readonly roster: 'first' | 'last' | 'live';
-  /** Messages of those that the receiver does not know as members yet are dropped. */
+  /** If true, messages from peers that the receiver does not list as members are dropped. */
   readonly gated: boolean;
-  /** Each host has a ranking of its own. */
+  /** If true, each node has its own ranking. */
   readonly disagree: boolean;
   readonly hazards: Readonly<Partial<Record<Moment, number>>>;
   readonly faults: readonly (readonly [Fault, number])[];
@@ -91,19 +91,19 @@ export interface Plan extends Weather {
 
 type Weights = Readonly<Partial<Record<Fault, number>>>;
 
-/** What a seed is aimed at; several aim at what election algorithms get wrong. */
+/** A fault profile. Several of them target typical bugs in election algorithms. */
 interface Character {
   readonly faults: Weights;
-  /** Where its crashes may be aimed; see {@link AIMS}. */
+  /** The sets of crash points to choose from. See {@link CRASH_POINTS}. */
   readonly aims: readonly (readonly Moment[])[];
   readonly every: readonly number[];
-  /** Candidates meet: no stagger, slow messages, processes that are back at once. */
+  /** Provokes competing candidates: no stagger, slow messages and instant restarts. */
   readonly tight?: true;
-  /** Five voters, and two members that may become voters. */
+  /** Uses five voters and two members that can be promoted. */
   readonly five?: true;
 }
 
-/** Where crashes are aimed: few places in one seed, so that each is hit often. */
+/** Each seed uses only a few crash points, so that each of them is hit often. */
 const AIMS: Character['aims'] = [
   ...[[], [], [], []],
   ['persist', 'persisted'],
@@ -219,7 +219,7 @@ const CHARACTERS: readonly Character[] = [
   },
 ];
 
-/** Clusters of 1, 2, 3, 5 and 7; small ones more often, where faults bite. */
+/** Numbers of voters. Small clusters are more frequent, because faults affect them most. */
 const SIZES = [1, 2, 2, 3, 3, 3, 3, 5, 5, 7] as const;
 
 function timingOf(rng: Rng, tight: boolean): Timing {

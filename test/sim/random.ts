@@ -1,21 +1,21 @@
-/** Seeded chance: the same seed gives the same run on every host. */
+/** A seeded pseudo-random generator, so that a seed produces the same run on every machine. */
 
 export interface Rng {
   /** In [0, 1). */
   next(): number;
   /** In [from, to). */
   between(from: number, to: number): number;
-  /** A whole number in [0, n). */
+  /** An integer in [0, n). */
   below(n: number): number;
-  /** True with probability `p`; draws nothing for 0, so that switched-off faults cost no time. */
+  /** True with probability `p`. Draws no number if `p` is 0, so disabled faults cost nothing. */
   chance(p: number): boolean;
-  /** Mean `mean`; many short, few long. */
+  /** An exponentially distributed number with this mean. */
   exponential(mean: number): number;
   pick<T>(from: readonly T[]): T;
   shuffled<T>(from: readonly T[]): T[];
 }
 
-/** Mulberry32 behind a mixing of the seed, so that neighbouring seeds have nothing in common. */
+/** Mulberry32. The seed is mixed first, so that adjacent seeds give unrelated sequences. */
 export function createRng(seed: number): Rng {
   let state = Math.imul(seed ^ 0x9e3779b9, 0x85ebca6b) ^ (seed >>> 13);
   const next = (): number => {
@@ -49,7 +49,7 @@ export function createRng(seed: number): Rng {
   };
 }
 
-/** Draws by weight. */
+/** Picks an element with a probability proportional to its weight. */
 export function pickWeighted<T>(rng: Rng, from: readonly (readonly [T, number])[]): T {
   let left = rng.next() * from.reduce((sum, [, weight]) => sum + weight, 0);
   for (const [one, weight] of from) {

@@ -1,4 +1,7 @@
-/** One seed from its first to its last moment: faults, peace, and what must have come of it. */
+/**
+ * Runs the election simulator for one seed: first a phase of faults, then a fault-free phase that
+ * checks liveness and stability.
+ */
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Change } from '../../src/roster/entry.ts';
 import type { Stats } from './checker.ts';
@@ -12,16 +15,16 @@ export interface SeedResult {
   readonly seed: number;
   readonly violation: Violation | undefined;
   readonly events: number;
-  /** Simulated. */
+  /** Simulated time. */
   readonly ms: number;
   readonly stats: Stats;
-  /** Wishes that were refused. */
+  /** Number of refused requests. */
   readonly refusals: number;
-  /** With `trace`. */
+  /** The trace, if enabled. */
   readonly lines: readonly string[];
 }
 
-/** Runs one seed; never throws for what the machines do. */
+/** Runs one seed. Violations and exceptions of the machines are returned rather than thrown. */
 export function runSeed(seed: number, options: WorldOptions): SeedResult {
   const world = new World(seed, options);
   let violation: Violation | undefined;
@@ -44,27 +47,27 @@ function asViolation(thrown: unknown): Violation {
   return new Violation('ANSWER', `a machine threw: ${text}`);
 }
 
-/** E6, E8: with a connected majority there is a leader, and the roster can change. */
+/** E6, E8: once a majority is connected, a leader is elected and the roster can change. */
 function live(world: World): void {
   const { plan, checker } = world;
   const there = survivors(world);
   makePeace(world, there);
-  // What the dead had sent may still come, and holds up who believes that they lead.
+  // Delayed messages from a dead leader may still arrive and postpone the election.
   const late = plan.straggle > 0 ? plan.straggleMs : 0;
   const patience = (5 * plan.timing.timeoutMs) / (1 - plan.skew) + 500 + late;
   const isLed = (): boolean => settled(world, there) !== undefined;
   if (!world.run(patience, isLed) && hasMajority(there)) {
-    checker.fail('E6', `no leader after ${Math.round(patience)} ms of peace`);
+    checker.fail('E6', `no leader after ${Math.round(patience)} ms without faults`);
   }
   if (!changes(world, there, patience) && hasMajority(there)) {
-    checker.fail('E6', 'no roster change goes through in peace');
+    checker.fail('E6', 'no roster change succeeds without faults');
   }
   world.run(plan.timing.timeoutMs);
   if (checker.wishes.unanswered.length > 0)
-    checker.fail('ANSWER', `nobody answers ${checker.wishes.unanswered.join()}`);
+    checker.fail('ANSWER', `no response to ${checker.wishes.unanswered.join()}`);
   if (plan.wild) return;
-  // Who still catches up may take itself for a voter, and stand; so does who followed a liar, and
-  // who did so goes on until it hears the leader.
+  // A lagging node may still consider itself a voter and campaign. So may one that followed a liar,
+  // until it hears from the leader. Wait for both before forbidding elections.
   const agree = (): boolean =>
     new Set(there.map((node) => node.head.epoch)).size === 1 &&
     there.every(({ state }) => state?.role === 'follower' || state?.role === 'leader') &&
@@ -74,8 +77,8 @@ function live(world: World): void {
 }
 
 /**
- * Who is up and connected from here on: everyone, or no more than a majority of the newest roster
- * that one of them has.
+ * Chooses the nodes that stay up: either all, or a subset that is a majority of the newest roster
+ * among them.
  */
 function survivors(world: World): readonly SimNode[] {
   const { rng, list } = world;
@@ -87,7 +90,9 @@ function survivors(world: World): readonly SimNode[] {
   return list;
 }
 
-/** An entry that was half made may still promote the dead; nothing is promised then. */
+/**
+ * A half-certified entry may still promote a dead node, in which case liveness is not guaranteed.
+ */
 function hasMajority(nodes: readonly SimNode[]): boolean {
   const newest = [...nodes].sort((a, b) => b.head.epoch - a.head.epoch)[0];
   if (newest === undefined) return false;
@@ -98,30 +103,30 @@ function hasMajority(nodes: readonly SimNode[]): boolean {
 
 function makePeace(world: World, there: readonly SimNode[]): void {
   const { checker } = world;
-  world.say(undefined, `peace among ${there.map((node) => node.id).join()}`);
+  world.say(undefined, `faults end; alive: ${there.map((node) => node.id).join()}`);
   world.calm();
   const inside = new Set(there.map((node) => node.index));
   for (const node of world.list) if (!inside.has(node.index)) world.bury(node);
-  // Replaces every cut that is in force; later healings find none.
+  // This ends all partitions, so heal events that are still scheduled do nothing.
   world.net.heal();
   for (const node of there) {
     node.resume();
     node.rearm();
     world.revive(node);
   }
-  // Whoever is not known yet is dialled, and the rosters are compared before anything else.
+  // Nodes dial peers that they do not know yet, and sync rosters first.
   for (const one of there) {
     for (const other of there) {
       if (!one.head.facts.members.has(other.id)) world.meet(one.index, other.index);
     }
   }
-  // What is signed goes on; what nobody waits for must not promote the dead.
+  // Abandon queued requests so that they cannot promote dead nodes. Signed proposals continue.
   for (const node of there) {
     for (const id of checker.wishes.give(node)) node.give({ type: 'abandon', id });
   }
 }
 
-/** The one leader whom a majority of its voters follows; undefined while there is none. */
+/** Returns the leader if a majority of its voters follows it. */
 function settled(world: World, there: readonly SimNode[]): SimNode | undefined {
   const leader = leaderOf(world);
   if (leader === undefined || !there.includes(leader)) return undefined;
@@ -133,7 +138,7 @@ function settled(world: World, there: readonly SimNode[]): SimNode | undefined {
   return followers.length >= majorityOf(voters.length) ? leader : undefined;
 }
 
-/** Admits a host that never was there; asks again when leaders change. */
+/** Admits a new host, retrying across leader changes. Returns whether that succeeded. */
 function changes(world: World, there: readonly SimNode[], patience: number): boolean {
   const stranger = 'z' as PeerId;
   const change: Change = { kind: 'admit', peer: stranger, role: 'observer', noVoter: true };

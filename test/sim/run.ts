@@ -1,11 +1,11 @@
 /**
- * The command line of the simulator:
+ * The election simulator's command line:
  *
  *   node test/sim/run.ts --seeds N --from S [--trace] [--keep-going] [--outcomes] [--only E1,E8]
  *
- * `--trace` writes down all of the first seed, `--keep-going` does not stop at a violation,
- * `--outcomes` judges by what harms the cluster alone, `--only` counts some invariants alone.
- * Exit code 1 at a violation; it prints the command that repeats it and the end of its trace.
+ * `--trace` prints the full trace of the first seed. `--keep-going` continues after a violation.
+ * `--outcomes` turns off the white-box checks. `--only` counts only the listed invariants. On a
+ * violation it prints the command to reproduce it and the end of the trace, and exits with code 1.
  */
 import { parseArgs } from 'node:util';
 import { describeFailure, runSeeds, summary } from './campaign.ts';
@@ -25,7 +25,7 @@ const { values } = parseArgs({
 const from = Number(values.from);
 const seeds = Number(values.seeds);
 if (!Number.isSafeInteger(from) || !Number.isSafeInteger(seeds) || seeds < 1) {
-  console.error('give whole numbers: --seeds N --from S');
+  console.error('expected integers: --seeds N --from S');
   process.exit(2);
 }
 

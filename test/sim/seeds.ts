@@ -1,50 +1,50 @@
-/** Many seeds of a simulator of whole services in a row, and the command line that runs them. */
+/** The seed loop and command line shared by the simulators that run whole services. */
 import { parseArgs } from 'node:util';
 import type { Violation } from './violation.ts';
 
-/** What one seed came to. */
+/** The result of one seed. */
 export interface SeedResult<Stats> {
   readonly seed: number;
   readonly violation: Violation | undefined;
   readonly events: number;
-  /** Simulated. */
+  /** Simulated time. */
   readonly ms: number;
   readonly stats: Stats;
-  /** With `trace`. */
+  /** The trace, if enabled. */
   readonly lines: readonly string[];
 }
 
-/** What many seeds came to. */
+/** The combined result of a range of seeds. */
 export interface Campaign<Stats> {
   readonly seeds: number;
   readonly events: number;
   readonly minutes: number;
   readonly seconds: number;
-  /** The sums of all seeds. */
+  /** Totals over all seeds. */
   readonly stats: Stats;
   readonly failures: readonly SeedResult<Stats>[];
 }
 
 export interface Simulator<Stats> {
-  /** The script of package.json that runs it. */
+  /** The npm script that runs this simulator. */
   readonly script: string;
-  /** Of no seed. */
+  /** The statistics with all counters at zero. */
   readonly none: Stats;
-  /** Never rejects for what the code under test does. */
+  /** Failures of the code under test are returned as violations rather than thrown. */
   runSeed(seed: number, trace: boolean): Promise<SeedResult<Stats>>;
-  /** What happened, in words between the number of events and that of violations. */
+  /** Formats the statistics for the summary line. */
   tell(campaign: Campaign<Stats>): string;
 }
 
-/** Lines of a failing run that are shown. */
+/** Number of trace lines shown for a failing run. */
 const TAIL = 80;
 
 interface Options {
   readonly from: number;
   readonly seeds: number;
-  /** Other violations end their run and count for nothing. */
+  /** If set, violations of other invariants end their run but are not counted. */
   readonly only: readonly string[] | undefined;
-  /** Runs on after a violation, to count them. */
+  /** Continue after a violation, in order to count them all. */
   readonly keepGoing: boolean;
 }
 
@@ -56,7 +56,7 @@ async function runSeeds<Stats extends Readonly<Record<keyof Stats, number>>>(
   const failures: SeedResult<Stats>[] = [];
   const stats: Record<string, number> = { ...none };
   let [events, ms, ran] = [0, 0, 0];
-  // Refusals are errors, and where they come from is of no interest before one seed fails.
+  // Refusals create many errors. Their stack traces matter only when a failing seed is rerun.
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
   for (let seed = from; seed < from + seeds; seed++) {
@@ -75,7 +75,7 @@ async function runSeeds<Stats extends Readonly<Record<keyof Stats, number>>>(
   return { seeds: ran, events, minutes: ms / 60_000, seconds, stats: stats as Stats, failures };
 }
 
-/** The violation, the command that repeats it, and the end of its trace. */
+/** Formats the violation, the command that reproduces it, and the end of its trace. */
 async function describeFailure<Stats>(
   { script, runSeed }: Simulator<Stats>,
   { seed, violation }: SeedResult<Stats>,
@@ -89,13 +89,13 @@ async function describeFailure<Stats>(
 }
 
 /**
- * Runs the seeds that the command line names:
+ * Runs the seeds given on the command line:
  *
  *   --seeds N --from S [--trace] [--keep-going] [--only N1,K4]
  *
- * `--trace` writes down all of the first seed, `--keep-going` does not stop at a violation, `--only`
- * counts some invariants alone. Exit code 1 at a violation; it prints the command that repeats it
- * and the end of its trace.
+ * `--trace` prints the full trace of the first seed. `--keep-going` continues after a violation.
+ * `--only` counts only the listed invariants. On a violation it prints the command to reproduce it
+ * and the end of the trace, and exits with code 1.
  */
 export async function runCommand<Stats extends Readonly<Record<keyof Stats, number>>>(
   simulator: Simulator<Stats>,
@@ -112,7 +112,7 @@ export async function runCommand<Stats extends Readonly<Record<keyof Stats, numb
   const from = Number(values.from);
   const seeds = Number(values.seeds);
   if (!Number.isSafeInteger(from) || !Number.isSafeInteger(seeds) || seeds < 1) {
-    console.error('give whole numbers: --seeds N --from S');
+    console.error('expected integers: --seeds N --from S');
     process.exit(2);
   }
   if (values.trace) console.log((await simulator.runSeed(from, true)).lines.join('\n'));

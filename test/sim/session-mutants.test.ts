@@ -1,10 +1,10 @@
-/** The simulator of sessions finds what it is there for. */
+/** Mutation tests for the session simulator: it must detect each deliberately broken rule. */
 import { describe, expect, it } from 'vitest';
 import { runMutant } from './mutate.ts';
 import { SESSION_MUTANTS } from './sessions/mutants.ts';
 
 describe.each(SESSION_MUTANTS)('$name', ({ name, edits, expects, seed = 1 }) => {
-  it(`is found (${expects.join(' or ')})`, () => {
+  it(`is detected (${expects.join(' or ')})`, () => {
     const flags = ['--only', expects.join()];
     const script = 'test/sim/sessions/run.ts';
     const found = runMutant({ name, edits, from: seed, script, flags });

@@ -1,11 +1,11 @@
-/** Whole clusters of party services under the first 200 seeds of faults; see sessions/run.ts. */
+/** Runs the session simulator with the first 200 seeds and with regression seeds. */
 import { expect, it } from 'vitest';
 import { sessionsHold, simulate } from './campaigns.ts';
 
-it('keeps S1 to S6, N1, N2, K1, K2 and K4 under 200 seeds', () =>
+it('upholds S1 to S6, N1, N2, K1, K2 and K4 for 200 seeds', () =>
   sessionsHold({ from: 1, seeds: 200 }));
 
-it('repeats a seed exactly', async () => {
+it('produces the same trace for the same seed', async () => {
   for (const seed of ['3', '42']) {
     const flags = ['--seeds', '1', '--from', seed, '--trace'];
     const [first, second] = [await simulate('sessions', flags), await simulate('sessions', flags)];
@@ -16,7 +16,7 @@ it('repeats a seed exactly', async () => {
 });
 
 it.each([410564, 427195, 438992, 478626, 479775, 545251, 1037242])(
-  'holds under seed %i, which once broke a rule',
+  'upholds the invariants for regression seed %i',
   async (seed) => {
     const { code, output } = await simulate('sessions', ['--seeds', '1', '--from', `${seed}`]);
     expect(code, output).toBe(0);

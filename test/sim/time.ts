@@ -1,6 +1,6 @@
 /**
- * Virtual time and its agenda. What is due happens in order of time, and in order of planning where
- * times are equal, so that runs repeat exactly.
+ * A discrete-event scheduler in virtual time. Events run in time order, and ties run in the order
+ * in which they were scheduled, so runs are deterministic.
  */
 import type { Cancel } from '../../src/base/ports.ts';
 import { Violation } from './violation.ts';
@@ -13,18 +13,18 @@ interface Item {
 export class VirtualTime {
   /** In ms. */
   now = 0;
-  /** How many things have happened. */
+  /** Number of events run so far. */
   events = 0;
-  /** The next one last. */
+  /** Sorted so that the next event is last. */
   readonly #agenda: Item[] = [];
   readonly #limit: number;
 
-  /** @param limit a run that has more events than this does not end by itself. */
+  /** @param limit a run with more events than this is reported as a livelock. */
   constructor(limit = Number.POSITIVE_INFINITY) {
     this.#limit = limit;
   }
 
-  /** Plans `what` for `ms` from now. */
+  /** Schedules a callback to run `ms` from now. */
   at(ms: number, what: () => void): Cancel {
     const agenda = this.#agenda;
     const item = { at: this.now + Math.max(0, ms), what };
@@ -41,7 +41,7 @@ export class VirtualTime {
     };
   }
 
-  /** Goes on to the next event, or to the time `until` if there is none before: then it is false. */
+  /** Runs the next event. If none is due by `until`, advances to that time and returns false. */
   step(until: number): boolean {
     const next = this.#agenda.at(-1);
     if (next === undefined || next.at > until) {
@@ -50,14 +50,14 @@ export class VirtualTime {
     }
     this.#agenda.pop();
     this.now = next.at;
-    if (this.events++ === this.#limit) throw new Violation('LOOP', `no rest after ${this.now} ms`);
+    if (this.events++ === this.#limit) throw new Violation('LOOP', `livelock after ${this.now} ms`);
     next.what();
     return true;
   }
 
   /**
-   * Lets `ms` pass, or less if `done` says so; it is asked after every event.
-   * @param ms by default ten minutes, after which every session is over.
+   * Advances by `ms`, or until `done` returns true. `done` is checked after every event.
+   * @param ms defaults to ten minutes, by which time every session has ended.
    */
   run(ms = 600_000, done: () => boolean = () => false): boolean {
     const until = this.now + ms;
@@ -66,7 +66,7 @@ export class VirtualTime {
   }
 }
 
-/** The timers of one machine. Each name has one: a new one takes the place of the old. */
+/** The named timers of one state machine. Setting a timer replaces any with the same name. */
 export class Timers {
   readonly #time: VirtualTime;
   readonly #running = new Map<string, Cancel>();

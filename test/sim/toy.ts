@@ -1,11 +1,10 @@
 /**
- * Signatures and a roster chain without cryptography. What is sealed is a handle into a table that
- * only the sealing functions fill, so no honest node can make one up, alter one, or take one for
- * another; whoever opens it reads who sealed what. Sealing the same thing twice gives equal bytes,
- * as Ed25519 does.
+ * Fake signatures and a roster chain without cryptography, for fast simulation. A signature is a
+ * handle into a table that only the signing functions fill, so it cannot be forged or altered.
+ * Signing the same content twice gives equal bytes, as with Ed25519.
  *
- * The chain applies the real rules of roster/membership.ts. Because a hash covers `prev`, a hash
- * names a whole chain; nodes hold pointers into one tree of links.
+ * The chain applies the real rules of roster/membership.ts. A hash covers `prev` and so identifies
+ * a whole chain. All nodes therefore share one tree of links, and each points to its own head.
  */
 import type { Epoch, PeerId, Term } from '../../src/base/brands.ts';
 import { equalBytes } from '../../src/base/bytes.ts';
@@ -20,7 +19,7 @@ import {
   mutableCopy,
 } from '../../src/roster/membership.ts';
 
-/** One link of the tree: the chain that ends here. */
+/** A node of the tree, which also stands for the chain that ends in it. */
 export interface Link {
   readonly epoch: Epoch;
   readonly hash: Uint8Array;
@@ -29,7 +28,7 @@ export interface Link {
   readonly parent: Link | null;
   readonly membership: Membership;
   readonly facts: RosterFacts;
-  /** A certified form of it, for those who ask. */
+  /** One certified encoding of the entry, for sending to peers. */
   readonly bytes: Uint8Array | null;
 }
 
@@ -52,7 +51,7 @@ const HANDLE_BYTES = 4;
 
 const POLICY: Policy = { maxMembers: 64, maxVoters: 7 };
 
-/** How many of `voters` certify; the simulator's own, so that it does not share a mistake. */
+/** The quorum size. It is computed separately here so that a bug in the real one is detected. */
 export const majorityOf = (voters: number): number => (voters >> 1) + 1;
 
 const bad = (message: string): never => {
@@ -85,7 +84,7 @@ export class Toy {
     this.genesis = linkOf(null, hash, null, membership, null);
   }
 
-  /** The seals of one node. */
+  /** Returns the fake signing functions of one node. */
   sealsOf(self: PeerId): ElectionCrypto {
     return {
       signVote: (vote) =>
@@ -118,7 +117,7 @@ export class Toy {
     return this.#open('entry', bytes) as ToyEntry;
   }
 
-  /** The body behind a hash that was formed here. */
+  /** Returns the body that was hashed to `hash`. */
   bodyOf(hash: Uint8Array): EntryBody {
     return this.#open('hash', hash) as EntryBody;
   }
@@ -129,7 +128,7 @@ export class Toy {
     return this.#seal('signature', what, { hash, ballot, signer });
   }
 
-  /** Of the content: two bodies that say the same have one hash. */
+  /** Hashes by content, so equal bodies have the same hash. */
   hash(body: EntryBody): Uint8Array {
     const known = this.#hashes.get(body);
     if (known !== undefined) return known;
@@ -154,9 +153,9 @@ export class Toy {
   }
 
   /**
-   * The table at the head of roster/chain.ts.
-   * @returns the chain with the entry; `head` itself when it is known.
-   * @throws BAD_MESSAGE, ROSTER_FORK.
+   * Appends an entry by the rules of roster/chain.ts.
+   * @returns the extended chain, or `head` itself if it already has the entry.
+   * @throws BAD_MESSAGE or ROSTER_FORK.
    */
   extend(head: Link, bytes: Uint8Array): Link {
     const entry = this.openEntry(bytes);
@@ -181,7 +180,7 @@ export class Toy {
     return link;
   }
 
-  /** Grows a chain at the beginning of a run, signed by everybody. */
+  /** Appends an entry signed by all voters. Used to build the initial roster. */
   grow(head: Link, change: Change): Link {
     const body: EntryBody = {
       v: 1,
@@ -223,14 +222,14 @@ export class Toy {
   }
 }
 
-/** The link of `epoch` on the way to `head`. */
+/** Returns the link at `epoch` in the chain that ends in `head`. */
 export function ancestor(head: Link, epoch: number): Link {
   let link = head;
   while (link.epoch > epoch && link.parent !== null) link = link.parent;
   return link;
 }
 
-/** A number that stands for a handle. */
+/** Returns the table index that a handle encodes. */
 export const indexOf = (handle: Uint8Array): number =>
   (handle[1] ?? 0) | ((handle[2] ?? 0) << 8) | ((handle[3] ?? 0) << 16);
 

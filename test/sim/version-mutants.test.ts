@@ -4,7 +4,7 @@ import { runMutant } from './mutate.ts';
 import { VERSION_MUTANTS } from './versions/mutants.ts';
 
 describe.each(VERSION_MUTANTS)('$name', ({ name, edits, expects, seed = 1 }) => {
-  it(`is found (${expects.join(' or ')})`, () => {
+  it(`is detected (${expects.join(' or ')})`, () => {
     const flags = ['--only', expects.join()];
     const script = 'test/sim/versions/run.ts';
     const found = runMutant({ name, edits, from: seed, script, flags });

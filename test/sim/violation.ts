@@ -1,4 +1,6 @@
-/** What a run may find, by names of the project's invariants. */
+/**
+ * The invariant violations that the simulators report. docs/invariants.md defines the numbered ids.
+ */
 
 export type Invariant =
   | 'E1'
@@ -25,7 +27,7 @@ export type Invariant =
   | 'A5'
   | 'A8'
   | 'A9'
-  /** The history of a key; keys/judge.ts explains these. */
+  /** Properties of a key's history, which the simulator in keys/ defines. */
   | 'ROLLBACK'
   | 'ROLLBACK_IN_RESHARE'
   | 'ROLLBACK_WHEN_FULL'
@@ -39,11 +41,11 @@ export type Invariant =
   | 'SPLIT'
   | 'DEALING'
   | 'LIVENESS'
-  /** Every wish is answered once; nothing is thrown. */
+  /** Every request gets exactly one response, and nothing throws. */
   | 'ANSWER'
   | 'LOOP';
 
-/** Thrown at the first fault: what comes after it means nothing. */
+/** Thrown at the first violation, because the rest of the run would be meaningless. */
 export class Violation extends Error {
   readonly invariant: Invariant;
   constructor(invariant: Invariant, message: string) {

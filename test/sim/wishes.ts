@@ -1,4 +1,7 @@
-/** Who was asked for what, and whether it was answered: each wish once, unless its process died. */
+/**
+ * Tracks the requests made to simulated election machines, and checks that each gets exactly one
+ * response unless its node crashes.
+ */
 import type { Epoch } from '../../src/base/brands.ts';
 import type { BzzzError } from '../../src/base/errors.ts';
 import type { Change } from '../../src/roster/entry.ts';
@@ -9,7 +12,7 @@ import type { Invariant } from './violation.ts';
 interface Wish {
   readonly node: number;
   readonly change: Change | undefined;
-  /** Its caller is gone. */
+  /** True if the caller has stopped waiting. */
   readonly optional: boolean;
 }
 
@@ -22,7 +25,7 @@ export class Wishes {
     this.#fail = fail;
   }
 
-  /** @param change absent for a transfer or a step-down. */
+  /** @param change omitted for a transfer or a step-down. */
   asked(node: SimNode, id: string, change?: Change, optional = false): void {
     this.#open.set(id, { node: node.index, change, optional });
   }
@@ -45,17 +48,17 @@ export class Wishes {
     this.#answered(node, id);
   }
 
-  /** Nobody can answer what a dead process was asked. */
+  /** Drops the requests of a crashed node. */
   died(node: SimNode): void {
     for (const [id, wish] of this.#open) if (wish.node === node.index) this.#open.delete(id);
   }
 
-  /** Wishes that nobody answered, though somebody waits. */
+  /** Ids of the requests whose callers are still waiting. */
   get unanswered(): readonly string[] {
     return [...this.#open].filter(([, wish]) => !wish.optional).map(([id]) => id);
   }
 
-  /** What this node was asked; from here on nobody waits for it. */
+  /** Marks this node's requests as abandoned and returns their ids. */
   give(node: SimNode): readonly string[] {
     const ids = [...this.#open].filter(([, wish]) => wish.node === node.index);
     for (const [id, wish] of ids) this.#open.set(id, { ...wish, optional: true });
@@ -65,7 +68,10 @@ export class Wishes {
   #answered(node: SimNode, id: string): Wish {
     const wish = this.#open.get(id);
     if (wish === undefined || wish.node !== node.index) {
-      return this.#fail('ANSWER', `${node.id} answers ${id}: not asked for, or answered already`);
+      return this.#fail(
+        'ANSWER',
+        `${node.id} responds to ${id}, which is unknown or already complete`,
+      );
     }
     this.#open.delete(id);
     return wish;

@@ -1,4 +1,4 @@
-/** One cluster under one seed: time, nodes, what they share, and what is written down about it. */
+/** One simulated election cluster for one seed: its virtual time, nodes, network and trace. */
 import type { PeerId, Term } from '../../src/base/brands.ts';
 import type { ElectionEffect, ElectionInput, Message } from '../../src/election/machine/types.ts';
 import type { Change } from '../../src/roster/entry.ts';
@@ -11,14 +11,14 @@ import { VirtualTime } from './time.ts';
 import { changeText, type Link, Toy } from './toy.ts';
 
 export interface WorldOptions {
-  /** Writes down what happens; slow. */
+  /** Record a trace. This is slow. */
   readonly trace: boolean;
-  /** Judges by what others can see alone, not by what a node does inside; see checker.ts. */
+  /** Turn off the white-box checks and report only externally visible harm (see checker.ts). */
   readonly outcomes: boolean;
 }
 
 const MAX_CRASHES = 30;
-/** A run that has more events than this does not end by itself. */
+/** A run with more events than this is reported as a livelock. */
 const MAX_EVENTS = 60_000;
 
 export class World extends VirtualTime {
@@ -30,12 +30,12 @@ export class World extends VirtualTime {
   readonly nodes = new Map<PeerId, SimNode>();
   readonly list: SimNode[] = [];
   readonly lines: string[] = [];
-  /** By index of the node: how slow its disk is now. */
+  /** The current write delay of each slow disk, by node index. */
   readonly slowDisks = new Map<number, number>();
   readonly #options: WorldOptions;
   readonly #buried = new Set<SimNode>();
   readonly #meeting = new Set<number>();
-  /** Faults are over: nothing dies, nothing is lost or late; who is dead stays dead. */
+  /** True after the fault phase: no more crashes, restarts, losses or delays. */
   peaceful = false;
   #crashes = 0;
   #nonce = 0;
@@ -59,18 +59,18 @@ export class World extends VirtualTime {
     for (const node of this.list) this.at(this.rng.between(0, 200), () => node.start());
   }
 
-  /** A number that was never given before: makes bodies differ. */
+  /** Returns a fresh number, used to make ids and entry bodies distinct. */
   unique(): number {
     return ++this.#nonce;
   }
 
-  /** Whether the process dies now. */
+  /** Whether the process crashes at this point. */
   strikes(moment: Moment): boolean {
     if (this.peaceful || this.#crashes >= MAX_CRASHES) return false;
     return this.rng.chance(this.plan.hazards[moment] ?? 0);
   }
 
-  /** Streams of a dead process close, or hang until it is back; it comes back by itself. */
+  /** Handles a crash: the node's streams close or hang, and its restart is scheduled. */
   died(node: SimNode): void {
     this.#crashes++;
     this.checker.died(node);
@@ -92,7 +92,7 @@ export class World extends VirtualTime {
     this.net.joinAll(node.index);
   }
 
-  /** Ends every fault; what a slow exchange would bring is asked for once more. */
+  /** Ends all faults, and allows slow roster exchanges to be started again. */
   calm(): void {
     this.peaceful = true;
     this.net.loss = 0;
@@ -100,13 +100,13 @@ export class World extends VirtualTime {
     this.#meeting.clear();
   }
 
-  /** It dies now and never comes back. */
+  /** Crashes a node permanently. */
   bury(node: SimNode): void {
     this.#buried.add(node);
     node.crash();
   }
 
-  /** The roster exchange: the shorter of two chains grows to the longer one. */
+  /** Simulates a roster exchange, in which the shorter chain catches up with the longer one. */
   exchange(from: PeerId, to: PeerId, done: () => void): void {
     const a = this.nodes.get(from);
     const b = this.nodes.get(to);
@@ -125,7 +125,10 @@ export class World extends VirtualTime {
     });
   }
 
-  /** Whoever leads or follows in a term has the votes; they are checked by the roster of the asker. */
+  /**
+   * Simulates a certificate fetch. It succeeds if `by` knows the leader of `term` and the
+   * requester's roster is recent enough to verify the votes.
+   */
   prove(asker: SimNode, by: PeerId, term: Term): void {
     const other = this.nodes.get(by);
     const way = 1 + this.rng.exponential(this.plan.delay);
@@ -137,7 +140,7 @@ export class World extends VirtualTime {
     });
   }
 
-  /** Whoever is no member any more is disconnected; when it dials again, it learns why. */
+  /** Disconnects removed members. They learn of their removal when they reconnect. */
   dismiss(node: SimNode): void {
     this.at(this.rng.between(10, 300), () => {
       const { members } = node.head.facts;
@@ -152,8 +155,8 @@ export class World extends VirtualTime {
   }
 
   /**
-   * Two that have just got a stream between them exchange their rosters before anything else.
-   * @param fresh the stream is new: what was asked over an earlier one brings nothing any more.
+   * Starts the roster exchange that two nodes run when they connect.
+   * @param fresh the stream is new, so an exchange pending on the old one does not count.
    */
   meet(a: number, b: number, fresh = false): void {
     const [x, y] = [this.list[a], this.list[b]];
@@ -175,7 +178,7 @@ export class World extends VirtualTime {
     if (input.type === 'message') {
       this.say(node, `<- ${input.from.padEnd(3)} ${messageText(this.toy, input.message)}`);
     } else if (input.type === 'propose') {
-      this.say(node, `<- wish ${input.id}: ${changeText(input.change)}`);
+      this.say(node, `<- request ${input.id}: ${changeText(input.change)}`);
     } else if (input.type === 'link') {
       this.say(node, `   link to ${input.peer} ${input.live ? 'up' : 'down'}`);
     } else if (input.type !== 'tick') {
@@ -187,7 +190,7 @@ export class World extends VirtualTime {
     if (this.#options.trace) this.say(node, effectText(this.toy, effect));
   }
 
-  /** Everybody has the whole roster of the beginning, but for a minority that missed its end. */
+  /** Builds the initial rosters. A minority of the voters may lack the last entries. */
   #firstHeads(): Link[] {
     const { plan, rng, toy } = this;
     const all = [toy.genesis];

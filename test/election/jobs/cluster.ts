@@ -1,4 +1,4 @@
-/** Several nodes with a job service in one process. The test chooses the leader. */
+/** An in-process cluster of job services without an election. The test chooses the leader. */
 import type { ClusterId, PeerId, Term } from '../../../src/base/brands.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyValue, Signer } from '../../../src/base/ports.ts';
@@ -21,7 +21,7 @@ export async function until(what: string, holds: () => boolean, limitMs = 60_000
   }
 }
 
-/** An execution that ended before its node was killed. */
+/** An execution that finished before its node was killed. */
 export interface Execution {
   readonly id: string;
   readonly attempt: number;
@@ -57,11 +57,11 @@ const FAST: Partial<JobOptions> = {
 export interface ClusterOptions {
   readonly voters?: number;
   readonly options?: Partial<JobOptions>;
-  /** Runs at the begin of each execution. */
+  /** Runs at the start of each execution. */
   readonly work?: (node: TestNode, id: string, signal: AbortSignal) => Promise<void>;
-  /** Runs after an execution was counted, and before it is reported. */
+  /** Runs after an execution is counted and before it is reported. */
   readonly executed?: (node: TestNode, id: string) => void;
-  /** The leader's decision on a job of another member. */
+  /** The leader's authorization check for other members' jobs. */
   readonly admit?: JobDeps['admit'];
   /** Kinds of jobs for which the node has an executor. */
   readonly kinds?: (index: number) => readonly (typeof JOB_KINDS)[number][];
@@ -143,7 +143,7 @@ export class JobCluster {
     return async (subject, signal, { id, attempt }) => {
       this.begun.push({ id, attempt, by: node.peerId });
       await this.#setup.work?.(node, id, signal);
-      // Nothing happens in a killed process.
+      // A killed process makes no progress.
       if (!alive.value) return new Promise<string>(() => {});
       this.executions.push({ id, attempt, by: node.peerId });
       this.#setup.executed?.(node, id);
@@ -151,13 +151,13 @@ export class JobCluster {
     };
   }
 
-  /** Makes this node the leader. Nodes that are cut off do not learn of it. */
+  /** Makes this node the leader. Only the nodes in `informed` learn of it. */
   promote(node: TestNode, term: number, hear: readonly TestNode[] = this.nodes): void {
     for (const one of hear) one.leader = { peerId: node.peerId, term: term as Term };
     node.service.leadershipHooks.start(term as Term);
   }
 
-  /** SIGKILL: the node has no effect on others any more. */
+  /** Simulates SIGKILL: the node no longer affects the others. */
   kill(node: TestNode): void {
     node.alive.value = false;
     this.net.leave(node.peerId);
@@ -178,7 +178,7 @@ export class JobCluster {
     return this.events.filter((event) => event.kind === kind);
   }
 
-  /** Checks that no attempt began twice. */
+  /** Returns the attempts that began more than once. */
   doubleAttempts(): readonly string[] {
     const seen = new Map<string, number>();
     for (const { id, attempt } of this.begun) {
@@ -188,7 +188,7 @@ export class JobCluster {
   }
 }
 
-/** The disk of a process, which ignores writes after the process was killed. */
+/** Wraps a store so that writes fail once the process is killed. */
 function mortal(kv: KeyValue, alive: { readonly value: boolean }): KeyValue {
   const guard = async (write: () => Promise<void>): Promise<void> => {
     if (!alive.value) throw new BzzzError('DISK_FAILED', 'the process is gone');

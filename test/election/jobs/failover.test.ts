@@ -1,4 +1,4 @@
-/** Jobs while leaders die: each is completed exactly once. */
+/** Tests that each background job completes exactly once while leaders and owners fail. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../../src/base/brands.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
@@ -7,7 +7,7 @@ import { type ClusterOptions, JobCluster, sleep, until } from './cluster.ts';
 
 const ids = (count: number): string[] => Array.from({ length: count }, (_, i) => `job-${i}`);
 
-/** A reproducible choice in [0, 1). */
+/** Returns a seeded generator of numbers in [0, 1). */
 function chances(seed: number): () => number {
   let state = seed * 2_654_435_761 + 1;
   return () => {
@@ -35,8 +35,8 @@ const allDone = (cluster: JobCluster, leader: number, jobs: readonly string[]) =
 };
 
 /**
- * Every job ended once, and ran once on nodes that live. What a dead node executed without telling
- * is the one execution more that nobody can know of.
+ * Asserts that every job ended once and ran once on the surviving nodes. A dead node may also have
+ * run it without reporting, which no protocol can prevent.
  */
 function expectExactlyOnce(cluster: JobCluster, jobs: readonly string[], dead: readonly PeerId[]) {
   expect(cluster.doubleAttempts()).toEqual([]);
@@ -52,7 +52,7 @@ function expectExactlyOnce(cluster: JobCluster, jobs: readonly string[], dead: r
 }
 
 describe('jobs', () => {
-  it('are each done once, spread over all members', async () => {
+  it('each run once, spread across all members', async () => {
     await withCluster(4, { voters: 3 }, async (cluster) => {
       cluster.promote(cluster.node(0), 1);
       const jobs = ids(40);
@@ -72,7 +72,7 @@ describe('jobs', () => {
     });
   });
 
-  it('with the same id are one job, or a conflict if they differ', async () => {
+  it('with the same id are deduplicated, or conflict if their content differs', async () => {
     await withCluster(3, {}, async (cluster) => {
       cluster.promote(cluster.node(0), 1);
       const twice = [1, 2].map((n) => cluster.node(n).service.submit('index', 'a', 'same'));
@@ -98,7 +98,7 @@ describe('jobs', () => {
     });
   });
 
-  it('are refused from members that the leader does not admit', async () => {
+  it('are rejected if the leader does not authorize the submitter', async () => {
     const admit = (from: PeerId, { kind }: { readonly kind: string }): void => {
       if (kind === 'refresh') throw new BzzzError('REFUSED_BY_POLICY', `${from} has no part`);
     };
@@ -116,7 +116,7 @@ describe('jobs', () => {
     });
   });
 
-  it('of one member can take half of the places, and the leader knows their owners', async () => {
+  it('from one member fill at most half of the capacity, and the leader knows their owners', async () => {
     const work = (_node: unknown, _id: string, signal: AbortSignal): Promise<void> =>
       new Promise((resolve) => signal.addEventListener('abort', () => resolve()));
     await withCluster(3, { work }, async (cluster) => {
@@ -150,7 +150,7 @@ describe('jobs', () => {
     });
   });
 
-  it('that fail are tried on other members, then given up', async () => {
+  it('that fail are retried on other members until the failure limit', async () => {
     const work: ClusterOptions['work'] = async (_, id) => {
       if (id === 'bad') throw new Error('no luck');
     };
@@ -166,7 +166,7 @@ describe('jobs', () => {
     });
   });
 
-  it('are not accepted without a leader, or by one without a majority', async () => {
+  it('are rejected if there is no leader or it has no quorum', async () => {
     const options = { submitMs: 80 };
     await withCluster(3, { options }, async (cluster) => {
       await expect(cluster.node(0).service.submit('repair', '', 'a')).rejects.toMatchObject({
@@ -186,7 +186,7 @@ describe('jobs', () => {
   });
 });
 
-describe('50 open jobs are each done exactly once if the leader is', () => {
+describe('50 open jobs each complete exactly once if the leader is', () => {
   const seeds = Array.from({ length: 6 }, (_, i) => i + 1);
   it.each(seeds)('killed at a random moment, seed %i', async (seed) => {
     const chance = chances(seed);
@@ -206,7 +206,7 @@ describe('50 open jobs are each done exactly once if the leader is', () => {
       expectExactlyOnce(cluster, jobs, [old.peerId]);
       expect(cluster.jobsAt(next).size).toBe(50);
 
-      // Back from the dead, it learns the same and does nothing again.
+      // After its restart, the old leader catches up and repeats no job.
       const before = cluster.executions.length;
       old.leader = { peerId: next.peerId, term: 2 as Term };
       await cluster.boot(old);
@@ -271,8 +271,8 @@ describe('50 open jobs are each done exactly once if the leader is', () => {
   });
 });
 
-describe('a leader without connection to the others', () => {
-  it('assigns no more jobs, and its old messages are refused afterwards', async () => {
+describe('a partitioned leader', () => {
+  it('stops assigning jobs, and its stale messages are rejected after the partition heals', async () => {
     const work = async () => sleep(15);
     await withCluster(5, { work }, async (cluster) => {
       const [old, next] = [cluster.node(0), cluster.node(1)];
@@ -302,7 +302,7 @@ describe('a leader without connection to the others', () => {
   });
 });
 
-describe('owners of jobs', () => {
+describe('job owners', () => {
   it('are replaced once if they die, and keep their jobs while connected', async () => {
     let slow = true;
     const work: ClusterOptions['work'] = async () => {
@@ -365,7 +365,7 @@ describe('owners of jobs', () => {
     }
   });
 
-  it('lose a job that does not end within its time-out', async () => {
+  it('lose a job that exceeds its timeout', async () => {
     const work: ClusterOptions['work'] = async (_, id, signal) => {
       if (id !== 'stuck' || cluster.begun.length > 1) return;
       await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()));
@@ -401,7 +401,7 @@ describe('owners of jobs', () => {
 });
 
 describe('new voters', () => {
-  it('get a copy of the jobs, and the leader reports when they have it', async () => {
+  it('receive a replica of the job table, and the leader reports when they have it', async () => {
     await withCluster(5, { voters: 1 }, async (cluster) => {
       cluster.promote(cluster.node(0), 1);
       await cluster.node(4).service.submit('repair', '', 'a');

@@ -1,4 +1,4 @@
-/** Which member gets which job, and when it is taken back. */
+/** Tests the scheduling policy: which member gets a job, and when the leader takes it back. */
 import { describe, expect, it } from 'vitest';
 import { millis, type PeerId, type Term } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
@@ -37,8 +37,8 @@ const facts = (more: Partial<PlanFacts> = {}): PlanFacts => ({
   ...more,
 });
 
-describe('the plan of the leader', () => {
-  it('spreads jobs over the members, alike on every node', () => {
+describe('planJobs', () => {
+  it('spreads jobs across the members deterministically', () => {
     const table = submitted(...Array.from({ length: 200 }, (_, i) => `job-${i}`));
     const plan = planJobs(table, facts());
     const reversed = planJobs(table, facts({ present: new Set([...peers].reverse()) }));
@@ -50,7 +50,7 @@ describe('the plan of the leader', () => {
     expect(counts.reduce((a, b) => a + b)).toBe(200);
   });
 
-  it('gives no job to a member that is not ready, unless no other one is there', () => {
+  it('assigns a job to an unready member only if there is no other', () => {
     const table = submitted(...Array.from({ length: 50 }, (_, i) => `job-${i}`));
     const owners = (present: readonly PeerId[]) => {
       const isReady = (peer: PeerId) => peer !== A;
@@ -62,13 +62,13 @@ describe('the plan of the leader', () => {
     expect(owners([A])).toContain(A);
   });
 
-  it('respects the limits of each owner, and assigns the oldest jobs first', () => {
+  it('respects the per-owner limit and assigns the oldest jobs first', () => {
     const ids = Array.from({ length: LIMITS.jobsPerOwner + 5 }, (_, i) => `job-${i}`);
     const plan = planJobs(submitted(...ids), facts({ present: new Set([A]) }));
     expect(plan.map(({ id }) => id)).toEqual(ids.slice(0, LIMITS.jobsPerOwner));
   });
 
-  it('assigns a failed job to the next member in rank, then starts from the front', () => {
+  it('assigns a failed job to the next member in rank, wrapping around', () => {
     const seen: PeerId[] = [];
     let last: PeerId | undefined;
     for (let i = 0; i < 8; i++) {
@@ -94,14 +94,14 @@ describe('the plan of the leader', () => {
   const released = { type: 'release', id: 'j', attempt: 1 };
   const away = new Set([B, C]);
 
-  it('takes back at once a job that a disconnected owner has not begun', () => {
+  it('immediately releases a job that a disconnected owner has not begun', () => {
     const plan = planJobs(given, facts({ present: away }));
     expect(plan[0]).toEqual(released);
     expect(plan[1]).toMatchObject({ type: 'assign', id: 'j' });
     expect([B, C]).toContain(plan[1]?.type === 'assign' ? plan[1].owner : undefined);
   });
 
-  it('waits for a disconnected owner that has begun, until its time is up', () => {
+  it('releases a job that a disconnected owner has begun only after the grace period', () => {
     const at = (ms: number) => facts({ present: away, seenAt: () => millis(ms) });
     expect(planJobs(begun, at(951))).toEqual([]);
     expect(planJobs(begun, at(950))[0]).toEqual(released);
@@ -109,7 +109,7 @@ describe('the plan of the leader', () => {
     expect(planJobs(begun, removed)[0]).toEqual(released);
   });
 
-  it('takes back a job from a connected owner whose lease has expired', () => {
+  it('releases a job from a connected owner whose lease has expired', () => {
     const at = (ms: number) => facts({ confirmedAt: () => millis(ms) });
     expect(planJobs(begun, at(901))).toEqual([]);
     expect(planJobs(begun, at(900))[0]).toEqual(released);
@@ -117,7 +117,7 @@ describe('the plan of the leader', () => {
     expect(next?.type === 'assign' && next.owner !== A).toBe(true);
   });
 
-  it('plans only valid changes, also for a job in its last attempt', () => {
+  it('plans only valid changes, even for a job on its last attempt', () => {
     let table = begun;
     for (let n = 1; n < LIMITS.jobFailures; n++) {
       table = apply(

@@ -1,4 +1,4 @@
-/** Snapshots of the job table: encoding, verification, and the copy on a voter. */
+/** Tests snapshots of the job table: encoding, verification, and a voter's replica. */
 
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId, PeerId, Term } from '../../../src/base/brands.ts';
@@ -32,7 +32,7 @@ beforeAll(async () => {
   other = await testSigner('other');
 });
 
-/** @param marks other subjects make another table of the same version. */
+/** @param marks a suffix for the subjects, to build a different table with the same version. */
 function tableOf(count: number, marks = ''): JobTable {
   const draft = new TableBatch(EMPTY_TABLE, { term: term(1), time: 5 });
   for (let i = 0; i < count; i++) {
@@ -59,13 +59,13 @@ describe('the Merkle root of RFC 6962', () => {
     [5, '4e3bbb1f7b478dcfe71fb631631519a3bca12c9aefca1612bfce4c13a86264d4'],
     [6, '76e67dadbcdf1e10e1b74ddc608abd2f98dfb16fbce75277b5232a127f2087ef'],
   ];
-  it.each(roots)('over %i leaves', (count, root) => {
+  it.each(roots)('matches the test vector for %i leaves', (count, root) => {
     expect(toHex(merkleRoot(leaves.slice(0, count).map(leafHash)))).toBe(root);
   });
 });
 
 describe('a snapshot', () => {
-  it('is decoded to the same table, whatever its size', () => {
+  it('round-trips tables of any size', () => {
     for (const count of [0, 1, 200]) {
       const table = tableOf(count);
       const { signed, chunks } = seal(table, 4);
@@ -96,7 +96,7 @@ describe('a snapshot', () => {
     );
   });
 
-  it('differs in one chunk after a change of one job', () => {
+  it('differs in one chunk after one job changes', () => {
     const before = tableOf(200);
     const draft = new TableBatch(before, { term: term(1), time: 5 });
     draft.apply({ type: 'assign', id: 'job-17', owner: leader.peerId });
@@ -117,13 +117,13 @@ describe('a snapshot', () => {
     ['with another root', (m) => ({ ...m, root: new Uint8Array(32) }), 'BAD_MESSAGE'],
     ['with a chunk less', (m) => ({ ...m, chunks: m.chunks.slice(1) }), 'BAD_MESSAGE'],
   ];
-  it.each(forged)('is refused: %s', (_name, forge, expected) => {
+  it.each(forged)('is rejected: %s', (_name, forge, expected) => {
     const { manifest } = seal(tableOf(60)).signed;
     const bytes = leader.seal(`bzzz/${clusterId}/snapshot/1`, encode(forge(manifest)));
     expect(() => openManifest(bytes, clusterId)).toThrow(code(expected));
   });
 
-  it('is refused if it is of another cluster or altered', () => {
+  it('is rejected if it is from another cluster or was altered', () => {
     const { bytes } = seal(tableOf(3)).signed;
     expect(() => openManifest(bytes, 'cd'.repeat(32) as ClusterId)).toThrow(code('BAD_MESSAGE'));
     const bent = new Uint8Array(bytes);
@@ -131,7 +131,7 @@ describe('a snapshot', () => {
     expect(() => openManifest(bent, clusterId)).toThrow(code('BAD_MESSAGE'));
   });
 
-  it('is refused with a damaged, missing or exchanged chunk', () => {
+  it('is rejected if a chunk is corrupted, missing or swapped', () => {
     const { signed, chunks } = seal(tableOf(60));
     const [name = '', bytes = new Uint8Array()] = [...chunks][0] ?? [];
     const bent = new Uint8Array(bytes);
@@ -145,7 +145,7 @@ describe('a snapshot', () => {
     expect(() => openTable(signed.manifest, less)).toThrow(code('BAD_MESSAGE'));
   });
 
-  it('is newer with a higher term, then with a higher version', () => {
+  it('is ordered by term, then by version', () => {
     const root = new Uint8Array(32);
     const at = (t: number, stateVersion: number, r = root): Manifest => ({
       schemaVersion: 1,
@@ -176,7 +176,7 @@ describe('a snapshot', () => {
   });
 });
 
-describe('a voter that stores the jobs', () => {
+describe("a voter's replica", () => {
   const disks = () => new Map<string, Uint8Array>();
 
   async function voter(disk: Map<string, Uint8Array>, fenced = { term: 0 }) {
@@ -222,7 +222,7 @@ describe('a voter that stores the jobs', () => {
     expect(chunks, 'chunks of the old state are gone').toHaveLength(next.chunks.size);
   });
 
-  it('requests a damaged chunk again', async () => {
+  it('requests a corrupted chunk again', async () => {
     const { replica, store } = await voter(disks());
     const snapshot = seal(tableOf(60));
     const bodies = [...snapshot.chunks.values()].map((bytes) => new Uint8Array(bytes));
@@ -234,7 +234,7 @@ describe('a voter that stores the jobs', () => {
     expect(replica.table?.jobs.size).toBe(60);
   });
 
-  it('keeps its copy if it refuses a snapshot', async () => {
+  it('stays unchanged when it rejects a snapshot', async () => {
     const { replica, store } = await voter(disks());
     await store(seal(tableOf(5), 3));
     const held = replica.table;
@@ -253,7 +253,7 @@ describe('a voter that stores the jobs', () => {
     expect(await store(seal(tableOf(5), 6)), 'the same state of a later leader').toEqual([]);
   });
 
-  it('refuses a leader if it knows another one for that term', async () => {
+  it('rejects a leader if it knows a different one for that term', async () => {
     const replica = await Replica.open({
       clusterId,
       voters: () => [leader.peerId, other.peerId],
@@ -268,7 +268,7 @@ describe('a voter that stores the jobs', () => {
     expect((await asks(5)).manifest).toBeNull();
   });
 
-  it('refuses an earlier leader after it has answered a later one', async () => {
+  it('rejects an earlier leader after responding to a later one', async () => {
     const { replica, store } = await voter(disks());
     await store(seal(tableOf(2), 3));
     await connect(replica)(jobRpc.state, other.peerId, { v: 1, term: term(5) });
@@ -282,7 +282,7 @@ describe('a voter that stores the jobs', () => {
     expect(await store(seal(tableOf(4), 6))).toEqual([]);
   });
 
-  it('reports an error if its manifest is damaged', async () => {
+  it('reports an error if its manifest is corrupted', async () => {
     const disk = disks();
     await (await voter(disk)).store(seal(tableOf(5), 3));
     const [key = ''] = [...disk.keys()].filter((k) => k.endsWith('manifest'));
@@ -297,7 +297,7 @@ describe('a voter that stores the jobs', () => {
     expect(manifest).not.toBeNull();
   });
 
-  it('replaces a damaged chunk from the same snapshot', async () => {
+  it('repairs a corrupted chunk from the same snapshot', async () => {
     const disk = disks();
     const snapshot = seal(tableOf(60), 3);
     await (await voter(disk)).store(snapshot);

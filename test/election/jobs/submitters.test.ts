@@ -1,4 +1,4 @@
-/** Limits for the jobs of one member. */
+/** Tests the per-submitter quotas and fair queuing of jobs. */
 import { describe, expect, it } from 'vitest';
 import { millis, type PeerId, type Term } from '../../../src/base/brands.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
@@ -13,7 +13,7 @@ const [leader, flood, other] = peers as [PeerId, PeerId, PeerId];
 function scene() {
   const submitters = new Submitters(leader);
   const draft = new TableBatch(EMPTY_TABLE, { term: 1 as Term, time: 0 });
-  /** @returns how many of `count` jobs were taken. */
+  /** Submits `count` jobs and returns how many were accepted. */
   const submit = (from: PeerId, count: number): number => {
     for (let i = 0; i < count; i++) {
       const id = `${from}-${i}`;
@@ -42,18 +42,18 @@ function scene() {
 }
 
 describe('a member that submits too many jobs', () => {
-  it('leaves places for other members and for the leader', () => {
+  it('leaves capacity for other members and for the leader', () => {
     const { submit, submitters, draft } = scene();
     const shared = LIMITS.jobs - LIMITS.jobsOfLeader;
     expect(submit(flood, LIMITS.jobs)).toBe(shared / 2);
     expect(submit(other, 500)).toBe(500);
     expect(submit(leader, LIMITS.jobsOfLeader)).toBe(LIMITS.jobsOfLeader);
-    // The next turn knows the same.
+    // The quota still applies in the next batch.
     submitters.count(draft.table);
     expect(() => submitters.admit('one more', flood)).toThrow(/jobs of flood are waiting/);
   });
 
-  it('is served in turn with others, after the leader, and cannot occupy an owner', () => {
+  it('is served round-robin with others, after the leader, and cannot monopolize an owner', () => {
     const { submit, plan } = scene();
     submit(flood, 100);
     submit(other, 1);
@@ -61,7 +61,7 @@ describe('a member that submits too many jobs', () => {
     expect(plan([leader])).toEqual(['leader-0', 'flood-0', 'other-0', 'flood-1']);
   });
 
-  it('and the leader together give an owner no more jobs than fit into one message', () => {
+  it('cannot push an owner beyond the number of jobs that fit into one message', () => {
     const { submit, plan } = scene();
     submit(leader, LIMITS.jobsPerOwner - 1);
     submit(flood, 5);

@@ -1,4 +1,4 @@
-/** The rules of table.ts: each row of its table, and what must hold for any order of changes. */
+/** Tests each state transition of the job table, and its invariants under any order of changes. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../../src/base/brands.ts';
@@ -93,7 +93,7 @@ describe('the job table', () => {
     expect(now.table).toEqual(before.table);
   });
 
-  it('refuses changes of unknown jobs', () => {
+  it('ignores changes to unknown jobs', () => {
     for (const change of [assign(A), begin(A, 1), ended(A, 1), release(1)]) {
       expect(changeTable(EMPTY_TABLE, change)).toEqual({
         table: EMPTY_TABLE,
@@ -120,7 +120,7 @@ describe('the job table', () => {
     expect(done.table.version).toBe(4);
   });
 
-  it('accepts the result of an earlier owner until the next one has begun', () => {
+  it("accepts a past owner's result until the next owner has begun", () => {
     const open = walk(submit(), assign(A), begin(A, 1), release(1), ended(A, 1));
     expect(open.job).toMatchObject({ state: 'done', doneBy: A });
     const given = walk(submit(), assign(A), begin(A, 1), release(1), assign(B), ended(A, 1));
@@ -140,7 +140,7 @@ describe('the job table', () => {
     expect(walk(...changes).job).toMatchObject({ owner: null, result: 'failed by A' });
   });
 
-  it('refuses the id of an existing job with another subject', () => {
+  it('rejects the id of an existing job with a different subject', () => {
     const { table } = walk(submit());
     const other = { ...submit(), subject: 'else' } as JobChange;
     expect(() => changeTable(table, other)).toThrow(expect.objectContaining({ code: 'CONFLICT' }));
@@ -168,7 +168,7 @@ describe('the job table', () => {
     const peer = fc.constantFrom(A, B, 'C' as PeerId);
     const kinds = ['submit', 'assign', 'assign', 'begin', 'begin', 'release', 'failed', 'done'];
     const kind = fc.constantFrom(...kinds);
-    // Mostly what fits the job as it is, often enough what does not.
+    // Generate mostly changes that match the job's state, and enough that do not.
     const lag = fc.constantFrom(0, 0, 0, 0, 1, 2, -1);
     const wish = fc.record({ id, peer, kind, lag, own: fc.integer({ min: 0, max: 3 }) });
     const changeFor = (

@@ -1,4 +1,4 @@
-/** How a new leader gets the job table from the voters. */
+/** Tests how a new leader recovers the job table from the voters. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { ClusterId, PeerId, Term } from '../../../src/base/brands.ts';
 import { encode } from '../../../src/base/codec.ts';
@@ -30,10 +30,10 @@ function tableOf(count: number): JobTable {
 const seal = (count: number, term: number): Snapshot =>
   signSnapshot(tableOf(count), term as Term, leader, clusterId);
 
-/** What a voter answers. */
+/** A voter's scripted responses. */
 interface Fake {
   readonly snapshot?: Snapshot | undefined;
-  /** In place of the manifest. */
+  /** Sent instead of the snapshot's manifest. */
   readonly manifest?: Uint8Array;
   readonly fails?: ErrorCode;
   readonly chunks?: 'bent' | 'none' | 'down' | 'stale' | 'aborted';
@@ -41,7 +41,7 @@ interface Fake {
 
 interface Outcome {
   readonly found: Awaited<ReturnType<typeof takeOver>>;
-  /** Who was asked for chunks, in order. */
+  /** The peers that were asked for chunks, in order. */
   readonly asked: readonly PeerId[];
   readonly warnings: readonly string[];
 }
@@ -82,13 +82,13 @@ async function run(
 
 const fakes = (...pairs: readonly (readonly [PeerId, Fake])[]) => new Map(pairs);
 
-describe('a new leader that takes over the jobs', () => {
+describe('a new leader that recovers the job table', () => {
   it('starts with an empty table if there is none', async () => {
     const { found } = await run([A, B, C], fakes());
     expect(found).toEqual({ table: EMPTY_TABLE, from: undefined, damaged: new Map() });
   });
 
-  it('uses the copy of the highest term, then of the highest version', async () => {
+  it('uses the replica with the highest term, then the highest version', async () => {
     const { found } = await run(
       [A, B, C],
       fakes(
@@ -101,7 +101,7 @@ describe('a new leader that takes over the jobs', () => {
     expect(found.table).toEqual(tableOf(6));
   });
 
-  it('needs answers of a majority of the voters', async () => {
+  it('needs responses from a majority of the voters', async () => {
     const known = fakes([A, { snapshot: seal(5, 3) }], [D, { snapshot: seal(5, 3) }]);
     const alone = run([A, B, C], known, [A, D]);
     await expect(alone).rejects.toMatchObject({ code: 'NO_QUORUM', details: { have: 1, need: 2 } });
@@ -111,7 +111,7 @@ describe('a new leader that takes over the jobs', () => {
     expect(found.table.jobs.size).toBe(5);
   });
 
-  it('uses the newer copy of a former voter', async () => {
+  it("uses a former voter's replica if it is newer", async () => {
     const known = fakes([A, { snapshot: seal(5, 3) }], [D, { snapshot: seal(7, 4) }]);
     expect((await run([A, B, C], known, [A, B, C, D])).found.from).toBe(D);
   });
@@ -136,18 +136,18 @@ describe('a new leader that takes over the jobs', () => {
     },
   );
 
-  it('also gets chunks from members with an older copy', async () => {
+  it('also fetches chunks from members with an older replica', async () => {
     const draft = new TableBatch(tableOf(200), { term: 1 as Term, time: 5 });
     draft.apply({ type: 'assign', id: 'job-5', owner: leader.peerId });
     const newer = signSnapshot(draft.table, 3 as Term, leader, clusterId);
     const known = fakes([A, { snapshot: newer, chunks: 'bent' }], [B, { snapshot: seal(200, 3) }]);
-    // The damaged chunk is the first that is asked for; only if B has it, the state is complete.
+    // The corrupted chunk is requested first. The table is complete only if B has that chunk.
     const outcome = await run([A, B, C], known);
     expect(outcome.asked).toContain(B);
     expect(outcome.found.table.version).toBeGreaterThanOrEqual(200);
   });
 
-  it('does not count a voter with an incomplete copy', async () => {
+  it('does not count a voter with an incomplete replica', async () => {
     const broken: Fake = { snapshot: seal(60, 5), chunks: 'bent' };
     const known = fakes([A, broken], [B, { snapshot: seal(4, 4) }]);
     const { found } = await run([A, B, C], known);
@@ -155,7 +155,7 @@ describe('a new leader that takes over the jobs', () => {
     await expect(run([A, B, C], known, [A, B])).rejects.toMatchObject({ code: 'NO_QUORUM' });
   });
 
-  it('does not count a voter whose manifest is newer than this version or not signed', async () => {
+  it('does not count a voter whose manifest has a newer schema or no valid signature', async () => {
     const newer = leader.seal(`bzzz/${clusterId}/snapshot/1`, encode({ schemaVersion: 2 }));
     for (const manifest of [newer, new Uint8Array(40)]) {
       const known = fakes([A, { manifest }], [B, { snapshot: seal(4, 4) }]);

@@ -1,4 +1,4 @@
-/** The worker: which jobs it runs, and which results it stores. */
+/** Tests which jobs a worker runs and which results it stores. */
 
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../../src/base/brands.ts';
@@ -16,7 +16,7 @@ beforeAll(async () => {
   L = (await testSigner('leader')).peerId;
 });
 
-/** A host with a worker, and the answers of its leader. */
+/** A host with a worker and a scripted leader. */
 class Host {
   readonly disk: Map<string, Uint8Array>;
   readonly runs: string[] = [];
@@ -84,8 +84,8 @@ class Host {
   }
 }
 
-describe('a node that does jobs', () => {
-  it('asks before it begins, runs a job once, and reports until the leader confirms', async () => {
+describe('a job worker', () => {
+  it('asks before it begins, runs a job once, and reports until the leader acknowledges', async () => {
     const host = await Host.open(undefined, (d) => {
       d.settles = false;
     });
@@ -102,7 +102,7 @@ describe('a node that does jobs', () => {
     await host.worker.stop();
   });
 
-  it('runs no job without the permission of the leader', async () => {
+  it("runs no job without the leader's permission", async () => {
     const host = await Host.open(undefined, (d) => {
       d.grants = () => false;
     });
@@ -115,7 +115,7 @@ describe('a node that does jobs', () => {
     await host.worker.stop();
   });
 
-  it('refuses assignments of old leaders and of other members', async () => {
+  it('rejects assignments from stale leaders and from non-voters', async () => {
     const host = await Host.open();
     await host.assign('a', 1, 7);
     await expect(host.assign('b', 1, 6)).rejects.toMatchObject({ code: 'STALE_TERM' });
@@ -133,7 +133,7 @@ describe('a node that does jobs', () => {
     await host.worker.stop();
   });
 
-  it('reports the stored result if a job is assigned again, also after a restart', async () => {
+  it('reports the stored result if a job is reassigned, even after a restart', async () => {
     const first = await Host.open();
     await first.assign('a', 1);
     await until('done', () => first.reports.length === 1);
@@ -150,7 +150,7 @@ describe('a node that does jobs', () => {
     await second.worker.stop();
   });
 
-  it('does not run a job twice at the same time: the run counts for the later attempt', async () => {
+  it('does not run a job twice concurrently, and counts the run for the later attempt', async () => {
     let finish = (): void => {};
     const gate = new Promise<void>((resolve) => {
       finish = resolve;
@@ -189,7 +189,7 @@ describe('a node that does jobs', () => {
     expect(await first.held('a', 1)).toMatchObject({ state: 'running' });
     await first.worker.stop();
     expect(first.reports).toEqual([]);
-    // As a leader does: what was given again is granted under its last attempt only.
+    // Like a real leader, grant a reassigned job only for its latest attempt.
     const second = await Host.open(first.disk, (d) => {
       d.grants = ({ attempt }) => attempt === 2;
     });
@@ -219,7 +219,7 @@ describe('a node that does jobs', () => {
     await second.worker.stop();
   });
 
-  it('limits the jobs that run at the same time, and refuses those without an executor', async () => {
+  it('limits concurrent jobs, and refuses those that have no executor', async () => {
     let most = 0;
     let now = 0;
     const host = await Host.open(undefined, (d) => {
@@ -238,7 +238,7 @@ describe('a node that does jobs', () => {
     await host.worker.stop();
   });
 
-  it('does not run a job if it cannot record its begin', async () => {
+  it('does not run a job if it cannot record the start', async () => {
     const host = await Host.open();
     host.disk.set = () => {
       throw new BzzzError('DISK_FAILED', 'no space');
@@ -250,7 +250,7 @@ describe('a node that does jobs', () => {
     await host.worker.stop();
   });
 
-  it('cuts long results after a complete character', async () => {
+  it('truncates long results at a character boundary', async () => {
     const host = await Host.open(undefined, (d) => {
       d.work = async () => `x${'\u{1f41d}'.repeat(600)}`;
     });

@@ -1,4 +1,6 @@
-/** Which messages the machine accepts, when a node becomes a candidate, and restarts. */
+/**
+ * Tests which messages the election machine accepts, when a node campaigns, and how it restarts.
+ */
 import { describe, expect, it } from 'vitest';
 import { millis } from '../../../src/base/brands.ts';
 import { wakeAt } from '../../../src/election/machine/machine.ts';
@@ -26,8 +28,8 @@ const three = (): Cluster => {
   return cluster;
 };
 
-describe('the machine accepts messages', () => {
-  it('from members only', () => {
+describe('the election machine', () => {
+  it('ignores messages from non-members', () => {
     const cluster = three();
     cluster.say('X', 'B', vote(9));
     expect(cluster.told()).toEqual(transcript`
@@ -38,7 +40,7 @@ describe('the machine accepts messages', () => {
     expect(cluster.host('B').disk.term).toBe(1);
   });
 
-  it('of current terms only: a heartbeat of a lower term is answered with the newer one', () => {
+  it('replies to a stale heartbeat with the newer term', () => {
     const cluster = three();
     cluster.say('A', 'B', beat(7));
     cluster.mail.length = 0;
@@ -51,7 +53,7 @@ describe('the machine accepts messages', () => {
     expect(cluster.answer('B')).toEqual(beatReply(7, 3));
   });
 
-  it('of current terms only: other old messages are not answered', () => {
+  it('does not reply to other stale messages', () => {
     const cluster = three();
     cluster.say('A', 'B', beat(7));
     cluster.mail.length = 0;
@@ -63,7 +65,7 @@ describe('the machine accepts messages', () => {
     expect(cluster.mail).toEqual([]);
   });
 
-  it('of one leader per term: a second one is ignored', () => {
+  it('ignores a second leader in the same term', () => {
     const cluster = three();
     cluster.say('C', 'B', beat(1));
     cluster.say('C', 'A', beat(1));
@@ -76,7 +78,7 @@ describe('the machine accepts messages', () => {
     expect(cluster.leaders()).toBe('A:A1 B:A1 C:A1');
   });
 
-  it('of a leader in a higher term, which is stored and followed, even by a leader', () => {
+  it('persists a higher term and follows its leader, even if it is a leader itself', () => {
     const cluster = three();
     cluster.say('B', 'A', beat(5));
     expect(cluster.told()).toEqual(transcript`
@@ -88,7 +90,7 @@ describe('the machine accepts messages', () => {
     `);
   });
 
-  it('from voters only: with a leader that was demoted, it compares rosters', () => {
+  it('ignores a demoted leader and syncs rosters with it', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.elect('A');
     cluster.cut('A', 'BC');
@@ -98,7 +100,7 @@ describe('the machine accepts messages', () => {
     cluster.settle();
     cluster.heal();
     cluster.told();
-    // In whatever term it thinks that it leads.
+    // This holds whatever term it claims to lead.
     cluster.say('A', 'C', beat(9));
     expect(cluster.told().slice(0, 2)).toEqual(transcript`
       A -> C: beat 9 #1 @4
@@ -109,7 +111,7 @@ describe('the machine accepts messages', () => {
     expect(cluster.host('A').chain.epoch).toBe(5);
   });
 
-  it('of a newly promoted leader as soon as it has the newer roster', () => {
+  it('follows a newly promoted leader as soon as it has the newer roster', () => {
     const cluster = new Cluster({ voters: 'ABC', others: 'D' });
     cluster.elect('A');
     cluster.cut('B', 'ACD');
@@ -134,7 +136,7 @@ describe('the machine accepts messages', () => {
 });
 
 describe('a member that is not a voter', () => {
-  it('follows the leader, and refuses old leaders (E5)', () => {
+  it('follows the leader and rejects stale leaders (E5)', () => {
     const cluster = new Cluster({ voters: 'A', others: 'D' });
     cluster.start();
     cluster.run(0);
@@ -162,7 +164,7 @@ describe('a member that is not a voter', () => {
     expect(cluster.answer('D')).toMatchObject({ refusal: 'ineligible', vote: null });
   });
 
-  it('gives up a silent leader after three time-outs, without a candidacy', () => {
+  it('forgets a silent leader after three timeouts, without campaigning', () => {
     const cluster = new Cluster({ voters: 'A', others: 'D' });
     cluster.start();
     cluster.run(0);
@@ -175,7 +177,7 @@ describe('a member that is not a voter', () => {
     expect(wakeAt(cluster.state('D'))).toBe(Number.POSITIVE_INFINITY);
   });
 
-  it('notices at once that the leader closed its connection', () => {
+  it("notices immediately when the leader's connection closes", () => {
     const cluster = new Cluster({ voters: 'A', others: 'D' });
     cluster.start();
     cluster.run(0);
@@ -185,7 +187,7 @@ describe('a member that is not a voter', () => {
     expect(wakeAt(cluster.state('D'))).toBe(Number.POSITIVE_INFINITY);
   });
 
-  it('adopts a higher term from a late reply, without a candidacy', () => {
+  it('adopts a higher term from a late reply, without campaigning', () => {
     const cluster = new Cluster({ voters: 'A', others: 'D' });
     cluster.start('D');
     cluster.say('A', 'D', preVoteReply(6, 'term', { epoch: epoch(1) }));
@@ -226,7 +228,7 @@ describe('closed and new connections', () => {
 });
 
 describe('a restart', () => {
-  it('counts like a message of a leader, and causes no election', () => {
+  it('counts as hearing from a leader, and causes no election', () => {
     const cluster = three();
     cluster.kill('B');
     cluster.start('B');
@@ -262,7 +264,7 @@ describe('a restart', () => {
     expect(cluster.answer('B')).toMatchObject({ refusal: null });
   });
 
-  it('with a roster of a higher term is followed by a candidacy in a term above both', () => {
+  it('with a roster of a higher term leads to a campaign in a term above both', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.host('A').disk = { ...NOTHING, term: term(5) };
     cluster.elect('A');
@@ -270,7 +272,7 @@ describe('a restart', () => {
     cluster.settle();
     expect(cluster.host('B').chain.facts.term).toBe(6);
     for (const name of 'ABC') cluster.kill(name);
-    // As after a recovery: these two have the roster, but never heard its leader.
+    // As after a recovery: these two have the roster, but have never heard from its leader.
     for (const name of 'BC') cluster.host(name).disk = { ...NOTHING };
     cluster.start('BC');
     cluster.run(700);
@@ -286,7 +288,7 @@ describe('a restart', () => {
   });
 });
 
-describe('a requested candidacy', () => {
+describe('a requested campaign', () => {
   it('is refused by voters that have a leader', () => {
     const cluster = three();
     cluster.input('B', { type: 'campaign', trigger: 'manual' });
@@ -301,7 +303,7 @@ describe('a requested candidacy', () => {
     expect(cluster.leaders()).toBe('A:A1 B:A1 C:A1');
   });
 
-  it('has its reason in the election that follows', () => {
+  it('passes its trigger on to the resulting election', () => {
     const cluster = three();
     cluster.cut('A', 'BC');
     for (const name of 'BC') cluster.input(name, { type: 'campaign', trigger: 'discovery' });
@@ -309,7 +311,7 @@ describe('a requested candidacy', () => {
     expect(cluster.effectsOf('B', 'elected')).toMatchObject([{ term: 2, trigger: 'discovery' }]);
   });
 
-  it('never delays a candidacy', () => {
+  it('never postpones a campaign that is already due', () => {
     const cluster = three();
     cluster.cut('A', 'BC');
     cluster.pass(wakeAt(cluster.state('C')) - cluster.now - 1);
@@ -326,8 +328,8 @@ describe('a requested candidacy', () => {
   });
 });
 
-describe('a change of the roster', () => {
-  it('ends a candidacy, and another begins at once', () => {
+describe('a roster change', () => {
+  it('cancels a candidacy, and a new one begins immediately', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.start();
     cluster.pass(700);
@@ -354,7 +356,7 @@ describe('a change of the roster', () => {
     `);
   });
 
-  it('makes a member a voter that first waits for its leader', () => {
+  it('that promotes a member makes it wait for its leader before campaigning', () => {
     const cluster = new Cluster({ voters: 'AB', others: 'C' });
     cluster.elect('A');
     cluster.propose('A', 'w', promote('C'));
@@ -363,7 +365,7 @@ describe('a change of the roster', () => {
     expect(cluster.leaders()).toBe('A:A1 B:A1 C:A1');
   });
 
-  it('that removes this node stops its candidacies', () => {
+  it('that removes this node stops it from campaigning', () => {
     const cluster = three();
     cluster.propose('A', 'w', remove('C'));
     cluster.settle();
@@ -378,7 +380,7 @@ describe('a change of the roster', () => {
     expect(cluster.host('C').disk.term).toBe(1);
   });
 
-  it('that leaves one voter makes it the leader without a time-out', () => {
+  it('that leaves one voter makes it the leader without a timeout', () => {
     const cluster = new Cluster({ voters: 'AB' });
     cluster.elect('A');
     cluster.propose('A', 'w', demote('A'));
@@ -388,7 +390,7 @@ describe('a change of the roster', () => {
   });
 });
 
-describe('a request to take over leadership', () => {
+describe('a TimeoutNow message', () => {
   it('is accepted from the leader of this term only', () => {
     const cluster = three();
     cluster.say('C', 'B', stand(1));
@@ -415,7 +417,7 @@ describe('a request to take over leadership', () => {
   });
 });
 
-describe('proposals of another term', () => {
+describe('a proposal', () => {
   const body = (cluster: Cluster) => ({
     v: 1 as const,
     epoch: epoch(5),
@@ -425,7 +427,7 @@ describe('proposals of another term', () => {
     time: 0,
   });
 
-  it('that is lower are answered with the newer term and no signature', () => {
+  it('from a lower term gets the newer term in reply, and no signature', () => {
     const cluster = three();
     cluster.say('A', 'B', beat(7));
     cluster.say('A', 'B', proposal(1, body(cluster)));
@@ -433,7 +435,7 @@ describe('proposals of another term', () => {
     expect(cluster.host('B').disk.accepted).toBeNull();
   });
 
-  it('that is higher make their sender the leader', () => {
+  it('from a higher term makes the receiver follow its sender', () => {
     const cluster = three();
     cluster.say('C', 'B', proposal(3, body(cluster)));
     expect(cluster.host('B').disk).toMatchObject({ term: 3, accepted: { ballot: 3 } });
@@ -441,8 +443,8 @@ describe('proposals of another term', () => {
   });
 });
 
-describe('the timer of the machine', () => {
-  it('has no effect before its time', () => {
+describe('the election timer', () => {
+  it('has no effect before its deadline', () => {
     const cluster = three();
     const [follower, leader] = [cluster.state('B'), cluster.state('A')];
     cluster.pass(1);
@@ -453,7 +455,7 @@ describe('the timer of the machine', () => {
     expect(wakeAt(follower)).toBeGreaterThan(wakeAt(leader));
   });
 
-  it('delays candidacies by rank, with some randomness', () => {
+  it('staggers campaigns by rank, with jitter', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.chance = 0.5;
     cluster.host('C').ranking = [peer('A'), peer('B')];

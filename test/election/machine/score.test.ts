@@ -1,4 +1,4 @@
-/** The score that orders candidacies and triggers voluntary transfers. */
+/** Tests the voter score, which orders campaigns and triggers voluntary leadership transfers. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { millis, type PeerId } from '../../../src/base/brands.ts';
@@ -33,7 +33,7 @@ const worst: Observation = {
   termsLed: 0,
 };
 
-describe('the parts of a score', () => {
+describe('the score components', () => {
   it.each<[string, Partial<Observation>, object]>([
     ['nothing yet', {}, { uptime: 0, capabilities: 0, resources: 0, experience: 0 }],
     ['half an hour', { connectedMs: HOUR / 2 }, { uptime: 0.5 }],
@@ -66,7 +66,7 @@ describe('the parts of a score', () => {
     expect(scoreComponents({ ...worst, ...extra }, known)).toMatchObject(expected);
   });
 
-  it('give full marks for capabilities if this host has none to compare with', () => {
+  it('give the full capability score if this host has none to compare with', () => {
     expect(scoreComponents(worst, { suites: [], protocols: [] }).capabilities).toBe(1);
   });
 
@@ -95,7 +95,7 @@ describe('the parts of a score', () => {
 });
 
 describe('the score', () => {
-  it('is the weighted sum of its parts', () => {
+  it('is the weighted sum of its components', () => {
     const seen: Observation = {
       connectedMs: HOUR / 2,
       capabilities: { suites: ['ed25519'], protocols: ['mpc/1'] },
@@ -109,7 +109,7 @@ describe('the score', () => {
     expect(scoreOf(seen, known, onlyNetwork)).toBe(0.5);
   });
 
-  it('counts what a peer reports itself with at most 0.3', () => {
+  it('caps the self-reported components at 0.3', () => {
     const bragging = { ...worst, capabilities: best.capabilities, resources: best.resources };
     const gained = scoreOf(bragging, known) - scoreOf(worst, known);
     expect(gained).toBeCloseTo(SELF_REPORTED_CAP, 9);
@@ -157,7 +157,7 @@ describe('the ranking', () => {
     );
   });
 
-  it('is by score first, then by a hash with the term', () => {
+  it('orders by score, then by a hash that includes the term', () => {
     const three = PEERS.slice(0, 3);
     const levels = [0, 0.05, 0.1];
     for (let n = 0; n < 12; n++) {
@@ -191,7 +191,7 @@ describe('a voluntary transfer', () => {
     now: millis(now),
     minTermMs: MIN,
   });
-  /** Looks once a second at what `scores` says. @returns the second in which it was proposed. */
+  /** Checks `scores` once a second, and returns the first transfer advised and its time. */
   const watch = (scores: (second: number) => ReadonlyMap<PeerId, number>, seconds = 120) => {
     let seen: TransferWatch = new Map();
     for (let second = 0; second < seconds; second++) {
@@ -202,7 +202,7 @@ describe('a voluntary transfer', () => {
     return undefined;
   };
 
-  it('goes to a voter that was clearly better for longer than the shortest term', () => {
+  it('goes to a voter that has been clearly better for longer than the minimum term', () => {
     expect(watch(() => scored(0.3, 0.6, 0.4))).toEqual({ second: 31, target: 'b' });
   });
 

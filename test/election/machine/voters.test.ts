@@ -1,4 +1,4 @@
-/** The plan for promotions and demotions: single cases and properties. */
+/** Example and property tests for the planner of voter promotions and demotions. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Epoch, PeerId } from '../../../src/base/brands.ts';
@@ -14,7 +14,7 @@ interface Host {
   readonly role?: Role;
   readonly noVoter?: boolean;
   readonly wasDemoted?: boolean;
-  /** undefined: connected. */
+  /** Undefined if the host is connected. */
   readonly awayMs?: number;
   /** How many epochs its roster is behind. */
   readonly behind?: number;
@@ -65,7 +65,7 @@ const applied = (world: World, change: Change): World => {
   return { ...world, voters: world.voters.filter((name) => name !== change.peer) };
 };
 
-/** Asks again and again, every change certified at once. @returns all worlds, also the first. */
+/** Applies planned changes until none is left. Returns every state, including the first. */
 function run(first: World): readonly World[] {
   const worlds = [first];
   for (let world = first; ; ) {
@@ -131,7 +131,7 @@ it('a member whose epoch is unknown is not promoted', () => {
   expect(planVoters({ ...facts, epochOf: () => undefined })).toBeUndefined();
 });
 
-it('a member one epoch behind is promoted only to leave an even number of voters', () => {
+it('a member one epoch behind is promoted only to get from an even to an odd number of voters', () => {
   const all = [...hosts('ab'), host('c', { behind: 1 })];
   expect(plan({ voters: ['a'], hosts: all })).toBe('-');
   expect(plan({ voters: ['a', 'b'], hosts: all })).toBe('+c');
@@ -172,7 +172,7 @@ describe('replacing lost voters', () => {
     expect(path({ voters: five, hosts: all })).toBe('abcde abcdef abcdf abcdfg abcfg');
   });
 
-  it('leaves an even number by a demotion if no member can be promoted', () => {
+  it('demotes to reach an odd number if no member can be promoted', () => {
     const lost = [...hosts('abc'), host('d', { awayMs: LOST })];
     expect(path({ voters: ['a', 'b', 'c', 'd'], hosts: lost })).toBe('abcd abc');
     const late = [...hosts('abc'), host('d', { awayMs: LATE })];
@@ -249,7 +249,7 @@ describe('starting from any roster', () => {
     world.voters.filter((name, i) => i === 0 || !isAway(world, name)).length;
   const hasMajority = (world: World): boolean => here(world) >= majority(world.voters.length);
 
-  it('the plan ends, and connected voters are a majority all the time', () => {
+  it('the plan terminates, and a majority of the voters stays connected throughout', () => {
     let moved = 0;
     fc.assert(
       fc.property(anyWorld, (first) => {
@@ -264,7 +264,7 @@ describe('starting from any roster', () => {
         }
         if (worlds.length > 1) expect(hasMajority(first)).toBe(true);
         const last = worlds.at(-1) ?? first;
-        // Begun at an odd number it rests at none that is even.
+        // A plan that starts with an odd number of voters never ends with an even one.
         if (first.voters.length % 2 === 1) expect(last.voters.length % 2).toBe(1);
       }),
       { numRuns: 1_000 },
@@ -284,7 +284,7 @@ describe('starting from any roster', () => {
           expect(hasMajority(world)).toBe(true);
           const next = applied(world, change);
           expect(hasMajority(next)).toBe(true);
-          // Whoever is promoted is here, whoever is demoted is lost.
+          // Only connected members are promoted, and only lost voters are demoted.
           const subject = now.find(({ name }) => name === ('peer' in change ? change.peer : ''));
           expect(subject?.awayMs ?? 0).toSatisfy((ms: number) =>
             change.kind === 'promote' ? ms === 0 : ms > 10 * MINUTE,

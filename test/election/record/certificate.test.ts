@@ -1,4 +1,4 @@
-/** Verification of votes and leader certificates. */
+/** Tests the verification of signed votes and leader certificates. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
@@ -43,7 +43,7 @@ const verify = (bytes: Uint8Array) => verifyLeaderCertificate(bytes, CHAIN);
 const sorted = (peers: readonly PeerId[]) => [...peers].sort(compareText);
 
 describe('a signed vote', () => {
-  it('is verified with its content and voter', () => {
+  it('yields its content and voter when verified', () => {
     const sealed = signVote(CLUSTER_ID, ben, vote());
     expect(openVote(CLUSTER_ID, sealed)).toEqual({ ...vote(), voter: ben.peerId });
     expect(sealed.length).toBeLessThanOrEqual(LIMITS.voteBytes);
@@ -170,11 +170,11 @@ describe('a leader certificate', () => {
     ['too many bytes', 'form', new Uint8Array(LIMITS.leaderCertificateBytes + 1)],
     ['no CBOR', 'form', new Uint8Array([0xff])],
     ['nothing', 'form', new Uint8Array()],
-  ])('is refused with %s: %s', (_what, violation, bytes) => {
+  ])('is rejected with %s: %s', (_what, violation, bytes) => {
     expect(violationOf(() => verify(bytes))).toBe(violation);
   });
 
-  it('names the missing epoch if the roster here is too old', () => {
+  it('names the missing epoch if the local roster is too old', () => {
     const behind = chainWith([admit(ben), promote(ben)]);
     const work = () => verifyLeaderCertificate(certificateOf(), behind);
     expect(violationOf(work)).toBe('epoch-unknown');
@@ -198,7 +198,7 @@ describe('a leader certificate', () => {
     expect(violationOf(() => verify(rawCertificate(mixed)))).toBe('order');
   });
 
-  it('cannot be made with an invalid vote', () => {
+  it('cannot be created with an invalid vote', () => {
     const election = { term: term(7), epoch: epoch(THREE), leader: ada.peerId };
     const votes = [first, new Uint8Array(40)];
     expect(() => encodeLeaderCertificate(CLUSTER_ID, { ...election, votes }, 3)).toThrow(

@@ -1,4 +1,4 @@
-/** Publishing the record that names the leader. */
+/** Tests the publisher of the DHT record that names the leader. */
 import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { LIMITS } from '../../../src/base/limits.ts';
@@ -45,7 +45,7 @@ function setup() {
 }
 
 describe('the publisher of the leader record', () => {
-  it('publishes at once, and again long before the record expires', async () => {
+  it('publishes immediately, and renews long before the record expires', async () => {
     const { clock, heads, publisher, settle } = setup();
     publisher.elected(election(7));
     await settle();
@@ -97,7 +97,7 @@ describe('the publisher of the leader record', () => {
     ]);
   });
 
-  it('tries again soon after a failure, with a newer record', async () => {
+  it('retries soon after a failure, with a newer record', async () => {
     const { clock, heads, wait, publisher, settle } = setup();
     wait.failing = true;
     publisher.elected(election(7));

@@ -1,3 +1,4 @@
+/** Tests scheduled key refreshes and who may request a refresh job. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../../src/base/brands.ts';
 import { millis } from '../../../src/base/brands.ts';
@@ -12,7 +13,7 @@ import { quietLogger } from '../../support/world.ts';
 
 const EVERY = 400_000;
 
-/** A clock whose pauses pass at once, and age the keys. */
+/** Sets up a clock whose sleeps return immediately and age the keys. */
 function world(failing = false) {
   let now = 0;
   const stop = new AbortController();
@@ -56,26 +57,26 @@ function world(failing = false) {
 }
 
 describe('scheduled refreshes', () => {
-  it('order a key that is old by the same name until the next slot: two leaders, one job', async () => {
+  it('use the same job id within a time slot, so two leaders create one job', async () => {
     const [one, two] = [world(), world()];
     await one.run();
     await two.run();
     expect([...one.subjects]).toEqual([`${'ab'.repeat(32)}@3`]);
     expect(new Set(one.ids)).toEqual(new Set(two.ids));
-    // It is looked at many times, and ordered under few names: four for each time it is over due.
+    // The key is checked many times but gets few job ids: four per refresh period.
     expect(one.ids.length).toBeGreaterThan(20);
     expect(new Set(one.ids).size).toBeLessThan(20);
     expect(one.ids[0]).toMatch(/^refresh-(ab){8}-3-4$/);
   });
 
-  it('go on where an order fails', async () => {
+  it('continue after a submission fails', async () => {
     const { ids, run } = world(true);
     await run();
     expect(ids.length).toBeGreaterThan(20);
   });
 });
 
-describe('a refresh by a job', () => {
+describe('a refresh job', () => {
   const [holder, requester, observer] = ['h', 'r', 'o'] as unknown as [PeerId, PeerId, PeerId];
   const party = {
     key: (name: string) => ({
@@ -85,17 +86,20 @@ describe('a refresh by a job', () => {
     }),
   };
 
-  it.each(['release', `${'ab'.repeat(32)}@3`])('of %s is for who has a part in the key', (key) => {
-    for (const asker of [holder, requester]) checkRefresher(party, asker, key);
-    expect(() => checkRefresher(party, observer, key)).toThrow(
-      expect.objectContaining({
-        code: 'REFUSED_BY_POLICY',
-        message: `o has no part in key ${key.split('@')[0]}`,
-      }),
-    );
-  });
+  it.each(['release', `${'ab'.repeat(32)}@3`])(
+    "for %s can be requested only by the key's holders and requesters",
+    (key) => {
+      for (const asker of [holder, requester]) checkRefresher(party, asker, key);
+      expect(() => checkRefresher(party, observer, key)).toThrow(
+        expect.objectContaining({
+          code: 'REFUSED_BY_POLICY',
+          message: `o has no part in key ${key.split('@')[0]}`,
+        }),
+      );
+    },
+  );
 
-  it('cannot have its id taken by another member before the leader orders it', async () => {
+  it('cannot be blocked by a member that takes its id before the leader does', async () => {
     const { ids, run } = world();
     await run();
     const [id = ''] = ids;

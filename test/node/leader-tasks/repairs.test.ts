@@ -1,4 +1,4 @@
-/** Repairs that the leader orders, with members that may disconnect meanwhile. */
+/** Tests replica repair jobs, including members that disconnect during one. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { encode } from '../../../src/base/codec.ts';
@@ -49,7 +49,7 @@ const turns = async (): Promise<void> => {
 };
 
 describe('a repair job', () => {
-  it('does not wait for a member that went away and stays away', async () => {
+  it('stops waiting for a member that stays disconnected', async () => {
     const { clock, repairs, see, listeners } = scene();
     let ended: string | undefined;
     const run = repairs.run(`holders:${doomed}`).then((text) => {
@@ -65,7 +65,7 @@ describe('a repair job', () => {
     expect(listeners.size).toBe(0);
   });
 
-  it('waits for one that comes back', async () => {
+  it('keeps waiting for a member that reconnects', async () => {
     const { clock, repairs, see } = scene();
     let ended = false;
     void repairs.run(`holders:${doomed}`).then(() => {
@@ -80,7 +80,7 @@ describe('a repair job', () => {
   });
 });
 
-it('an order to repair is taken from the member that the leader gave the job, and no other', async () => {
+it('a repair order is accepted only from the owner of the job', async () => {
   const { order } = scene();
   expect(await order(faithful, doomed)).toEqual(encode({ v: 1, checked: 4, whole: 4 }));
   const refused = { code: 'REFUSED_BY_POLICY' };

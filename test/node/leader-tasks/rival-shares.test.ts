@@ -1,3 +1,6 @@
+/**
+ * Tests the loop that refreshes keys for which a share from a competing session is still stored.
+ */
 import { expect, it } from 'vitest';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { KeyAge } from '../../../src/mpc/keys/key-age.ts';
@@ -14,7 +17,7 @@ const keyAged = (keyId: string, minutes: number) =>
     durable: true,
   }) as unknown as KeyAge;
 
-it('a key with the share of a rival link is refreshed after ten minutes, with backoff until that succeeds', async () => {
+it('a key with a rival share is refreshed after ten minutes, with backoff until that succeeds', async () => {
   const clock = testClock();
   const stopped = new AbortController();
   const attempts: string[] = [];

@@ -1,4 +1,4 @@
-/** A host's ranking of the voters, and its measure of how long they take to answer. */
+/** Tests a host's ranking of the voters and its estimate of the round-trip time to a quorum. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId, Term } from '../../../src/base/brands.ts';
 import {
@@ -12,12 +12,12 @@ const KNOWN = { suites: ['ed25519'], protocols: [] };
 
 interface Other {
   readonly peerId: PeerId;
-  /** 0: not connected. */
+  /** 0 if the peer is not connected. */
   readonly connectedMs: number;
   readonly rttMs?: number;
 }
 
-/** A host that was started an hour ago and sees the two others so. */
+/** Returns the ranking of a host that started an hour ago and observes these peers. */
 function observer(
   self: PeerId,
   others: readonly Other[],
@@ -49,8 +49,8 @@ function observer(
   return seen;
 }
 
-describe('the order of voters', () => {
-  it('is the same on two that lost sight of each other for a moment', () => {
+describe('the voter ranking', () => {
+  it('is the same on two hosts that were briefly disconnected from each other', () => {
     const one = observer(a, [
       { peerId: b, connectedMs: 10_000 },
       { peerId: c, connectedMs: HOUR_MS },
@@ -65,7 +65,7 @@ describe('the order of voters', () => {
     expect(other.scores().get(b)).toBeCloseTo(other.scores().get(a) ?? Number.NaN);
   });
 
-  it('ends with those that cannot do their part, this host included', () => {
+  it('puts unready voters last, including this host', () => {
     const others = [b, c].map((peerId) => ({ peerId, connectedMs: HOUR_MS / 2 }));
     for (const unready of [a, b]) {
       const seen = observer(a, others, (peer) => peer !== unready);
@@ -75,18 +75,18 @@ describe('the order of voters', () => {
   });
 });
 
-describe('the round trip to a majority', () => {
+describe('the round-trip time to a quorum', () => {
   const seen = (near: number, far: number): number =>
     observer(a, [
       { peerId: b, connectedMs: near, rttMs: 3 },
       { peerId: c, connectedMs: far, rttMs: 120 },
     ]).roundTripMs();
 
-  it('counts the voter that is left when the nearest one is gone', () => {
+  it('assumes that the nearest voter has failed', () => {
     expect(seen(HOUR_MS, HOUR_MS)).toBe(120);
   });
 
-  it('leaves out who is not connected, and is 0 when nobody is', () => {
+  it('ignores disconnected voters, and is 0 if none is connected', () => {
     expect(seen(HOUR_MS, 0)).toBe(3);
     expect(seen(0, 0)).toBe(0);
   });

@@ -1,4 +1,6 @@
-/** The leader's real duties under their watchdog, with default bounds and a virtual clock. */
+/**
+ * Tests the real leader tasks under their watchdog, with the default limits and a virtual clock.
+ */
 import { describe, expect, it } from 'vitest';
 import { type ClusterId, millis, type PeerId, type Term } from '../../../src/base/brands.ts';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
@@ -24,7 +26,7 @@ async function failAfter(clock: Clock, ms: number, code: ErrorCode = 'TIMEOUT'):
   throw new BzzzError(code, 'refused');
 }
 
-/** Runs a duty for three minutes. @returns the faults that it was reported for. */
+/** Runs a task for three minutes and returns the faults that the watchdog reported. */
 async function faultsOf(
   dutyOn: (clock: Clock) => LeaderTask,
   clock: TestClock = testClock(),
@@ -45,7 +47,7 @@ async function faultsOf(
   return [...faults];
 }
 
-describe('the duty that refreshes keys', () => {
+describe('the key refresh task', () => {
   const due = (name: string): KeyAge => ({
     name,
     keyId: name.repeat(64),
@@ -69,7 +71,7 @@ describe('the duty that refreshes keys', () => {
     expect(await faultsOf(duty(60 * MINUTE, async () => {}))).toEqual([]);
   });
 
-  it('is healthy while several submissions run into their timeout', async () => {
+  it('is healthy while several submissions time out', async () => {
     const submit = (clock: Clock) => failAfter(clock, JOB_DEFAULTS.submitMs);
     expect(await faultsOf(duty(60 * MINUTE, submit))).toEqual([]);
   });
@@ -89,8 +91,10 @@ describe('the duty that refreshes keys', () => {
   });
 });
 
-describe('the duty that arranges voters', () => {
-  /** A leader with two spare members, so that it keeps proposing a promotion. */
+describe('the voters task', () => {
+  /**
+   * Creates the task for a leader with two spare members, so that it keeps proposing a promotion.
+   */
   const duty = (propose: (clock: Clock) => Promise<unknown>) => (clock: Clock) => {
     const members = new Map([A, B, C].map((peerId) => [peerId, { peerId, role: 'persistent' }]));
     const announcement = { rosterEpoch: 2 };
@@ -116,11 +120,11 @@ describe('the duty that arranges voters', () => {
     return votersTask({ autoPromote: () => true, minTermMs: 0 }, deps as unknown as VotersTaskDeps);
   };
 
-  it('is healthy while a change of the roster runs into its timeout', async () => {
+  it('is healthy while a roster change times out', async () => {
     expect(await faultsOf(duty((clock) => failAfter(clock, 15_000)))).toEqual([]);
   });
 
-  it('is late to stop after a demotion only if it outlasts that timeout', async () => {
+  it('is reported as late to stop only if it outlasts that timeout', async () => {
     const demote = (ms: number, runner: LeaderTaskRunner): void => {
       if (ms === 1_000) void runner.demote(1 as Term);
     };
@@ -134,7 +138,7 @@ describe('the duty that arranges voters', () => {
   });
 });
 
-describe('the duty that hands out jobs', async () => {
+describe('the job scheduler', async () => {
   const signer = await testSigner('leader');
   /** @param failing members whose requests fail after `afterMs`. */
   const duty =
@@ -166,14 +170,14 @@ describe('the duty that hands out jobs', async () => {
     expect(await faultsOf(duty([C], LIMITS.directRequestMs + 500))).toEqual([]);
   });
 
-  it('is healthy when a voter names a newer term just before the demotion', async () => {
+  it('is healthy when a voter reports a newer term just before the demotion', async () => {
     const demote = (ms: number, runner: LeaderTaskRunner): void => {
       if (ms === 1_000) void runner.demote(1 as Term);
     };
     expect(await faultsOf(duty([C], 100, 'STALE_TERM'), testClock(), demote)).toEqual([]);
   });
 
-  it('is reported when a voter keeps naming a newer term and no demotion follows', async () => {
+  it('is reported when a voter keeps reporting a newer term and no demotion follows', async () => {
     expect(await faultsOf(duty([C], 100, 'STALE_TERM'))).toEqual([
       'jobs: ended by itself: refused',
     ]);

@@ -1,4 +1,4 @@
-/** What keeps a host from doing its part, and what does not. */
+/** Tests which disk, clock and network conditions make a host unready. */
 import { describe, expect, it } from 'vitest';
 import { failedChecks, type Measurements } from '../../../src/node/readiness/checks.ts';
 
@@ -18,7 +18,7 @@ const findings = ({
   clockErrorMs,
 });
 
-describe('a host that can do its part', () => {
+describe('a host is ready', () => {
   it.each<[string, Parameters<typeof findings>[0]]>([
     ['with everything in order', {}],
     ['after one slow write', { disk: { lastMs: [8_000, 2] } }],
@@ -37,7 +37,7 @@ describe('a host that can do its part', () => {
   });
 });
 
-describe('a host that cannot', () => {
+describe('a host is not ready', () => {
   it.each<[Parameters<typeof findings>[0], string, RegExp]>([
     [{ disk: { refusal: 'no space left' } }, 'disk', /nothing can be written.*no space left/],
     [{ disk: { freeBytes: 3_500_000 } }, 'disk', /full: 3 MiB are free, 16 are needed/],
@@ -51,7 +51,7 @@ describe('a host that cannot', () => {
     [{ links: { connected: 1, isolatedMs: 60_000 } }, 'network', /to 1 of 4 .* up for 1m/],
     [{ clockErrorMs: 3 * HOUR_MS }, 'clock', /this host is 3h ahead of those of most members/],
     [{ clockErrorMs: -25 * HOUR_MS }, 'clock', /1d 1h behind those/],
-  ])('%j', (what, kind, reason) => {
+  ])('with %j', (what, kind, reason) => {
     expect(failedChecks(findings(what))).toEqual([
       { with: kind, reason: expect.stringMatching(reason) },
     ]);

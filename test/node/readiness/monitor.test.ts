@@ -1,16 +1,16 @@
-/** A host notices by itself that disk or network fail it, and that they are back. */
+/** Tests that the readiness monitor detects disk and network failures, and their recovery. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { type ReadinessDeps, ReadinessMonitor } from '../../../src/node/readiness/monitor.ts';
 import { memoryKeyValue, quietLogger, testClock } from '../../support/world.ts';
 
-/** One of three persistent members. */
+/** Sets up one of three persistent members. */
 function host() {
   const clock = testClock();
   const connected = new Set(['ben', 'cyd']);
   const kinds: string[] = [];
-  /** While set, writes wait for it. */
+  /** While set, writes block until it resolves. */
   let thaw: PromiseWithResolvers<void> | undefined;
   const room = { bytes: 1e9 };
   const memory = memoryKeyValue();
@@ -51,7 +51,7 @@ function host() {
       thaw?.resolve();
       thaw = undefined;
     },
-    /** Lets time pass, and writes finish in between. */
+    /** Advances the clock, letting writes finish between seconds. */
     async pass(seconds: number) {
       for (let i = 0; i < seconds; i++) {
         clock.advance(1_000);
@@ -61,7 +61,7 @@ function host() {
   };
 }
 
-it('a disk that hangs', async () => {
+it('detects a hanging disk and its recovery', async () => {
   const { freeze, thaw, pass, kinds } = host();
   await pass(60);
   freeze();
@@ -72,7 +72,7 @@ it('a disk that hangs', async () => {
   expect(kinds).toEqual(['disk', '']);
 });
 
-it('a full disk', async () => {
+it('detects a full disk and its recovery', async () => {
   const { room, pass, kinds } = host();
   room.bytes = 0;
   await pass(3);
@@ -81,7 +81,7 @@ it('a full disk', async () => {
   expect(kinds).toEqual(['disk', '']);
 });
 
-it('a cut cable', async () => {
+it('detects a network outage and its recovery', async () => {
   const { connected, pass, kinds } = host();
   connected.clear();
   await pass(40);
