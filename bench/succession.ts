@@ -4,7 +4,7 @@
  * `--runs N` for each line (400), `--timeout MS` of the election (1000).
  */
 import { parseArgs } from 'node:util';
-import { successions, within } from '../test/election/succession.ts';
+import { failoverTimes, quantile } from '../test/election/succession.ts';
 import { report, round } from './stats.ts';
 
 const { values } = parseArgs({
@@ -17,8 +17,8 @@ for (const voters of [3, 5]) {
     for (const roundTripMs of [0, 10, 40, 120, 240, 300, 400, 500]) {
       const line = { voters, roundTripMs, ownRanks, measured: true, timeoutMs };
       const [measured, unknown] = [true, false].map((known) => {
-        const times = successions({ ...line, measured: known }, runs);
-        return { p50: round(within(times, 0.5)), p95: round(within(times, 0.95)) };
+        const times = failoverTimes({ ...line, measured: known }, runs);
+        return { p50: round(quantile(times, 0.5)), p95: round(quantile(times, 0.95)) };
       });
       report('succession', {
         voters,

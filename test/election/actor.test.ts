@@ -179,9 +179,9 @@ describe('the election actor', () => {
 
   it('handles a roster change before all other inputs', async () => {
     actor.start();
-    const stranger = from(cyd.peerId, { type: 'stand', term: 1 as Term });
+    const message = from(cyd.peerId, { type: 'stand', term: 1 as Term });
     chain = chainWith([admit(ben)]);
-    actor.feed(stranger);
+    actor.feed(message);
     expect(said).toEqual(['ignored']);
     chain = chainWith(three);
     actor.checkRoster();

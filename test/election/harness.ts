@@ -20,7 +20,7 @@ import type {
 } from '../../src/election/machine/types.ts';
 import type { Change } from '../../src/roster/entry.ts';
 import { ancestor, type Link, Toy } from '../sim/toy.ts';
-import { effectWord, messageWord, peers } from './transcript.ts';
+import { formatEffect, formatMessage, peers } from './transcript.ts';
 
 export const TIMING: Timing = {
   heartbeatMs: millis(50),
@@ -31,10 +31,10 @@ export const TIMING: Timing = {
 };
 
 /** The hard state of a new host. */
-export const NOTHING: HardState = { term: 0 as Term, votedFor: null, accepted: null };
+export const EMPTY_HARD_STATE: HardState = { term: 0 as Term, votedFor: null, accepted: null };
 
 /** A message in flight, or a pending roster exchange. */
-interface Letter {
+interface InFlight {
   readonly from: PeerId;
   readonly to: PeerId;
   /** null for a roster exchange. */
@@ -75,13 +75,13 @@ export type Pick = string;
 export class Cluster {
   now: Millis = millis(0);
   readonly toy: Toy;
-  readonly mail: Letter[] = [];
+  readonly inFlight: InFlight[] = [];
   readonly hosts = new Map<string, Host>();
   readonly timing: Timing;
   /** The random number that all nodes get. */
-  chance = 0;
+  jitter = 0;
   /** If true, also record heartbeats that have no effect. */
-  tellBeats = false;
+  traceHeartbeats = false;
   readonly #cuts = new Set<string>();
   readonly #leaders = new Map<number, PeerId>();
   readonly #certified = new Map<number, string>();
@@ -138,7 +138,7 @@ export class Cluster {
   }
 
   /** Returns the transcript lines recorded since the last call. */
-  told(): readonly string[] {
+  takeTranscript(): readonly string[] {
     const lines = this.#lines;
     this.#lines = [];
     return lines;
@@ -147,9 +147,9 @@ export class Cluster {
   context(name: string): ElectionContext {
     const { name: self, chain, ranking, override } = this.host(name);
     const roster = chain.facts;
-    const crypto = this.toy.sealsOf(self);
+    const crypto = this.toy.cryptoOf(self);
     const { now, timing } = this;
-    const random = () => this.chance;
+    const random = () => this.jitter;
     const base = { self, now, random, timing, roster, crypto };
     return { ...base, ranking: ranking ?? roster.voters, roundTripMs: 0, ...override };
   }
@@ -167,7 +167,7 @@ export class Cluster {
   /** Simulates SIGKILL: the node loses its volatile state and its incoming messages. */
   kill(name: string): void {
     this.host(name).state = undefined;
-    this.#lose((letter) => letter.to === name);
+    this.#lose((item) => item.to === name);
   }
 
   /** Closes a dead process's connections, which the others notice immediately. */
@@ -218,9 +218,9 @@ export class Cluster {
     if (host.state === undefined) return;
     const said = input.type === 'message' ? this.#arrival(input.from, name, input.message) : '';
     const step = stepElection(host.state, input, this.context(name));
-    const words = step.effects.map((effect) => effectWord(this.toy, effect));
+    const words = step.effects.map((effect) => formatEffect(this.toy, effect));
     const beat = input.type === 'message' && input.message.type.startsWith('beat');
-    const dull = beat && !this.tellBeats && words.every((word) => word === undefined);
+    const dull = beat && !this.traceHeartbeats && words.every((word) => word === undefined);
     if (said !== '' && !dull) this.#lines.push(said);
     this.#carryOut(host, step);
   }
@@ -233,54 +233,55 @@ export class Cluster {
   tick = (name: string): void => this.input(name, { type: 'tick' });
 
   /** Injects a message that no node has sent. */
-  say(from: string, to: string, message: Message): void {
+  inject(from: string, to: string, message: Message): void {
     this.input(to, { type: 'message', from: from as PeerId, message });
   }
 
   /** Removes the last undelivered message of `name` and returns it. */
-  answer(name: string): Message {
-    const at = this.mail.findLastIndex(({ from }) => from === name);
-    const message = at < 0 ? undefined : this.mail.splice(at, 1)[0]?.message;
+  takeReply(name: string): Message {
+    const at = this.inFlight.findLastIndex(({ from }) => from === name);
+    const message = at < 0 ? undefined : this.inFlight.splice(at, 1)[0]?.message;
     if (message === undefined || message === null) throw new Error(`${name} wrote nothing`);
     return message;
   }
 
   /** Delivers the first matching message. */
   deliver(pick: Pick = '*>*'): void {
-    this.#hand(this.#take(pick));
+    this.#deliver(this.#take(pick));
   }
 
   /** Delivers all messages that match now, but not those sent in response. */
   deliverAll(pick: Pick): void {
-    const all = this.mail.filter((letter) => fits(pick, letter));
-    if (all.length === 0) throw new Error(`no letter ${pick} in ${this.#waiting()}`);
-    for (const letter of all) {
-      this.mail.splice(this.mail.indexOf(letter), 1);
-      this.#hand(letter);
+    const all = this.inFlight.filter((item) => fits(pick, item));
+    if (all.length === 0) throw new Error(`no message ${pick} in ${this.#waiting()}`);
+    for (const item of all) {
+      this.inFlight.splice(this.inFlight.indexOf(item), 1);
+      this.#deliver(item);
     }
   }
 
   /** Delivers the first matching message and keeps it for another delivery. */
   duplicate(pick: Pick): void {
-    const letter = this.#take(pick);
-    this.mail.push(letter);
-    this.#hand(letter);
+    const item = this.#take(pick);
+    this.inFlight.push(item);
+    this.#deliver(item);
   }
 
   /** Drops all matching messages; there must be at least one. */
   drop(pick: Pick): void {
-    const before = this.mail.length;
-    this.#lose((letter) => fits(pick, letter));
-    if (this.mail.length === before) throw new Error(`no letter ${pick} in ${this.#waiting()}`);
+    const before = this.inFlight.length;
+    this.#lose((item) => fits(pick, item));
+    if (this.inFlight.length === before)
+      throw new Error(`no message ${pick} in ${this.#waiting()}`);
   }
 
   /** Delivers until no message is left, except those to paused hosts. */
   settle(): void {
     for (let steps = 0; steps < 5_000; steps++) {
-      const at = this.mail.findIndex(({ to }) => this.hosts.get(to)?.paused !== true);
-      const [letter] = at < 0 ? [] : this.mail.splice(at, 1);
-      if (letter === undefined) return;
-      this.#hand(letter);
+      const at = this.inFlight.findIndex(({ to }) => this.hosts.get(to)?.paused !== true);
+      const [item] = at < 0 ? [] : this.inFlight.splice(at, 1);
+      if (item === undefined) return;
+      this.#deliver(item);
     }
     throw new Error(`letters without end: ${this.#waiting()}`);
   }
@@ -325,40 +326,40 @@ export class Cluster {
 
   #add(name: PeerId, chain: Link): void {
     const dead = { state: undefined, diesBefore: undefined, appendError: undefined };
-    const disk = { disk: NOTHING, chain, entries: new Map() };
+    const disk = { disk: EMPTY_HARD_STATE, chain, entries: new Map() };
     const here = { paused: false, effects: [], ranking: undefined, override: {} };
     this.hosts.set(name, { name, ...dead, ...disk, ...here });
   }
 
   #arrival = (from: string, to: string, message: Message): string =>
-    `${from} -> ${to}: ${messageWord(this.toy, message)}`;
+    `${from} -> ${to}: ${formatMessage(this.toy, message)}`;
 
-  #take(pick: Pick): Letter {
-    const at = this.mail.findIndex((letter) => fits(pick, letter));
-    const [letter] = at < 0 ? [] : this.mail.splice(at, 1);
-    if (letter === undefined) throw new Error(`no letter ${pick} in ${this.#waiting()}`);
-    return letter;
+  #take(pick: Pick): InFlight {
+    const at = this.inFlight.findIndex((item) => fits(pick, item));
+    const [item] = at < 0 ? [] : this.inFlight.splice(at, 1);
+    if (item === undefined) throw new Error(`no message ${pick} in ${this.#waiting()}`);
+    return item;
   }
 
   #waiting = (): string =>
-    `[${this.mail.map((l) => `${l.from}>${l.to} ${l.message?.type ?? 'exchange'}`).join(', ')}]`;
+    `[${this.inFlight.map((l) => `${l.from}>${l.to} ${l.message?.type ?? 'exchange'}`).join(', ')}]`;
 
-  #lose(which: (letter: Letter) => boolean): void {
-    for (const letter of this.mail.filter(which)) {
-      this.mail.splice(this.mail.indexOf(letter), 1);
-      const { from, to, message } = letter;
-      const word = message === null ? 'exchange' : messageWord(this.toy, message);
-      const dull = !this.tellBeats && message?.type.startsWith('beat') === true;
+  #lose(which: (item: InFlight) => boolean): void {
+    for (const item of this.inFlight.filter(which)) {
+      this.inFlight.splice(this.inFlight.indexOf(item), 1);
+      const { from, to, message } = item;
+      const word = message === null ? 'exchange' : formatMessage(this.toy, message);
+      const dull = !this.traceHeartbeats && message?.type.startsWith('beat') === true;
       if (!dull) this.#lines.push(`${from} -x ${to}: ${word}`);
     }
   }
 
-  #hand(letter: Letter): void {
-    const { from, to, message } = letter;
+  #deliver(item: InFlight): void {
+    const { from, to, message } = item;
     if (this.hosts.get(to)?.state === undefined || this.#cuts.has(from + to)) return;
     if (message === null) this.#exchange(from, to);
     // A term beyond the safe integers would fail to decode on a real host.
-    else if (Number.isSafeInteger(message.term)) this.say(from, to, message);
+    else if (Number.isSafeInteger(message.term)) this.inject(from, to, message);
   }
 
   /** The node with the shorter roster gets the missing entries. */
@@ -384,7 +385,7 @@ export class Cluster {
         return;
       }
       host.effects.push(effect);
-      const word = effectWord(this.toy, effect);
+      const word = formatEffect(this.toy, effect);
       if (word !== undefined) this.#lines.push(`${host.name}: ${word}`);
       this.#check(host, effect);
       const next = this.#perform(host, effect);
@@ -398,15 +399,16 @@ export class Cluster {
     const from = host.name;
     if (effect.type === 'persist') host.disk = effect.hard;
     else if (effect.type === 'send')
-      this.mail.push({ from, to: effect.to, message: effect.message });
-    else if (effect.type === 'exchange') this.mail.push({ from, to: effect.with, message: null });
+      this.inFlight.push({ from, to: effect.to, message: effect.message });
+    else if (effect.type === 'exchange')
+      this.inFlight.push({ from, to: effect.with, message: null });
     else if (effect.type === 'prove') return this.#prove(effect.by, effect.term);
     else if (effect.type === 'append') return this.#append(host, effect.entry);
     else if (effect.type === 'offer') {
       const { to, term } = effect;
       for (let epoch = Math.max(1, effect.epoch); epoch <= host.chain.epoch; epoch++) {
         const entry = host.entries.get(epoch) ?? ancestor(host.chain, epoch).bytes!;
-        this.mail.push({ from, to, message: { type: 'entry', term, entry } });
+        this.inFlight.push({ from, to, message: { type: 'entry', term, entry } });
       }
     }
     return undefined;
@@ -489,7 +491,7 @@ export class Cluster {
 const dueAt = ({ state, paused }: Host): number =>
   state === undefined || paused ? Number.POSITIVE_INFINITY : wakeAt(state);
 
-function fits(pick: Pick, { from, to, message }: Letter): boolean {
+function fits(pick: Pick, { from, to, message }: InFlight): boolean {
   const [, a, b, type] = /^(.)>(.)(?: (\S+))?$/.exec(pick) ?? [];
   if (a === undefined) throw new Error(`no such pick: ${pick}`);
   const is = (want: string | undefined, have: string) => want === '*' || want === have;

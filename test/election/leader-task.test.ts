@@ -54,12 +54,12 @@ const ROWS: readonly (readonly [string, Script, string, readonly string[]])[] = 
   ['stopping, promote', [promote(1), demote(1), promote(2)], 'stopping', []],
   ['stopping, ended', [promote(1), demote(1), ended], 'idle', []],
   [
-    'stopping with a next one, ended',
+    'stopping with a queued term, ended',
     [promote(1), demote(1), promote(2), ended],
     'running',
     ['run 2'],
   ],
-  ['stopping, the next demoted', [promote(1), promote(2), demote(2), ended], 'idle', []],
+  ['stopping, the queued term demoted', [promote(1), promote(2), demote(2), ended], 'idle', []],
   ['stopping, demote again', [promote(1), demote(1), demote(1)], 'stopping', []],
   ['idle, promote after its demote', [demote(2), promote(2)], 'idle', []],
   ['idle, promote of an earlier term', [demote(5), promote(4)], 'idle', []],
@@ -72,7 +72,7 @@ const ROWS: readonly (readonly [string, Script, string, readonly string[]])[] = 
   ['pausing, promote', [promote(1), ended, promote(2)], 'running', ['run 2']],
   ['slow start, in time', [promote(1), [99, tick]], 'running', []],
   ['slow start', [promote(1), [100, tick]], 'running', ['late start']],
-  ['slow start, told once', [promote(1), [100, tick], [300, tick]], 'running', []],
+  ['slow start, reported once', [promote(1), [100, tick], [300, tick]], 'running', []],
   ['stall, in time', [promote(1), [50, progress], [249, tick]], 'running', []],
   ['stall', [promote(1), [50, progress], [250, tick]], 'running', ['stalled']],
   ['declared wait, in time', [promote(1), [50, wait], [1_249, tick]], 'running', []],
@@ -80,7 +80,7 @@ const ROWS: readonly (readonly [string, Script, string, readonly string[]])[] = 
   ['stall after a wait', [promote(1), wait, [50, progress], [250, tick]], 'running', ['stalled']],
   ['slow stop, in time', [promote(1), demote(1), [49, tick]], 'stopping', []],
   ['slow stop', [promote(1), demote(1), [50, tick]], 'stopping', ['late stop']],
-  ['slow stop, told once', [promote(1), demote(1), [50, tick], [99, tick]], 'stopping', []],
+  ['slow stop, reported once', [promote(1), demote(1), [50, tick], [99, tick]], 'stopping', []],
 ];
 
 describe('the leader task state machine', () => {

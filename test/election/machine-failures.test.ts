@@ -9,9 +9,9 @@ it('a candidate that keeps failing syncs its roster with a few members at a time
   const asked: (readonly string[])[] = [];
   for (let round = 0; round < 8; round++) {
     cluster.pass(1_500);
-    cluster.mail.length = 0;
+    cluster.inFlight.length = 0;
     cluster.tick('A');
-    asked.push(cluster.mail.flatMap(({ to, message }) => (message === null ? [to] : [])));
+    asked.push(cluster.inFlight.flatMap(({ to, message }) => (message === null ? [to] : [])));
   }
   expect(asked.slice(0, 3).flat()).toEqual([]);
   expect(asked.slice(3).every((lines) => lines.length === 4)).toBe(true);

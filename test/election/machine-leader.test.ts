@@ -33,10 +33,10 @@ describe('heartbeats', () => {
     cluster.pass(50);
     for (let n = 0; n < 10; n++) {
       cluster.tick('A');
-      for (const { to, message } of cluster.mail.splice(0)) {
+      for (const { to, message } of cluster.inFlight.splice(0)) {
         if (message?.type === 'beat') heard[to as 'B' | 'D']++;
         if (to === 'B' && message?.type === 'beat') {
-          cluster.say('B', 'A', beatReply(1, message.round));
+          cluster.inject('B', 'A', beatReply(1, message.round));
         }
       }
       cluster.pass(50);
@@ -49,12 +49,12 @@ describe('heartbeats', () => {
     cluster.cut('A', 'C');
     cluster.pass(50);
     cluster.tick('A');
-    const late = cluster.answer('A');
+    const late = cluster.takeReply('A');
     if (late.type !== 'beat') throw new Error('no beat');
-    cluster.mail.length = 0;
+    cluster.inFlight.length = 0;
     const sentAt = cluster.now;
     cluster.pass(480);
-    cluster.say('B', 'A', beatReply(1, late.round));
+    cluster.inject('B', 'A', beatReply(1, late.round));
     cluster.pass(sentAt + 500 - cluster.now);
     cluster.tick('A');
     expect(cluster.role('A')).toBe('leader');
@@ -67,29 +67,29 @@ describe('heartbeats', () => {
   it('ignore replies to unknown or already acknowledged rounds', () => {
     const cluster = three();
     const leader = cluster.state('A');
-    cluster.say('B', 'A', beatReply(1, 99_999));
-    cluster.say('B', 'A', beatReply(1, 1));
+    cluster.inject('B', 'A', beatReply(1, 99_999));
+    cluster.inject('B', 'A', beatReply(1, 1));
     expect(cluster.state('A')).toBe(leader);
     cluster.run(64 * 50);
     const { round } = cluster.state('A') as { readonly round: number };
     const before = cluster.state('A');
-    cluster.say('C', 'A', beatReply(1, round - 64));
+    cluster.inject('C', 'A', beatReply(1, round - 64));
     expect(cluster.state('A')).toBe(before);
   });
 
   it('replies count only on the leader, and only in its term', () => {
     const cluster = three();
     const [follower, leader] = [cluster.state('B'), cluster.state('A')];
-    cluster.say('C', 'B', beatReply(1, 1));
-    cluster.say('C', 'A', beatReply(0, 2));
+    cluster.inject('C', 'B', beatReply(1, 1));
+    cluster.inject('C', 'A', beatReply(0, 2));
     expect(cluster.state('B')).toBe(follower);
     expect(cluster.state('A')).toBe(leader);
   });
 
   it('depose the leader if a reply has a higher term', () => {
     const cluster = three();
-    cluster.say('B', 'A', beatReply(4, 0));
-    expect(cluster.told()).toEqual(transcript`
+    cluster.inject('B', 'A', beatReply(4, 0));
+    expect(cluster.takeTranscript()).toEqual(transcript`
       B -> A: beat-reply 4 #0 @4
       A: deposed 1 (split-brain)
       A: leader none (split-brain)
@@ -101,8 +101,8 @@ describe('heartbeats', () => {
     const cluster = three();
     const { chain } = cluster.host('B');
     cluster.host('B').chain = cluster.toy.grow(chain, admit('D'));
-    cluster.say('A', 'B', beat(1, { round: 9 }));
-    expect(cluster.mail.map(({ to, message }) => [to, message?.type])).toEqual([
+    cluster.inject('A', 'B', beat(1, { round: 9 }));
+    expect(cluster.inFlight.map(({ to, message }) => [to, message?.type])).toEqual([
       ['A', 'entry'],
       ['A', 'beat-reply'],
     ]);
@@ -111,7 +111,7 @@ describe('heartbeats', () => {
   it('make a leader with an older roster fetch the newer one', () => {
     const cluster = three();
     cluster.host('B').chain = cluster.toy.grow(cluster.host('B').chain, admit('D'));
-    cluster.mail.length = 0;
+    cluster.inFlight.length = 0;
     cluster.pass(50);
     cluster.tick('A');
     cluster.drop('A>C');
@@ -131,8 +131,8 @@ describe('heartbeats', () => {
     for (let n = 0; n < 5; n++) {
       cluster.run(50);
       const { round } = cluster.state('A') as { readonly round: number };
-      cluster.say('C', 'A', beatReply(1, round));
-      cluster.mail.length = 0;
+      cluster.inject('C', 'A', beatReply(1, round));
+      cluster.inFlight.length = 0;
     }
     expect(offers() - before).toBe(1);
   });
@@ -167,7 +167,7 @@ describe('a leadership transfer', () => {
     const cluster = three();
     cluster.cut('AC', 'B');
     cluster.run(550);
-    cluster.told();
+    cluster.takeTranscript();
     transfer(cluster, undefined);
     cluster.settle();
     expect(cluster.role('C')).toBe('leader');
@@ -177,7 +177,7 @@ describe('a leadership transfer', () => {
   it.each([
     ['to itself', 'A', 'CONFLICT'],
     ['to a member that does not vote', 'D', 'NOT_A_VOTER'],
-    ['to a stranger', 'X', 'NOT_A_VOTER'],
+    ['to a non-member', 'X', 'NOT_A_VOTER'],
   ])('is refused %s', (_, to, code) => {
     const cluster = three('D');
     transfer(cluster, to);
@@ -195,7 +195,7 @@ describe('a leadership transfer', () => {
     cluster.propose('A', 'w', admit('D'));
     cluster.settle();
     const { round } = cluster.state('A') as { readonly round: number };
-    cluster.say('C', 'A', beatReply(1, round, { epoch: epoch(4) }));
+    cluster.inject('C', 'A', beatReply(1, round, { epoch: epoch(4) }));
     transfer(cluster, 'C', 'u');
     expect(refusals(cluster)).toEqual(['t PEER_UNREACHABLE', 'u PEER_UNREACHABLE']);
   });
@@ -244,7 +244,7 @@ describe('a leadership transfer', () => {
   it('is refused if another voter becomes the leader', () => {
     const cluster = three();
     transfer(cluster, 'B');
-    cluster.say('C', 'A', vote(2, { transfer: true }));
+    cluster.inject('C', 'A', vote(2, { transfer: true }));
     expect(refusals(cluster)).toEqual(['t LEADERSHIP_LOST']);
     expect(cluster.role('A')).toBe('follower');
   });
@@ -284,13 +284,13 @@ describe('stepping down', () => {
 describe('a deposed leader', () => {
   it('refuses all pending requests', () => {
     const cluster = three();
-    cluster.propose('A', 'gathered', admit('D'));
-    cluster.propose('A', 'wished', admit('E'));
+    cluster.propose('A', 'proposed', admit('D'));
+    cluster.propose('A', 'queued', admit('E'));
     transfer(cluster, 'C');
-    cluster.say('B', 'A', beatReply(9, 0));
+    cluster.inject('B', 'A', beatReply(9, 0));
     expect(refusals(cluster)).toEqual([
-      'gathered LEADERSHIP_LOST',
-      'wished NOT_LEADER',
+      'proposed LEADERSHIP_LOST',
+      'queued NOT_LEADER',
       't LEADERSHIP_LOST',
     ]);
   });
@@ -306,12 +306,12 @@ describe('a deposed leader', () => {
 
   it('sends no more messages of its term (E5)', () => {
     const cluster = three();
-    cluster.say('B', 'A', beatReply(9, 0));
-    cluster.mail.length = 0;
+    cluster.inject('B', 'A', beatReply(9, 0));
+    cluster.inFlight.length = 0;
     cluster.link('A', 'B', true);
     cluster.pass(60);
     cluster.tick('A');
-    const terms = cluster.mail.map(({ message }: { message: Message | null }) => message?.term);
+    const terms = cluster.inFlight.map(({ message }: { message: Message | null }) => message?.term);
     expect(terms).toEqual([]);
     expect(cluster.host('A').disk.term).toBe(term(9));
   });

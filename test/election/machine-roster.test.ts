@@ -17,7 +17,7 @@ import {
   remove,
   term,
 } from './messages.ts';
-import { RUBBISH, transcript } from './transcript.ts';
+import { GARBAGE, transcript } from './transcript.ts';
 
 const three = (others = ''): Cluster => {
   const cluster = new Cluster({ voters: 'ABC', others });
@@ -32,7 +32,7 @@ const done = (cluster: Cluster, name = 'A'): readonly string[] =>
   cluster.effectsOf(name, 'done').map(({ id, epoch: at }) => `${id} @${at}`);
 
 /** Returns the body of A's pending proposal. */
-function gathered(cluster: Cluster): EntryBody {
+function pendingBody(cluster: Cluster): EntryBody {
   const body = cluster.host('A').disk.accepted?.body;
   if (body === undefined) throw new Error('A signed nothing');
   return body;
@@ -78,7 +78,7 @@ describe('a requested change', () => {
     const cluster = three();
     const invitationId = new Uint8Array(16).fill(7);
     cluster.input('A', { type: 'propose', id: 'w', change: admit('D'), invitationId, time: 5 });
-    expect(gathered(cluster)).toMatchObject({ invitationId, time: 5, term: 1, epoch: 5 });
+    expect(pendingBody(cluster)).toMatchObject({ invitationId, time: 5, term: 1, epoch: 5 });
   });
 
   it('stops the machine if checking it throws an unexpected error', () => {
@@ -116,7 +116,7 @@ describe('an abandoned request', () => {
     const cluster = three();
     cluster.propose('A', 'one', admit('D'));
     cluster.input('A', { type: 'abandon', id: 'one' });
-    cluster.say('B', 'A', beatReply(9, 0));
+    cluster.inject('B', 'A', beatReply(9, 0));
     cluster.input('A', { type: 'abandon', id: 'one' });
     expect(refusals(cluster)).toEqual([]);
   });
@@ -127,14 +127,14 @@ describe('a signature for a proposal', () => {
   function asking(): { readonly cluster: Cluster; readonly body: EntryBody; hash: Uint8Array } {
     const cluster = three('D');
     cluster.propose('A', 'w', admit('E'));
-    cluster.mail.length = 0;
-    cluster.told();
-    const body = gathered(cluster);
+    cluster.inFlight.length = 0;
+    cluster.takeTranscript();
+    const body = pendingBody(cluster);
     return { cluster, body, hash: cluster.toy.hash(body) };
   }
 
   it.each([
-    ['that nobody made', () => RUBBISH, 'no signature'],
+    ['that is malformed', () => GARBAGE, 'no signature'],
     [
       'of another voter',
       (c: Cluster, body: EntryBody) => c.toy.sign(peer('C'), body, term(1)),
@@ -152,15 +152,15 @@ describe('a signature for a proposal', () => {
     ],
   ])('%s does not count', (_, make, reason) => {
     const { cluster, body, hash } = asking();
-    cluster.say('B', 'A', proposeReply(1, hash, make(cluster, body)));
-    expect(cluster.told()[1]).toBe(`A: ignores propose-reply of B: ${reason}`);
+    cluster.inject('B', 'A', proposeReply(1, hash, make(cluster, body)));
+    expect(cluster.takeTranscript()[1]).toBe(`A: ignores propose-reply of B: ${reason}`);
     expect(cluster.effectsOf('A', 'append')).toEqual([]);
   });
 
   it('does not count from a member that is not a voter', () => {
     const { cluster, body, hash } = asking();
-    cluster.say('D', 'A', proposeReply(1, hash, cluster.toy.sign(peer('D'), body, term(1))));
-    expect(cluster.told()[1]).toBe(
+    cluster.inject('D', 'A', proposeReply(1, hash, cluster.toy.sign(peer('D'), body, term(1))));
+    expect(cluster.takeTranscript()[1]).toBe(
       'A: ignores propose-reply of D: D signed a change of the roster, but is no voter',
     );
     expect(cluster.effectsOf('A', 'append')).toEqual([]);
@@ -170,8 +170,8 @@ describe('a signature for a proposal', () => {
     const cluster = new Cluster({ voters: 'ABCDE' });
     cluster.elect('A');
     cluster.propose('A', 'w', admit('F'));
-    cluster.mail.length = 0;
-    const body = gathered(cluster);
+    cluster.inFlight.length = 0;
+    const body = pendingBody(cluster);
     const hash = cluster.toy.hash(body);
     const eight = { epoch: epoch(8) };
     const sign = (name: string) => cluster.toy.sign(peer(name), body, term(1));
@@ -179,43 +179,43 @@ describe('a signature for a proposal', () => {
       const state = cluster.state('A');
       return state.role === 'leader' ? state.proposal?.signatures.size : undefined;
     };
-    cluster.say('B', 'A', proposeReply(1, hash, sign('B'), eight));
-    cluster.say('B', 'A', proposeReply(1, hash, sign('B'), eight));
-    cluster.say('C', 'A', proposeReply(0, hash, sign('C'), eight));
-    cluster.say('C', 'A', proposeReply(1, RUBBISH, sign('C'), eight));
-    cluster.say('C', 'A', proposeReply(1, hash, null, eight));
+    cluster.inject('B', 'A', proposeReply(1, hash, sign('B'), eight));
+    cluster.inject('B', 'A', proposeReply(1, hash, sign('B'), eight));
+    cluster.inject('C', 'A', proposeReply(0, hash, sign('C'), eight));
+    cluster.inject('C', 'A', proposeReply(1, GARBAGE, sign('C'), eight));
+    cluster.inject('C', 'A', proposeReply(1, hash, null, eight));
     expect(signatures()).toBe(2);
-    cluster.say('C', 'B', proposeReply(1, hash, sign('C'), eight));
-    cluster.say('C', 'A', proposeReply(1, hash, sign('C'), eight));
+    cluster.inject('C', 'B', proposeReply(1, hash, sign('C'), eight));
+    cluster.inject('C', 'A', proposeReply(1, hash, sign('C'), eight));
     expect(done(cluster)).toEqual(['w @9']);
     const late = cluster.state('A');
-    cluster.say('D', 'A', proposeReply(1, hash, sign('D'), eight));
+    cluster.inject('D', 'A', proposeReply(1, hash, sign('D'), eight));
     expect(cluster.state('A')).toBe(late);
   });
 
   it('is ignored while the certified entry is being stored', () => {
     const { cluster, body, hash } = asking();
     const state = cluster.state('A');
-    if (state.role !== 'leader' || state.proposal === null) throw new Error('nothing gathered');
+    if (state.role !== 'leader' || state.proposal === null) throw new Error('no pending proposal');
     cluster.host('A').state = { ...state, proposal: { ...state.proposal, certified: true } };
     const before = cluster.state('A');
-    cluster.say('B', 'A', proposeReply(1, hash, cluster.toy.sign(peer('B'), body, term(1))));
+    cluster.inject('B', 'A', proposeReply(1, hash, cluster.toy.sign(peer('B'), body, term(1))));
     cluster.pass(50);
     expect(cluster.state('A')).toBe(before);
     cluster.tick('A');
-    expect(cluster.mail.map(({ message }) => message?.type)).not.toContain('propose');
+    expect(cluster.inFlight.map(({ message }) => message?.type)).not.toContain('propose');
   });
 
   it('that is refused with a higher term deposes the leader', () => {
     const { cluster, hash } = asking();
-    cluster.say('B', 'A', proposeReply(8, hash, null));
+    cluster.inject('B', 'A', proposeReply(8, hash, null));
     expect(refusals(cluster)).toEqual(['w LEADERSHIP_LOST']);
     expect(cluster.host('A').disk.term).toBe(8);
   });
 
   it('that a voter with a newer roster refuses makes the leader fetch that roster', () => {
     const { cluster, hash } = asking();
-    cluster.say('B', 'A', proposeReply(1, hash, null, { epoch: epoch(6) }));
+    cluster.inject('B', 'A', proposeReply(1, hash, null, { epoch: epoch(6) }));
     expect(cluster.effectsOf('A', 'exchange')).toEqual([{ type: 'exchange', with: 'B' }]);
   });
 
@@ -225,9 +225,9 @@ describe('a signature for a proposal', () => {
     const openSignature = () => {
       throw bug;
     };
-    const seals = { ...cluster.toy.sealsOf(peer('A')), openSignature };
-    cluster.host('A').override = { crypto: seals };
-    expect(() => cluster.say('B', 'A', proposeReply(1, hash, RUBBISH))).toThrow(bug);
+    const crypto = { ...cluster.toy.cryptoOf(peer('A')), openSignature };
+    cluster.host('A').override = { crypto };
+    expect(() => cluster.inject('B', 'A', proposeReply(1, hash, GARBAGE))).toThrow(bug);
   });
 });
 
@@ -242,36 +242,36 @@ describe('a voter that receives a proposal signs', () => {
     ...extra,
   });
   const signed = (cluster: Cluster, name = 'B'): boolean => {
-    const answer = cluster.answer(name);
-    return answer.type === 'propose-reply' && answer.signature !== null;
+    const response = cluster.takeReply(name);
+    return response.type === 'propose-reply' && response.signature !== null;
   };
 
   it('the same entry again, without storing it twice', () => {
     const cluster = three();
     const before = cluster.effectsOf('B', 'persist').length;
-    cluster.say('A', 'B', proposal(1, bodyAt(cluster)));
-    const first = cluster.answer('B');
-    cluster.say('A', 'B', proposal(1, bodyAt(cluster)));
-    expect(cluster.answer('B')).toEqual(first);
+    cluster.inject('A', 'B', proposal(1, bodyAt(cluster)));
+    const first = cluster.takeReply('B');
+    cluster.inject('A', 'B', proposal(1, bodyAt(cluster)));
+    expect(cluster.takeReply('B')).toEqual(first);
     expect(cluster.effectsOf('B', 'persist')).toHaveLength(before + 1);
   });
 
   it('only one entry per epoch and term (E8), even after a restart', () => {
     const cluster = three();
     cluster.host('B').diesBefore = 'send';
-    cluster.say('A', 'B', proposal(1, bodyAt(cluster)));
+    cluster.inject('A', 'B', proposal(1, bodyAt(cluster)));
     cluster.start('B');
-    cluster.told();
-    cluster.say('A', 'B', proposal(1, bodyAt(cluster, { time: 1 })));
+    cluster.takeTranscript();
+    cluster.inject('A', 'B', proposal(1, bodyAt(cluster, { time: 1 })));
     expect(signed(cluster)).toBe(false);
-    expect(cluster.told()).toContain('B: ignores propose of A: another one is signed');
+    expect(cluster.takeTranscript()).toContain('B: ignores propose of A: another one is signed');
     expect(cluster.host('B').disk.accepted?.body.time).toBe(0);
   });
 
   it('another entry in a higher term', () => {
     const cluster = three();
-    cluster.say('A', 'B', proposal(1, bodyAt(cluster)));
-    cluster.say('C', 'B', proposal(2, bodyAt(cluster, { term: term(2), change: admit('E') })));
+    cluster.inject('A', 'B', proposal(1, bodyAt(cluster)));
+    cluster.inject('C', 'B', proposal(2, bodyAt(cluster, { term: term(2), change: admit('E') })));
     expect(signed(cluster)).toBe(true);
     expect(cluster.host('B').disk.accepted).toMatchObject({ ballot: 2, body: { term: 2 } });
   });
@@ -279,21 +279,21 @@ describe('a voter that receives a proposal signs', () => {
   it.each([
     ['of a later epoch', { epoch: epoch(6) }, 'epoch 6 after 4'],
     ['of an epoch that it has', { epoch: epoch(4) }, 'epoch 4 after 4'],
-    ['after another head', { prev: RUBBISH }, 'it does not follow the head'],
-    ['of a term to come', { term: term(2) }, 'term 2 in term 1'],
+    ['after another head', { prev: GARBAGE }, 'it does not follow the head'],
+    ['is from a future term', { term: term(2) }, 'term 2 in term 1'],
     ['against the rules', { change: admit('A') }, 'A is a member already'],
   ])('no entry that %s', (_, wrong, reason) => {
     const cluster = three();
-    cluster.say('A', 'B', proposal(1, bodyAt(cluster, wrong)));
+    cluster.inject('A', 'B', proposal(1, bodyAt(cluster, wrong)));
     expect(signed(cluster)).toBe(false);
-    expect(cluster.told()).toContain(`B: ignores propose of A: ${reason}`);
+    expect(cluster.takeTranscript()).toContain(`B: ignores propose of A: ${reason}`);
     expect(cluster.host('B').disk.accepted).toBeNull();
   });
 
   it('nothing if it is no longer a voter', () => {
     const cluster = three('D');
     const prev = cluster.host('D').chain.hash;
-    cluster.say('A', 'D', proposal(1, bodyAt(cluster, { prev, change: admit('E') })));
+    cluster.inject('A', 'D', proposal(1, bodyAt(cluster, { prev, change: admit('E') })));
     expect(signed(cluster, 'D')).toBe(false);
   });
 
@@ -304,7 +304,7 @@ describe('a voter that receives a proposal signs', () => {
       throw bug;
     };
     cluster.host('B').override = { roster: { ...cluster.host('B').chain.facts, check } };
-    expect(() => cluster.say('A', 'B', proposal(1, bodyAt(cluster)))).toThrow(bug);
+    expect(() => cluster.inject('A', 'B', proposal(1, bodyAt(cluster)))).toThrow(bug);
   });
 });
 
@@ -358,7 +358,7 @@ describe('certified entries from other nodes', () => {
     const { chain } = cluster.host('B');
     const entry = cluster.toy.grow(chain, admit('D')).bytes;
     if (entry === null) throw new Error('no entry');
-    cluster.say('C', 'B', { type: 'entry', term: term(3), entry });
+    cluster.inject('C', 'B', { type: 'entry', term: term(3), entry });
     expect(cluster.host('B').chain.epoch).toBe(5);
     expect(cluster.host('B').disk.term).toBe(3);
   });
@@ -366,10 +366,10 @@ describe('certified entries from other nodes', () => {
   it('complete a request for the same entry', () => {
     const cluster = three();
     cluster.propose('A', 'w', admit('D'));
-    const body = gathered(cluster);
+    const body = pendingBody(cluster);
     const by = ['A', 'B'].map((name) => cluster.toy.sign(peer(name), body, term(1)));
     const entry = cluster.toy.assemble(body, term(1), by);
-    cluster.say('B', 'A', { type: 'entry', term: term(1), entry });
+    cluster.inject('B', 'A', { type: 'entry', term: term(1), entry });
     expect(done(cluster)).toEqual(['w @5']);
   });
 
@@ -405,7 +405,7 @@ describe('certified entries from other nodes', () => {
     cluster.host('A').state = { ...state, proposal: null };
     cluster.propose('A', 'x', admit('E'));
     cluster.run(200);
-    expect(gathered(cluster).change).toEqual(admit('D'));
+    expect(pendingBody(cluster).change).toEqual(admit('D'));
   });
 });
 
@@ -426,11 +426,11 @@ describe('consecutive changes', () => {
     cluster.propose('A', 'up', promote('C'));
     cluster.propose('A', 'down', demote('B'));
     cluster.run(100);
-    cluster.told();
+    cluster.takeTranscript();
     cluster.kill('B');
     cluster.propose('A', 'more', admit('D'));
     cluster.settle();
-    expect(cluster.told().filter((line) => line.includes('appends'))).toEqual(transcript`
+    expect(cluster.takeTranscript().filter((line) => line.includes('appends'))).toEqual(transcript`
       A: appends +D @6 in 1 by A,C
       C: appends +D @6 in 1 by A,C
     `);
@@ -449,7 +449,7 @@ describe('a host that fetches missing entries', () => {
     cluster.input('A', { type: 'transfer', id: 't', to: peer('B'), force: true });
     cluster.run(60);
     expect([cluster.role('B'), cluster.epochs()]).toEqual(['leader', 'A8 B8 C6 D8']);
-    cluster.mail.length = 0;
+    cluster.inFlight.length = 0;
     cluster.heal();
     cluster.pass(50);
     cluster.tick('B');

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { Message } from '../../src/election/machine/types.ts';
 import { decodeMessage, encodeMessage } from '../../src/election/wire.ts';
-import { Cluster, NOTHING } from './harness.ts';
+import { Cluster, EMPTY_HARD_STATE } from './harness.ts';
 import {
   admit,
   beat,
@@ -57,7 +57,7 @@ const CLAIMS: readonly (readonly [string, (n: number, cluster: Cluster) => Messa
 
 it('a certificate of an earlier term changes nothing', () => {
   const cluster = withObserver();
-  cluster.say('B', 'C', vote(2));
+  cluster.inject('B', 'C', vote(2));
   const { state } = cluster.host('C');
   cluster.input('C', { type: 'proven', term: term(1) });
   expect(cluster.host('C').state).toEqual(state);
@@ -66,11 +66,11 @@ it('a certificate of an earlier term changes nothing', () => {
 it('a heartbeat from a non-voter triggers a roster sync only if the rosters differ', () => {
   const cluster = withObserver();
   cluster.link('B', 'D', true);
-  cluster.mail.length = 0;
+  cluster.inFlight.length = 0;
   const { epoch: own, term: rosterTerm } = cluster.host('B').chain.facts;
   const asked = (message: Message): number => {
-    cluster.say('D', 'B', message);
-    return cluster.mail.splice(0).length;
+    cluster.inject('D', 'B', message);
+    return cluster.inFlight.splice(0).length;
   };
   expect(asked(beat(1, { epoch: own, rosterTerm }))).toBe(0);
   expect(asked(beat(1, { epoch: epoch(own + 1), rosterTerm }))).toBe(1);
@@ -84,7 +84,7 @@ describe('a member that is not a voter', () => {
   it.each(CLAIMS)('cannot raise the term or end a leadership with a %s', (_type, claim) => {
     for (const n of [2, 1_000, LIMITS.term - 1, LARGEST]) {
       const cluster = withObserver();
-      for (const name of 'ABC') cluster.say('D', name, sent(claim(n, cluster)));
+      for (const name of 'ABC') cluster.inject('D', name, sent(claim(n, cluster)));
       cluster.run(MOMENTS);
       expect(cluster.leaders()).toBe('A:A1 B:A1 C:A1 D:A1');
       expect(cluster.host('B').disk.term).toBe(1);
@@ -93,15 +93,15 @@ describe('a member that is not a voter', () => {
 
   it('cannot become the leader with a false roster', () => {
     const cluster = withObserver();
-    for (const standing of [{}, { epoch: epoch(99) }, { rosterTerm: term(9) }]) {
-      for (const name of 'ABC') cluster.say('D', name, beat(7, standing));
+    for (const position of [{}, { epoch: epoch(99) }, { rosterTerm: term(9) }]) {
+      for (const name of 'ABC') cluster.inject('D', name, beat(7, position));
     }
     expect(cluster.leaders()).toBe('A:A1 B:A1 C:A1 D:A1');
   });
 
   it('can still be removed after such attempts', () => {
     const cluster = withObserver();
-    for (const name of 'ABC') cluster.say('D', name, sent(beatReply(LARGEST, 1)));
+    for (const name of 'ABC') cluster.inject('D', name, sent(beatReply(LARGEST, 1)));
     cluster.run(MINUTE);
     cluster.propose('A', 'w', remove('D'));
     cluster.settle();
@@ -112,14 +112,14 @@ describe('a member that is not a voter', () => {
 describe('a lying voter', () => {
   it.each(CLAIMS)('cannot block elections with a %s of the highest term', (_type, claim) => {
     const cluster = withObserver();
-    for (const name of 'AB') cluster.say('C', name, sent(claim(LARGEST, cluster)));
+    for (const name of 'AB') cluster.inject('C', name, sent(claim(LARGEST, cluster)));
     cluster.run(MOMENTS);
     expect(cluster.leaders()).toBe('A:A1 B:A1 C:A1 D:A1');
   });
 
   it('can raise the term by a few steps only, and the others still elect a leader', () => {
     const cluster = withObserver();
-    cluster.say('C', 'B', sent(beatReply(1 + LIMITS.termStep, 1)));
+    cluster.inject('C', 'B', sent(beatReply(1 + LIMITS.termStep, 1)));
     expect(cluster.host('B').disk.term).toBe(1 + LIMITS.termStep);
     cluster.run(MINUTE);
     const { leader } = cluster.state('A');
@@ -132,7 +132,7 @@ describe('a lying voter', () => {
     (_type, claim) => {
       for (const n of [2 + LIMITS.termStep, LIMITS.unprovenTerm, LIMITS.term - 1]) {
         const cluster = withObserver();
-        for (const name of 'AB') cluster.say('C', name, sent(claim(n, cluster)));
+        for (const name of 'AB') cluster.inject('C', name, sent(claim(n, cluster)));
         expect(cluster.host('A').disk.term).toBe(1);
         expect(cluster.host('B').disk.term).toBe(1);
         cluster.run(MOMENTS);
@@ -147,8 +147,8 @@ describe('a lying voter', () => {
     cluster.kill('C');
     cluster.close('A');
     for (let i = 0; i < 100; i++) {
-      cluster.say('C', 'B', sent(beatReply(LIMITS.unprovenTerm, 1)));
-      cluster.say('C', 'B', sent(preVote(LIMITS.unprovenTerm)));
+      cluster.inject('C', 'B', sent(beatReply(LIMITS.unprovenTerm, 1)));
+      cluster.inject('C', 'B', sent(preVote(LIMITS.unprovenTerm)));
       cluster.run(20);
     }
     cluster.start('A');
@@ -174,11 +174,11 @@ describe('a lying voter', () => {
       change: promote('D'),
       time: 0,
     };
-    const seals = cluster.toy.sealsOf(cluster.host('C').name);
+    const crypto = cluster.toy.cryptoOf(cluster.host('C').name);
     const granted = { term: term(1), epoch: chain.epoch, candidate: cluster.host('A').name };
     const accepted = { ballot: term(LARGEST), body };
-    const standing = { epoch: chain.epoch, accepted };
-    cluster.say('C', 'A', voteReply(1, seals.signVote(granted), standing));
+    const position = { epoch: chain.epoch, accepted };
+    cluster.inject('C', 'A', voteReply(1, crypto.signVote(granted), position));
     expect(cluster.role('A')).toBe('leader');
     cluster.propose('A', 'w', admit('E'));
     cluster.run(1_000);
@@ -191,13 +191,13 @@ const FAR = 2 ** 40;
 describe('a host that missed many elections', () => {
   it.each([
     ['was away', (cluster: Cluster) => cluster.host('C').disk],
-    ['lost its disk', () => NOTHING],
+    ['lost its disk', () => EMPTY_HARD_STATE],
   ])('because it %s follows the leader after it has verified the proof', (_why, disk) => {
     const cluster = withObserver();
     cluster.kill('C');
     for (const name of 'AB') {
       cluster.kill(name);
-      cluster.host(name).disk = { ...NOTHING, term: term(FAR) };
+      cluster.host(name).disk = { ...EMPTY_HARD_STATE, term: term(FAR) };
     }
     cluster.start('AB');
     cluster.run(2_000);
@@ -214,7 +214,7 @@ describe('a host that missed many elections', () => {
   it('adopts the term of the only other voter, even though that term had no leader', () => {
     const cluster = withObserver();
     for (const name of 'ABC') cluster.kill(name);
-    cluster.host('B').disk = { ...NOTHING, term: term(FAR) };
+    cluster.host('B').disk = { ...EMPTY_HARD_STATE, term: term(FAR) };
     cluster.start('BC');
     cluster.run(MOMENTS);
     expect(cluster.state('C').leader?.term).toBeGreaterThan(FAR);
@@ -226,7 +226,7 @@ describe('a voter whose corrupted disk returns a far too high term', () => {
   function withWildC(wild = FAR): Cluster {
     const cluster = withObserver();
     cluster.kill('C');
-    cluster.host('C').disk = { ...NOTHING, term: term(wild) };
+    cluster.host('C').disk = { ...EMPTY_HARD_STATE, term: term(wild) };
     cluster.start('C');
     return cluster;
   }
@@ -287,10 +287,10 @@ it('a voter votes once in a term, even if it learns late that it was demoted and
   for (const pick of ['A>C pre-vote', 'C>A', 'A>C vote', 'C>A']) cluster.deliver(pick);
   expect(cluster.leaders()).toBe('B:B1 A:A2 C:- D:B1');
   // Then C reaches the others, and gets from D a roster in which it is not a voter.
-  cluster.mail.length = 0;
+  cluster.inFlight.length = 0;
   cluster.heal();
   cluster.cut('A', 'BCD');
-  cluster.mail.push({ from: peer('C'), to: peer('D'), message: null });
+  cluster.inFlight.push({ from: peer('C'), to: peer('D'), message: null });
   cluster.settle();
   expect(cluster.epochs()).toBe('B7 A7 C6 D6');
   cluster.tick('B');

@@ -16,7 +16,7 @@ import {
   vote,
   voteReply,
 } from './messages.ts';
-import { RUBBISH, transcript } from './transcript.ts';
+import { GARBAGE, transcript } from './transcript.ts';
 
 /** Returns a cluster without a leader, after the startup grace period. */
 function leaderless(voters = 'ABC', others = ''): Cluster {
@@ -36,62 +36,63 @@ function candidate(voters = 'ABC', others = ''): Cluster {
     cluster.deliver(`${name}>A`);
   }
   expect(cluster.role('A')).toBe('candidate');
-  cluster.mail.length = 0;
-  cluster.told();
+  cluster.inFlight.length = 0;
+  cluster.takeTranscript();
   return cluster;
 }
 
-const sealsOf = (cluster: Cluster, name: string): ElectionCrypto => cluster.toy.sealsOf(peer(name));
+const cryptoOf = (cluster: Cluster, name: string): ElectionCrypto =>
+  cluster.toy.cryptoOf(peer(name));
 
 /** Returns a vote signed by `voter`, with the fields in `wrong` overridden. */
-function sealed(cluster: Cluster, voter: string, wrong: object = {}): Uint8Array {
+function signed(cluster: Cluster, voter: string, wrong: object = {}): Uint8Array {
   const right = { term: term(1), epoch: cluster.host('A').chain.epoch, candidate: peer('A') };
-  return sealsOf(cluster, voter).signVote({ ...right, ...wrong });
+  return cryptoOf(cluster, voter).signVote({ ...right, ...wrong });
 }
 
 describe('a vote is refused', () => {
   const refusal = (cluster: Cluster, name: string): unknown => {
-    const answer = cluster.answer(name);
-    return 'refusal' in answer ? answer.refusal : answer.type;
+    const response = cluster.takeReply(name);
+    return 'refusal' in response ? response.refusal : response.type;
   };
 
   it('in a lower term, and a pre-vote also in the same term', () => {
     const cluster = leaderless();
-    cluster.say('A', 'B', vote(3));
-    cluster.answer('B');
-    cluster.say('C', 'B', vote(2));
+    cluster.inject('A', 'B', vote(3));
+    cluster.takeReply('B');
+    cluster.inject('C', 'B', vote(2));
     expect(refusal(cluster, 'B')).toBe('term');
     cluster.pass(700);
-    cluster.say('C', 'B', preVote(3));
+    cluster.inject('C', 'B', preVote(3));
     expect(refusal(cluster, 'B')).toBe('term');
     expect(cluster.host('B').disk).toMatchObject({ term: 3, votedFor: 'A' });
   });
 
   it('to a second candidate of one term (E3)', () => {
     const cluster = leaderless();
-    cluster.say('A', 'C', vote(1));
-    cluster.answer('C');
-    cluster.say('B', 'C', vote(1));
+    cluster.inject('A', 'C', vote(1));
+    cluster.takeReply('C');
+    cluster.inject('B', 'C', vote(1));
     expect(refusal(cluster, 'C')).toBe('term');
   });
 
   it('if the candidate or the receiver is not a voter', () => {
     const cluster = leaderless('ABC', 'D');
     const five = { epoch: epoch(5) };
-    cluster.say('D', 'B', vote(1, five));
+    cluster.inject('D', 'B', vote(1, five));
     expect(refusal(cluster, 'B')).toBe('ineligible');
-    cluster.say('D', 'B', preVote(1, five));
+    cluster.inject('D', 'B', preVote(1, five));
     expect(refusal(cluster, 'B')).toBe('ineligible');
-    cluster.say('B', 'D', vote(1, five));
+    cluster.inject('B', 'D', vote(1, five));
     expect(refusal(cluster, 'D')).toBe('ineligible');
-    expect(cluster.mail).toEqual([]);
+    expect(cluster.inFlight).toEqual([]);
   });
 
   it('if the receiver’s roster is too old to know the candidate as a voter', () => {
     const cluster = leaderless('ABC', 'D');
     const { chain } = cluster.host('D');
     cluster.host('D').chain = cluster.toy.grow(chain, promote('D'));
-    cluster.say('D', 'B', preVote(1, { epoch: epoch(6) }));
+    cluster.inject('D', 'B', preVote(1, { epoch: epoch(6) }));
     expect(refusal(cluster, 'B')).toBe('ineligible');
     cluster.deliver('B>D exchange');
     expect(cluster.host('B').chain.epoch).toBe(6);
@@ -99,7 +100,7 @@ describe('a vote is refused', () => {
 
   it('to a candidate with an older epoch', () => {
     const cluster = leaderless();
-    cluster.say('A', 'B', vote(1, { epoch: epoch(3) }));
+    cluster.inject('A', 'B', vote(1, { epoch: epoch(3) }));
     expect(refusal(cluster, 'B')).toBe('behind');
     expect(cluster.host('B').disk.term).toBe(0);
   });
@@ -110,9 +111,9 @@ describe('a vote is refused', () => {
     cluster.propose('A', 'w', admit('D'));
     cluster.settle();
     cluster.pass(700);
-    cluster.say('C', 'B', preVote(2, { rosterTerm: term(0), epoch: epoch(9) }));
+    cluster.inject('C', 'B', preVote(2, { rosterTerm: term(0), epoch: epoch(9) }));
     expect(refusal(cluster, 'B')).toBe('behind');
-    cluster.say('C', 'B', preVote(2, { rosterTerm: term(1), epoch: epoch(5) }));
+    cluster.inject('C', 'B', preVote(2, { rosterTerm: term(1), epoch: epoch(5) }));
     expect(refusal(cluster, 'B')).toBeNull();
   });
 
@@ -120,7 +121,7 @@ describe('a vote is refused', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.elect('A');
     for (const name of 'AB') {
-      cluster.say('C', name, vote(5));
+      cluster.inject('C', name, vote(5));
       expect(refusal(cluster, name)).toBe('led');
       expect(cluster.host(name).disk.term).toBe(1);
     }
@@ -129,9 +130,9 @@ describe('a vote is refused', () => {
 
   it('to a candidate of the same term by another candidate', () => {
     const cluster = candidate();
-    cluster.say('B', 'A', vote(1));
+    cluster.inject('B', 'A', vote(1));
     expect(refusal(cluster, 'A')).toBe('term');
-    cluster.say('B', 'A', preVote(2));
+    cluster.inject('B', 'A', preVote(2));
     expect(refusal(cluster, 'A')).toBe('led');
   });
 });
@@ -143,24 +144,24 @@ describe('a vote is granted', () => {
     cluster.deliver('A>B');
     cluster.deliver('B>A');
     cluster.duplicate('A>B vote');
-    const first = cluster.answer('B');
+    const first = cluster.takeReply('B');
     cluster.deliver('A>B vote');
-    expect(cluster.answer('B')).toEqual(first);
+    expect(cluster.takeReply('B')).toEqual(first);
     expect(cluster.effectsOf('B', 'persist')).toHaveLength(1);
   });
 
   it('by a voter with a leader if the leader asked for the transfer', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.elect('A');
-    cluster.say('C', 'B', vote(2, { transfer: true }));
-    expect(cluster.answer('B')).toMatchObject({ type: 'vote-reply', term: 2, refusal: null });
+    cluster.inject('C', 'B', vote(2, { transfer: true }));
+    expect(cluster.takeReply('B')).toMatchObject({ type: 'vote-reply', term: 2, refusal: null });
   });
 
   it('in the current term by a follower that has not voted in it', () => {
     const cluster = leaderless();
-    cluster.say('A', 'B', beat(3));
-    cluster.say('C', 'B', vote(3));
-    expect(cluster.answer('B')).toMatchObject({ term: 3, refusal: null });
+    cluster.inject('A', 'B', beat(3));
+    cluster.inject('C', 'B', vote(3));
+    expect(cluster.takeReply('B')).toMatchObject({ term: 3, refusal: null });
     expect(cluster.state('B').leader).toEqual({ leader: 'A', term: 3 });
   });
 
@@ -170,17 +171,17 @@ describe('a vote is granted', () => {
     cluster.propose('A', 'w', admit('D'));
     cluster.deliver('A>B propose');
     cluster.pass(700);
-    cluster.say('C', 'B', vote(2));
+    cluster.inject('C', 'B', vote(2));
     const body = cluster.host('B').disk.accepted?.body;
-    expect(cluster.answer('B')).toMatchObject({ accepted: { ballot: 1, body } });
+    expect(cluster.takeReply('B')).toMatchObject({ accepted: { ballot: 1, body } });
   });
 
   it('and delays the voter’s own campaign', () => {
     const cluster = leaderless();
     const before = wakeAt(cluster.state('C'));
-    cluster.say('A', 'C', vote(1));
+    cluster.inject('A', 'C', vote(1));
     expect(wakeAt(cluster.state('C'))).toBeGreaterThan(before);
-    cluster.say('A', 'B', preVote(1));
+    cluster.inject('A', 'B', preVote(1));
     expect(wakeAt(cluster.state('B'))).toBe(cluster.now + 125);
   });
 });
@@ -194,7 +195,7 @@ describe('two simultaneous candidates', () => {
     cluster.tick('A');
     cluster.tick('B');
     cluster.settle();
-    expect(cluster.told().slice(0, 4)).toEqual(transcript`
+    expect(cluster.takeTranscript().slice(0, 4)).toEqual(transcript`
       A -> B: pre-vote 1 @4
       B -> A: pre-vote 1 @4
       B -> A: pre-vote-reply 1 yes
@@ -217,8 +218,8 @@ describe('two simultaneous candidates', () => {
         cluster.pass(1_500);
         cluster.tick('A');
       }
-      cluster.say('B', 'A', ask);
-      expect(cluster.answer('A')).toMatchObject({ type: 'pre-vote-reply', refusal });
+      cluster.inject('B', 'A', ask);
+      expect(cluster.takeReply('A')).toMatchObject({ type: 'pre-vote-reply', refusal });
       expect(cluster.role('A')).toBe(role);
     }
   });
@@ -226,9 +227,9 @@ describe('two simultaneous candidates', () => {
   it('that yield to each other do not retry at the same time', () => {
     const waits = [0, 0.9].map((chance) => {
       const cluster = leaderless();
-      cluster.chance = chance;
+      cluster.jitter = chance;
       cluster.tick('B');
-      cluster.say('A', 'B', preVote(1));
+      cluster.inject('A', 'B', preVote(1));
       return wakeAt(cluster.state('B')) - cluster.now;
     });
     expect(waits).toEqual([125, 237.5]);
@@ -249,84 +250,84 @@ describe('two simultaneous candidates', () => {
 });
 
 describe('a vote does not count', () => {
-  const told = (cluster: Cluster): readonly string[] =>
-    cluster.told().filter((line) => line.includes('ignores'));
+  const reported = (cluster: Cluster): readonly string[] =>
+    cluster.takeTranscript().filter((line) => line.includes('ignores'));
 
   it.each([
-    ['that nobody sealed', () => RUBBISH, 'no vote'],
-    ['that another sealed (forged)', (c: Cluster) => sealed(c, 'C'), 'a vote of C'],
+    ['that is not signed', () => GARBAGE, 'no vote'],
+    ['signed by another peer (forged)', (c: Cluster) => signed(c, 'C'), 'a vote of C'],
     [
       'for another candidate',
-      (c: Cluster) => sealed(c, 'B', { candidate: peer('C') }),
+      (c: Cluster) => signed(c, 'B', { candidate: peer('C') }),
       'a vote for C',
     ],
     [
       'of another term (replayed)',
-      (c: Cluster) => sealed(c, 'B', { term: term(0) }),
+      (c: Cluster) => signed(c, 'B', { term: term(0) }),
       'a vote of term 0',
     ],
-    ['of another epoch', (c: Cluster) => sealed(c, 'B', { epoch: epoch(3) }), 'a vote of epoch 3'],
+    ['of another epoch', (c: Cluster) => signed(c, 'B', { epoch: epoch(3) }), 'a vote of epoch 3'],
   ])('%s', (_, make, reason) => {
     const cluster = candidate();
-    cluster.say('B', 'A', voteReply(1, make(cluster)));
-    expect(told(cluster)).toEqual([`A: ignores vote-reply of B: ${reason}`]);
+    cluster.inject('B', 'A', voteReply(1, make(cluster)));
+    expect(reported(cluster)).toEqual([`A: ignores vote-reply of B: ${reason}`]);
     expect(cluster.role('A')).toBe('candidate');
-    cluster.say('B', 'A', voteReply(1, sealed(cluster, 'B')));
+    cluster.inject('B', 'A', voteReply(1, signed(cluster, 'B')));
     expect(cluster.role('A')).toBe('leader');
   });
 
   it('from an unknown voter', () => {
     const cluster = candidate('ABC', 'D');
-    cluster.say('D', 'A', voteReply(1, sealed(cluster, 'D')));
-    expect(told(cluster)).toEqual(['A: ignores vote-reply of D: not a voter']);
+    cluster.inject('D', 'A', voteReply(1, signed(cluster, 'D')));
+    expect(reported(cluster)).toEqual(['A: ignores vote-reply of D: not a voter']);
     expect(cluster.role('A')).toBe('candidate');
   });
 
   it('twice', () => {
     const cluster = candidate('ABCDE');
-    cluster.say('B', 'A', voteReply(1, sealed(cluster, 'B')));
-    cluster.say('B', 'A', voteReply(1, sealed(cluster, 'B')));
+    cluster.inject('B', 'A', voteReply(1, signed(cluster, 'B')));
+    cluster.inject('B', 'A', voteReply(1, signed(cluster, 'B')));
     expect(cluster.role('A')).toBe('candidate');
-    cluster.say('C', 'A', voteReply(1, sealed(cluster, 'C')));
+    cluster.inject('C', 'A', voteReply(1, signed(cluster, 'C')));
     expect(cluster.role('A')).toBe('leader');
     expect(cluster.effectsOf('A', 'elected')[0]?.votes).toHaveLength(3);
   });
 
   it('if it arrives when the candidacy is over', () => {
     const cluster = candidate();
-    cluster.say('B', 'A', voteReply(1, sealed(cluster, 'B')));
+    cluster.inject('B', 'A', voteReply(1, signed(cluster, 'B')));
     const leader = cluster.state('A');
-    cluster.say('C', 'A', voteReply(1, sealed(cluster, 'C')));
+    cluster.inject('C', 'A', voteReply(1, signed(cluster, 'C')));
     expect(cluster.state('A')).toBe(leader);
     const follower = cluster.state('B');
-    cluster.say('C', 'B', voteReply(0, sealed(cluster, 'C')));
+    cluster.inject('C', 'B', voteReply(0, signed(cluster, 'C')));
     expect(cluster.state('B')).toBe(follower);
   });
 
   it('from an earlier candidacy', () => {
     const cluster = candidate();
-    cluster.say('C', 'B', beat(3));
+    cluster.inject('C', 'B', beat(3));
     cluster.run(300);
     expect(cluster.host('A').disk.term).toBeGreaterThan(1);
     const now = cluster.state('A');
-    cluster.say('B', 'A', voteReply(1, sealed(cluster, 'B')));
+    cluster.inject('B', 'A', voteReply(1, signed(cluster, 'B')));
     expect(cluster.state('A')).toBe(now);
   });
 
   it('if it was refused, or has no signature', () => {
     const cluster = candidate();
-    cluster.say('B', 'A', voteReply(1, null, { refusal: 'led' }));
-    cluster.say('B', 'A', voteReply(1, null));
+    cluster.inject('B', 'A', voteReply(1, null, { refusal: 'led' }));
+    cluster.inject('B', 'A', voteReply(1, null));
     expect(cluster.role('A')).toBe('candidate');
-    expect(cluster.mail).toEqual([]);
+    expect(cluster.inFlight).toEqual([]);
   });
 });
 
 describe('a reply to a candidate', () => {
   it('with a higher term ends the candidacy, and the next one follows soon', () => {
     const cluster = candidate();
-    cluster.say('B', 'A', voteReply(6, null, { refusal: 'term' }));
-    expect(cluster.told().slice(1)).toEqual(transcript`A: keeps 6 for nobody`);
+    cluster.inject('B', 'A', voteReply(6, null, { refusal: 'term' }));
+    expect(cluster.takeTranscript().slice(1)).toEqual(transcript`A: keeps 6 for nobody`);
     expect(cluster.role('A')).toBe('follower');
     expect(wakeAt(cluster.state('A'))).toBe(cluster.now + 20);
   });
@@ -334,13 +335,13 @@ describe('a reply to a candidate', () => {
   it('with a higher term also ends a pre-candidacy or a leadership', () => {
     const cluster = leaderless();
     cluster.tick('A');
-    cluster.say('B', 'A', preVoteReply(6, 'term'));
+    cluster.inject('B', 'A', preVoteReply(6, 'term'));
     expect(cluster.host('A').disk.term).toBe(6);
     expect(wakeAt(cluster.state('A'))).toBe(cluster.now + 20);
-    cluster.mail.length = 0;
+    cluster.inFlight.length = 0;
     cluster.run(50);
     expect(cluster.role('A')).toBe('leader');
-    cluster.say('B', 'A', preVoteReply(9, 'term'));
+    cluster.inject('B', 'A', preVoteReply(9, 'term'));
     expect(cluster.effectsOf('A', 'deposed')).toMatchObject([{ term: 7, trigger: 'timeout' }]);
   });
 
@@ -349,11 +350,11 @@ describe('a reply to a candidate', () => {
     (type) => {
       const cluster = type === 'vote' ? candidate() : leaderless();
       if (type === 'pre-vote') cluster.tick('A');
-      cluster.mail.length = 0;
+      cluster.inFlight.length = 0;
       const newer = { epoch: epoch(5) };
       const reply = preVoteReply(0, 'behind', newer);
       const late = voteReply(1, null, { refusal: 'behind', ...newer });
-      cluster.say('B', 'A', type === 'vote' ? late : reply);
+      cluster.inject('B', 'A', type === 'vote' ? late : reply);
       expect(cluster.effectsOf('A', 'exchange')).toEqual([{ type: 'exchange', with: 'B' }]);
     },
   );
@@ -361,23 +362,23 @@ describe('a reply to a candidate', () => {
   it('that refuses does not delay the next campaign', () => {
     const cluster = leaderless();
     cluster.tick('A');
-    cluster.say('B', 'A', preVoteReply(0, 'led'));
+    cluster.inject('B', 'A', preVoteReply(0, 'led'));
     const planned = wakeAt(cluster.state('A'));
     expect(planned).toBe(cluster.now + 20);
     cluster.pass(10);
-    cluster.say('C', 'A', preVoteReply(0, 'led'));
+    cluster.inject('C', 'A', preVoteReply(0, 'led'));
     expect(wakeAt(cluster.state('A'))).toBe(planned);
   });
 
   it('to a pre-vote counts only from a voter, and for the requested term', () => {
     const cluster = leaderless('ABC', 'D');
-    cluster.say('B', 'A', preVoteReply(1, null));
+    cluster.inject('B', 'A', preVoteReply(1, null));
     expect(cluster.role('A')).toBe('follower');
     cluster.tick('A');
-    cluster.say('B', 'A', preVoteReply(2, null));
-    cluster.say('D', 'A', preVoteReply(1, null));
+    cluster.inject('B', 'A', preVoteReply(2, null));
+    cluster.inject('D', 'A', preVoteReply(1, null));
     expect(cluster.role('A')).toBe('pre-candidate');
-    cluster.say('B', 'A', preVoteReply(1, null));
+    cluster.inject('B', 'A', preVoteReply(1, null));
     expect(cluster.role('A')).toBe('candidate');
   });
 
@@ -401,26 +402,26 @@ describe('evidence of a double vote', () => {
 
   it('consists of two signed votes of one term', () => {
     const cluster = candidate();
-    const [one, other] = [sealed(cluster, 'B'), sealed(cluster, 'B', { candidate: peer('C') })];
-    cluster.say('B', 'A', voteReply(1, one));
+    const [one, other] = [signed(cluster, 'B'), signed(cluster, 'B', { candidate: peer('C') })];
+    cluster.inject('B', 'A', voteReply(1, one));
     cluster.input('A', { type: 'votes', votes: [other] });
     expect(evidence(cluster)).toEqual([{ type: 'evidence', voter: 'B', votes: [one, other] }]);
   });
 
   it('does not arise from equal votes, votes of different terms, or invalid ones', () => {
     const cluster = candidate();
-    const one = sealed(cluster, 'B');
-    const later = sealed(cluster, 'B', { term: term(2), candidate: peer('C') });
+    const one = signed(cluster, 'B');
+    const later = signed(cluster, 'B', { term: term(2), candidate: peer('C') });
     // A vote for another epoch is legal: the peer was demoted and returned to this term.
-    const again = sealed(cluster, 'B', { epoch: epoch(9), candidate: peer('C') });
-    cluster.input('A', { type: 'votes', votes: [one, one, later, again, RUBBISH] });
+    const again = signed(cluster, 'B', { epoch: epoch(9), candidate: peer('C') });
+    cluster.input('A', { type: 'votes', votes: [one, one, later, again, GARBAGE] });
     expect(evidence(cluster)).toEqual([]);
     expect([...cluster.state('A').seenVotes.keys()]).toEqual(['B']);
   });
 
   it('is not collected for peers that are not members', () => {
     const cluster = candidate();
-    const two = [sealed(cluster, 'X'), sealed(cluster, 'X', { candidate: peer('C') })];
+    const two = [signed(cluster, 'X'), signed(cluster, 'X', { candidate: peer('C') })];
     cluster.input('A', { type: 'votes', votes: two });
     expect(evidence(cluster)).toEqual([]);
     expect(cluster.state('A').seenVotes.size).toBe(0);
@@ -434,9 +435,9 @@ describe('a vote that cannot be checked', () => {
     const openVote = () => {
       throw bug;
     };
-    cluster.host('A').override = { crypto: { ...sealsOf(cluster, 'A'), openVote } };
-    expect(() => cluster.say('B', 'A', voteReply(1, RUBBISH))).toThrow(bug);
-    expect(() => cluster.input('A', { type: 'votes', votes: [RUBBISH] })).toThrow(bug);
+    cluster.host('A').override = { crypto: { ...cryptoOf(cluster, 'A'), openVote } };
+    expect(() => cluster.inject('B', 'A', voteReply(1, GARBAGE))).toThrow(bug);
+    expect(() => cluster.input('A', { type: 'votes', votes: [GARBAGE] })).toThrow(bug);
   });
 });
 
@@ -455,13 +456,13 @@ describe('an entry that voters accepted from an earlier leader', () => {
     cluster.start('A');
     cluster.pass(700);
     cluster.tick('A');
-    for (const name of 'BC') cluster.say(name, 'A', preVoteReply(9, null, { epoch: epoch(8) }));
-    cluster.mail.length = 0;
+    for (const name of 'BC') cluster.inject(name, 'A', preVoteReply(9, null, { epoch: epoch(8) }));
+    cluster.inFlight.length = 0;
     const electors = [...'BC'];
     for (const [i, report] of reports.entries()) {
       const name = electors[i] ?? '';
-      const sealedVote = sealed(cluster, name, { term: term(9) });
-      cluster.say(name, 'A', voteReply(9, sealedVote, { accepted: report, epoch: epoch(8) }));
+      const sealedVote = signed(cluster, name, { term: term(9) });
+      cluster.inject(name, 'A', voteReply(9, sealedVote, { accepted: report, epoch: epoch(8) }));
     }
     expect(cluster.role('A')).toBe('leader');
     return cluster;
@@ -492,7 +493,7 @@ describe('an entry that voters accepted from an earlier leader', () => {
   it('is ignored if it is for another epoch or follows another entry', () => {
     const source = leaderless('ABCDE');
     const old = accepted(source, 'X', 5, { epoch: epoch(8) });
-    const foreign = accepted(source, 'X', 5, { prev: RUBBISH });
+    const foreign = accepted(source, 'X', 5, { prev: GARBAGE });
     expect(inherited(leaderBy(old, foreign))).toBeNull();
   });
 
@@ -503,8 +504,8 @@ describe('an entry that voters accepted from an earlier leader', () => {
     const body = cluster.host('A').disk.accepted?.body;
     if (body === undefined) throw new Error('A signed nothing');
     cluster.kill('A');
-    cluster.mail.length = 0;
-    cluster.say('A', 'B', proposal(1, body));
+    cluster.inFlight.length = 0;
+    cluster.inject('A', 'B', proposal(1, body));
     cluster.close('A');
     cluster.run(0);
     cluster.propose('B', 'x', admit('E'));

@@ -24,11 +24,11 @@ export const demote = (name: string): Change => ({ kind: 'demote', peer: peer(na
 /** The roster position of `new Cluster('ABC')` before the first election. */
 const THREE: RosterPosition = { rosterTerm: term(0), epoch: epoch(4) };
 
-export const preVote = (n: number, standing: Partial<RosterPosition> = {}): Message => ({
+export const preVote = (n: number, position: Partial<RosterPosition> = {}): Message => ({
   type: 'pre-vote',
   term: term(n),
   ...THREE,
-  ...standing,
+  ...position,
 });
 
 export const vote = (
@@ -56,13 +56,13 @@ export const beat = (
 export const beatReply = (
   n: number,
   round: number,
-  standing: Partial<RosterPosition> = {},
+  position: Partial<RosterPosition> = {},
 ): Message => ({
   type: 'beat-reply',
   term: term(n),
   round,
   ...THREE,
-  ...standing,
+  ...position,
 });
 
 export const stand = (n: number): Message => ({ type: 'stand', term: term(n) });
@@ -78,18 +78,18 @@ type Reply<T extends Message['type']> = Extract<Message, { type: T }>;
 export const preVoteReply = (
   n: number,
   refusal: Reply<'pre-vote-reply'>['refusal'],
-  standing: Partial<RosterPosition> = {},
-): Message => ({ type: 'pre-vote-reply', term: term(n), refusal, ...THREE, ...standing });
+  position: Partial<RosterPosition> = {},
+): Message => ({ type: 'pre-vote-reply', term: term(n), refusal, ...THREE, ...position });
 
 export const voteReply = (
   n: number,
-  sealed: Uint8Array | null,
+  signed: Uint8Array | null,
   extra: Partial<Reply<'vote-reply'>> = {},
 ): Message => ({
   type: 'vote-reply',
   term: term(n),
   refusal: null,
-  vote: sealed,
+  vote: signed,
   accepted: null,
   ...THREE,
   ...extra,
@@ -99,11 +99,11 @@ export const proposeReply = (
   n: number,
   hash: Uint8Array,
   signature: Uint8Array | null,
-  standing: Partial<RosterPosition> = {},
+  position: Partial<RosterPosition> = {},
 ): Message => ({
   type: 'propose-reply',
   term: term(n),
   hash,
   signature,
-  standing: { ...THREE, ...standing },
+  standing: { ...THREE, ...position },
 });

@@ -23,7 +23,7 @@ const term = (n: number): Term => n as Term;
 let clock: TestClock;
 let watch: LeaderWatch;
 let disk: Map<string, Uint8Array>;
-let news: ElectionReporter;
+let reporter: ElectionReporter;
 let events: { kind: string; data: Readonly<Record<string, unknown>> }[];
 let witnessed: (readonly Uint8Array[])[];
 let asked: PeerId[];
@@ -78,7 +78,7 @@ beforeEach(async () => {
     clock,
     log: quietLogger,
   });
-  news = new ElectionReporter({
+  reporter = new ElectionReporter({
     self: ben.peerId,
     chain: () => chain,
     clock,
@@ -102,7 +102,7 @@ beforeEach(async () => {
 });
 
 const follows = (leader: Signer, n: number): void =>
-  news.leader({
+  reporter.leader({
     type: 'leader',
     trigger: 'timeout',
     leadership: { leader: leader.peerId, term: term(n) },
@@ -113,12 +113,12 @@ describe('a follower', () => {
     ['closed', 'closed'],
     ['of a later version', undefined],
     [undefined, undefined],
-  ])('learns from the leader why it was elected: %s', async (said, told) => {
+  ])('learns from the leader why it was elected: %s', async (said, reported) => {
     certificate = certificateOf(ada, 4, [ada, cyd]);
     trigger = said;
     follows(ada, 4);
     await settle();
-    expect(history.records[0]?.reported).toBe(told);
+    expect(history.records[0]?.reported).toBe(reported);
   });
 
   it('fetches the leader’s certificate, and passes its votes to the machine', async () => {
@@ -126,9 +126,9 @@ describe('a follower', () => {
     follows(ada, 4);
     await settle();
     expect(asked).toEqual([ada.peerId]);
-    expect(news.proofOf(term(4))?.voters).toEqual([ada.peerId, cyd.peerId].sort());
+    expect(reporter.proofOf(term(4))?.voters).toEqual([ada.peerId, cyd.peerId].sort());
     expect(witnessed).toHaveLength(1);
-    expect(news.proofOf(term(3))).toBeUndefined();
+    expect(reporter.proofOf(term(3))).toBeUndefined();
   });
 
   it.each<readonly [string, () => Uint8Array | null]>([
@@ -136,18 +136,18 @@ describe('a follower', () => {
     ['one of another term', () => certificateOf(ada, 3, [ada, cyd])],
     ['one of another leader', () => certificateOf(cyd, 4, [ada, cyd])],
     ['one of too few votes', () => certificateOf(ada, 4, [ada])],
-    ['one with the vote of no voter', () => certificateOf(ada, 4, [ada, dov])],
+    ['one with a non-voter’s vote', () => certificateOf(ada, 4, [ada, dov])],
   ])('retries after an invalid certificate (%s)', async (_what, make) => {
     certificate = make();
     follows(ada, 4);
     await settle();
-    expect(news.proofOf(term(4))).toBeUndefined();
+    expect(reporter.proofOf(term(4))).toBeUndefined();
     expect(witnessed).toEqual([]);
     certificate = certificateOf(ada, 4, [ada, cyd]);
     clock.advance(500);
     await settle();
     expect(asked).toHaveLength(2);
-    expect(news.proofOf(term(4))).toBeDefined();
+    expect(reporter.proofOf(term(4))).toBeDefined();
   });
 
   it('stops retrying after several attempts, or when the leader changes', async () => {
@@ -162,7 +162,7 @@ describe('a follower', () => {
     follows(ada, 6);
     await settle();
     expect(asked.slice(10)).toEqual([cyd.peerId, ada.peerId]);
-    news.stop();
+    reporter.stop();
     clock.advance(5_000);
     await settle();
     expect(asked).toHaveLength(12);
@@ -171,7 +171,7 @@ describe('a follower', () => {
 
 describe('a leader', () => {
   const elected = (n: number): void => {
-    news.elected({
+    reporter.elected({
       type: 'elected',
       term: term(n),
       epoch: chain.view.epoch,
@@ -183,33 +183,33 @@ describe('a leader', () => {
 
   it('starts its tasks after the election, and stops them when its term ends', () => {
     const seen: string[] = [];
-    const duty = (name: string) => ({
+    const hooks = (name: string) => ({
       start: (n: Term) => void seen.push(`${name} ${n} ${watch.current?.leader === ben.peerId}`),
       stop: (n: Term) => void seen.push(`${name} -${n}`),
     });
-    news.addHooks({
+    reporter.addHooks({
       start: () => {
         throw new Error('a duty that fails');
       },
       stop: () => undefined,
     });
-    news.addHooks(duty('a'));
+    reporter.addHooks(hooks('a'));
     elected(4);
-    news.addHooks(duty('b'));
+    reporter.addHooks(hooks('b'));
     expect(seen).toEqual(['a 4 true', 'b 4 true']);
-    expect(news.election?.votes).toHaveLength(2);
-    news.deposed({ type: 'deposed', term: term(4), trigger: 'quorum' });
+    expect(reporter.election?.votes).toHaveLength(2);
+    reporter.deposed({ type: 'deposed', term: term(4), trigger: 'quorum' });
     expect(seen.slice(2)).toEqual(['a -4', 'b -4']);
-    expect(news.election).toBeUndefined();
+    expect(reporter.election).toBeUndefined();
     elected(5);
-    news.stop();
-    news.stop();
+    reporter.stop();
+    reporter.stop();
     expect(seen.slice(4)).toEqual(['a 5 true', 'b 5 true', 'a -5', 'b -5']);
   });
 
   it('creates its certificate itself', () => {
     elected(4);
-    expect(news.proofOf(term(4))?.voters).toEqual([ben.peerId, cyd.peerId].sort());
+    expect(reporter.proofOf(term(4))?.voters).toEqual([ben.peerId, cyd.peerId].sort());
     expect(asked).toEqual([]);
     expect(events.map(({ kind }) => kind)).toEqual(['leader.elected', 'leader.changed']);
     expect(events[0]?.data).toMatchObject({ leader: ben.peerId, term: 4, trigger: 'closed' });
@@ -219,7 +219,7 @@ describe('a leader', () => {
 describe('a refused message', () => {
   it('is reported at a limited rate', () => {
     const refuse = (from: Signer): void =>
-      news.messageRefused({
+      reporter.messageRefused({
         type: 'ignored',
         from: from.peerId,
         what: 'beat',
@@ -243,7 +243,7 @@ describe('evidence against a voter', () => {
 
   it('is reported once, and kept across restarts', async () => {
     for (let i = 0; i < 3; i++) {
-      news.evidence({ type: 'evidence', voter: cyd.peerId, votes: pair() });
+      reporter.evidence({ type: 'evidence', voter: cyd.peerId, votes: pair() });
     }
     expect(events.map(({ kind }) => kind)).toEqual(['election.equivocation']);
     await settle();
@@ -261,14 +261,14 @@ describe('evidence against a voter', () => {
 describe('a failed election', () => {
   it('is logged immediately, then at a limited rate, and again with the next leader', () => {
     for (let i = 0; i < 30; i++) {
-      news.failed();
+      reporter.failed();
       clock.advance(1_000);
     }
     expect(logged).toEqual([1, 11, 21].map((failed) => ({ failed, why: 'why' })));
-    expect(news.failedElections).toBe(30);
+    expect(reporter.failedElections).toBe(30);
     follows(ada, 1);
     expect(logged.at(-1)).toMatchObject({ leader: ada.peerId, failed: 30 });
-    expect(news.failedElections).toBe(0);
+    expect(reporter.failedElections).toBe(0);
   });
 });
 
@@ -322,13 +322,13 @@ describe('the health of the election', () => {
 
   it('counts the time without a leader', () => {
     clock.advance(2_000);
-    expect(news.lostMs).toBe(2_000);
+    expect(reporter.lostMs).toBe(2_000);
     follows(ada, 1);
-    expect(news.lostMs).toBe(0);
+    expect(reporter.lostMs).toBe(0);
     clock.advance(500);
-    news.leader({ type: 'leader', leadership: null, trigger: 'closed' });
+    reporter.leader({ type: 'leader', leadership: null, trigger: 'closed' });
     clock.advance(700);
-    expect(news.lostMs).toBe(700);
+    expect(reporter.lostMs).toBe(700);
     expect(events.at(-1)?.data).toMatchObject({ leader: ada.peerId, term: 1, trigger: 'closed' });
   });
 });

@@ -30,9 +30,9 @@ beforeEach(() => {
 });
 
 const ask = async (from: PeerId, topic: string, body: Uint8Array): Promise<Uint8Array> => {
-  const answer = await handlers.get(topic)?.(from, body);
-  if (answer === undefined) throw new Error(`no answer to ${topic}`);
-  return answer;
+  const response = await handlers.get(topic)?.(from, body);
+  if (response === undefined) throw new Error(`no answer to ${topic}`);
+  return response;
 };
 
 describe('the leader', () => {
@@ -50,8 +50,8 @@ describe('the leader', () => {
   it('gives its certificate to every member, but only for the requested term', async () => {
     const proofOf = async (of: number) => {
       const question = leaderWire.term.encode({ term: of as Term });
-      const answer = await ask(member, LEADER_TOPICS.certificate, question);
-      return leaderWire.certificate.decode(answer).certificate;
+      const response = await ask(member, LEADER_TOPICS.certificate, question);
+      return leaderWire.certificate.decode(response).certificate;
     };
     expect(await proofOf(7)).toEqual(Uint8Array.of(1, 2, 3));
     expect(await proofOf(8)).toBeNull();
@@ -59,9 +59,9 @@ describe('the leader', () => {
 
   it("includes the election's trigger only for hosts whose version can read it", async () => {
     const question = leaderWire.term.encode({ term });
-    const told = async (from: PeerId) =>
+    const reported = async (from: PeerId) =>
       leaderWire.certificate.decode(await ask(from, LEADER_TOPICS.certificate, question));
-    expect(await told(voter)).toMatchObject({ trigger: 'closed' });
-    expect(await told(member)).not.toHaveProperty('trigger');
+    expect(await reported(voter)).toMatchObject({ trigger: 'closed' });
+    expect(await reported(member)).not.toHaveProperty('trigger');
   });
 });

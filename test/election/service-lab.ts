@@ -44,13 +44,13 @@ export interface LabNode {
   readonly election: ElectionService;
   readonly events: { readonly kind: string; readonly data: Readonly<Record<string, unknown>> }[];
   /** The calls of the leadership hooks, in order, as `start TERM` and `stop TERM`. */
-  readonly duties: string[];
+  readonly hookCalls: string[];
   alive: boolean;
 }
 
 export interface LabSettings {
   readonly timing?: Partial<Timing>;
-  readonly pursuitMs?: number;
+  readonly changeTimeoutMs?: number;
   readonly store?: (store: KeyValue) => KeyValue;
   readonly nextTurn?: () => Promise<void>;
 }
@@ -95,7 +95,7 @@ export class ElectionLab {
     const roster = await RosterService.open({ genesis }, { ...rosterDeps, signer });
     await roster.extend(this.#entries);
     const events: LabNode['events'] = [];
-    const duties: string[] = [];
+    const hookCalls: string[] = [];
     const { direct } = this.net.join(peerId);
     const deps: ElectionDeps = {
       roster,
@@ -113,15 +113,17 @@ export class ElectionLab {
       rttOf: () => null,
       exchange: (peer) => this.#exchange(peerId, peer),
       emit: (kind, data) => void events.push({ kind, data }),
-      ...(settings.pursuitMs === undefined ? {} : { changeTimeoutMs: settings.pursuitMs }),
+      ...(settings.changeTimeoutMs === undefined
+        ? {}
+        : { changeTimeoutMs: settings.changeTimeoutMs }),
     };
     const election = await ElectionService.open(deps);
     roster.useCertifier(election);
     election.addLeadershipHooks({
-      start: (term: Term) => void duties.push(`start ${term}`),
-      stop: (term: Term) => void duties.push(`stop ${term}`),
+      start: (term: Term) => void hookCalls.push(`start ${term}`),
+      stop: (term: Term) => void hookCalls.push(`stop ${term}`),
     });
-    const node: LabNode = { signer, peerId, roster, election, events, duties, alive: true };
+    const node: LabNode = { signer, peerId, roster, election, events, hookCalls, alive: true };
     const at = this.nodes.findIndex((old) => old.peerId === peerId);
     if (at < 0) this.nodes.push(node);
     else this.nodes[at] = node;

@@ -62,7 +62,7 @@ describe('an election', () => {
       expect(node.election.health()).toEqual({ status: 'healthy' });
       expect(node.election.term).toBe(known?.term);
       expect(node.election.history()[0]).toMatchObject({ leader: leader.peerId, until: null });
-      expect(node.duties).toEqual(node === leader ? [`start ${known?.term}`] : []);
+      expect(node.hookCalls).toEqual(node === leader ? [`start ${known?.term}`] : []);
       expect(kinds(node)).toContain('leader.changed');
     }
     expect(kinds(leader)).toContain('leader.elected');
@@ -93,7 +93,10 @@ describe('an election', () => {
     expect(next.election.term).toBeGreaterThan(before);
     expect(next.election.history()[0]?.trigger).toBe('closed');
     const follower = lab.living.find((node) => node !== next);
-    await until('it told why', () => follower?.election.history()[0]?.reported === 'closed');
+    await until(
+      'the leader has reported the trigger',
+      () => follower?.election.history()[0]?.reported === 'closed',
+    );
     expect(kinds(next)).toContain('leader.lost');
     await next.election.propose(admit(fay));
     await lab.agreed();
@@ -106,7 +109,7 @@ describe('an election', () => {
     for (const other of others) lab.net.cut(old.peerId, other.peerId);
     const next = await lab.leader(others, old.election.term);
     await until('the old one stepped down (E4)', () => !old.election.isLeader);
-    expect(old.duties.at(-1)).toMatch(/^stop/);
+    expect(old.hookCalls.at(-1)).toMatch(/^stop/);
     expect(old.election.health().reason).toMatch(/no leader for \d+ s/);
     for (const other of others) lab.net.cut(old.peerId, other.peerId, false);
     expect(await lab.leader()).toBe(next);
@@ -122,12 +125,12 @@ describe('an election', () => {
   });
 
   it('succeeds after an older version stored an impossibly high term', async () => {
-    const spoilt = (store: KeyValue): KeyValue => {
+    const corrupted = (store: KeyValue): KeyValue => {
       const hard = { v: 1, term: Number.MAX_SAFE_INTEGER, votedFor: null, accepted: null };
       void store.put('hard', encode(hard));
       return store;
     };
-    await started(3, { store: spoilt }, 4);
+    await started(3, { store: corrupted }, 4);
     const leader = await lab.leader();
     expect(leader.election.term).toBeLessThan(2 * TERM_MARGIN);
     await leader.election.propose(admit(fay));
@@ -155,14 +158,14 @@ describe('an election', () => {
     const nodes = await started(3, { timing: SLOW }, 4);
     const leader = await lab.leader();
     const { term: before } = leader.election;
-    const onlooker = nodes[3]!;
-    const standing = { rosterTerm: term(0), epoch: onlooker.roster.view.epoch };
+    const observer = nodes[3]!;
+    const position = { rosterTerm: term(0), epoch: observer.roster.view.epoch };
     const claim = { type: 'beat-reply', term: term(Number.MAX_SAFE_INTEGER), round: 1 } as const;
     for (const node of nodes.slice(0, 3)) {
-      const body = encodeMessage({ ...claim, ...standing });
-      lab.net.inject({ from: onlooker.peerId, to: node.peerId, topic: ELECTION_TOPIC, body });
+      const body = encodeMessage({ ...claim, ...position });
+      lab.net.inject({ from: observer.peerId, to: node.peerId, topic: ELECTION_TOPIC, body });
     }
-    await leader.election.propose({ kind: 'remove', peer: onlooker.peerId, reason: 'removed' });
+    await leader.election.propose({ kind: 'remove', peer: observer.peerId, reason: 'removed' });
     expect(leader.election.term).toBe(before);
   });
 
@@ -200,7 +203,7 @@ describe('an election', () => {
       status: 'failed',
       reason: 'stopped: EIO; restart the daemon',
     });
-    expect(old.duties.at(-1)).toMatch(/^stop/);
+    expect(old.hookCalls.at(-1)).toMatch(/^stop/);
     const next = await lab.leader(
       lab.living.filter((node) => node !== old),
       old.election.term,
@@ -308,7 +311,7 @@ describe('a roster change', () => {
   });
 
   it('fails with NO_LEADER, naming the missing voters', async () => {
-    await started(3, { pursuitMs: 1_200 });
+    await started(3, { changeTimeoutMs: 1_200 });
     const leader = await lab.leader();
     const [one, other] = lab.living.filter((node) => node !== leader);
     if (one === undefined || other === undefined) throw new Error('three nodes');
@@ -328,12 +331,15 @@ describe('leadership', () => {
     for (const by of nodes) {
       const old = await lab.leader();
       const target = nodes.find((node) => node !== old && node !== by) as LabNode;
-      await until('fit', () => old.election.positionOf(target.peerId) !== undefined);
+      await until(
+        'the target has acknowledged a heartbeat',
+        () => old.election.positionOf(target.peerId) !== undefined,
+      );
       const before = old.election.term;
       const now = await by.election.transfer(target.peerId);
       expect(now).toEqual({ peerId: target.peerId, term: before + 1 });
       expect(await lab.leader()).toBe(target);
-      expect(old.duties.at(-1)).toBe(`stop ${before}`);
+      expect(old.hookCalls.at(-1)).toBe(`stop ${before}`);
       await expect(by.election.transfer(target.peerId)).rejects.toMatchObject({ code: 'CONFLICT' });
     }
   });
@@ -405,7 +411,7 @@ describe('leadership', () => {
     const outcome = expect(asked).rejects.toMatchObject({ code: 'DRAINING' });
     await leader.election.stop();
     await outcome;
-    expect(leader.duties.at(-1)).toMatch(/^stop/);
+    expect(leader.hookCalls.at(-1)).toMatch(/^stop/);
   });
 });
 

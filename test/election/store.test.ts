@@ -96,14 +96,14 @@ describe('an impossibly high stored term', () => {
 
   it('is replaced by a term above all in which the host may have voted', () => {
     const hard = hardOf({ term: made, votedFor: ada });
-    const mended = withoutImpossibleTerm(hard, known);
-    expect(mended).toEqual({
+    const repaired = withoutImpossibleTerm(hard, known);
+    expect(repaired).toEqual({
       term: 9 + TERM_MARGIN,
       votedFor: null,
       accepted: hard.accepted,
     });
-    const onlooker = withoutImpossibleTerm(hard, { ...known, isVoter: false });
-    expect(onlooker).toMatchObject({ term: 9, votedFor: null });
+    const observer = withoutImpossibleTerm(hard, { ...known, isVoter: false });
+    expect(observer).toMatchObject({ term: 9, votedFor: null });
   });
 
   it('is kept if the roster has entries of such terms', () => {
@@ -195,18 +195,18 @@ describe('the term history', () => {
   const open = (
     map: Map<string, Uint8Array>,
     clock = testClock(1_000),
-    told: Map<string, Uint8Array> = new Map(),
+    reported: Map<string, Uint8Array> = new Map(),
   ) =>
     TermHistory.open({
       store: memoryKeyValue(map),
-      reported: memoryKeyValue(told),
+      reported: memoryKeyValue(reported),
       clock,
       log: quietLogger,
     });
 
   it('stores reported triggers separately, so that older versions can read the records', async () => {
-    const [map, told] = [new Map<string, Uint8Array>(), new Map<string, Uint8Array>()];
-    const history = await open(map, testClock(1_000), told);
+    const [map, reported] = [new Map<string, Uint8Array>(), new Map<string, Uint8Array>()];
+    const history = await open(map, testClock(1_000), reported);
     history.begin({ leader: ben, term: term(3) }, 'start');
     await history.flush();
     const row = [...map.values()];
@@ -216,11 +216,11 @@ describe('the term history', () => {
     history.begin({ leader: ben, term: term(3) }, 'start');
     await history.flush();
     expect([...map.values()]).toEqual(row);
-    const again = await open(map, testClock(1_000), told);
+    const again = await open(map, testClock(1_000), reported);
     expect(again.records).toMatchObject([{ trigger: 'start', reported: 'closed' }]);
     for (let n = 4; n <= 300; n++) again.begin({ leader: ada, term: term(n) }, 'timeout');
     await again.flush();
-    expect(told.size).toBe(0);
+    expect(reported.size).toBe(0);
   });
 
   it('lists leaders with times and reasons, newest first, also after a restart', async () => {
@@ -233,17 +233,17 @@ describe('the term history', () => {
     history.end();
     clock.advance(50);
     history.begin({ leader: ben, term: term(3) }, 'closed');
-    const told = [
+    const reported = [
       { term: 3, leader: ben, since: 1_100, until: null, trigger: 'closed' },
       { term: 1, leader: ada, since: 1_000, until: 1_050, trigger: 'start' },
     ];
-    expect(history.records).toEqual(told);
+    expect(history.records).toEqual(reported);
     await history.flush();
     clock.advance(400);
     const again = await open(map, clock);
-    expect(again.records).toEqual([{ ...told[0], until: 1_500 }, told[1]]);
+    expect(again.records).toEqual([{ ...reported[0], until: 1_500 }, reported[1]]);
     again.begin({ leader: ben, term: term(3) }, 'start');
-    expect(again.records).toEqual(told);
+    expect(again.records).toEqual(reported);
   });
 
   it('reopens the record of a leader that was only disconnected', async () => {

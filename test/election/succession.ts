@@ -14,7 +14,7 @@ import { createRng } from '../sim/random.ts';
 import { VirtualTime } from '../sim/time.ts';
 import { type Link, Toy } from '../sim/toy.ts';
 
-export interface Line {
+export interface FailoverSetup {
   readonly voters: number;
   readonly roundTripMs: number;
   /**
@@ -35,8 +35,8 @@ const DIES_AT = 50;
 const WRITE_MS = 2;
 
 /** Returns the ms until a new leader is elected, or Infinity if that takes over two minutes. */
-export function succession(line: Line, seed: number): number {
-  const { voters, roundTripMs, ownRanks, measured, timeoutMs = 1_000, hub } = line;
+export function failoverMs(setup: FailoverSetup, seed: number): number {
+  const { voters, roundTripMs, ownRanks, measured, timeoutMs = 1_000, hub } = setup;
   const rng = createRng(seed);
   const peers = Array.from({ length: voters }, (_, i) => `v${i}` as PeerId);
   const [leader, ...others] = peers as [PeerId, ...PeerId[]];
@@ -52,7 +52,7 @@ export function succession(line: Line, seed: number): number {
     now: time.now as Millis,
     random: rng.next,
     roster,
-    crypto: toy.sealsOf(self),
+    crypto: toy.cryptoOf(self),
     timing: timing as ElectionContext['timing'],
     ranking: ownRanks ? [self, ...peers.filter((peer) => peer !== self)] : peers,
     roundTripMs: measured ? roundTripMs : 0,
@@ -96,13 +96,13 @@ export function succession(line: Line, seed: number): number {
 }
 
 /** Returns the sorted durations of several failovers. */
-export function successions(line: Line, count: number): readonly number[] {
-  const times = Array.from({ length: count }, (_, seed) => succession(line, seed + 1));
+export function failoverTimes(setup: FailoverSetup, count: number): readonly number[] {
+  const times = Array.from({ length: count }, (_, seed) => failoverMs(setup, seed + 1));
   return times.sort((a, b) => a - b);
 }
 
 /** Returns the `part` quantile of the sorted durations. */
-export const within = (times: readonly number[], part: number): number =>
+export const quantile = (times: readonly number[], part: number): number =>
   times[Math.min(times.length - 1, Math.floor(part * times.length))] ?? Number.POSITIVE_INFINITY;
 
 function rosterOf(toy: Toy, others: readonly PeerId[]): Link {

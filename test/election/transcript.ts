@@ -22,21 +22,21 @@ import type { Toy } from '../sim/toy.ts';
 const SIGNS = { admit: '+', remove: '-', promote: '^', demote: 'v' } as const;
 
 /** `+D` admits D, `-D` removes it, `^D` promotes it and `vD` demotes it. */
-export const changeWord = (change: Change): string =>
+export const formatChange = (change: Change): string =>
   change.kind === 'recover'
     ? `recover ${change.voters.join()}`
     : `${SIGNS[change.kind]}${change.peer}`;
 
-const bodyWord = (body: EntryBody): string => `${changeWord(body.change)} @${body.epoch}`;
+const bodyWord = (body: EntryBody): string => `${formatChange(body.change)} @${body.epoch}`;
 
 const acceptedWord = (accepted: Accepted | null): string =>
   accepted === null ? '' : `, ${bodyWord(accepted.body)} in ${accepted.ballot}`;
 
-export const hardWord = ({ term, votedFor, accepted }: HardState): string =>
+export const formatHardState = ({ term, votedFor, accepted }: HardState): string =>
   `${term} for ${votedFor ?? 'nobody'}${acceptedWord(accepted)}`;
 
 /** Formats a message, without its sender. */
-export function messageWord(toy: Toy, message: Message): string {
+export function formatMessage(toy: Toy, message: Message): string {
   const { type, term } = message;
   switch (message.type) {
     case 'pre-vote':
@@ -55,28 +55,28 @@ export function messageWord(toy: Toy, message: Message): string {
     case 'propose-reply':
       return `${type} ${term} ${message.signature === null ? 'no' : 'signed'}`;
     case 'entry':
-      return `${type} ${term} ${entryWord(toy, message.entry)}`;
+      return `${type} ${term} ${formatEntry(toy, message.entry)}`;
     default:
       return `${type} ${term}`;
   }
 }
 
 /** An invalid entry, for tests. */
-export const RUBBISH = Uint8Array.of(255);
+export const GARBAGE = Uint8Array.of(255);
 
-function entryWord(toy: Toy, bytes: Uint8Array): string {
-  if (bytes === RUBBISH) return 'rubbish';
+function formatEntry(toy: Toy, bytes: Uint8Array): string {
+  if (bytes === GARBAGE) return 'rubbish';
   const { body, ballot, signers } = toy.openEntry(bytes);
   return `${bodyWord(body)} in ${ballot} by ${[...signers].join()}`;
 }
 
 /** Formats an effect. Returns undefined if its messages already show it. */
-export function effectWord(toy: Toy, effect: ElectionEffect): string | undefined {
+export function formatEffect(toy: Toy, effect: ElectionEffect): string | undefined {
   switch (effect.type) {
     case 'persist':
-      return `keeps ${hardWord(effect.hard)}`;
+      return `keeps ${formatHardState(effect.hard)}`;
     case 'append':
-      return `appends ${entryWord(toy, effect.entry)}`;
+      return `appends ${formatEntry(toy, effect.entry)}`;
     case 'done':
       return `done ${effect.id} @${effect.epoch}`;
     case 'refused':

@@ -13,7 +13,7 @@ describe('a roster change', () => {
     cluster.elect('A');
     cluster.propose('A', 'w', admit('D'));
     cluster.settle();
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A: keeps 1 for A, +D @5 in 1
       A -> B: propose 1 +D @5
       B: keeps 1 for A, +D @5 in 1
@@ -37,7 +37,7 @@ describe('a roster change', () => {
     cluster.propose('A', 'two', admit('E'));
     cluster.deliver('A>B propose');
     cluster.deliver('B>A');
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A: keeps 1 for A, +D @5 in 1
       A -> B: propose 1 +D @5
       B: keeps 1 for A, +D @5 in 1
@@ -45,11 +45,11 @@ describe('a roster change', () => {
       A: appends +D @5 in 1 by A,B
       A: done one @5
     `);
-    cluster.tellBeats = true;
+    cluster.traceHeartbeats = true;
     cluster.deliverAll('A>B entry');
     cluster.deliver('A>B beat');
     cluster.deliver('B>A beat-reply');
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A -> B: entry 1 +D @5 in 1 by A,B
       B: appends +D @5 in 1 by A,B
       A -> B: beat 1 #3 @5
@@ -66,10 +66,10 @@ describe('a roster change', () => {
     cluster.drop('A>*');
     cluster.close('A');
     cluster.run(10);
-    cluster.told();
+    cluster.takeTranscript();
     cluster.propose('B', 'x', admit('E'));
     cluster.settle();
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       B: keeps 2 for B, +E @5 in 2
       B -> C: propose 2 +E @5
       C: keeps 2 for B, +E @5 in 2
@@ -82,7 +82,7 @@ describe('a roster change', () => {
     cluster.start('A');
     cluster.connect('A', 'B');
     cluster.settle();
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A <- B: roster @5
       A: keeps 2 for nobody, +D @5 in 1
       B -> A: beat 2 #2 @5
@@ -97,7 +97,7 @@ describe('a roster change', () => {
     cluster.host('A').diesBefore = 'append';
     cluster.propose('A', 'w', admit('D'));
     cluster.settle();
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A: keeps 1 for A, +D @5 in 1
       A -> B: propose 1 +D @5
       B: keeps 1 for A, +D @5 in 1
@@ -109,7 +109,7 @@ describe('a roster change', () => {
     `);
     cluster.close('A');
     cluster.run(10);
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       B: leader none (closed)
       C: leader none (closed)
       B -> C: pre-vote 2 @4
@@ -141,7 +141,7 @@ describe('a roster change', () => {
     cluster.close('A');
     cluster.run(10);
     // The signatures and the ballot differ, but the body and therefore the hash are the same.
-    expect(cluster.told().slice(-6)).toEqual(transcript`
+    expect(cluster.takeTranscript().slice(-6)).toEqual(transcript`
       B -> C: propose 2 +D @5
       C: keeps 2 for B, +D @5 in 2
       C -> B: propose-reply 2 signed
@@ -154,7 +154,7 @@ describe('a roster change', () => {
     cluster.start('A');
     cluster.connect('A', 'B');
     cluster.settle();
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       B -> A: beat 2 #2 @5
       A: keeps 2 for nobody, +D @5 in 1
       A: leader B in 2 (start)
@@ -165,18 +165,18 @@ describe('a roster change', () => {
     const cluster = new Cluster({ voters: 'A', others: 'BC' });
     cluster.start();
     cluster.run(0);
-    cluster.told();
+    cluster.takeTranscript();
     cluster.propose('A', 'two', promote('B'));
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A: keeps 1 for A, ^B @3 in 1
       A: appends ^B @3 in 1 by A
       A: done two @3
     `);
     cluster.settle();
-    cluster.told();
+    cluster.takeTranscript();
     cluster.propose('A', 'three', promote('C'));
     cluster.settle();
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A: keeps 1 for A, ^C @4 in 1
       A -> B: propose 1 ^C @4
       B: keeps 1 for nobody, ^C @4 in 1
@@ -197,10 +197,10 @@ describe('a roster change', () => {
     cluster.kill('A');
     cluster.close('A');
     cluster.run(10);
-    cluster.told();
+    cluster.takeTranscript();
     cluster.propose('B', 'w', remove('A'));
     cluster.settle();
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       B: keeps 2 for B, -A @5 in 2
       B -> C: propose 2 -A @5
       C: keeps 2 for B, -A @5 in 2
@@ -213,7 +213,7 @@ describe('a roster change', () => {
     cluster.start('A');
     cluster.connect('A', 'B');
     cluster.run(5_000);
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A <- B: roster @5
       A: keeps 2 for nobody
     `);
@@ -225,7 +225,7 @@ describe('a roster change', () => {
     cluster.elect('A');
     cluster.propose('A', 'w', demote('A'));
     cluster.settle();
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A: keeps 1 for A, vA @5 in 1
       A -> B: propose 1 vA @5
       B: keeps 1 for A, vA @5 in 1
@@ -245,7 +245,7 @@ describe('a roster change', () => {
       C: leader none (quorum)
     `);
     cluster.run(200);
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       B -> C: pre-vote 2 @5
       C -> B: pre-vote-reply 2 yes
       B: keeps 2 for B, vA @5 in 1
@@ -270,17 +270,17 @@ describe('a roster change', () => {
     cluster.run(50);
     cluster.heal();
     cluster.cut('AC', 'B');
-    cluster.told();
+    cluster.takeTranscript();
     cluster.propose('A', 'two', admit('E'));
     cluster.settle();
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A: keeps 1 for A, +E @6 in 1
       A -> C: propose 1 +E @6
       C: ignores propose of A: epoch 6 after 4
       C -> A: propose-reply 1 no
     `);
     cluster.run(100);
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A -> C: propose 1 +E @6
       C: ignores propose of A: epoch 6 after 4
       C -> A: propose-reply 1 no

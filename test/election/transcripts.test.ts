@@ -12,7 +12,7 @@ describe('an election', () => {
     const cluster = new Cluster({ voters: 'A' });
     cluster.start();
     cluster.tick('A');
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A: keeps 1 for A
       A: elected 1 @0 by A (start)
       A: leader A in 1 (start)
@@ -23,7 +23,7 @@ describe('an election', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.start();
     cluster.run(600);
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A -> B: pre-vote 1 @4
       A -> C: pre-vote 1 @4
       B -> A: pre-vote-reply 1 yes
@@ -51,7 +51,7 @@ describe('an election', () => {
     cluster.kill('A');
     cluster.close('A');
     cluster.run(10);
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       B: leader none (closed)
       C: leader none (closed)
       B -> C: pre-vote 2 @4
@@ -73,9 +73,9 @@ describe('an election', () => {
     for (const name of 'AB') cluster.kill(name);
     cluster.close('A');
     cluster.run(99);
-    cluster.told();
+    cluster.takeTranscript();
     cluster.run(2);
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       C -> D: pre-vote 2 @8
       C -> E: pre-vote 2 @8
       D -> C: pre-vote-reply 2 yes
@@ -102,10 +102,10 @@ describe('an election', () => {
     cluster.elect('A');
     cluster.cut('A', 'BC');
     cluster.run(499);
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
     `);
     cluster.run(60);
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       B: leader none (timeout)
       B -> C: pre-vote 2 @4
       C -> B: pre-vote-reply 2 yes
@@ -135,7 +135,7 @@ describe('an election', () => {
     cluster.deliver('C>B');
     cluster.kill('C');
     cluster.settle();
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A -> C: pre-vote 1 @4
       B -> C: pre-vote 1 @4
       C -> A: pre-vote-reply 1 yes
@@ -154,7 +154,7 @@ describe('an election', () => {
       A -> B: vote-reply 1 term
     `);
     cluster.run(300);
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A -> B: pre-vote 2 @4
       B -> A: pre-vote-reply 1 led
       A -> B: pre-vote 2 @4
@@ -181,7 +181,7 @@ describe('pre-vote (Ongaro 2014, §9.6)', () => {
     cluster.elect('A');
     cluster.cut('A', 'C');
     cluster.run(610);
-    expect(cluster.told().slice(0, 3)).toEqual(transcript`
+    expect(cluster.takeTranscript().slice(0, 3)).toEqual(transcript`
       C: leader none (timeout)
       C -> B: pre-vote 2 @4
       B -> C: pre-vote-reply 1 led
@@ -195,10 +195,10 @@ describe('pre-vote (Ongaro 2014, §9.6)', () => {
     cluster.elect('A');
     cluster.cut('AB', 'C');
     cluster.run(10_000);
-    cluster.told();
+    cluster.takeTranscript();
     cluster.heal();
     cluster.run(1_000);
-    expect(cluster.told().slice(-1)).toEqual(transcript`
+    expect(cluster.takeTranscript().slice(-1)).toEqual(transcript`
       C: leader A in 1 (timeout)
     `);
     expect(cluster.leaders()).toBe('A:A1 B:A1 C:A1');
@@ -212,7 +212,7 @@ describe('a leadership ends', () => {
     cluster.elect('A');
     cluster.input('A', { type: 'transfer', id: 't', to: peer('C'), force: true });
     cluster.settle();
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A -> C: stand 1
       C: leader none (transfer)
       C: keeps 2 for C
@@ -238,13 +238,13 @@ describe('a leadership ends', () => {
     const cluster = new Cluster({ voters: 'ABC' });
     cluster.elect('A');
     cluster.input('A', { type: 'step-down', id: 's' });
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A: deposed 1 (manual)
       A: leader none (manual)
       A: done s @4
     `);
     cluster.run(700);
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       B: leader none (timeout)
       B -> A: pre-vote 2 @4
       B -> C: pre-vote 2 @4
@@ -272,7 +272,7 @@ describe('a leadership ends', () => {
     cluster.cut('A', 'BC');
     cluster.kill('B');
     cluster.run(560);
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A: deposed 1 (quorum)
       A: leader none (quorum)
     `);
@@ -284,13 +284,13 @@ describe('a leadership ends', () => {
     cluster.pause('A');
     cluster.run(600);
     expect(cluster.leaders()).toBe('A:A1 B:B2 C:B2');
-    cluster.told();
+    cluster.takeTranscript();
     cluster.drop('B>A');
     cluster.wake('A');
     // A has not yet noticed that time has passed.
     cluster.propose('A', 'w', admit('D'));
     cluster.settle();
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       B -x A: pre-vote 2 @4
       B -x A: vote 2 @4
       A: keeps 1 for A, +D @5 in 1

@@ -15,11 +15,11 @@ let ada: Signer;
 let ben: Signer;
 let genesis: Genesis;
 let body: EntryBody;
-let seals: ElectionCrypto;
+let crypto: ElectionCrypto;
 
 const term = (n: number): Term => n as Term;
 const epoch = (n: number): Epoch => n as Epoch;
-const standing = { rosterTerm: term(3), epoch: epoch(7) };
+const position = { rosterTerm: term(3), epoch: epoch(7) };
 
 beforeAll(async () => {
   ada = await testSigner('ada');
@@ -27,38 +27,44 @@ beforeAll(async () => {
   genesis = createGenesis({ name: 'lab', salt: new Uint8Array(16), founder: ada.peerId });
   const change = { kind: 'admit', peer: ben.peerId, role: 'persistent', noVoter: false } as const;
   body = { v: 1, epoch: epoch(1), term: term(4), prev: genesis.hash, change, time: 1 };
-  seals = createElectionCrypto(genesis.clusterId, ada);
+  crypto = createElectionCrypto(genesis.clusterId, ada);
 });
 
 const messages = (): readonly Message[] => {
-  const vote = seals.signVote({ term: term(5), epoch: epoch(7), candidate: ada.peerId });
-  const signature = seals.signEntry(body, term(5));
+  const vote = crypto.signVote({ term: term(5), epoch: epoch(7), candidate: ada.peerId });
+  const signature = crypto.signEntry(body, term(5));
   return [
-    { type: 'beat', term: term(5), round: 9, ...standing },
-    { type: 'beat-reply', term: term(5), round: 9, ...standing },
-    { type: 'pre-vote', term: term(5), ...standing },
-    { type: 'pre-vote-reply', term: term(5), refusal: 'led', ...standing },
-    { type: 'vote', term: term(5), transfer: true, ...standing },
+    { type: 'beat', term: term(5), round: 9, ...position },
+    { type: 'beat-reply', term: term(5), round: 9, ...position },
+    { type: 'pre-vote', term: term(5), ...position },
+    { type: 'pre-vote-reply', term: term(5), refusal: 'led', ...position },
+    { type: 'vote', term: term(5), transfer: true, ...position },
     {
       type: 'vote-reply',
       term: term(5),
       refusal: null,
       vote,
-      ...standing,
+      ...position,
       accepted: { ballot: term(4), body },
     },
-    { type: 'vote-reply', term: term(5), refusal: 'term', vote: null, accepted: null, ...standing },
+    { type: 'vote-reply', term: term(5), refusal: 'term', vote: null, accepted: null, ...position },
     { type: 'propose', term: term(5), body },
     { type: 'propose', term: term(5), body: { ...body, invitationId: new Uint8Array(16) } },
-    { type: 'propose-reply', term: term(5), hash: seals.hash(body), signature, standing },
     {
       type: 'propose-reply',
       term: term(5),
-      hash: seals.hash(body),
-      signature: null,
-      standing,
+      hash: crypto.hash(body),
+      signature,
+      standing: position,
     },
-    { type: 'entry', term: term(5), entry: seals.assemble(body, term(5), [signature]) },
+    {
+      type: 'propose-reply',
+      term: term(5),
+      hash: crypto.hash(body),
+      signature: null,
+      standing: position,
+    },
+    { type: 'entry', term: term(5), entry: crypto.assemble(body, term(5), [signature]) },
     { type: 'stand', term: term(5) },
   ];
 };
@@ -73,15 +79,15 @@ describe('election messages', () => {
   it.each<readonly [string, () => object]>([
     ['no type', () => ({ term: 1 })],
     ['an unknown type', () => ({ type: 'coup', term: 1 })],
-    ['a field that must be known', () => ({ type: 'stand', term: 1, now: true, must: ['now'] })],
-    ['a field too few', () => ({ type: 'beat', term: 1, round: 1, epoch: 1 })],
+    ['an unknown mandatory field', () => ({ type: 'stand', term: 1, now: true, must: ['now'] })],
+    ['a missing field', () => ({ type: 'beat', term: 1, round: 1, epoch: 1 })],
     ['a negative term', () => ({ type: 'stand', term: -1 })],
-    ['a term that is no integer', () => ({ type: 'stand', term: 1.5 })],
+    ['a non-integer term', () => ({ type: 'stand', term: 1.5 })],
     ['a vote that is too large', () => vote({ vote: new Uint8Array(LIMITS.voteBytes + 1) })],
     ['an unknown refusal', () => vote({ refusal: 'mood' })],
     ['an accepted entry without a ballot', () => vote({ accepted: { body } })],
     ['a body of another version', () => ({ type: 'propose', term: 1, body: { ...body, v: 2 } })],
-    ['a change of a kind unknown', () => propose({ kind: 'crown', peer: ben.peerId })],
+    ['an unknown kind of change', () => propose({ kind: 'crown', peer: ben.peerId })],
     ['a hash that is too short', () => reply({ hash: new Uint8Array(31) })],
     ['a signature that is too large', () => reply({ signature: new Uint8Array(513) })],
   ])('with %s are rejected', (_what, make) => {
@@ -96,7 +102,7 @@ describe('election messages', () => {
     refusal: null,
     vote: null,
     accepted: null,
-    ...standing,
+    ...position,
     ...over,
   });
   const propose = (change: object): object => ({
@@ -109,7 +115,7 @@ describe('election messages', () => {
     term: 5,
     hash: new Uint8Array(32),
     signature: null,
-    standing,
+    standing: position,
     ...over,
   });
 
@@ -127,9 +133,9 @@ describe('election messages', () => {
 describe('election signatures', () => {
   it('yield their content and signer when verified', () => {
     const vote = { term: term(5), epoch: epoch(7), candidate: ben.peerId };
-    expect(seals.openVote(seals.signVote(vote))).toEqual({ ...vote, voter: ada.peerId });
-    const signature = seals.signEntry(body, term(5));
-    expect(seals.openSignature(body, term(5), signature)).toBe(ada.peerId);
+    expect(crypto.openVote(crypto.signVote(vote))).toEqual({ ...vote, voter: ada.peerId });
+    const signature = crypto.signEntry(body, term(5));
+    expect(crypto.openSignature(body, term(5), signature)).toBe(ada.peerId);
   });
 
   it('are valid for one cluster, one entry and one ballot', () => {
@@ -139,11 +145,11 @@ describe('election signatures', () => {
     );
     const vote = { term: term(5), epoch: epoch(7), candidate: ben.peerId };
     const refused = expect.objectContaining({ code: 'BAD_MESSAGE' });
-    expect(() => foreign.openVote(seals.signVote(vote))).toThrow(refused);
-    const signature = seals.signEntry(body, term(5));
+    expect(() => foreign.openVote(crypto.signVote(vote))).toThrow(refused);
+    const signature = crypto.signEntry(body, term(5));
     expect(() => foreign.openSignature(body, term(5), signature)).toThrow(refused);
-    expect(() => seals.openSignature(body, term(6), signature)).toThrow(refused);
-    expect(() => seals.openSignature({ ...body, time: 2 }, term(5), signature)).toThrow(refused);
+    expect(() => crypto.openSignature(body, term(6), signature)).toThrow(refused);
+    expect(() => crypto.openSignature({ ...body, time: 2 }, term(5), signature)).toThrow(refused);
   });
 
   it('form a certified entry', () => {
@@ -151,9 +157,9 @@ describe('election signatures', () => {
     const signatures = [ada, ben].map((signer) =>
       createElectionCrypto(genesis.clusterId, signer).signEntry(body, term(5)),
     );
-    const bytes = seals.assemble(body, term(5), signatures);
+    const bytes = crypto.assemble(body, term(5), signatures);
     const entry = decodeEntry(genesis.clusterId, bytes);
-    expect(entry.hash).toEqual(seals.hash(body));
+    expect(entry.hash).toEqual(crypto.hash(body));
     expect(verifyCertified(genesis.clusterId, entry, voters)).toEqual(voters);
   });
 });

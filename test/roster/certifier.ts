@@ -8,7 +8,7 @@ import { checkChange } from '../../src/roster/membership.ts';
 import type { Certifier, RosterService } from '../../src/roster/service.ts';
 import { entryAfter, signerOf } from './support.ts';
 
-export class PaperElection {
+export class FakeElection {
   leader: PeerId | undefined;
   /** Awaited before each entry is created. */
   before: () => Promise<void> = async () => {};

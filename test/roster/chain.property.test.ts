@@ -29,7 +29,7 @@ import {
 const genesis = genesisOf();
 const pool = [ada, ben, cyd, dov, eve];
 
-interface Act {
+interface Action {
   readonly kind: Change['kind'];
   readonly who: number;
   readonly role: Role;
@@ -42,7 +42,7 @@ interface Act {
   readonly invitation: boolean;
 }
 
-const act: fc.Arbitrary<Act> = fc.record({
+const act: fc.Arbitrary<Action> = fc.record({
   kind: fc.constantFrom('admit', 'admit', 'promote', 'promote', 'remove', 'demote', 'recover'),
   who: fc.nat(pool.length - 1),
   role: fc.constantFrom('persistent', 'persistent', ...ROLES),
@@ -61,12 +61,12 @@ interface Model {
 }
 
 /** Returns one or two peers from the pool, `turn` positions apart. */
-const namedBy = ({ who, turn }: Act): PeerId[] => {
+const namedBy = ({ who, turn }: Action): PeerId[] => {
   const named = [pool[who]!.peerId, pool[(who + turn) % pool.length]!.peerId];
   return [...new Set(named)].sort();
 };
 
-const changeOf = (each: Act): Change => {
+const changeOf = (each: Action): Change => {
   const { kind, who, role, noVoter } = each;
   if (kind === 'recover') return { kind, voters: namedBy(each) };
   const { peerId: peer } = pool[who]!;
@@ -114,7 +114,7 @@ function apply(model: Model, change: Change): void {
 const everything = () => true;
 
 /** Returns the next entry as an honest majority, or all voters of a recovery, would sign it. */
-function entryOf(chain: Chain, change: Change, each: Act, i: number): Entry {
+function entryOf(chain: Chain, change: Change, each: Action, i: number): Entry {
   if (change.kind === 'recover') return recoveryAfter(chain, change.voters.map(signerOf));
   const { voters, term: now } = chain.view;
   const turned = voters.map((_, k) => voters[(k + each.turn) % voters.length]!);
@@ -129,7 +129,7 @@ function entryOf(chain: Chain, change: Change, each: Act, i: number): Entry {
 }
 
 /** Applies a history. The chain must reject each action that the model forbids. */
-function play(acts: readonly Act[]): { chain: Chain; model: Model; refused: number } {
+function play(actions: readonly Action[]): { chain: Chain; model: Model; refused: number } {
   const model: Model = {
     members: new Map([[ada.peerId, { role: 'persistent', noVoter: false }]]),
     voters: [ada.peerId],
@@ -137,7 +137,7 @@ function play(acts: readonly Act[]): { chain: Chain; model: Model; refused: numb
   };
   let chain = createChain(genesis);
   let refused = 0;
-  for (const [i, each] of acts.entries()) {
+  for (const [i, each] of actions.entries()) {
     const change = changeOf(each);
     const entry = entryOf(chain, change, each, i);
     if (allowed(model, change)) {
@@ -156,8 +156,8 @@ describe('a roster with a random history', () => {
     let refused = 0;
     let grown = 0;
     fc.assert(
-      fc.property(history, (acts) => {
-        const played = play(acts);
+      fc.property(history, (actions) => {
+        const played = play(actions);
         const { chain, model } = played;
         refused += played.refused;
         grown += chain.view.epoch;
@@ -189,9 +189,9 @@ describe('a roster with a random history', () => {
   test('E8 is the same in whatever batches and order its entries arrive', () => {
     const slices = fc.array(fc.tuple(fc.nat(24), fc.nat(24)), { maxLength: 12 });
     fc.assert(
-      fc.property(history, slices, fc.boolean(), (acts, cuts, turned) => {
-        const { chain: whole } = play(acts);
-        const entries = entriesOf(whole);
+      fc.property(history, slices, fc.boolean(), (actions, cuts, turned) => {
+        const { chain: complete } = play(actions);
+        const entries = entriesOf(complete);
         let chain = createChain(genesis);
         const deliver = (from: number, to: number) => {
           const slice = entries.slice(Math.min(from, to), Math.max(from, to) + 1);
@@ -201,13 +201,13 @@ describe('a roster with a random history', () => {
           if (fits) chain = extendChain(before, batch, everything).chain;
           else expect(() => extendChain(before, batch, everything)).toThrow(/came before entry/);
           // The result is always a prefix of the full chain.
-          expect(bytesOf(chain)).toEqual(bytesOf(whole).slice(0, chain.view.epoch));
+          expect(bytesOf(chain)).toEqual(bytesOf(complete).slice(0, chain.view.epoch));
         };
         for (const [from, to] of cuts) deliver(from, to);
         deliver(0, entries.length);
-        expect(toHex(chain.view.head)).toBe(toHex(whole.view.head));
-        expect(chain.view.members).toEqual(whole.view.members);
-        expect(chain.membership).toEqual(whole.membership);
+        expect(toHex(chain.view.head)).toBe(toHex(complete.view.head));
+        expect(chain.view.members).toEqual(complete.view.members);
+        expect(chain.membership).toEqual(complete.membership);
       }),
       { numRuns: 20 },
     );
@@ -215,8 +215,8 @@ describe('a roster with a random history', () => {
 
   test('E8 is the same with entries signed under a later ballot', () => {
     fc.assert(
-      fc.property(history, (acts) => {
-        const { chain } = play(acts);
+      fc.property(history, (actions) => {
+        const { chain } = play(actions);
         // As if another leader had finished every entry: the same bodies, with higher ballots.
         const again = chain.links.map(({ entry, voters }) =>
           entry.body.change.kind === 'recover'
@@ -239,8 +239,8 @@ describe('a roster with a random history', () => {
         fc.nat(),
         fc.nat(),
         fc.integer({ min: 1, max: 255 }),
-        (acts, e, b, x) => {
-          const { chain } = play(acts);
+        (actions, e, b, x) => {
+          const { chain } = play(actions);
           const all = bytesOf(chain);
           if (all.length === 0) return;
           const which = e % all.length;

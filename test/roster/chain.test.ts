@@ -241,28 +241,28 @@ describe('conflicting entries', () => {
 
 describe('the checkpoint of an invitation', () => {
   const base = chainWith([admit(ben)]);
-  const whole = extendChain(base, [entryAfter(base, admit(cyd))]).chain;
-  const checkpoint = { epoch: epoch(2), head: whole.view.head };
+  const complete = extendChain(base, [entryAfter(base, admit(cyd))]).chain;
+  const checkpoint = { epoch: epoch(2), head: complete.view.head };
 
   test('is reached by the roster that contains it', () => {
-    const begun = createChain(whole.genesis, checkpoint);
+    const begun = createChain(complete.genesis, checkpoint);
     expect(isCheckpointReached(begun)).toBe(false);
     expect(isCheckpointReached(extendChain(begun, entriesOf(base)).chain)).toBe(false);
-    expect(isCheckpointReached(extendChain(begun, entriesOf(whole)).chain)).toBe(true);
+    expect(isCheckpointReached(extendChain(begun, entriesOf(complete)).chain)).toBe(true);
   });
 
   test('rules out a roster that lacks it, even a certified one', () => {
     const other = extendChain(base, [entryAfter(base, admit(dov))]).chain;
-    const begun = createChain(whole.genesis, checkpoint);
+    const begun = createChain(complete.genesis, checkpoint);
     expect(codeOf(() => extendChain(begun, entriesOf(other)))).toBe('ROSTER_FORK');
   });
 
   test('at epoch 0 is the genesis', () => {
-    const { genesis } = whole;
+    const { genesis } = complete;
     expect(isCheckpointReached(createChain(genesis, { epoch: epoch(0), head: genesis.hash }))).toBe(
       true,
     );
-    const wrong = { epoch: epoch(0), head: whole.view.head };
+    const wrong = { epoch: epoch(0), head: complete.view.head };
     expect(codeOf(() => createChain(genesis, wrong))).toBe('ROSTER_FORK');
   });
 });

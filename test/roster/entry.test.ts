@@ -179,7 +179,7 @@ describe('the encoding of a roster entry', () => {
     ['a short prev', { prev: body.prev.subarray(1) }],
     ['an unknown change', { change: { kind: 'crown', peer: gus.peerId } }],
     ['an unknown role', { change: { ...admit(gus), role: 'king' } }],
-    ['a peer that no key encodes to', { change: { ...admit(gus), peer: '__proto__' } }],
+    ['a peer id that encodes no key', { change: { ...admit(gus), peer: '__proto__' } }],
     ['a name that moves the cursor', { change: { ...admit(gus), name: 'x\u001b[2J' } }],
     ['an unknown field', { extra: 1 }],
     ['a recovery without voters', { change: { kind: 'recover', voters: [] } }],

@@ -143,10 +143,10 @@ describe('the roster exchange', () => {
 
   test('gives a non-member the roster, but does not make it a member', async () => {
     const member = await nodeAt(ada, long);
-    const stranger = await openNode(eve);
-    const [a, b] = await outcomes(member, stranger);
+    const nonMember = await openNode(eve);
+    const [a, b] = await outcomes(member, nonMember);
     expect([a!.status, b!.statusAtPeer, b!.status]).toEqual(['stranger', 'stranger', 'member']);
-    expect(stranger.roster.view.epoch).toBe(long.view.epoch);
+    expect(nonMember.roster.view.epoch).toBe(long.view.epoch);
   });
 
   test('informs a removed member with the entry that removed it', async () => {
@@ -167,13 +167,13 @@ describe('the roster exchange', () => {
   test('informs a member that was removed during the exchange', async () => {
     const base = chainWith([admit(ben)]);
     const removed = await nodeAt(ben, base);
-    const talk = against(removed, ada);
-    await talk.stream.write(helloOf(base));
-    expect((await talk.hear()).type).toBe('hello');
-    expect((await talk.hear()).type).toBe('done');
+    const peer = against(removed, ada);
+    await peer.stream.write(helloOf(base));
+    expect((await peer.hear()).type).toBe('hello');
+    expect((await peer.hear()).type).toBe('done');
     const removal = entryAfter(base, remove(ben)).bytes;
-    await talk.say({ type: 'done', standing: 'removed', removal });
-    expect(await talk.result).toMatchObject({ statusAtPeer: 'removed', epoch: 2 });
+    await peer.say({ type: 'done', standing: 'removed', removal });
+    expect(await peer.result).toMatchObject({ statusAtPeer: 'removed', epoch: 2 });
     expect(removed.roster.status).toBe('removed');
   });
 
@@ -260,10 +260,10 @@ describe('conflicting rosters', () => {
     const error = { code: 'ROSTER_FORK', message: 'two entries of epoch 3' };
     const forged = entryAfter(chainWith([admit(ben)]), admit(eve), { by: [eve] }).bytes;
     for (const extra of [{}, { evidence: forged }, { evidence: bytesOf(base)[1] }]) {
-      const talk = against(node, ada);
-      await talk.stream.write(helloOf(base));
-      await talk.say({ type: 'refuse', error, ...extra });
-      const outcome = await refusalOf(talk.result);
+      const peer = against(node, ada);
+      await peer.stream.write(helloOf(base));
+      await peer.say({ type: 'refuse', error, ...extra });
+      const outcome = await refusalOf(peer.result);
       expect(outcome.code).toBe('BAD_MESSAGE');
       expect(outcome.message).toContain('broke off');
     }
@@ -283,14 +283,14 @@ describe('a peer that breaks the exchange protocol', () => {
   // Certified entries are kept, even if a misbehaving peer sent them.
   const LEARNT = 'a head that its entries do not lead to';
 
-  test.each<[string, (talk: ReturnType<typeof against>) => Promise<unknown>]>([
+  test.each<[string, (peer: ReturnType<typeof against>) => Promise<unknown>]>([
     ['garbage', (t) => t.stream.write(new Uint8Array(50).fill(0xfe))],
     ['an oversized frame', (t) => t.stream.write(new Uint8Array(LIMITS.rosterFrameBytes + 1))],
     ['an empty frame', (t) => t.stream.write(new Uint8Array(0))],
     ['an unknown message', (t) => t.say({ type: 'sing' })],
     ['done before hello', (t) => t.say({ type: 'done', standing: 'member' })],
     ['want before hello', (t) => t.say({ type: 'want', from: 1 })],
-    ['entries nobody asked for', (t) => t.say({ type: 'entries', entries: [...bytesOf(chain)] })],
+    ['unrequested entries', (t) => t.say({ type: 'entries', entries: [...bytesOf(chain)] })],
     ['another cluster', (t) => t.stream.write(helloOf(createChain(genesisOf('other'))))],
     [
       'an entry after it was done, although certified',
@@ -352,7 +352,7 @@ describe('a peer that breaks the exchange protocol', () => {
       },
     ],
     [
-      'an entry that nobody certified',
+      'an uncertified entry',
       async (t) => {
         const forged = entryAfter(chain, admit(eve), { by: [eve] }).bytes;
         await t.say(fake(3));
@@ -368,15 +368,15 @@ describe('a peer that breaks the exchange protocol', () => {
     ],
   ])('with %s ends the exchange, and no invalid entry is accepted', async (what, misbehave) => {
     const node = await nodeAt(ben, chain);
-    const talk = against(node, ada);
-    await misbehave(talk);
-    const error = await refusalOf(talk.result);
+    const peer = against(node, ada);
+    await misbehave(peer);
+    const error = await refusalOf(peer.result);
     expect(error.code).toBe('BAD_MESSAGE');
     if (what === 'another cluster') expect(error.message).toContain('another cluster');
     const learnt = what === LEARNT ? 'member' : 'stranger';
     expect(node.roster.view.statusOf(eve.peerId)).toBe(learnt);
     // The peer is told the reason before the stream closes.
-    const heard = talk.stream;
+    const heard = peer.stream;
     let last = decodeMessage(await heard.read());
     while (last.type !== 'refuse') last = decodeMessage(await heard.read());
     expect(last.error.code).toBe('BAD_MESSAGE');
@@ -384,67 +384,67 @@ describe('a peer that breaks the exchange protocol', () => {
 
   test('by sending endless requests is cut off', async () => {
     const node = await nodeAt(ben, chain);
-    const talk = against(node, ada);
-    await talk.stream.write(helloOf(chain));
+    const peer = against(node, ada);
+    await peer.stream.write(helloOf(chain));
     const drain = (async () => {
-      for (;;) if ((await talk.hear()).type === 'refuse') return;
+      for (;;) if ((await peer.hear()).type === 'refuse') return;
     })();
     let asked = 0;
     const flood = (async () => {
-      for (; asked < LIMITS.rosterRounds + 50; asked++) await talk.say({ type: 'want', from: 1 });
+      for (; asked < LIMITS.rosterRounds + 50; asked++) await peer.say({ type: 'want', from: 1 });
     })();
-    expect((await refusalOf(talk.result)).code).toBe('BAD_MESSAGE');
+    expect((await refusalOf(peer.result)).code).toBe('BAD_MESSAGE');
     await drain;
-    talk.stream.close();
+    peer.stream.close();
     await flood.catch(() => {});
     expect(asked).toBeLessThan(LIMITS.rosterRounds + 50);
   });
 
   test('by not reading responses gets only a bounded number of them', async () => {
     const node = await nodeAt(ben, chain);
-    const talk = against(node, ada);
+    const peer = against(node, ada);
     let accepted = 0;
     const flood = (async () => {
-      await talk.stream.write(helloOf(chain));
-      for (; accepted < 500; accepted++) await talk.say({ type: 'want', from: 1 });
+      await peer.stream.write(helloOf(chain));
+      for (; accepted < 500; accepted++) await peer.say({ type: 'want', from: 1 });
     })();
     flood.catch(() => {});
     await new Promise((resolve) => setTimeout(resolve, 50));
     // Each pipe holds 8 frames, the outbox holds 4, and a few are being processed.
     expect(accepted).toBeLessThan(40);
     node.clock.advance(LIMITS.nonMemberMs);
-    expect((await refusalOf(talk.result)).code).toBe('TIMEOUT');
-    talk.stream.close();
+    expect((await refusalOf(peer.result)).code).toBe('TIMEOUT');
+    peer.stream.close();
   });
 
   test('by staying silent times out', async () => {
     const node = await nodeAt(ben, chain);
-    const talk = against(node, ada, 2_000);
-    await talk.hear();
+    const peer = against(node, ada, 2_000);
+    await peer.hear();
     node.clock.advance(1_999);
-    await talk.stream.write(helloOf(chain));
-    expect((await talk.hear()).type).toBe('done');
+    await peer.stream.write(helloOf(chain));
+    expect((await peer.hear()).type).toBe('done');
     node.clock.advance(1);
-    expect((await refusalOf(talk.result)).code).toBe('TIMEOUT');
+    expect((await refusalOf(peer.result)).code).toBe('TIMEOUT');
   });
 
   test('by closing the stream ends the exchange', async () => {
     const node = await nodeAt(ben, chain);
-    const talk = against(node, ada);
-    talk.stream.close();
-    expect((await refusalOf(talk.result)).code).toBe('PEER_UNREACHABLE');
+    const peer = against(node, ada);
+    peer.stream.close();
+    expect((await refusalOf(peer.result)).code).toBe('PEER_UNREACHABLE');
   });
 
   test('does not learn details of a disk failure on this host', async () => {
     const node = await nodeAt(ben, chain, 1);
     node.roster.extend = () => Promise.reject(new BzzzError('DISK_FAILED', 'EIO /secret/path'));
-    const talk = against(node, ada);
-    await talk.stream.write(helloOf(chain));
-    await talk.hear();
-    await talk.hear();
-    await talk.say({ type: 'entries', entries: [bytesOf(chain)[1]] });
-    expect((await refusalOf(talk.result)).code).toBe('DISK_FAILED');
-    const refuse = await talk.hear();
+    const peer = against(node, ada);
+    await peer.stream.write(helloOf(chain));
+    await peer.hear();
+    await peer.hear();
+    await peer.say({ type: 'entries', entries: [bytesOf(chain)[1]] });
+    expect((await refusalOf(peer.result)).code).toBe('DISK_FAILED');
+    const refuse = await peer.hear();
     expect(refuse.type).toBe('refuse');
     expect(JSON.stringify(refuse)).not.toContain('/secret/path');
   });

@@ -69,8 +69,8 @@ describe('a genesis document', () => {
     ['an unknown field', { extra: 1 }],
     ['another version', { v: 2 }],
     ['a short salt', { salt: salt.subarray(1) }],
-    ['a founder that no key encodes to', { founder: `12D3KooW${'z'.repeat(44)}` }],
-    ['no room for a voter', { policy: { maxMembers: 256, maxVoters: 0 } }],
+    ['a founder id that encodes no key', { founder: `12D3KooW${'z'.repeat(44)}` }],
+    ['a limit of zero voters', { policy: { maxMembers: 256, maxVoters: 0 } }],
   ])('is rejected with %s', (_, change) => {
     const good = {
       v: 1,

@@ -9,8 +9,8 @@ import { decodeReply, encodeQuery } from '../../src/roster/invitation-wire.ts';
 import { isFinalRefusal } from '../../src/roster/join.ts';
 import { decodeMembershipResponse } from '../../src/roster/join-wire.ts';
 import { testClock } from '../support/world.ts';
-import { PaperElection } from './certifier.ts';
-import { ask, type Host, invite, Net, patiently, verdict } from './join-support.ts';
+import { FakeElection } from './certifier.ts';
+import { buildRequest, type Host, invite, Net, outcomeOf, runClock } from './join-support.ts';
 import {
   ada,
   admit,
@@ -29,7 +29,7 @@ import {
 async function voters(): Promise<Record<'a' | 'b' | 'c' | 'd', Host> & { net: Net }> {
   const voting = [admit(ben), admit(cyd), admit(dov), promote(ben), promote(cyd)];
   const entries = bytesOf(chainWith(voting));
-  const net = new Net(new PaperElection());
+  const net = new Net(new FakeElection());
   const clock = testClock(Date.UTC(2026, 0, 1));
   const add = (signer: Signer) => net.add(signer, clock, entries);
   return { net, a: await add(ada), b: await add(ben), c: await add(cyd), d: await add(dov) };
@@ -40,33 +40,37 @@ describe('a join request in a cluster with an election', () => {
     const { net, a, b, c, d } = await voters();
     net.election!.leader = cyd.peerId;
     const invitation = await invite(c);
-    expect(verdict(await d.petitions.serveJoin(ask(invitation, eve), eve.peerId))).toBe('ok');
+    expect(outcomeOf(await d.membership.serveJoin(buildRequest(invitation, eve), eve.peerId))).toBe(
+      'ok',
+    );
     expect(net.asked).toEqual([cyd.peerId]);
     for (const { roster } of [a, b, c, d]) {
       expect(roster.view.statusOf(eve.peerId)).toBe('member');
     }
     // The leader itself forwards nothing.
-    expect(verdict(await c.petitions.serveJoin(ask(await invite(c), fay), fay.peerId))).toBe('ok');
+    expect(
+      outcomeOf(await c.membership.serveJoin(buildRequest(await invite(c), fay), fay.peerId)),
+    ).toBe('ok');
     expect(net.asked).toHaveLength(1);
   });
 
   test('is refused by members that are not the leader, with the reason', async () => {
     const { net, a, b, d } = await voters();
     net.election!.leader = ada.peerId;
-    const petition = ask(await invite(a), eve);
-    expect(verdict(await b.petitions.serveForwarded(petition, dov.peerId))).toBe('NOT_LEADER');
-    expect(verdict(await d.petitions.serveForwarded(petition, ada.peerId))).toBe('NOT_A_VOTER');
+    const request = buildRequest(await invite(a), eve);
+    expect(outcomeOf(await b.membership.serveForwarded(request, dov.peerId))).toBe('NOT_LEADER');
+    expect(outcomeOf(await d.membership.serveForwarded(request, ada.peerId))).toBe('NOT_A_VOTER');
     expect(a.roster.view.epoch).toBe(5);
   });
 
   test('waits for a new leader', async () => {
     const { net, a, b, d } = await voters();
-    const petition = ask(await invite(a), eve);
+    const request = buildRequest(await invite(a), eve);
     d.clock.after(1_000, () => {
       net.election!.leader = ben.peerId;
     });
     net.cut.add(cyd.peerId);
-    expect(verdict(await patiently(d.clock, d.petitions.serveJoin(petition, eve.peerId)))).toBe(
+    expect(outcomeOf(await runClock(d.clock, d.membership.serveJoin(request, eve.peerId)))).toBe(
       'ok',
     );
     expect(b.roster.view.statusOf(eve.peerId)).toBe('member');
@@ -75,20 +79,20 @@ describe('a join request in a cluster with an election', () => {
 
   test('is decided by the receiving member if it becomes the leader', async () => {
     const { net, a } = await voters();
-    const petition = ask(await invite(a), eve);
+    const request = buildRequest(await invite(a), eve);
     a.clock.after(500, () => {
       net.election!.leader = ada.peerId;
     });
-    expect(verdict(await patiently(a.clock, a.petitions.serveJoin(petition, eve.peerId)))).toBe(
+    expect(outcomeOf(await runClock(a.clock, a.membership.serveJoin(request, eve.peerId)))).toBe(
       'ok',
     );
   });
 
   test('fails after a few seconds without a leader', async () => {
     const { net, a, d } = await voters();
-    const petition = ask(await invite(a), eve);
-    const answer = await patiently(d.clock, d.petitions.serveJoin(petition, eve.peerId));
-    expect(verdict(answer)).toBe('NO_LEADER');
+    const request = buildRequest(await invite(a), eve);
+    const response = await runClock(d.clock, d.membership.serveJoin(request, eve.peerId));
+    expect(outcomeOf(response)).toBe('NO_LEADER');
     expect(isFinalRefusal('NO_LEADER')).toBe(false);
     expect(d.clock.now()).toBeGreaterThanOrEqual(3_000);
     expect(d.clock.now()).toBeLessThan(4_000);
@@ -97,9 +101,9 @@ describe('a join request in a cluster with an election', () => {
 
   test('fails immediately if no voter is reachable', async () => {
     const { net, a, d } = await voters();
-    const petition = ask(await invite(a), eve);
+    const request = buildRequest(await invite(a), eve);
     for (const who of [ada, ben, cyd]) net.cut.add(who.peerId);
-    expect(verdict(await d.petitions.serveJoin(petition, eve.peerId))).toBe('PEER_UNREACHABLE');
+    expect(outcomeOf(await d.membership.serveJoin(request, eve.peerId))).toBe('PEER_UNREACHABLE');
   });
 
   test('succeeds if the leader is killed after it certified the entry', async () => {
@@ -111,8 +115,8 @@ describe('a join request in a cluster with an election', () => {
       election.leader = ben.peerId;
       throw new BzzzError('LEADERSHIP_LOST', 'deposed');
     };
-    const petition = ask(await invite(a), eve);
-    expect(verdict(await patiently(d.clock, d.petitions.serveJoin(petition, eve.peerId)))).toBe(
+    const request = buildRequest(await invite(a), eve);
+    expect(outcomeOf(await runClock(d.clock, d.membership.serveJoin(request, eve.peerId)))).toBe(
       'ok',
     );
     expect(a.roster.view.epoch).toBe(6);
@@ -122,12 +126,12 @@ describe('a join request in a cluster with an election', () => {
   test('goes to the next leader if the first one does not respond', async () => {
     const { net, b, d } = await voters();
     net.election!.leader = ada.peerId;
-    const petition = ask(await invite(b), eve);
+    const request = buildRequest(await invite(b), eve);
     net.cut.add(ada.peerId);
     d.clock.after(700, () => {
       net.election!.leader = ben.peerId;
     });
-    expect(verdict(await patiently(d.clock, d.petitions.serveJoin(petition, eve.peerId)))).toBe(
+    expect(outcomeOf(await runClock(d.clock, d.membership.serveJoin(request, eve.peerId)))).toBe(
       'ok',
     );
   });
@@ -135,16 +139,16 @@ describe('a join request in a cluster with an election', () => {
   test('results in one admission if two leaders decide it concurrently', async () => {
     const { net, a, b, d } = await voters();
     net.election!.leader = ada.peerId;
-    const petition = ask(await invite(a), eve);
+    const request = buildRequest(await invite(a), eve);
     // Both decide before either proposes.
-    let judged = 0;
+    let decided = 0;
     net.election!.before = async () => {
-      judged++;
-      while (judged < 2) await new Promise((resolve) => setImmediate(resolve));
+      decided++;
+      while (decided < 2) await new Promise((resolve) => setImmediate(resolve));
     };
-    const first = a.petitions.serveJoin(petition, eve.peerId);
-    const second = d.petitions.serveJoin(petition, eve.peerId);
-    expect((await Promise.all([first, second])).map(verdict)).toEqual(['ok', 'ok']);
+    const first = a.membership.serveJoin(request, eve.peerId);
+    const second = d.membership.serveJoin(request, eve.peerId);
+    expect((await Promise.all([first, second])).map(outcomeOf)).toEqual(['ok', 'ok']);
     expect(b.roster.view.epoch).toBe(6);
   });
 });
@@ -154,10 +158,10 @@ describe('an invitation that another voter issued', () => {
     const { net, a, b } = await voters();
     net.election!.leader = ben.peerId;
     const [revoked, lost, good] = [await invite(a), await invite(a), await invite(a)];
-    await a.book.revoke(toHex(revoked.token.id));
+    await a.invitations.revoke(toHex(revoked.token.id));
     a.disk.delete(`invitations!${toHex(lost.token.id)}`);
     const join = async (invitation: Invitation) =>
-      verdict(await b.petitions.serveJoin(ask(invitation, eve), eve.peerId));
+      outcomeOf(await b.membership.serveJoin(buildRequest(invitation, eve), eve.peerId));
     expect(await join(revoked)).toBe('INVITATION_REVOKED');
     expect(await join(lost)).toBe('INVALID_INVITATION');
     expect(await join(good)).toBe('ok');
@@ -166,37 +170,37 @@ describe('an invitation that another voter issued', () => {
   test('is refused temporarily, with a hint, if its issuer does not respond', async () => {
     const { net, a, b } = await voters();
     net.election!.leader = ben.peerId;
-    const petition = ask(await invite(a), eve);
+    const request = buildRequest(await invite(a), eve);
     net.cut.add(ada.peerId);
-    const answer = decodeMembershipResponse(await b.petitions.serveJoin(petition, eve.peerId));
-    expect(answer).toMatchObject({ ok: false, error: { code: 'PEER_UNREACHABLE' } });
+    const response = decodeMembershipResponse(await b.membership.serveJoin(request, eve.peerId));
+    expect(response).toMatchObject({ ok: false, error: { code: 'PEER_UNREACHABLE' } });
     expect(isFinalRefusal('PEER_UNREACHABLE')).toBe(false);
-    expect(JSON.stringify(answer)).toContain(ada.peerId);
-    expect(JSON.stringify(answer)).toContain('another voter');
+    expect(JSON.stringify(response)).toContain(ada.peerId);
+    expect(JSON.stringify(response)).toContain('another voter');
     net.cut.clear();
-    expect(verdict(await b.petitions.serveJoin(petition, eve.peerId))).toBe('ok');
+    expect(outcomeOf(await b.membership.serveJoin(request, eve.peerId))).toBe('ok');
     // Once the invitation is used, a retry succeeds without asking the issuer.
     net.cut.add(ada.peerId);
     expect(net.issuers).toHaveLength(2);
-    expect(verdict(await b.petitions.serveJoin(petition, eve.peerId))).toBe('ok');
+    expect(outcomeOf(await b.membership.serveJoin(request, eve.peerId))).toBe('ok');
     expect(net.issuers).toHaveLength(2);
-    expect(verdict(await b.petitions.serveJoin(ask(await invite(b), eve), eve.peerId))).toBe(
-      'CONFLICT',
-    );
+    expect(
+      outcomeOf(await b.membership.serveJoin(buildRequest(await invite(b), eve), eve.peerId)),
+    ).toBe('CONFLICT');
   });
 
   test('becomes invalid when its issuer is demoted, except for the host it admitted', async () => {
     const { net, a, b } = await voters();
     net.election!.leader = ada.peerId;
     const [used, open] = [await invite(b), await invite(b)];
-    const petition = ask(used, eve);
-    expect(verdict(await a.petitions.serveJoin(petition, eve.peerId))).toBe('ok');
+    const request = buildRequest(used, eve);
+    expect(outcomeOf(await a.membership.serveJoin(request, eve.peerId))).toBe('ok');
     await a.roster.demote(ben.peerId);
-    expect(verdict(await a.petitions.serveJoin(ask(open, fay), fay.peerId))).toBe(
+    expect(outcomeOf(await a.membership.serveJoin(buildRequest(open, fay), fay.peerId))).toBe(
       'INVALID_INVITATION',
     );
     expect(isFinalRefusal('INVALID_INVITATION')).toBe(true);
-    expect(verdict(await a.petitions.serveJoin(petition, eve.peerId))).toBe('ok');
+    expect(outcomeOf(await a.membership.serveJoin(request, eve.peerId))).toBe('ok');
     expect((await refusalOf(invite(b))).code).toBe('NOT_A_VOTER');
   });
 
@@ -204,10 +208,10 @@ describe('an invitation that another voter issued', () => {
     const { a } = await voters();
     const { token } = await invite(a);
     const query = encodeQuery(token.id);
-    expect(decodeReply(await a.petitions.serveQuery(query, dov.peerId))).toBe('issued');
-    expect((await refusalOf(a.petitions.serveQuery(query, eve.peerId))).code).toBe('NOT_A_MEMBER');
+    expect(decodeReply(await a.membership.serveQuery(query, dov.peerId))).toBe('issued');
+    expect((await refusalOf(a.membership.serveQuery(query, eve.peerId))).code).toBe('NOT_A_MEMBER');
     const short = encodeCbor({ v: 1, id: token.id.subarray(1) });
-    expect((await refusalOf(a.petitions.serveQuery(short, dov.peerId))).code).toBe('BAD_MESSAGE');
+    expect((await refusalOf(a.membership.serveQuery(short, dov.peerId))).code).toBe('BAD_MESSAGE');
   });
 });
 
@@ -221,20 +225,20 @@ describe('revoking an invitation during an admission', () => {
       new Promise<void>((resolve) => {
         go = resolve;
       });
-    const joining = a.petitions.serveJoin(ask(invitation, eve), eve.peerId);
+    const joining = a.membership.serveJoin(buildRequest(invitation, eve), eve.peerId);
     for (let i = 0; i < 10; i++) await new Promise((resolve) => setImmediate(resolve));
     let returned = false;
-    const revoking = refusalOf(a.book.revoke(toHex(invitation.token.id))).finally(() => {
+    const revoking = refusalOf(a.invitations.revoke(toHex(invitation.token.id))).finally(() => {
       returned = true;
     });
     for (let i = 0; i < 10; i++) await new Promise((resolve) => setImmediate(resolve));
     expect(returned).toBe(false);
     // No other host can join in the meantime.
     net.election!.before = async () => {};
-    const other = await a.petitions.serveJoin(ask(invitation, fay), fay.peerId);
-    expect(verdict(other)).toBe('INVITATION_REVOKED');
+    const other = await a.membership.serveJoin(buildRequest(invitation, fay), fay.peerId);
+    expect(outcomeOf(other)).toBe('INVITATION_REVOKED');
     go();
-    expect(verdict(await joining)).toBe('ok');
+    expect(outcomeOf(await joining)).toBe('ok');
     expect((await revoking).code).toBe('CONFLICT');
   });
 
@@ -246,17 +250,19 @@ describe('revoking an invitation during an admission', () => {
     election.before = async () => {
       throw new BzzzError('TIMEOUT', 'no majority answered');
     };
-    expect(verdict(await a.petitions.serveJoin(ask(lost, eve), eve.peerId))).toBe('TIMEOUT');
-    const error = await refusalOf(a.book.revoke(toHex(lost.token.id)));
+    expect(outcomeOf(await a.membership.serveJoin(buildRequest(lost, eve), eve.peerId))).toBe(
+      'TIMEOUT',
+    );
+    const error = await refusalOf(a.invitations.revoke(toHex(lost.token.id)));
     expect([error.code, error.hint]).toEqual([
       'LEADERSHIP_LOST',
       expect.stringContaining('bzzz roster'),
     ]);
     election.before = async () => {};
-    expect(verdict(await a.petitions.serveJoin(ask(lost, eve), eve.peerId))).toBe(
+    expect(outcomeOf(await a.membership.serveJoin(buildRequest(lost, eve), eve.peerId))).toBe(
       'INVITATION_REVOKED',
     );
-    expect(await a.book.revoke(toHex(plain.token.id))).toBe(toHex(plain.token.id));
+    expect(await a.invitations.revoke(toHex(plain.token.id))).toBe(toHex(plain.token.id));
   });
 });
 
@@ -269,7 +275,7 @@ describe('leaving the cluster with an election', () => {
       handed++;
       net.election!.leader = cyd.peerId;
     };
-    expect(await patiently(a.clock, a.petitions.leave())).toBe(6);
+    expect(await runClock(a.clock, a.membership.leave())).toBe(6);
     expect([handed, b.roster.view.voters]).toEqual([1, [ben, cyd].map((s) => s.peerId).sort()]);
     expect(b.roster.chain.links.at(-1)?.entry.body.change).toMatchObject({ reason: 'left' });
   });
@@ -277,7 +283,7 @@ describe('leaving the cluster with an election', () => {
   test('a leader that finds no successor stays a member, with the reason', async () => {
     const { net, a } = await voters();
     net.election!.leader = ada.peerId;
-    const error = await patiently(a.clock, refusalOf(a.petitions.leave()));
+    const error = await runClock(a.clock, refusalOf(a.membership.leave()));
     expect(error.code).toBe('NO_LEADER');
     expect(a.roster.view.epoch).toBe(5);
   });
@@ -286,16 +292,16 @@ describe('leaving the cluster with an election', () => {
     const { net, a, b, d } = await voters();
     net.election!.leader = ada.peerId;
     net.handOver = () => expect.unreachable();
-    expect(await d.petitions.leave()).toBe(6);
-    expect(await b.petitions.leave()).toBe(7);
+    expect(await d.membership.leave()).toBe(6);
+    expect(await b.membership.leave()).toBe(7);
     expect(a.roster.view.voters).toEqual([ada, cyd].map((s) => s.peerId).sort());
   });
 
   test('the only voter cannot leave', async () => {
-    const net = new Net(new PaperElection());
+    const net = new Net(new FakeElection());
     const founder = await net.add(ada);
     net.election!.leader = ada.peerId;
     net.handOver = () => expect.unreachable();
-    expect((await refusalOf(founder.petitions.leave())).code).toBe('REFUSED_BY_POLICY');
+    expect((await refusalOf(founder.membership.leave())).code).toBe('REFUSED_BY_POLICY');
   });
 });

@@ -20,7 +20,7 @@ import {
   remove,
 } from './support.ts';
 
-const petitionBy = (issuer: Signer, peer: PeerId): JoinRequest => ({
+const requestBy = (issuer: Signer, peer: PeerId): JoinRequest => ({
   kind: 'join',
   issuer: issuer.peerId,
   peer,
@@ -37,12 +37,12 @@ const petitionBy = (issuer: Signer, peer: PeerId): JoinRequest => ({
 });
 
 describe('an invitation from another voter', () => {
-  const judge = (chain: Chain, nowMs = 0, book: TokenStatus | 'silent' = 'issued') =>
-    decideJoin(chain, petitionBy(ben, dov.peerId), { nowMs, tokenStatus: book });
+  const decide = (chain: Chain, nowMs = 0, invitations: TokenStatus | 'silent' = 'issued') =>
+    decideJoin(chain, requestBy(ben, dov.peerId), { nowMs, tokenStatus: invitations });
   const voting = [admit(ben), promote(ben)];
 
   test('is valid while its issuer is a voter, with the role and opt-out of the token', () => {
-    expect(judge(chainWith(voting))).toEqual({
+    expect(decide(chainWith(voting))).toEqual({
       kind: 'change',
       change: { kind: 'admit', peer: dov.peerId, role: 'temporary', noVoter: true },
       invitationId: new Uint8Array(16).fill(3),
@@ -51,7 +51,7 @@ describe('an invitation from another voter', () => {
 
   test('is invalid after its issuer was demoted, and the refusal says whom to ask', () => {
     const demoted = chainWith([...voting, demote(ben)]);
-    expect(() => judge(demoted)).toThrow(
+    expect(() => decide(demoted)).toThrow(
       expect.objectContaining({
         code: 'INVALID_INVITATION',
         why: `${ben.peerId} has no vote now`,
@@ -62,7 +62,7 @@ describe('an invitation from another voter', () => {
 
   test('is valid again when its issuer is promoted again', () => {
     const restored = [...voting, demote(ben), promote(ben)];
-    expect(judge(chainWith(restored)).kind).toBe('change');
+    expect(decide(chainWith(restored)).kind).toBe('change');
   });
 
   test('still confirms the host that it admitted after its issuer was demoted', () => {
@@ -71,24 +71,24 @@ describe('an invitation from another voter', () => {
     const admitted = extendChain(before, [entryAfter(before, admit(dov), { body })]).chain;
     for (const end of [demote(ben), remove(ben)]) {
       const { chain } = extendChain(admitted, [entryAfter(admitted, end)]);
-      expect(judge(chain)).toEqual({ kind: 'already', epoch: 3 });
+      expect(decide(chain)).toEqual({ kind: 'already', epoch: 3 });
     }
   });
 
   test('does not readmit a removed host with another ticket from the same string', () => {
     const before = chainWith(voting);
-    const place = (n: number) => Uint8Array.of(...new Uint8Array(15).fill(3), n);
-    const body = { invitationId: place(0) };
+    const ticketId = (n: number) => Uint8Array.of(...new Uint8Array(15).fill(3), n);
+    const body = { invitationId: ticketId(0) };
     const admitted = extendChain(before, [entryAfter(before, admit(dov), { body })]).chain;
     const { chain } = extendChain(admitted, [entryAfter(admitted, remove(dov))]);
-    const used = () => judge(chain);
+    const used = () => decide(chain);
     expect(used).toThrow(
       expect.objectContaining({
         code: 'INVITATION_USED',
         why: 'by this host, which was removed since',
       }),
     );
-    const other = decideJoin(chain, petitionBy(ben, cyd.peerId), {
+    const other = decideJoin(chain, requestBy(ben, cyd.peerId), {
       nowMs: 0,
       tokenStatus: 'issued',
     });
@@ -97,41 +97,41 @@ describe('an invitation from another voter', () => {
 
   test('is invalid after its issuer was removed, even if the issuer was admitted again', () => {
     const removed = [...voting, remove(ben)];
-    expect(codeOf(() => judge(chainWith(removed)))).toBe('INVALID_INVITATION');
-    expect(codeOf(() => judge(chainWith([...removed, admit(ben)])))).toBe('INVALID_INVITATION');
+    expect(codeOf(() => decide(chainWith(removed)))).toBe('INVALID_INVITATION');
+    expect(codeOf(() => decide(chainWith([...removed, admit(ben)])))).toBe('INVALID_INVITATION');
   });
 
   test('is invalid if its issuer never was a voter', () => {
-    expect(codeOf(() => judge(chainWith([admit(ben)])))).toBe('INVALID_INVITATION');
+    expect(codeOf(() => decide(chainWith([admit(ben)])))).toBe('INVALID_INVITATION');
   });
 
   test('is valid only if its issuer confirms that it was not revoked', () => {
     const chain = chainWith(voting);
-    expect(codeOf(() => judge(chain, 0, 'revoked'))).toBe('INVITATION_REVOKED');
-    expect(codeOf(() => judge(chain, 0, 'unknown'))).toBe('INVALID_INVITATION');
-    expect(codeOf(() => judge(chain, 0, 'silent'))).toBe('PEER_UNREACHABLE');
-    expect(codeOf(() => judge(chain, 1_001, 'silent'))).toBe('INVITATION_EXPIRED');
+    expect(codeOf(() => decide(chain, 0, 'revoked'))).toBe('INVITATION_REVOKED');
+    expect(codeOf(() => decide(chain, 0, 'unknown'))).toBe('INVALID_INVITATION');
+    expect(codeOf(() => decide(chain, 0, 'silent'))).toBe('PEER_UNREACHABLE');
+    expect(codeOf(() => decide(chain, 1_001, 'silent'))).toBe('INVITATION_EXPIRED');
   });
 
   test('is valid until the millisecond of its expiry', () => {
-    expect(judge(chainWith(voting), 1_000).kind).toBe('change');
-    expect(codeOf(() => judge(chainWith(voting), 1_001))).toBe('INVITATION_EXPIRED');
+    expect(decide(chainWith(voting), 1_000).kind).toBe('change');
+    expect(codeOf(() => decide(chainWith(voting), 1_001))).toBe('INVITATION_EXPIRED');
   });
 });
 
 describe('a request to leave', () => {
-  const ask = (chain: Chain, since: number) =>
+  const buildRequest = (chain: Chain, since: number) =>
     decideLeave(chain, { kind: 'leave', peer: cyd.peerId, since: epoch(since), have: epoch(0) });
 
   test('is granted if it is from the current membership', () => {
     const chain = chainWith([admit(ben), admit(cyd)]);
-    expect(ask(chain, 2)).toMatchObject({ change: { kind: 'remove', reason: 'left' } });
-    expect(codeOf(() => ask(chain, 1))).toBe('CONFLICT');
-    expect(codeOf(() => ask(chainWith([admit(ben)]), 1))).toBe('NOT_A_MEMBER');
+    expect(buildRequest(chain, 2)).toMatchObject({ change: { kind: 'remove', reason: 'left' } });
+    expect(codeOf(() => buildRequest(chain, 1))).toBe('CONFLICT');
+    expect(codeOf(() => buildRequest(chainWith([admit(ben)]), 1))).toBe('NOT_A_MEMBER');
   });
 
   test('is idempotent, and returns the same epoch', () => {
     const chain = chainWith([admit(ben), admit(cyd), remove(cyd)]);
-    expect(ask(chain, 2)).toEqual({ kind: 'already', epoch: 3 });
+    expect(buildRequest(chain, 2)).toEqual({ kind: 'already', epoch: 3 });
   });
 });

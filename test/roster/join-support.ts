@@ -7,15 +7,15 @@ import { InvitationStore } from '../../src/roster/invitation-store.ts';
 import { type JoinDeps, MembershipRequests } from '../../src/roster/join.ts';
 import { decodeMembershipResponse, encodeJoin } from '../../src/roster/join-wire.ts';
 import { type TestClock, testRandom } from '../support/world.ts';
-import type { PaperElection } from './certifier.ts';
+import type { FakeElection } from './certifier.ts';
 import { ada, epoch, loggedLines, openNode, type TestNode } from './support.ts';
 
 export const HOUR = 3_600_000;
 export const addresses = [`/ip4/127.0.0.1/tcp/4750/p2p/${ada.peerId}`];
 
 export interface Host extends TestNode {
-  readonly petitions: MembershipRequests;
-  readonly book: InvitationStore;
+  readonly membership: MembershipRequests;
+  readonly invitations: InvitationStore;
   readonly lines: string[];
 }
 
@@ -27,11 +27,11 @@ export class Net {
   readonly asked: PeerId[] = [];
   /** Issuers that were asked about an invitation. */
   readonly issuers: PeerId[] = [];
-  readonly election: PaperElection | undefined;
+  readonly election: FakeElection | undefined;
   /** Called when a leader wants to transfer its leadership. */
   handOver: () => void = () => {};
 
-  constructor(election?: PaperElection) {
+  constructor(election?: FakeElection) {
     this.election = election;
   }
 
@@ -49,22 +49,22 @@ export class Net {
       ...(entries === undefined ? {} : { entries }),
     });
     const deps = { roster: node.roster, signer, clock: node.clock, log: logger };
-    const book = new InvitationStore({
+    const invitations = new InvitationStore({
       ...deps,
       store: node.store.sub('invitations'),
       random: testRandom(signer.peerId),
     });
-    const petitions = new MembershipRequests({
+    const membership = new MembershipRequests({
       ...deps,
-      invitations: book,
-      forward: async (to, petition) => {
+      invitations,
+      forward: async (to, request) => {
         this.asked.push(to);
-        return this.reach(to).petitions.serveForwarded(petition, signer.peerId);
+        return this.reach(to).membership.serveForwarded(request, signer.peerId);
       },
       ...this.#electing(signer.peerId),
     });
     this.election?.attach(node.roster);
-    const host = { ...node, petitions, book, lines };
+    const host = { ...node, membership, invitations, lines };
     this.hosts.set(signer.peerId, host);
     return host;
   }
@@ -77,7 +77,7 @@ export class Net {
       handOver: async () => this.handOver(),
       askIssuer: async (issuer, query) => {
         this.issuers.push(issuer);
-        return this.reach(issuer).petitions.serveQuery(query, self);
+        return this.reach(issuer).membership.serveQuery(query, self);
       },
     };
   }
@@ -86,23 +86,23 @@ export class Net {
 export const invite = async (host: Host, extra: object = {}): Promise<Invitation> => {
   const common = { role: 'persistent', noVoter: false, ttlMs: HOUR, hosts: 1 } as const;
   const options = { ...common, addresses, ...extra };
-  return parseInvitation((await host.book.issue(options)).text);
+  return parseInvitation((await host.invitations.issue(options)).text);
 };
 
-export const ask = (
+export const buildRequest = (
   invitation: Invitation,
   who: Signer,
   extra: { name?: string } = {},
 ): Uint8Array => encodeJoin(invitation, who, { have: epoch(0), ...extra });
 
 /** Returns the error code of a refusal, or `ok`. */
-export const verdict = (answer: Uint8Array): string => {
-  const decoded = decodeMembershipResponse(answer);
+export const outcomeOf = (response: Uint8Array): string => {
+  const decoded = decodeMembershipResponse(response);
   return decoded.ok ? 'ok' : decoded.error.code;
 };
 
 /** Advances the clock until `work` has settled. */
-export async function patiently<T>(clock: TestClock, work: Promise<T>): Promise<T> {
+export async function runClock<T>(clock: TestClock, work: Promise<T>): Promise<T> {
   let done = false;
   const watched = work.finally(() => {
     done = true;

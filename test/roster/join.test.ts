@@ -15,13 +15,13 @@ import { decodeMembershipResponse, encodeLeave } from '../../src/roster/join-wir
 import { testClock, testRandom } from '../support/world.ts';
 import {
   addresses,
-  ask,
+  buildRequest,
   HOUR,
   type Host,
   invite,
   Net,
-  patiently,
-  verdict,
+  outcomeOf,
+  runClock,
 } from './join-support.ts';
 import {
   ada,
@@ -54,11 +54,11 @@ describe('joining the cluster', () => {
     const invitation = await invite(founder, { role: 'observer', noVoter: true });
     const { genesis, checkpoint } = invitation;
     const joining = await openNode(cyd, { genesis, checkpoint });
-    const answer = await founder.petitions.serveJoin(
-      ask(invitation, cyd, { name: 'host-c' }),
+    const response = await founder.membership.serveJoin(
+      buildRequest(invitation, cyd, { name: 'host-c' }),
       cyd.peerId,
     );
-    expect(await acceptJoinResponse(joining.roster, answer)).toBe(true);
+    expect(await acceptJoinResponse(joining.roster, response)).toBe(true);
     const { members, epoch: at } = joining.roster.view;
     expect(at).toBe(1);
     expect(members.get(cyd.peerId)).toEqual({
@@ -76,8 +76,8 @@ describe('joining the cluster', () => {
   test('works through a member that is not a voter', async () => {
     const { founder, member } = await pair();
     const invitation = await invite(founder);
-    const answer = await member.petitions.serveJoin(ask(invitation, cyd), cyd.peerId);
-    expect(verdict(answer)).toBe('ok');
+    const response = await member.membership.serveJoin(buildRequest(invitation, cyd), cyd.peerId);
+    expect(outcomeOf(response)).toBe('ok');
     for (const { roster } of [founder, member]) {
       expect(roster.view.statusOf(cyd.peerId)).toBe('member');
     }
@@ -87,29 +87,31 @@ describe('joining the cluster', () => {
     const { net, founder, member } = await pair();
     const invitation = await invite(founder);
     net.cut.add(ada.peerId);
-    const answer = decodeMembershipResponse(
-      await member.petitions.serveJoin(ask(invitation, cyd), cyd.peerId),
+    const response = decodeMembershipResponse(
+      await member.membership.serveJoin(buildRequest(invitation, cyd), cyd.peerId),
     );
-    expect(answer).toMatchObject({ ok: false, error: { code: 'PEER_UNREACHABLE' } });
+    expect(response).toMatchObject({ ok: false, error: { code: 'PEER_UNREACHABLE' } });
     expect(isFinalRefusal('PEER_UNREACHABLE')).toBe(false);
     net.cut.clear();
-    expect(verdict(await member.petitions.serveJoin(ask(invitation, cyd), cyd.peerId))).toBe('ok');
+    expect(
+      outcomeOf(await member.membership.serveJoin(buildRequest(invitation, cyd), cyd.peerId)),
+    ).toBe('ok');
   });
 
   test('may be repeated with the same invitation, without another entry', async () => {
     const { founder, member } = await pair();
     const invitation = await invite(founder);
-    const petition = ask(invitation, cyd);
+    const request = buildRequest(invitation, cyd);
     const answers = await Promise.all([
-      founder.petitions.serveJoin(petition, cyd.peerId),
-      member.petitions.serveJoin(petition, cyd.peerId),
-      founder.petitions.serveJoin(ask(invitation, cyd), cyd.peerId),
+      founder.membership.serveJoin(request, cyd.peerId),
+      member.membership.serveJoin(request, cyd.peerId),
+      founder.membership.serveJoin(buildRequest(invitation, cyd), cyd.peerId),
     ]);
-    expect(answers.map(verdict)).toEqual(['ok', 'ok', 'ok']);
+    expect(answers.map(outcomeOf)).toEqual(['ok', 'ok', 'ok']);
     expect(founder.roster.view.epoch).toBe(2);
     // This holds even long after expiry, because the response may have been lost.
     founder.clock.advance(48 * HOUR);
-    expect(verdict(await founder.petitions.serveJoin(petition, cyd.peerId))).toBe('ok');
+    expect(outcomeOf(await founder.membership.serveJoin(request, cyd.peerId))).toBe('ok');
   });
 
   test('with one invitation at two members at once admits only one of two hosts', async () => {
@@ -117,10 +119,10 @@ describe('joining the cluster', () => {
       const { founder, member } = await pair();
       const invitation = await invite(founder);
       const answers = await Promise.all([
-        member.petitions.serveJoin(ask(invitation, cyd), cyd.peerId),
-        founder.petitions.serveJoin(ask(invitation, dov), dov.peerId),
+        member.membership.serveJoin(buildRequest(invitation, cyd), cyd.peerId),
+        founder.membership.serveJoin(buildRequest(invitation, dov), dov.peerId),
       ]);
-      expect(answers.map(verdict).sort()).toEqual(['INVITATION_USED', 'ok']);
+      expect(answers.map(outcomeOf).sort()).toEqual(['INVITATION_USED', 'ok']);
       const { members } = founder.roster.view;
       expect([cyd, dov].filter((s) => members.has(s.peerId))).toHaveLength(1);
     }
@@ -133,23 +135,26 @@ describe('joining the cluster', () => {
       const { genesis, checkpoint } = invitation;
       const clock = testClock(Date.UTC(2026, 0, 1) + skew);
       const joining = await openNode(cyd, { genesis, checkpoint, clock });
-      const answer = await founder.petitions.serveJoin(ask(invitation, cyd), cyd.peerId);
-      expect(await acceptJoinResponse(joining.roster, answer)).toBe(true);
+      const response = await founder.membership.serveJoin(
+        buildRequest(invitation, cyd),
+        cyd.peerId,
+      );
+      expect(await acceptJoinResponse(joining.roster, response)).toBe(true);
     }
   });
 });
 
 describe('an invitation or join request is refused, with the reason in both logs, if it is', () => {
-  const refused = async (host: Host, petition: Uint8Array, remote: PeerId, code: string) => {
+  const refused = async (host: Host, request: Uint8Array, remote: PeerId, code: string) => {
     const before = host.roster.view.epoch;
-    const answer = await host.petitions.serveJoin(petition, remote);
-    expect(verdict(answer)).toBe(code);
+    const response = await host.membership.serveJoin(request, remote);
+    expect(outcomeOf(response)).toBe(code);
     expect(host.roster.view.epoch).toBe(before);
     const line = host.lines.at(-1)!;
     expect(line).toContain('a request to join or to leave was refused');
     expect(line).toContain(code);
     const { roster } = await openNode(cyd);
-    const error = await refusalOf(acceptJoinResponse(roster, answer));
+    const error = await refusalOf(acceptJoinResponse(roster, response));
     expect([error.code, error.message === '']).toEqual([code, false]);
     return error;
   };
@@ -158,7 +163,12 @@ describe('an invitation or join request is refused, with the reason in both logs
     const founder = await new Net().add(ada);
     const invitation = await invite(founder);
     founder.clock.advance(HOUR + 1);
-    const error = await refused(founder, ask(invitation, cyd), cyd.peerId, 'INVITATION_EXPIRED');
+    const error = await refused(
+      founder,
+      buildRequest(invitation, cyd),
+      cyd.peerId,
+      'INVITATION_EXPIRED',
+    );
     expect(error.why).toContain('2026-01-01T01:00:00');
     expect(isFinalRefusal(error.code)).toBe(true);
   });
@@ -166,24 +176,29 @@ describe('an invitation or join request is refused, with the reason in both logs
   test('used, even by a host that was removed since', async () => {
     const founder = await new Net().add(ada);
     const invitation = await invite(founder);
-    await founder.petitions.serveJoin(ask(invitation, cyd), cyd.peerId);
-    await refused(founder, ask(invitation, dov), dov.peerId, 'INVITATION_USED');
+    await founder.membership.serveJoin(buildRequest(invitation, cyd), cyd.peerId);
+    await refused(founder, buildRequest(invitation, dov), dov.peerId, 'INVITATION_USED');
     await founder.roster.remove(cyd.peerId);
-    const error = await refused(founder, ask(invitation, cyd), cyd.peerId, 'INVITATION_USED');
+    const error = await refused(
+      founder,
+      buildRequest(invitation, cyd),
+      cyd.peerId,
+      'INVITATION_USED',
+    );
     expect(error.why).toContain('removed');
   });
 
   test('revoked', async () => {
     const founder = await new Net().add(ada);
     const invitation = await invite(founder);
-    await founder.book.revoke(toHex(invitation.token.id).slice(0, 6));
-    await refused(founder, ask(invitation, cyd), cyd.peerId, 'INVITATION_REVOKED');
+    await founder.invitations.revoke(toHex(invitation.token.id).slice(0, 6));
+    await refused(founder, buildRequest(invitation, cyd), cyd.peerId, 'INVITATION_REVOKED');
   });
 
   test('for another cluster', async () => {
     const founder = await new Net().add(ada);
     const other = await openNode(ada, { genesis: genesisOf('other') });
-    const book = new InvitationStore({
+    const invitations = new InvitationStore({
       roster: other.roster,
       signer: ada,
       clock: other.clock,
@@ -192,10 +207,10 @@ describe('an invitation or join request is refused, with the reason in both logs
     });
     const common = { role: 'persistent', noVoter: false, ttlMs: HOUR, hosts: 1 } as const;
     const options = { ...common, addresses };
-    const foreign = parseInvitation((await book.issue(options)).text);
-    await refused(founder, ask(foreign, cyd), cyd.peerId, 'INVITATION_FOREIGN');
+    const foreign = parseInvitation((await invitations.issue(options)).text);
+    await refused(founder, buildRequest(foreign, cyd), cyd.peerId, 'INVITATION_FOREIGN');
     // Relabelled with our cluster id, its signatures fail to verify.
-    const outer = decodeCbor(ask(foreign, cyd)) as object;
+    const outer = decodeCbor(buildRequest(foreign, cyd)) as object;
     const dressed = encodeCbor({ ...outer, clusterId: founder.roster.view.clusterId });
     await refused(founder, dressed, cyd.peerId, 'BAD_MESSAGE');
   });
@@ -209,9 +224,9 @@ describe('an invitation or join request is refused, with the reason in both logs
 
   test('presented by a host other than its author', async () => {
     const { founder, member } = await pair();
-    const petition = ask(await invite(founder), cyd);
-    await refused(founder, petition, dov.peerId, 'INVALID_INVITATION');
-    await refused(member, petition, dov.peerId, 'INVALID_INVITATION');
+    const request = buildRequest(await invite(founder), cyd);
+    await refused(founder, request, dov.peerId, 'INVALID_INVITATION');
+    await refused(member, request, dov.peerId, 'INVALID_INVITATION');
   });
 
   test('signed by a member that is not a voter', async () => {
@@ -220,7 +235,7 @@ describe('an invitation or join request is refused, with the reason in both logs
     const signedToken = signToken(ben, invitation.token);
     const error = await refused(
       founder,
-      ask({ ...invitation, signedToken }, cyd),
+      buildRequest({ ...invitation, signedToken }, cyd),
       cyd.peerId,
       'INVALID_INVITATION',
     );
@@ -231,8 +246,8 @@ describe('an invitation or join request is refused, with the reason in both logs
     const founder = await new Net().add(ada);
     const invitation = await invite(founder);
     const signedToken = signToken(eve, invitation.token);
-    const petition = ask({ ...invitation, signedToken }, cyd);
-    await refused(founder, petition, cyd.peerId, 'INVALID_INVITATION');
+    const request = buildRequest({ ...invitation, signedToken }, cyd);
+    await refused(founder, request, cyd.peerId, 'INVALID_INVITATION');
   });
 
   test('changed to another role', async () => {
@@ -241,16 +256,16 @@ describe('an invitation or join request is refused, with the reason in both logs
     const signedToken = new Uint8Array(invitation.signedToken);
     const at = Buffer.from(signedToken).indexOf('observer');
     signedToken.set(Buffer.from('delegate'), at);
-    const petition = ask({ ...invitation, signedToken }, cyd);
-    await refused(founder, petition, cyd.peerId, 'INVALID_INVITATION');
+    const request = buildRequest({ ...invitation, signedToken }, cyd);
+    await refused(founder, request, cyd.peerId, 'INVALID_INVITATION');
   });
 
   test('presented without the secret', async () => {
     const founder = await new Net().add(ada);
     const invitation = await invite(founder);
     const other = await invite(founder);
-    const petition = ask({ ...invitation, secret: other.secret }, cyd);
-    await refused(founder, petition, cyd.peerId, 'INVALID_INVITATION');
+    const request = buildRequest({ ...invitation, secret: other.secret }, cyd);
+    await refused(founder, request, cyd.peerId, 'INVALID_INVITATION');
   });
 
   test('presented with the proof of another host', async () => {
@@ -266,8 +281,8 @@ describe('an invitation or join request is refused, with the reason in both logs
       `bzzz/${clusterId}/petition/1`,
       encodeCbor({ kind: 'join', token: invitation.signedToken, proof, have: 0 }),
     );
-    const petition = encodeCbor({ v: 1, clusterId, sealed });
-    await refused(founder, petition, dov.peerId, 'INVALID_INVITATION');
+    const request = encodeCbor({ v: 1, clusterId, sealed });
+    await refused(founder, request, dov.peerId, 'INVALID_INVITATION');
   });
 
   test('presented with a proof for another invitation', async () => {
@@ -284,8 +299,8 @@ describe('an invitation or join request is refused, with the reason in both logs
       `bzzz/${clusterId}/petition/1`,
       encodeCbor({ kind: 'join', token: signToken(ada, token), proof, have: 0 }),
     );
-    const petition = encodeCbor({ v: 1, clusterId, sealed });
-    const error = await refused(founder, petition, cyd.peerId, 'INVALID_INVITATION');
+    const request = encodeCbor({ v: 1, clusterId, sealed });
+    const error = await refused(founder, request, cyd.peerId, 'INVALID_INVITATION');
     expect(error.why).toContain('another invitation');
   });
 
@@ -295,8 +310,8 @@ describe('an invitation or join request is refused, with the reason in both logs
     const { clusterId } = founder.roster.view;
     const token = { ...invitation.token, clusterId: genesisOf('other').clusterId };
     const signedToken = ada.seal(`bzzz/${clusterId}/invitation/1`, encodeCbor(token));
-    const petition = ask({ ...invitation, signedToken }, cyd);
-    const error = await refused(founder, petition, cyd.peerId, 'INVALID_INVITATION');
+    const request = buildRequest({ ...invitation, signedToken }, cyd);
+    const error = await refused(founder, request, cyd.peerId, 'INVALID_INVITATION');
     expect(error.why).toContain('names another cluster');
   });
 
@@ -306,14 +321,16 @@ describe('an invitation or join request is refused, with the reason in both logs
     for (const key of founder.disk.keys()) {
       if (key.startsWith('invitations!')) founder.disk.delete(key);
     }
-    await refused(founder, ask(invitation, cyd), cyd.peerId, 'INVALID_INVITATION');
+    await refused(founder, buildRequest(invitation, cyd), cyd.peerId, 'INVALID_INVITATION');
   });
 
   test('from a host that is a member already; the invitation stays valid', async () => {
     const { founder } = await pair();
     const invitation = await invite(founder);
-    await refused(founder, ask(invitation, ben), ben.peerId, 'CONFLICT');
-    expect(verdict(await founder.petitions.serveJoin(ask(invitation, cyd), cyd.peerId))).toBe('ok');
+    await refused(founder, buildRequest(invitation, ben), ben.peerId, 'CONFLICT');
+    expect(
+      outcomeOf(await founder.membership.serveJoin(buildRequest(invitation, cyd), cyd.peerId)),
+    ).toBe('ok');
   });
 
   test('presented to a host that is not a member', async () => {
@@ -321,43 +338,43 @@ describe('an invitation or join request is refused, with the reason in both logs
     const founder = await net.add(ada);
     const other = await net.add(dov);
     const invitation = await invite(founder);
-    await refused(other, ask(invitation, cyd), cyd.peerId, 'NOT_A_MEMBER');
+    await refused(other, buildRequest(invitation, cyd), cyd.peerId, 'NOT_A_MEMBER');
     expect(isFinalRefusal('NOT_A_MEMBER')).toBe(false);
   });
 
   test('forwarded by a non-member', async () => {
     const founder = await new Net().add(ada);
-    const petition = ask(await invite(founder), cyd);
-    const answer = await founder.petitions.serveForwarded(petition, eve.peerId);
-    expect(verdict(answer)).toBe('NOT_A_MEMBER');
+    const request = buildRequest(await invite(founder), cyd);
+    const response = await founder.membership.serveForwarded(request, eve.peerId);
+    expect(outcomeOf(response)).toBe('NOT_A_MEMBER');
     expect(founder.roster.view.epoch).toBe(0);
   });
 
   test('altered in any byte', async () => {
     const founder = await new Net().add(ada);
-    const petition = ask(await invite(founder), cyd);
-    for (let at = 0; at < petition.length; at += 3) {
-      const altered = new Uint8Array(petition);
+    const request = buildRequest(await invite(founder), cyd);
+    for (let at = 0; at < request.length; at += 3) {
+      const altered = new Uint8Array(request);
       altered[at]! ^= 0x10;
       expect(
-        verdict(await founder.petitions.serveJoin(altered, cyd.peerId)),
+        outcomeOf(await founder.membership.serveJoin(altered, cyd.peerId)),
         `byte ${at}`,
       ).not.toBe('ok');
     }
     expect(founder.roster.view.epoch).toBe(0);
-    expect(verdict(await founder.petitions.serveJoin(petition, cyd.peerId))).toBe('ok');
+    expect(outcomeOf(await founder.membership.serveJoin(request, cyd.peerId))).toBe('ok');
   });
 
   test('decided by a voter with a broken disk, which reveals no details', async () => {
     const founder = await new Net().add(ada);
-    const petition = ask(await invite(founder), cyd);
+    const request = buildRequest(await invite(founder), cyd);
     await founder.roster.close();
     founder.roster.propose = () => Promise.reject(new BzzzError('DISK_FAILED', 'EIO /secret/path'));
-    const answer = decodeMembershipResponse(
-      await founder.petitions.serveJoin(petition, cyd.peerId),
+    const response = decodeMembershipResponse(
+      await founder.membership.serveJoin(request, cyd.peerId),
     );
-    expect(answer).toMatchObject({ ok: false, error: { code: 'DISK_FAILED' } });
-    expect(JSON.stringify(answer)).not.toContain('/secret/path');
+    expect(response).toMatchObject({ ok: false, error: { code: 'DISK_FAILED' } });
+    expect(JSON.stringify(response)).not.toContain('/secret/path');
     expect(founder.lines.at(-1)).toContain('/secret/path');
   });
 });
@@ -366,11 +383,11 @@ describe('the secret of an invitation', () => {
   test('appears in no request, log or stored data', async () => {
     const { founder, member } = await pair();
     const invitation = await invite(founder);
-    const petition = ask(invitation, cyd);
-    await member.petitions.serveJoin(petition, cyd.peerId);
-    await member.petitions.serveJoin(ask(invitation, dov), dov.peerId);
+    const request = buildRequest(invitation, cyd);
+    await member.membership.serveJoin(request, cyd.peerId);
+    await member.membership.serveJoin(buildRequest(invitation, dov), dov.peerId);
     const secret = Buffer.from(invitation.secret);
-    const places = [petition, ...founder.disk.values(), ...member.disk.values()];
+    const places = [request, ...founder.disk.values(), ...member.disk.values()];
     for (const bytes of places) expect(Buffer.from(bytes).includes(secret)).toBe(false);
     const text = [...founder.lines, ...member.lines].join('\n');
     expect(text).not.toContain(secret.toString('hex'));
@@ -387,8 +404,10 @@ describe('a joining host', () => {
     // The founder's key has also certified another history, which a peer now offers.
     const rival = chainWith([admit(dov), admit(cyd)]);
     const joining = await openNode(cyd, { genesis, checkpoint });
-    const answer = encodeCbor({ v: 1, ok: true, epoch: 2, entries: [...bytesOf(rival)] });
-    expect((await refusalOf(acceptJoinResponse(joining.roster, answer))).code).toBe('ROSTER_FORK');
+    const response = encodeCbor({ v: 1, ok: true, epoch: 2, entries: [...bytesOf(rival)] });
+    expect((await refusalOf(acceptJoinResponse(joining.roster, response))).code).toBe(
+      'ROSTER_FORK',
+    );
     expect(joining.roster.view.epoch).toBe(0);
   });
 
@@ -405,62 +424,62 @@ describe('a joining host', () => {
       await founder.roster.remove(ben.peerId);
     }
     const invitation = await invite(founder);
-    const answer = await founder.petitions.serveJoin(ask(invitation, cyd), cyd.peerId);
+    const response = await founder.membership.serveJoin(buildRequest(invitation, cyd), cyd.peerId);
     const { roster } = await openNode(cyd);
-    expect(await acceptJoinResponse(roster, answer)).toBe(false);
+    expect(await acceptJoinResponse(roster, response)).toBe(false);
     expect(roster.view.epoch).toBe(LIMITS.rosterEntriesPerFrame);
   });
 
   test('prints no control characters from a refusal', async () => {
     const { roster } = await openNode(cyd);
     const error = { code: 'CONFLICT', message: 'x\u001b]0;owned\u0007' };
-    const answer = encodeCbor({ v: 1, ok: false, error });
-    expect((await refusalOf(acceptJoinResponse(roster, answer))).code).toBe('BAD_MESSAGE');
+    const response = encodeCbor({ v: 1, ok: false, error });
+    expect((await refusalOf(acceptJoinResponse(roster, response))).code).toBe('BAD_MESSAGE');
   });
 
   test('with an invalid name gets an error before it sends anything', async () => {
     const invitation = await invite(await new Net().add(ada));
-    expect(codeOf(() => ask(invitation, cyd, { name: 'two words' }))).toBe('BAD_USAGE');
+    expect(codeOf(() => buildRequest(invitation, cyd, { name: 'two words' }))).toBe('BAD_USAGE');
   });
 });
 
 describe('leaving the cluster', () => {
   test('a member is removed by a voter, and both know it', async () => {
     const { founder, member } = await pair();
-    expect(await member.petitions.leave()).toBe(2);
+    expect(await member.membership.leave()).toBe(2);
     for (const { roster } of [founder, member]) {
       expect(roster.view.statusOf(ben.peerId)).toBe('removed');
     }
     const { change } = founder.roster.chain.links[1]!.entry.body;
     expect(change).toEqual({ kind: 'remove', peer: ben.peerId, reason: 'left' });
-    const again = refusalOf(patiently(member.clock, member.petitions.leave()));
+    const again = refusalOf(runClock(member.clock, member.membership.leave()));
     expect((await again).code).toBe('NOT_A_MEMBER');
   });
 
   test('a member that is disconnected before the response learns the outcome from the roster', async () => {
     const { founder, member } = await pair();
-    const serve = founder.petitions.serveForwarded.bind(founder.petitions);
-    founder.petitions.serveForwarded = async (petition, from) => {
-      await serve(petition, from);
+    const serve = founder.membership.serveForwarded.bind(founder.membership);
+    founder.membership.serveForwarded = async (request, from) => {
+      await serve(request, from);
       member.clock.after(
         500,
         () => void member.roster.extend([founder.roster.chain.links[1]!.entry.bytes]),
       );
       throw new BzzzError('PEER_UNREACHABLE', 'the stream was closed');
     };
-    expect(await patiently(member.clock, member.petitions.leave())).toBe(2);
+    expect(await runClock(member.clock, member.membership.leave())).toBe(2);
   });
 
   test('the only voter cannot leave', async () => {
     const { founder } = await pair();
-    const error = await refusalOf(founder.petitions.leave());
+    const error = await refusalOf(founder.membership.leave());
     expect([error.code, error.why]).toEqual(['REFUSED_BY_POLICY', expect.stringContaining('only')]);
   });
 
   test('a member cannot leave without a reachable voter', async () => {
     const { net, member } = await pair();
     net.cut.add(ada.peerId);
-    const refusal = refusalOf(patiently(member.clock, member.petitions.leave()));
+    const refusal = refusalOf(runClock(member.clock, member.membership.leave()));
     expect((await refusal).code).toBe('PEER_UNREACHABLE');
     expect(member.roster.status).toBe('member');
   });
@@ -469,12 +488,14 @@ describe('leaving the cluster', () => {
     const { founder } = await pair();
     const { clusterId } = founder.roster.view;
     const old = encodeLeave(clusterId, ben, { since: epoch(1), have: epoch(1) });
-    expect(verdict(await founder.petitions.serveJoin(old, cyd.peerId))).toBe('INVALID_INVITATION');
-    expect(verdict(await founder.petitions.serveForwarded(old, ben.peerId))).toBe('ok');
+    expect(outcomeOf(await founder.membership.serveJoin(old, cyd.peerId))).toBe(
+      'INVALID_INVITATION',
+    );
+    expect(outcomeOf(await founder.membership.serveForwarded(old, ben.peerId))).toBe('ok');
     await founder.roster.admit(ben.peerId, { role: 'persistent' });
-    expect(verdict(await founder.petitions.serveForwarded(old, ben.peerId))).toBe('CONFLICT');
+    expect(outcomeOf(await founder.membership.serveForwarded(old, ben.peerId))).toBe('CONFLICT');
     const forged = encodeLeave(clusterId, eve, { since: epoch(3), have: epoch(3) });
-    expect(verdict(await founder.petitions.serveForwarded(forged, ben.peerId))).toBe(
+    expect(outcomeOf(await founder.membership.serveForwarded(forged, ben.peerId))).toBe(
       'NOT_A_MEMBER',
     );
     expect(founder.roster.view.statusOf(ben.peerId)).toBe('member');

@@ -118,7 +118,7 @@ describe('a recovery in the roster', () => {
 
   test.each([
     ['not signed by all its voters', recoveryAfter(four, [ben, cyd], { by: [ben] })],
-    ['signed by another than its voters', recoveryAfter(four, [ben], { by: [ben, cyd] })],
+    ['signed by a peer that it does not name', recoveryAfter(four, [ben], { by: [ben, cyd] })],
     ['signed by the old majority only', recoveryAfter(four, [eve], { by: [ada, ben, cyd] })],
     ['in another term', recoveryAfter(four, [ben], { body: { term: term(2) } })],
     ['in the term before', recoveryAfter(four, [ben], { body: { term: term(0) } })],
@@ -154,8 +154,8 @@ describe('a recovery in the roster', () => {
 
 describe('a host', () => {
   const good = recoveryAfter(four, [ben, cyd]);
-  const whole = extendChain(four, [good], all).chain;
-  const later = extendChain(whole, [entryAfter(whole, remove(ada))]).chain;
+  const complete = extendChain(four, [good], all).chain;
+  const later = extendChain(complete, [entryAfter(complete, remove(ada))]).chain;
 
   test('rejects a recovery without consent', async () => {
     const { lines, logger } = loggedLines();
@@ -185,7 +185,7 @@ describe('a host', () => {
     expect((await refusalOf(roster.extend([good.bytes]))).code).toBe('RECOVERY_UNCONFIRMED');
     const early = await openNode(eve, { entries: bytesOf(four).slice(0, 6) });
     await early.roster.consentTo(ids(ben, cyd));
-    const error = await refusalOf(early.roster.extend(bytesOf(whole)));
+    const error = await refusalOf(early.roster.extend(bytesOf(complete)));
     expect([error.code, early.roster.view.epoch]).toEqual(['RECOVERY_UNCONFIRMED', 7]);
   });
 
@@ -213,10 +213,10 @@ describe('a host', () => {
     const { lines, logger } = loggedLines();
     const begin = chainWith(members);
     const forged = extendChain(begin, [recoveryAfter(begin, [eve])], all).chain;
-    const astray = extendChain(forged, [entryAfter(forged, remove(ada))]).chain;
+    const forgedChain = extendChain(forged, [entryAfter(forged, remove(ada))]).chain;
     const checkpoint = { epoch: later.view.epoch, head: later.view.head };
     const { roster, disk } = await openNode(fay, { checkpoint, logger });
-    await roster.extend(bytesOf(astray));
+    await roster.extend(bytesOf(forgedChain));
     expect(roster.view.epoch).toBe(6);
     await roster.extend(bytesOf(later));
     expect(roster.view.head).toEqual(later.view.head);
@@ -224,20 +224,20 @@ describe('a host', () => {
     const { roster: again } = await openNode(fay, { disk, genesis: null });
     expect(again.view.head).toEqual(later.view.head);
     // Past the checkpoint, nothing is rolled back any more.
-    expect((await refusalOf(roster.extend(bytesOf(astray)))).code).toBe('ROSTER_FORK');
+    expect((await refusalOf(roster.extend(bytesOf(forgedChain)))).code).toBe('ROSTER_FORK');
     expect(roster.view.head).toEqual(later.view.head);
   });
 
   test('keeps no entry of a forged roster that it has replaced', async () => {
     const begin = chainWith(members);
     const forged = extendChain(begin, [recoveryAfter(begin, [eve])], all).chain;
-    const astray = [remove(ada), remove(ben), remove(cyd)].reduce(
+    const forgedChain = [remove(ada), remove(ben), remove(cyd)].reduce(
       (chain: Chain, change) => extendChain(chain, [entryAfter(chain, change)]).chain,
       forged,
     );
     const checkpoint = { epoch: later.view.epoch, head: later.view.head };
     const { roster, disk } = await openNode(fay, { checkpoint });
-    await roster.extend(bytesOf(astray));
+    await roster.extend(bytesOf(forgedChain));
     expect(roster.view.epoch).toBe(8);
     await roster.extend(bytesOf(later).slice(0, 5));
     const { roster: again } = await openNode(fay, { disk, genesis: null });
@@ -280,9 +280,9 @@ describe('consent to a recovery', () => {
     const watching = chainWith([admit(ben, { role: 'observer' })]);
     const other = await openNode(ben, { entries: bytesOf(watching) });
     expect((await refusalOf(other.roster.consentTo(ids(ben)))).code).toBe('REFUSED_BY_POLICY');
-    const stranger = await openNode(fay, { entries: bytesOf(four) });
-    expect((await refusalOf(stranger.roster.consentTo(ids(ben)))).code).toBe('NOT_A_MEMBER');
-    expect([roster.consent, stranger.roster.consent]).toEqual([undefined, undefined]);
+    const nonMember = await openNode(fay, { entries: bytesOf(four) });
+    expect((await refusalOf(nonMember.roster.consentTo(ids(ben)))).code).toBe('NOT_A_MEMBER');
+    expect([roster.consent, nonMember.roster.consent]).toEqual([undefined, undefined]);
   });
 });
 
@@ -397,7 +397,7 @@ describe('performing a recovery', () => {
     const [b, c] = [await hosts.up(ben), await hosts.up(cyd)];
     await c.recovery.recover(ids(cyd, eve));
     const { direct } = hosts.net.join(dov.peerId);
-    const ask = (voters: PeerId[], prev: Uint8Array) =>
+    const buildRequest = (voters: PeerId[], prev: Uint8Array) =>
       refusalOf(
         direct.request(
           ben.peerId,
@@ -405,14 +405,14 @@ describe('performing a recovery', () => {
           recoverRpc.request.encode({ v: 1, voters, prev, signatures: [] }),
         ),
       );
-    const unsaid = await ask(ids(ben, cyd), four.view.head);
+    const unsaid = await buildRequest(ids(ben, cyd), four.view.head);
     expect([unsaid.code, unsaid.hint]).toEqual([
       'RECOVERY_UNCONFIRMED',
       expect.stringContaining('bzzz roster recover --voters'),
     ]);
     await b.recovery.recover(ids(ben, cyd));
-    expect((await ask(ids(ben, eve), four.view.head)).code).toBe('RECOVERY_UNCONFIRMED');
-    expect((await ask(ids(ben, cyd), new Uint8Array(32))).code).toBe('CONFLICT');
+    expect((await buildRequest(ids(ben, eve), four.view.head)).code).toBe('RECOVERY_UNCONFIRMED');
+    expect((await buildRequest(ids(ben, cyd), new Uint8Array(32))).code).toBe('CONFLICT');
     expect([b.roster.view.epoch, c.roster.view.epoch]).toEqual([7, 7]);
   });
 

@@ -6,7 +6,7 @@ import { LIMITS } from '../../src/base/limits.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
 import { decodeEntry } from '../../src/roster/entry.ts';
 import { assertMaySign } from '../../src/roster/sole-voter.ts';
-import { PaperElection } from './certifier.ts';
+import { FakeElection } from './certifier.ts';
 import {
   ada,
   admit,
@@ -218,7 +218,7 @@ describe('roster changes', () => {
 
   test.each([
     ['a member again', admit(ben), 'CONFLICT'],
-    ['removing a stranger', remove(eve), 'NOT_FOUND'],
+    ['removing a non-member', remove(eve), 'NOT_FOUND'],
     ['promoting an observer', promote(cyd), 'REFUSED_BY_POLICY'],
   ] as const)('%s is refused with its own error code', async (_, change, code) => {
     const entries = bytesOf(chainWith([admit(ben), admit(cyd, { role: 'observer' })]));
@@ -271,7 +271,7 @@ describe('the roster service with an election', () => {
   const cluster = async () => {
     const entries = bytesOf(chainWith(voting));
     const nodes = await Promise.all([ada, ben, cyd].map((who) => openNode(who, { entries })));
-    const election = new PaperElection();
+    const election = new FakeElection();
     for (const { roster } of nodes) election.attach(roster);
     election.leader = ada.peerId;
     return { election, nodes: nodes.map(({ roster }) => roster) };

@@ -25,12 +25,12 @@ import type {
 } from '../../src/election/machine/types.ts';
 import { INITIAL_HARD_STATE } from '../../src/election/store.ts';
 import type { EntryBody } from '../../src/roster/entry.ts';
-import { Churn, isAstray } from './churn.ts';
+import { Churn, hasRunawayTerm } from './churn.ts';
 import { leaderOf } from './faults.ts';
 import type { SimNode } from './node.ts';
 import { ancestor, indexOf, type Link, majorityOf } from './toy.ts';
 import { type Invariant, Violation } from './violation.ts';
-import { Wishes } from './wishes.ts';
+import { RequestTracker } from './wishes.ts';
 import type { World } from './world.ts';
 
 export interface Stats {
@@ -41,7 +41,7 @@ export interface Stats {
 }
 
 /** The checker's record of one node. */
-interface Account {
+interface NodeRecord {
   /** The votes that the node has sent, by term. */
   readonly votes: Map<number, PeerId>;
   /** The entry hashes that the node has signed, keyed by `epoch ballot`. */
@@ -49,13 +49,13 @@ interface Account {
   /** The term of the leader that the node follows, and when it last heard from that leader. */
   led: { readonly term: Term; readonly at: Millis } | null;
   /** For a leader: the local time of each member's last reply. */
-  readonly answers: Map<PeerId, Millis>;
+  readonly replies: Map<PeerId, Millis>;
   /** The local time of its election, or of its latest roster change since then. */
   ledSince: Millis;
   /** The last hard state that contained a vote or an accepted entry. */
   promised: HardState;
   /** The highest term that the node has sent. It survives crashes. */
-  spoken: number;
+  highestSent: number;
   /** The local time at which its last suspension or timer delay ended. */
   wokeAt: Millis;
   /** Whether the node was a voter in its last step. */
@@ -66,7 +66,7 @@ export class Checker {
   readonly stats: Stats = { elections: 0, certified: 0, fenced: 0, crashes: 0 };
   readonly #world: World;
   readonly #outcomes: boolean;
-  readonly #accounts: Account[] = [];
+  readonly #records: NodeRecord[] = [];
   readonly #leaders = new Map<number, PeerId>();
   readonly #electorates = new Map<number, Epoch>();
   readonly #roles = new Map<number, PeerId>();
@@ -75,7 +75,7 @@ export class Checker {
   readonly #acceptors = new Map<string, Set<PeerId>>();
   readonly #links = new Map<number, Link>();
   readonly #churn: Churn;
-  readonly wishes: Wishes;
+  readonly requests: RequestTracker;
   /** Set during the final phase, in which no election may happen. */
   quiet = false;
 
@@ -84,8 +84,8 @@ export class Checker {
     this.#outcomes = outcomes;
     const count = world.plan.peers.length;
     this.#churn = new Churn(world);
-    this.wishes = new Wishes((invariant, message) => this.fail(invariant, message));
-    for (let i = 0; i < count; i++) this.#accounts.push(newAccount());
+    this.requests = new RequestTracker((invariant, message) => this.fail(invariant, message));
+    for (let i = 0; i < count; i++) this.#records.push(newRecord());
     this.#links.set(indexOf(world.toy.genesis.hash), world.toy.genesis);
   }
 
@@ -93,58 +93,58 @@ export class Checker {
     throw new Violation(invariant, `${message} (at ${this.#world.now.toFixed(1)} ms)`);
   }
 
-  #inside(invariant: Invariant, holds: boolean, message: () => string): void {
+  #whiteBox(invariant: Invariant, holds: boolean, message: () => string): void {
     if (!holds && !this.#outcomes) this.fail(invariant, message());
   }
 
-  #account(node: SimNode): Account {
-    return this.#accounts[node.index] as Account;
+  #record(node: SimNode): NodeRecord {
+    return this.#records[node.index] as NodeRecord;
   }
 
   // -- disk
 
   started(node: SimNode): void {
-    const account = this.#account(node);
+    const record = this.#record(node);
     // A restarted voter acts as if it had just heard from a leader.
-    account.led = { term: node.hard.term, at: node.localNow };
-    account.answers.clear();
-    account.wokeAt = node.localNow;
+    record.led = { term: node.hard.term, at: node.localNow };
+    record.replies.clear();
+    record.wokeAt = node.localNow;
     this.#knowLink(node.head);
   }
 
   died(node: SimNode): void {
     this.stats.crashes++;
     this.disturbNode(node);
-    this.wishes.died(node);
+    this.requests.died(node);
   }
 
   /** The node's disk now holds a different hard state from the one that it wrote last. */
   damaged(node: SimNode, after: HardState): void {
-    this.#account(node).spoken = after.term;
+    this.#record(node).highestSent = after.term;
   }
 
   /**
    * Returns the oldest hard state that a disk may roll back to without losing a vote or signature.
    */
   promised(node: SimNode): HardState {
-    return this.#account(node).promised;
+    return this.#record(node).promised;
   }
 
   persisted(node: SimNode, after: HardState): void {
     const before = node.hard;
-    const account = this.#account(node);
-    if (after.votedFor !== null || after.accepted !== before.accepted) account.promised = after;
-    if (!account.isVoter && after.term < before.term) {
+    const record = this.#record(node);
+    if (after.votedFor !== null || after.accepted !== before.accepted) record.promised = after;
+    if (!record.isVoter && after.term < before.term) {
       // Its votes were for outdated rosters. A leader elected in one of those terms is fenced off
       // by the majority that removed or demoted this node. E1 is still checked over all votes.
-      account.spoken = after.term;
-      for (const voted of account.votes.keys()) if (voted > after.term) account.votes.delete(voted);
+      record.highestSent = after.term;
+      for (const voted of record.votes.keys()) if (voted > after.term) record.votes.delete(voted);
     } else if (after.term < before.term) {
       this.fail('E2', `${node.id} goes from term ${before.term} back to ${after.term}`);
     }
     if (after.term === before.term && before.votedFor !== null) {
       const same = after.votedFor === before.votedFor;
-      this.#inside('E3', same, () => `${node.id} forgets its vote in term ${after.term}`);
+      this.#whiteBox('E3', same, () => `${node.id} forgets its vote in term ${after.term}`);
     }
     if (after.accepted !== null) this.#accepts(node.id, after.accepted);
     this.#churn.persisted(node, after);
@@ -160,8 +160,8 @@ export class Checker {
       this.#knowLink(link);
       link = link.parent;
     }
-    const account = this.#account(node);
-    account.ledSince = node.localNow;
+    const record = this.#record(node);
+    record.ledSince = node.localNow;
     for (const voter of head.facts.voters) {
       const fresh = !before.facts.voters.includes(voter);
       const other = this.#world.nodes.get(voter);
@@ -190,16 +190,16 @@ export class Checker {
   sent(node: SimNode, to: PeerId, message: Message): void {
     const { term } = message;
     const { hard } = node;
-    const account = this.#account(node);
-    const asked = message.type === 'pre-vote' || message.type === 'pre-vote-reply';
-    if (!asked) {
-      this.#inside('E2', term <= hard.term, () => {
+    const record = this.#record(node);
+    const isPreVote = message.type === 'pre-vote' || message.type === 'pre-vote-reply';
+    if (!isPreVote) {
+      this.#whiteBox('E2', term <= hard.term, () => {
         return `${node.id} sends ${message.type} of term ${term}, its disk has ${hard.term}`;
       });
-      if (acts(message) && term < account.spoken) {
-        this.fail('E2', `${node.id} sends ${message.type} of ${term} after ${account.spoken}`);
+      if (isLeaderMessage(message) && term < record.highestSent) {
+        this.fail('E2', `${node.id} sends ${message.type} of ${term} after ${record.highestSent}`);
       }
-      if (term > account.spoken) account.spoken = term;
+      if (term > record.highestSent) record.highestSent = term;
     }
     switch (message.type) {
       case 'vote':
@@ -215,7 +215,7 @@ export class Checker {
         if (message.signature !== null) this.#signs(node, message.signature);
         return;
       case 'pre-vote':
-        if (this.quiet && !isAstray(node, leaderOf(this.#world)))
+        if (this.quiet && !hasRunawayTerm(node, leaderOf(this.#world)))
           this.fail('E7', `${node.id} campaigns without any fault`);
         return;
       default:
@@ -226,39 +226,39 @@ export class Checker {
   #grants(node: SimNode, to: PeerId, reply: Extract<Message, { type: 'vote-reply' }>): void {
     const vote = this.#world.toy.openVote(reply.vote as Uint8Array);
     this.#votes(node, vote.term, vote.candidate);
-    this.#inside('E3', vote.candidate === to && vote.voter === node.id, () => {
+    this.#whiteBox('E3', vote.candidate === to && vote.voter === node.id, () => {
       return `${node.id} sends ${to} the vote of ${vote.voter} for ${vote.candidate}`;
     });
   }
 
   #votes(node: SimNode, term: Term, candidate: PeerId): void {
-    const { votes } = this.#account(node);
+    const { votes } = this.#record(node);
     const known = votes.get(term);
     if (known !== undefined && known !== candidate) {
       this.fail('E3', `${node.id} votes for ${known} and ${candidate} in term ${term}`);
     }
     votes.set(term, candidate);
     const { hard } = node;
-    this.#inside('E3', hard.term >= term, () => `a vote in ${term} is sent before it is durable`);
+    this.#whiteBox('E3', hard.term >= term, () => `a vote in ${term} is sent before it is durable`);
     if (hard.term !== term) return;
-    this.#inside('E3', hard.votedFor === candidate, () => {
+    this.#whiteBox('E3', hard.votedFor === candidate, () => {
       return `${node.id} votes for ${candidate} in ${term}, its disk has ${hard.votedFor}`;
     });
   }
 
   #preGrants(node: SimNode): void {
-    const { led } = this.#account(node);
+    const { led } = this.#record(node);
     const { timeoutMs } = this.#world.plan.timing;
-    this.#inside('E4', node.state?.role !== 'leader', () => `${node.id} leads and pre-votes`);
+    this.#whiteBox('E4', node.state?.role !== 'leader', () => `${node.id} leads and pre-votes`);
     const alive = led !== null && node.localNow - led.at < timeoutMs - 1;
-    this.#inside('E4', !alive, () => `${node.id} grants a pre-vote and has a leader`);
+    this.#whiteBox('E4', !alive, () => `${node.id} grants a pre-vote and has a leader`);
   }
 
   #signs(node: SimNode, signature: Uint8Array): void {
     const { hash, ballot, signer } = this.#world.toy.openSignature(signature);
     const body = this.#world.toy.bodyOf(hash);
     const { accepted } = node.hard;
-    this.#inside('E8', accepted !== null && accepted.ballot >= ballot, () => {
+    this.#whiteBox('E8', accepted !== null && accepted.ballot >= ballot, () => {
       return `${node.id} signs epoch ${body.epoch} under ${ballot} before it is durable`;
     });
     this.#accepts(signer, { ballot, body });
@@ -269,14 +269,14 @@ export class Checker {
     const hash = indexOf(this.#world.toy.hash(body));
     const node = this.#world.nodes.get(signer);
     if (node !== undefined) {
-      const { signed } = this.#account(node);
-      const place = `${body.epoch} ${ballot}`;
-      const known = signed.get(place);
+      const { signed } = this.#record(node);
+      const slot = `${body.epoch} ${ballot}`;
+      const known = signed.get(slot);
       if (known === hash) return;
       if (known !== undefined) {
         this.fail('E8', `${signer} signs two entries of epoch ${body.epoch} under ${ballot}`);
       }
-      signed.set(place, hash);
+      signed.set(slot, hash);
     }
     const key = `${hash} ${ballot}`;
     const signers = this.#acceptors.get(key) ?? new Set();
@@ -305,66 +305,71 @@ export class Checker {
 
   stepped(node: SimNode, input: ElectionInput, before: ElectionState, step: ElectionStep): void {
     const { state } = step;
-    const account = this.#account(node);
-    account.isVoter = node.roster.facts.voters.includes(node.id);
-    if (state.role === 'leader') this.#holdsRole(node, state.hard.term);
-    if (input.type === 'message') this.#afterMessage(node, account, input, before, step);
+    const record = this.#record(node);
+    record.isVoter = node.roster.facts.voters.includes(node.id);
+    if (state.role === 'leader') this.#checkSingleLeader(node, state.hard.term);
+    if (input.type === 'message') this.#afterMessage(node, record, input, before, step);
     else if (input.type === 'link' && !input.live && before.leader?.leader === input.peer) {
-      account.led = null;
+      record.led = null;
     } else if (input.type === 'campaign' || input.type === 'roster') {
-      if (input.type === 'roster') account.ledSince = node.localNow;
+      if (input.type === 'roster') record.ledSince = node.localNow;
       // A requested campaign, or the leader's demotion, counts as losing the leader.
-      if (state.lost !== null) account.led = null;
+      if (state.lost !== null) record.led = null;
     }
-    if (account.led !== null && state.hard.term > account.led.term) account.led = null;
+    if (record.led !== null && state.hard.term > record.led.term) record.led = null;
     if (before.role === 'leader' && state.role !== 'leader') {
-      account.led = null;
+      record.led = null;
       // Without this effect, its leader tasks would keep running alongside the next leader's.
-      const told = step.effects.some((effect) => effect.type === 'deposed');
-      if (!told) this.fail('E7', `${node.id} stopped leading without a deposed effect`);
+      const reported = step.effects.some((effect) => effect.type === 'deposed');
+      if (!reported) this.fail('E7', `${node.id} stopped leading without a deposed effect`);
     }
-    if (before.role === 'leader' && state.role === 'leader') this.#leads(node, account, state);
+    if (before.role === 'leader' && state.role === 'leader') this.#checkQuorum(node, record, state);
   }
 
   #afterMessage(
     node: SimNode,
-    account: Account,
+    record: NodeRecord,
     input: Extract<ElectionInput, { type: 'message' }>,
     before: ElectionState,
     step: ElectionStep,
   ): void {
     const { message, from } = input;
-    if (!node.roster.facts.voters.includes(from)) this.#heedsNoTerm(node, from, before, step);
-    this.#wantsProof(node, from, before, step);
-    if (message.term < before.hard.term) this.#refusesStale(node, from, message, before, step);
+    if (!node.roster.facts.voters.includes(from)) this.#checkNonVoterTerm(node, from, before, step);
+    this.#checkFarTerm(node, from, before, step);
+    if (message.term < before.hard.term) this.#checkStale(node, from, message, before, step);
     else if (message.type === 'beat' || message.type === 'propose') {
       // A node has accepted a leader's message if it replies to it.
-      const counts = step.effects.some((effect) => answersAct(effect, from));
-      if (counts) account.led = { term: message.term, at: node.localNow };
+      const counts = step.effects.some((effect) => isReplyTo(effect, from));
+      if (counts) record.led = { term: message.term, at: node.localNow };
     } else if (message.type === 'beat-reply') {
-      account.answers.set(from, node.localNow);
+      record.replies.set(from, node.localNow);
     } else if (message.type === 'stand' && step.state.hard.term > before.hard.term) {
-      account.led = null;
-      this.#churn.handedOver(step.state.hard.term);
+      record.led = null;
+      this.#churn.transferred(step.state.hard.term);
     } else if (message.type === 'vote' || message.type === 'pre-vote') {
-      this.#prefersNewer(node, from, message, step);
+      this.#checkUpToDate(node, from, message, step);
     }
   }
 
   /** E7: a member that the receiver does not list as a voter cannot raise its term or depose it. */
-  #heedsNoTerm(node: SimNode, from: PeerId, before: ElectionState, { state }: ElectionStep): void {
+  #checkNonVoterTerm(
+    node: SimNode,
+    from: PeerId,
+    before: ElectionState,
+    { state }: ElectionStep,
+  ): void {
     if (before.role === 'leader' && state.role !== 'leader') {
       this.fail('E7', `${node.id} is deposed by a message from ${from}, which is not a voter`);
     }
-    this.#inside('E7', state.hard.term === before.hard.term, () => {
+    this.#whiteBox('E7', state.hard.term === before.hard.term, () => {
       return `${node.id} takes term ${state.hard.term} from ${from}, which is not a voter`;
     });
   }
 
   /** E7: one voter cannot move another to a much higher term, unless elections keep failing. */
-  #wantsProof(node: SimNode, from: PeerId, before: ElectionState, { state }: ElectionStep): void {
+  #checkFarTerm(node: SimNode, from: PeerId, before: ElectionState, { state }: ElectionStep): void {
     const nearest = knownTerm(before.hard, node.roster.facts) + LIMITS.termStep;
-    this.#inside(
+    this.#whiteBox(
       'E7',
       state.hard.term <= nearest || before.failures >= STUCK_AFTER_FAILURES,
       () => {
@@ -374,7 +379,7 @@ export class Checker {
   }
 
   /** A node grants no vote or pre-vote to a candidate whose roster is older than its own. */
-  #prefersNewer(
+  #checkUpToDate(
     node: SimNode,
     from: PeerId,
     { rosterTerm, epoch }: Extract<Message, { type: 'vote' | 'pre-vote' }>,
@@ -383,20 +388,20 @@ export class Checker {
     const own = node.roster.facts;
     const older = rosterTerm < own.term || (rosterTerm === own.term && epoch < own.epoch);
     if (!older) return;
-    this.#inside('E8', !effects.some(grantsAnything), () => {
+    this.#whiteBox('E8', !effects.some(grantsAnything), () => {
       return `${node.id} with epoch ${own.epoch} votes for ${from} with ${epoch}`;
     });
   }
 
   /** E5: a message from a stale term has no effect. */
-  #refusesStale(
+  #checkStale(
     node: SimNode,
     from: PeerId,
     message: Message,
     before: ElectionState,
     { state, effects }: ElectionStep,
   ): void {
-    if (!acts(message) && message.type !== 'vote' && message.type !== 'stand') return;
+    if (!isLeaderMessage(message) && message.type !== 'vote' && message.type !== 'stand') return;
     this.stats.fenced++;
     const what = `${message.type} of ${from} in term ${message.term}`;
     const follows = state.leader !== before.leader || state.role !== before.role;
@@ -410,7 +415,7 @@ export class Checker {
     }
   }
 
-  #holdsRole(node: SimNode, term: Term): void {
+  #checkSingleLeader(node: SimNode, term: Term): void {
     const known = this.#roles.get(term);
     if (known === node.id) return;
     if (known !== undefined) this.fail('E1', `${known} and ${node.id} lead in term ${term}`);
@@ -418,17 +423,17 @@ export class Checker {
   }
 
   /** E4: a leader steps down if no majority has replied for one election timeout. */
-  #leads(node: SimNode, account: Account, state: ElectionState): void {
+  #checkQuorum(node: SimNode, record: NodeRecord, state: ElectionState): void {
     const { heartbeatMs, timeoutMs } = this.#world.plan.timing;
     const slack = 2 * heartbeatMs;
     const now = node.localNow;
     if (wakeAt(state) > now + slack) this.fail('E4', `${node.id} leads without a heartbeat timer`);
     const earliest = now - timeoutMs - slack;
-    if (account.ledSince > earliest || account.wokeAt > now - slack) return;
+    if (record.ledSince > earliest || record.wokeAt > now - slack) return;
     const { voters } = node.head.facts;
     let heard = 0;
     for (const voter of voters) {
-      const at = voter === node.id ? now : account.answers.get(voter);
+      const at = voter === node.id ? now : record.replies.get(voter);
       if (at !== undefined && at > earliest) heard++;
     }
     if (heard < majorityOf(voters.length)) {
@@ -449,15 +454,15 @@ export class Checker {
     for (const bytes of votes) {
       const vote = this.#world.toy.openVote(bytes);
       const fits = vote.term === term && vote.epoch === epoch && vote.candidate === node.id;
-      this.#inside('E1', fits, () => `${node.id} counts a vote for another, or of another term`);
+      this.#whiteBox('E1', fits, () => `${node.id} counts a vote for another, or of another term`);
       if (voters.includes(vote.voter)) from.add(vote.voter);
     }
-    this.#inside('E1', from.size >= majorityOf(voters.length), () => {
+    this.#whiteBox('E1', from.size >= majorityOf(voters.length), () => {
       return `${node.id} is elected by ${from.size} of ${voters.length} voters`;
     });
-    const account = this.#account(node);
-    account.answers.clear();
-    account.ledSince = node.localNow;
+    const record = this.#record(node);
+    record.replies.clear();
+    record.ledSince = node.localNow;
     this.#churn.elected(node);
   }
 
@@ -481,8 +486,8 @@ export class Checker {
   /** Records a fault in the node itself, lasting `forMs` from now. */
   disturbNode(node: SimNode, forMs = 0): void {
     this.#churn.disturbNode(node, forMs);
-    const account = this.#account(node);
-    account.wokeAt = Math.max(account.wokeAt, node.localNow + forMs * node.rate) as Millis;
+    const record = this.#record(node);
+    record.wokeAt = Math.max(record.wokeAt, node.localNow + forMs * node.rate) as Millis;
   }
 
   disturbPair(a: number, b: number): void {
@@ -500,10 +505,10 @@ export class Checker {
 }
 
 /** Whether only a leader sends this message. */
-const acts = ({ type }: Message): boolean =>
+const isLeaderMessage = ({ type }: Message): boolean =>
   type === 'beat' || type === 'propose' || type === 'entry' || type === 'stand';
 
-const answersAct = (effect: ElectionEffect, from: PeerId): boolean =>
+const isReplyTo = (effect: ElectionEffect, from: PeerId): boolean =>
   effect.type === 'send' &&
   effect.to === from &&
   (effect.message.type === 'beat-reply' || effect.message.type === 'propose-reply');
@@ -518,15 +523,15 @@ function grantsAnything(effect: ElectionEffect): boolean {
   return message.type === 'vote' || message.type === 'pre-vote';
 }
 
-function newAccount(): Account {
+function newRecord(): NodeRecord {
   return {
     votes: new Map(),
     signed: new Map(),
     led: null,
-    answers: new Map(),
+    replies: new Map(),
     ledSince: 0 as Millis,
     promised: INITIAL_HARD_STATE,
-    spoken: 0,
+    highestSent: 0,
     wokeAt: 0 as Millis,
     isVoter: false,
   };

@@ -10,13 +10,13 @@ import { majorityOf } from './toy.ts';
 import type { World } from './world.ts';
 
 /** Number of fault-free election timeouts after which a leader must be stable. */
-const LONG = 3;
+const STABLE_TIMEOUTS = 3;
 
 /**
  * Whether a voter's disk returned a term far above the leader's. Such a voter follows nobody until
  * it is demoted, keeps campaigning, and does not count toward a majority.
  */
-export const isAstray = (node: SimNode, leader: SimNode | undefined): boolean =>
+export const hasRunawayTerm = (node: SimNode, leader: SimNode | undefined): boolean =>
   leader !== undefined && node.hard.term > leader.hard.term + LIMITS.termStep;
 
 export class Churn {
@@ -28,8 +28,8 @@ export class Churn {
   readonly #nodes: Float64Array;
   readonly #electedAt: Float64Array;
   /** Simulation time of the first candidacy in each term, or NaN if it was a transfer. */
-  readonly #stoodAt = new Map<number, number>();
-  #lateAskAt = Number.NEGATIVE_INFINITY;
+  readonly #campaignedAt = new Map<number, number>();
+  #lateVoteAt = Number.NEGATIVE_INFINITY;
 
   constructor(world: World) {
     this.#world = world;
@@ -53,7 +53,7 @@ export class Churn {
   late(a: number, b: number, message: Message): void {
     this.disturbPair(a, b);
     const harmless = message.type === 'beat' || message.type === 'beat-reply';
-    if (!harmless) this.#lateAskAt = this.#world.now;
+    if (!harmless) this.#lateVoteAt = this.#world.now;
   }
 
   elected(node: SimNode): void {
@@ -61,12 +61,13 @@ export class Churn {
   }
 
   persisted(node: SimNode, { term, votedFor }: HardState): void {
-    if (votedFor === node.id && !this.#stoodAt.has(term)) this.#stoodAt.set(term, this.#world.now);
+    if (votedFor === node.id && !this.#campaignedAt.has(term))
+      this.#campaignedAt.set(term, this.#world.now);
   }
 
   /** Records that the election of `term` is a leadership transfer. */
-  handedOver(term: Term): void {
-    this.#stoodAt.set(term, Number.NaN);
+  transferred(term: Term): void {
+    this.#campaignedAt.set(term, Number.NaN);
   }
 
   /** Returns a description of the violation, if this leader should not have been deposed. */
@@ -76,20 +77,20 @@ export class Churn {
     if (plan.wild || trigger === 'manual' || trigger === 'transfer') return undefined;
     if (!voters.includes(node.id)) return undefined;
     const next = node.state?.hard.term ?? term;
-    const at = next > term ? (this.#stoodAt.get(next) ?? Number.NaN) : now;
+    const at = next > term ? (this.#campaignedAt.get(next) ?? Number.NaN) : now;
     // A node that campaigned before the majority became stable legitimately has a higher term.
-    const held = at - Math.max(this.#unbrokenSince(node, voters), this.#lateAskAt);
-    if (!(held > LONG * plan.timing.timeoutMs)) return undefined;
+    const held = at - Math.max(this.#stableSince(node, voters), this.#lateVoteAt);
+    if (!(held > STABLE_TIMEOUTS * plan.timing.timeoutMs)) return undefined;
     return `${node.id} is deposed (${trigger}) with a majority for ${Math.round(held)} ms`;
   }
 
   /** Returns the time since which the leader and a majority have been connected without a fault. */
-  #unbrokenSince(leader: SimNode, voters: readonly PeerId[]): number {
+  #stableSince(leader: SimNode, voters: readonly PeerId[]): number {
     const { nodes, net } = this.#world;
     const since: number[] = [];
     for (const voter of voters) {
       const other = nodes.get(voter);
-      if (other === undefined || other === leader || isAstray(other, leader)) continue;
+      if (other === undefined || other === leader || hasRunawayTerm(other, leader)) continue;
       if (!other.runs || !net.connects(leader.index, other.index)) continue;
       const pair = this.#pairs[leader.index * this.#count + other.index] as number;
       since.push(Math.max(pair, this.#nodes[other.index] as number));

@@ -70,9 +70,9 @@ export class Disk {
   port(process: DiskUser, prefix = ''): KeyValue {
     const write = async (ops: readonly KeyValueOp[], sync = false): Promise<void> => {
       const before = this.#last.get(process);
-      const turn = process.passes(sync ? 'sync' : 'write').then(() => before);
-      this.#last.set(process, turn);
-      await turn;
+      const ready = process.passes(sync ? 'sync' : 'write').then(() => before);
+      this.#last.set(process, ready);
+      await ready;
       if (this.full) throw new BzzzError('DISK_FAILED', 'no space left');
       for (const op of ops) this.#apply(prefix, op);
       if (sync) this.#tail = [];

@@ -62,7 +62,7 @@ export class Endpoint {
    * Delivers a request.
    * @throws BAD_MESSAGE if its topic has no handler.
    */
-  async answer({ from, topic, body }: Frame): Promise<Uint8Array | undefined> {
+  async handleRequest({ from, topic, body }: Frame): Promise<Uint8Array | undefined> {
     const handler = this.#handlers.get(topic);
     if (handler === undefined) throw new BzzzError('BAD_MESSAGE', `no handler for ${topic}`);
     return handler(from, new Uint8Array(body));
@@ -73,13 +73,13 @@ export class Endpoint {
   }
 
   /** Delivers a gossip message. */
-  hear({ from, topic, body }: Frame): void {
+  deliverGossip({ from, topic, body }: Frame): void {
     const [, accept, handler] = this.#subscriptions.get(topic) ?? [];
     if (accept?.(from, body)) handler?.(from, body);
   }
 
   /** Reports that a peer has connected or disconnected. */
-  see(peer: PeerId, live: boolean): void {
+  notifyPeer(peer: PeerId, live: boolean): void {
     for (const watch of this.#watchers) watch(peer, live);
   }
 }

@@ -11,12 +11,12 @@ import { pickWeighted } from './random.ts';
 import type { World } from './world.ts';
 
 /** Schedules random faults until the plan's fault phase ends. */
-export function unleash(world: World): void {
+export function scheduleFaults(world: World): void {
   const { plan, rng } = world;
   const until = world.now + plan.chaosMs;
   const next = (): void => {
     if (world.now >= until) return;
-    strike(world, pickWeighted(rng, plan.faults));
+    injectFault(world, pickWeighted(rng, plan.faults));
     world.at(rng.exponential(plan.everyMs), next);
   };
   world.at(rng.between(0, 2 * plan.timing.timeoutMs), next);
@@ -32,7 +32,7 @@ export function leaderOf(world: World): SimNode | undefined {
   return best;
 }
 
-function strike(world: World, fault: Fault): void {
+function injectFault(world: World, fault: Fault): void {
   const { rng, list, plan } = world;
   const { timeoutMs } = plan.timing;
   const leader = leaderOf(world);
@@ -91,10 +91,10 @@ function strike(world: World, fault: Fault): void {
       });
       return;
     case 'change':
-      wish(world, rng.chance(0.8) ? leader : anyone);
+      requestRandomChange(world, rng.chance(0.8) ? leader : anyone);
       return;
     case 'changes':
-      for (let i = 0; i < 4; i++) wish(world, leader);
+      for (let i = 0; i < 4; i++) requestRandomChange(world, leader);
       return;
     case 'change-then-fault':
       changeThenFault(world, leader);
@@ -110,8 +110,8 @@ function strike(world: World, fault: Fault): void {
       if (node === undefined || !node.runs) return;
       const id = `s${world.unique()}`;
       world.checker.disturbNode(node);
-      world.checker.wishes.asked(node, id);
-      node.give({ type: 'step-down', id });
+      world.checker.requests.submitted(node, id);
+      node.feed({ type: 'step-down', id });
       return;
     }
     case 'campaign':
@@ -123,10 +123,10 @@ function strike(world: World, fault: Fault): void {
       duel(world, leader);
       return;
     case 'late-stand':
-      lateStand(world, leader);
+      delayTimeoutNow(world, leader);
       return;
     case 'propose-twice':
-      wish(world, leader);
+      requestRandomChange(world, leader);
       for (let i = 0; i < 3; i++) world.at(rng.between(0, 20), () => proposeTwice(world, leader));
       return;
     case 'lie':
@@ -140,10 +140,10 @@ function strike(world: World, fault: Fault): void {
 
 function cut(world: World, is: (from: number, to: number) => boolean): void {
   const { rng, plan } = world;
-  world.say(undefined, 'cut');
+  world.trace(undefined, 'cut');
   world.net.cut(is, rng.chance(plan.notice));
   world.at(rng.exponential(3 * plan.timing.timeoutMs), () => {
-    world.say(undefined, 'heal');
+    world.trace(undefined, 'heal');
     world.net.heal();
   });
 }
@@ -157,27 +157,27 @@ function sleep(world: World, node: SimNode): void {
 function campaign(world: World, node: SimNode): void {
   world.checker.disturbNode(node);
   const trigger = world.rng.pick(['discovery', 'manual'] as const);
-  world.at(world.rng.between(0, 10), () => node.give({ type: 'campaign', trigger }));
+  world.at(world.rng.between(0, 10), () => node.feed({ type: 'campaign', trigger }));
 }
 
 /**
  * Delays a TimeoutNow message while its target is partitioned, and the others elect a leader that
  * changes the roster. The target then receives the new roster, followed by the stale message.
  */
-function lateStand(world: World, leader: SimNode | undefined): void {
+function delayTimeoutNow(world: World, leader: SimNode | undefined): void {
   const { rng, net, plan } = world;
   const voters = leader?.head.facts.voters.filter((voter) => voter !== leader.id) ?? [];
   const target = voters.length < 2 ? undefined : world.nodes.get(rng.pick(voters));
   if (leader === undefined || target === undefined || !leader.runs || !target.runs) return;
-  net.holdStand = true;
+  net.holdTimeoutNow = true;
   const id = `t${world.unique()}`;
-  world.checker.wishes.asked(leader, id);
-  leader.give({ type: 'transfer', id, force: true, to: target.id });
-  net.holdStand = false;
+  world.checker.requests.submitted(leader, id);
+  leader.feed({ type: 'transfer', id, force: true, to: target.id });
+  net.holdTimeoutNow = false;
   net.cut((a, b) => a === target.index || b === target.index, false);
   // The others notice the crash immediately, so they elect a leader before the target times out.
   for (const { index } of world.list) {
-    if (index !== leader.index) net.part(leader.index, index, true);
+    if (index !== leader.index) net.disconnect(leader.index, index, true);
   }
   leader.crash();
   const { timeoutMs } = plan.timing;
@@ -191,7 +191,8 @@ function lateStand(world: World, leader: SimNode | undefined): void {
     const pair = target.index + next.index;
     const parts = (a: number, b: number): boolean => a === target.index || b === target.index;
     net.cut((a, b) => parts(a, b) && a + b === pair, false);
-    for (const { index } of world.list) if (!parts(index, index)) world.meet(target.index, index);
+    for (const { index } of world.list)
+      if (!parts(index, index)) world.syncRosters(target.index, index);
     world.at(rng.between(5, 30), () => net.release(1));
     world.at(rng.between(60, 120), () => net.heal());
   });
@@ -202,8 +203,8 @@ function promote(world: World): void {
   const leader = leaderOf(world);
   if (leader === undefined || !leader.runs) return;
   const { members, voters } = leader.head.facts;
-  const onlooker = world.plan.peers.find((peer) => members.has(peer) && !voters.includes(peer));
-  if (onlooker !== undefined) ask(world, leader, { kind: 'promote', peer: onlooker });
+  const nonVoter = world.plan.peers.find((peer) => members.has(peer) && !voters.includes(peer));
+  if (nonVoter !== undefined) requestChange(world, leader, { kind: 'promote', peer: nonVoter });
 }
 
 /** Crashes the leader and makes all other nodes campaign at the same instant. */
@@ -213,7 +214,7 @@ function duel(world: World, leader: SimNode | undefined): void {
     for (const node of world.list) {
       if (!node.runs) continue;
       world.checker.disturbNode(node);
-      node.give({ type: 'campaign', trigger: 'manual' });
+      node.feed({ type: 'campaign', trigger: 'manual' });
     }
   });
 }
@@ -222,28 +223,28 @@ function handOver(world: World, node: SimNode | undefined): void {
   if (node === undefined || !node.runs) return;
   const { rng, plan } = world;
   const id = `t${world.unique()}`;
-  world.checker.wishes.asked(node, id);
+  world.checker.requests.submitted(node, id);
   const force = rng.chance(0.5);
   const to = rng.chance(0.5) ? { to: rng.pick(plan.peers) } : {};
-  node.give({ type: 'transfer', id, force, ...to });
+  node.feed({ type: 'transfer', id, force, ...to });
 }
 
 /** Asks a node for a roster change, which it may refuse. */
-export function ask(world: World, node: SimNode, change: Change): string {
+export function requestChange(world: World, node: SimNode, change: Change): string {
   const id = `w${world.unique()}`;
   const abandoned = !world.peaceful && world.rng.chance(0.1);
-  world.checker.wishes.asked(node, id, change, abandoned);
-  node.give({ type: 'propose', id, change, time: world.unique() });
+  world.checker.requests.submitted(node, id, change, abandoned);
+  node.feed({ type: 'propose', id, change, time: world.unique() });
   if (abandoned) {
-    world.at(world.rng.between(0, 20), () => node.give({ type: 'abandon', id }));
+    world.at(world.rng.between(0, 20), () => node.feed({ type: 'abandon', id }));
   }
   return id;
 }
 
-function wish(world: World, node: SimNode | undefined): void {
+function requestRandomChange(world: World, node: SimNode | undefined): void {
   if (node === undefined || !node.runs) return;
   const change = drawChange(world, node);
-  if (change !== undefined) ask(world, node, change);
+  if (change !== undefined) requestChange(world, node, change);
 }
 
 /** Returns a random change that is plausible according to this node's roster. */
@@ -251,13 +252,13 @@ function drawChange(world: World, node: SimNode): Change | undefined {
   const { rng, plan } = world;
   const { members, voters } = node.head.facts;
   const outside = plan.peers.filter((peer) => !members.has(peer));
-  const onlookers = plan.peers.filter((peer) => members.has(peer) && !voters.includes(peer));
+  const nonVoters = plan.peers.filter((peer) => members.has(peer) && !voters.includes(peer));
   const kinds: Change[] = [];
   if (outside.length > 0) {
     kinds.push({ kind: 'admit', peer: rng.pick(outside), role: 'persistent', noVoter: false });
   }
-  if (onlookers.length > 0) {
-    const peer = rng.pick(onlookers);
+  if (nonVoters.length > 0) {
+    const peer = rng.pick(nonVoters);
     kinds.push({ kind: 'promote', peer }, { kind: 'promote', peer });
     if (rng.chance(0.5)) kinds.push({ kind: 'remove', peer, reason: 'removed' });
   }
@@ -273,8 +274,8 @@ function drawChange(world: World, node: SimNode): Change | undefined {
 function changeThenFault(world: World, leader: SimNode | undefined): void {
   if (leader === undefined || !leader.runs) return;
   const { rng } = world;
-  wish(world, leader);
-  if (rng.chance(0.3)) wish(world, leader);
+  requestRandomChange(world, leader);
+  if (rng.chance(0.3)) requestRandomChange(world, leader);
   const fault = rng.pick(['crash', 'pause', 'cut', 'one-way', 'cut-some'] as const);
   const one = leader.index;
   const friends = world.list.map(() => rng.chance(0.4));
@@ -294,7 +295,11 @@ function dropLeader(world: World, leader: SimNode | undefined): void {
   if (leader === undefined || !leader.runs) return;
   const peer = leader.id;
   const demote = world.rng.chance(0.5);
-  ask(world, leader, demote ? { kind: 'demote', peer } : { kind: 'remove', peer, reason: 'left' });
+  requestChange(
+    world,
+    leader,
+    demote ? { kind: 'demote', peer } : { kind: 'remove', peer, reason: 'left' },
+  );
 }
 
 /**
@@ -309,7 +314,7 @@ function proposeTwice(world: World, leader: SimNode | undefined): void {
     if (!node.runs || node === leader) continue;
     if (!signedSame(node, leader.id, term, body)) continue;
     const second: EntryBody = { ...body, time: world.unique() };
-    node.give({
+    node.feed({
       type: 'message',
       from: leader.id,
       message: { type: 'propose', term, body: second },

@@ -22,10 +22,10 @@ export function lie(world: World, liar: SimNode, node: SimNode): void {
   if (facts.voters.includes(liar.id)) {
     for (const other of world.list) world.checker.disturbNode(other);
   }
-  node.give({ type: 'message', from: liar.id, message: letterOf(world, liar, node) });
+  node.feed({ type: 'message', from: liar.id, message: forgeMessage(world, liar, node) });
 }
 
-function letterOf({ rng }: World, liar: SimNode, node: SimNode): Message {
+function forgeMessage({ rng }: World, liar: SimNode, node: SimNode): Message {
   const { facts, bytes } = node.head;
   const term = Math.min(node.hard.term + rng.pick(JUMPS), LARGEST) as Term;
   const standing = { rosterTerm: facts.term, epoch: facts.epoch };
@@ -41,8 +41,8 @@ function letterOf({ rng }: World, liar: SimNode, node: SimNode): Message {
       return { type, term, transfer: rng.chance(0.5), ...standing };
     case 'vote-reply': {
       // A validly signed vote, but for another term and for itself.
-      const lawful = { term: 1 as Term, epoch: facts.epoch, candidate: liar.id };
-      const vote = refusal === null ? liar.seals.signVote(lawful) : null;
+      const unrelated = { term: 1 as Term, epoch: facts.epoch, candidate: liar.id };
+      const vote = refusal === null ? liar.crypto.signVote(unrelated) : null;
       return { type, term, refusal, vote, accepted: null, ...standing };
     }
     case 'propose-reply':
@@ -69,7 +69,7 @@ export function damageDisk(world: World, node: SimNode): void {
   const hard = rng.chance(0.5)
     ? { ...node.hard, term: wild, votedFor: null }
     : checker.promised(node);
-  world.say(node, `finds term ${hard.term} on its disk`);
+  world.trace(node, `finds term ${hard.term} on its disk`);
   checker.damaged(node, hard);
   node.hard = hard;
 }

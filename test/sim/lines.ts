@@ -6,7 +6,7 @@
 import type { Rng } from './random.ts';
 
 /** Network conditions. Probabilities are from 0 to 1, and times are in ms. */
-export interface Weather {
+export interface NetworkConditions {
   readonly drop: number;
   readonly duplicate: number;
   /** Mean one-way delay. */
@@ -17,24 +17,24 @@ export interface Weather {
 }
 
 /** The parts of a simulation that the link model needs. */
-export interface Sky {
+export interface LinkContext {
   readonly rng: Rng;
-  readonly plan: Weather;
+  readonly plan: NetworkConditions;
   /** If true, no message is lost, duplicated or delayed unusually. */
   readonly peaceful: boolean;
 }
 
-export class Lines<Host> {
+export class LinkModel<Host> {
   /** Extra loss probability during a fault. */
   loss = 0;
-  readonly #sky: Sky;
+  readonly #context: LinkContext;
   readonly #longestMs: number;
   readonly #cut = new Pairs<Host>();
   readonly #open = new Pairs<Host>();
 
   /** @param longestMs the maximum delay of a message that is not a straggler. */
-  constructor(sky: Sky, longestMs = 40) {
-    this.#sky = sky;
+  constructor(context: LinkContext, longestMs = 40) {
+    this.#context = context;
     this.#longestMs = longestMs;
   }
 
@@ -61,24 +61,24 @@ export class Lines<Host> {
   }
 
   loses(): boolean {
-    const { plan, rng, peaceful } = this.#sky;
+    const { plan, rng, peaceful } = this.#context;
     return !peaceful && rng.chance(plan.drop + this.loss);
   }
 
   doubles(): boolean {
-    const { plan, rng, peaceful } = this.#sky;
+    const { plan, rng, peaceful } = this.#context;
     return !peaceful && rng.chance(plan.duplicate);
   }
 
   /** Returns a random delay for one message. */
   delay(): number {
-    const { plan, rng, peaceful } = this.#sky;
+    const { plan, rng, peaceful } = this.#context;
     if (!peaceful && rng.chance(plan.straggle)) return rng.between(0, plan.straggleMs);
     return 0.05 + Math.min(rng.exponential(plan.delay), this.#longestMs);
   }
 
   /** Returns the delay in ms of each delivery of a message. Empty if the message is lost. */
-  copies(): readonly number[] {
+  deliveries(): readonly number[] {
     if (this.loses()) return [];
     const first = this.delay();
     return this.doubles() ? [first, 3 * this.delay()] : [first];

@@ -6,9 +6,9 @@ it('syncs rosters on a new stream even if an exchange on the old stream is still
   for (let seed = 1; seed <= 20; seed++) {
     const world = new World(seed, { trace: false, outcomes: false });
     world.run(250);
-    world.calm();
-    world.net.part(1, 0, true);
-    world.meet(1, 0);
+    world.endFaults();
+    world.net.disconnect(1, 0, true);
+    world.syncRosters(1, 0);
     const exchange = vi.spyOn(world, 'exchange');
     world.net.heal();
     world.run(61);

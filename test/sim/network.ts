@@ -4,7 +4,7 @@
  */
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Message } from '../../src/election/machine/types.ts';
-import { Lines } from './lines.ts';
+import { LinkModel } from './lines.ts';
 import type { SimNode } from './node.ts';
 import type { World } from './world.ts';
 
@@ -18,9 +18,9 @@ interface Held {
 const LATE_MS = 40;
 
 /** Hosts are identified by node index. */
-export class Network extends Lines<number> {
+export class Network extends LinkModel<number> {
   /** If true, the next TimeoutNow message is held back until a partition heals. */
-  holdStand = false;
+  holdTimeoutNow = false;
   readonly #world: World;
   readonly #count: number;
   #held: Held[] = [];
@@ -44,8 +44,8 @@ export class Network extends Lines<number> {
     const target = nodes.get(to);
     if (source === undefined || target === undefined) return;
     if (!this.isOpen(source.index, target.index)) return;
-    if (this.holdStand && message.type === 'stand') {
-      this.holdStand = false;
+    if (this.holdTimeoutNow && message.type === 'stand') {
+      this.holdTimeoutNow = false;
       this.#held.push({ from, to, message });
       return;
     }
@@ -53,9 +53,9 @@ export class Network extends Lines<number> {
       if (rng.chance(plan.hold)) this.#held.push({ from, to, message });
       return;
     }
-    const copies = this.copies();
-    if (copies.length === 0) this.#world.checker.disturbPair(source.index, target.index);
-    for (const ms of copies) this.#carry(source, target, message, ms);
+    const deliveries = this.deliveries();
+    if (deliveries.length === 0) this.#world.checker.disturbPair(source.index, target.index);
+    for (const ms of deliveries) this.#carry(source, target, message, ms);
   }
 
   /** Cuts exactly the directions that the predicate selects, and restores all others. */
@@ -69,7 +69,7 @@ export class Network extends Lines<number> {
         this.setCut(a, b, there);
         this.setCut(b, a, back);
         if (!there && !back) this.#join(a, b, rng.between(0, 60));
-        else if (noticed) this.part(a, b, true);
+        else if (noticed) this.disconnect(a, b, true);
       }
     }
   }
@@ -98,11 +98,11 @@ export class Network extends Lines<number> {
   }
 
   /** Closes a stream. The nodes learn of it soon if `noticed`, and otherwise when it reopens. */
-  part(a: number, b: number, noticed: boolean): void {
+  disconnect(a: number, b: number, noticed: boolean): void {
     if (!this.isOpen(a, b)) return;
     this.setOpen(a, b, false);
     this.#world.checker.disturbPair(a, b);
-    if (noticed) this.#tell(a, b, false, this.#world.rng.between(0, 20));
+    if (noticed) this.#notifyLink(a, b, false, this.#world.rng.between(0, 20));
   }
 
   /** Opens streams from a newly started node to all running nodes. */
@@ -123,13 +123,13 @@ export class Network extends Lines<number> {
       if (list[a]?.up !== true || list[b]?.up !== true) return;
       this.setOpen(a, b, true);
       this.#world.checker.disturbPair(a, b);
-      this.#tell(a, b, false, 0);
-      this.#tell(a, b, true, 0.1);
-      this.#world.meet(a, b, true);
+      this.#notifyLink(a, b, false, 0);
+      this.#notifyLink(a, b, true, 0.1);
+      this.#world.syncRosters(a, b, true);
     });
   }
 
-  #tell(a: number, b: number, live: boolean, after: number): void {
+  #notifyLink(a: number, b: number, live: boolean, after: number): void {
     const { list } = this.#world;
     for (const [self, other] of [
       [list[a], list[b]],
@@ -140,7 +140,7 @@ export class Network extends Lines<number> {
         // A node cannot see a stream close across a partition.
         const heard = live || !this.isCut(other.index, self.index);
         if (heard && self.head.facts.members.has(other.id))
-          self.give({ type: 'link', peer: other.id, live });
+          self.feed({ type: 'link', peer: other.id, live });
       });
     }
   }
@@ -152,7 +152,7 @@ export class Network extends Lines<number> {
       if (delay > LATE_MS) world.checker.late(source.index, target.index, message);
       if (!target.up) return;
       if (!this.#admits(source, target) && world.plan.gated) return;
-      target.give({ type: 'message', from: source.id, message });
+      target.feed({ type: 'message', from: source.id, message });
     });
   }
 
@@ -162,7 +162,7 @@ export class Network extends Lines<number> {
   #admits(source: SimNode, target: SimNode): boolean {
     const known = target.head.facts.members.has(source.id);
     if (known && source.head.facts.members.has(target.id)) return true;
-    this.#world.meet(source.index, target.index);
+    this.#world.syncRosters(source.index, target.index);
     return false;
   }
 }

@@ -15,7 +15,7 @@ import type {
   ElectionStep,
   HardState,
 } from '../../src/election/machine/types.ts';
-import type { Moment } from './plan.ts';
+import type { CrashPoint } from './plan.ts';
 import { ancestor, type Link } from './toy.ts';
 import type { World } from './world.ts';
 
@@ -25,7 +25,7 @@ const ROSTER: ElectionInput = { type: 'roster' };
 export class SimNode {
   readonly index: number;
   readonly id: PeerId;
-  readonly seals: ElectionCrypto;
+  readonly crypto: ElectionCrypto;
   readonly #world: World;
   /** This node's ranking of all peers. */
   readonly #order: readonly PeerId[];
@@ -54,7 +54,7 @@ export class SimNode {
   /**
    * Incremented at each crash, which invalidates the events that earlier incarnations scheduled.
    */
-  #life = 0;
+  #incarnation = 0;
   #timers = 0;
   readonly #exchanging = new Set<PeerId>();
 
@@ -65,7 +65,7 @@ export class SimNode {
     this.head = head;
     this.#view = head;
     this.#order = order;
-    this.seals = world.toy.sealsOf(id);
+    this.crypto = world.toy.cryptoOf(id);
     this.hard = { term: 0 as Term, votedFor: null, accepted: null };
     const { skew } = world.plan;
     this.rate = 1 + world.rng.between(-skew, skew);
@@ -96,7 +96,7 @@ export class SimNode {
     this.offset = this.#world.rng.between(0, 10_000);
     this.#view = this.head;
     this.#world.checker.started(this);
-    this.#world.say(this, 'starts');
+    this.#world.trace(this, 'starts');
     this.#take(beginElection(this.hard, this.#context()));
     this.#pump();
   }
@@ -104,11 +104,11 @@ export class SimNode {
   /** Discards all volatile state. */
   crash(): void {
     if (!this.up) return;
-    this.#world.say(this, 'dies');
+    this.#world.trace(this, 'dies');
     this.up = false;
     this.paused = false;
     this.state = undefined;
-    this.#life++;
+    this.#incarnation++;
     this.#inbox = [];
     this.#effects = [];
     this.#next = 0;
@@ -121,18 +121,18 @@ export class SimNode {
 
   pause(): void {
     this.paused = true;
-    this.#world.say(this, 'is stopped');
+    this.#world.trace(this, 'is stopped');
   }
 
   resume(): void {
     if (!this.up || !this.paused) return;
     this.paused = false;
-    this.#world.say(this, 'resumes');
+    this.#world.trace(this, 'resumes');
     this.#world.checker.disturbNode(this);
     this.#pump();
   }
 
-  give(input: ElectionInput): void {
+  feed(input: ElectionInput): void {
     if (!this.up) return;
     this.#inbox.push(input);
     this.#pump();
@@ -142,7 +142,7 @@ export class SimNode {
   adopt(head: Link): void {
     if (!this.up || head.epoch <= this.head.epoch) return;
     this.#grow(head);
-    this.#world.say(this, `has epoch ${head.epoch} by exchange`);
+    this.#world.trace(this, `has epoch ${head.epoch} by exchange`);
     this.#announce();
     this.#pump();
   }
@@ -176,7 +176,7 @@ export class SimNode {
     const before = this.state;
     if (before === undefined) return;
     if (input.type === 'roster') this.#view = this.head;
-    this.#world.heard(this, input);
+    this.#world.traceInput(this, input);
     const step = stepElection(before, input, this.#context());
     this.#world.checker.stepped(this, input, before, step);
     this.#take(step);
@@ -201,7 +201,7 @@ export class SimNode {
       random: rng.next,
       timing: plan.timing,
       roster: link.facts,
-      crypto: this.seals,
+      crypto: this.crypto,
       ranking: this.#ranked.voters,
       roundTripMs: plan.measures ? 2 * plan.delay : 0,
     };
@@ -212,7 +212,7 @@ export class SimNode {
   #effect(): void {
     const effect = this.#effects[this.#next] as ElectionEffect;
     this.#next++;
-    this.#world.saw(this, effect);
+    this.#world.traceEffect(this, effect);
     switch (effect.type) {
       case 'persist':
         this.#write(
@@ -254,10 +254,10 @@ export class SimNode {
         this.#world.checker.deposed(this, effect.term, effect.trigger);
         return;
       case 'done':
-        this.#world.checker.wishes.done(this, effect.id, effect.epoch);
+        this.#world.checker.requests.done(this, effect.id, effect.epoch);
         return;
       case 'refused':
-        this.#world.checker.wishes.refused(this, effect.id, effect.error);
+        this.#world.checker.requests.refused(this, effect.id, effect.error);
         return;
       case 'evidence':
         this.#world.checker.evidence(this, effect.voter);
@@ -270,7 +270,7 @@ export class SimNode {
   }
 
   /** Performs a synced write. A crash may lose it, or keep it without the node learning of that. */
-  #write(before: Moment, write: () => void, after: () => void): void {
+  #write(before: CrashPoint, write: () => void, after: () => void): void {
     if (this.#dies(before)) return;
     const { plan, rng, slowDisks } = this.#world;
     const slow = slowDisks.get(this.index) ?? 0;
@@ -280,10 +280,10 @@ export class SimNode {
       after();
       return;
     }
-    const life = this.#life;
+    const incarnation = this.#incarnation;
     this.#busy = true;
     this.#world.at(takes, () => {
-      if (this.#life !== life) return;
+      if (this.#incarnation !== incarnation) return;
       write();
       this.#busy = false;
       after();
@@ -311,7 +311,7 @@ export class SimNode {
     this.#world.checker.appended(this, head);
     this.head = head;
     const gone = [...before.facts.members.keys()].some((peer) => !head.facts.members.has(peer));
-    if (gone) this.#world.dismiss(this);
+    if (gone) this.#world.disconnectRemoved(this);
   }
 
   #exchange(peer: PeerId): void {
@@ -327,9 +327,9 @@ export class SimNode {
     }
   }
 
-  #dies(moment: Moment | undefined): boolean {
-    if (moment === undefined || !this.#world.strikes(moment)) return false;
-    this.#world.say(this, `crashes at: ${moment}`);
+  #dies(moment: CrashPoint | undefined): boolean {
+    if (moment === undefined || !this.#world.crashesAt(moment)) return false;
+    this.#world.trace(this, `crashes at: ${moment}`);
     this.crash();
     return true;
   }
@@ -346,12 +346,12 @@ export class SimNode {
     const { plan, rng, peaceful } = this.#world;
     const late = !peaceful && rng.chance(plan.lateTimer) ? rng.between(0, 400) : 0;
     if (late > 50) this.#world.checker.disturbNode(this, at + late - this.#world.now);
-    const life = this.#life;
+    const incarnation = this.#incarnation;
     const timer = ++this.#timers;
     this.#world.at(at + late - this.#world.now, () => {
-      if (this.#life !== life || this.#timers !== timer) return;
+      if (this.#incarnation !== incarnation || this.#timers !== timer) return;
       this.#timerAt = Number.POSITIVE_INFINITY;
-      this.#ring();
+      this.#onTimer();
     });
   }
 
@@ -362,7 +362,7 @@ export class SimNode {
     if (this.runs && !this.#busy) this.#arm();
   }
 
-  #ring(): void {
+  #onTimer(): void {
     if (this.state === undefined) return;
     // The machine may have postponed its deadline in the meantime.
     if (wakeAt(this.state) > this.localNow && !this.#busy) {
@@ -374,7 +374,7 @@ export class SimNode {
   }
 }
 
-function momentOf({ message }: Extract<ElectionEffect, { type: 'send' }>): Moment | undefined {
+function momentOf({ message }: Extract<ElectionEffect, { type: 'send' }>): CrashPoint | undefined {
   switch (message.type) {
     case 'vote-reply':
       return message.refusal === null ? 'granted' : undefined;

@@ -4,11 +4,11 @@
  */
 import { type Millis, millis, type PeerId } from '../../src/base/brands.ts';
 import type { Timing } from '../../src/election/machine/types.ts';
-import type { Weather } from './lines.ts';
+import type { NetworkConditions } from './lines.ts';
 import type { Rng } from './random.ts';
 
 /** The points at which a process may crash. */
-export type Moment =
+export type CrashPoint =
   | 'persist'
   | 'persisted'
   | 'granted'
@@ -47,7 +47,7 @@ export type Fault =
   | 'lie'
   | 'damage';
 
-export interface Plan extends Weather {
+export interface Plan extends NetworkConditions {
   readonly peers: readonly PeerId[];
   /** The first `voters` peers start as voters. */
   readonly voters: number;
@@ -82,7 +82,7 @@ export interface Plan extends Weather {
   readonly gated: boolean;
   /** If true, each node has its own ranking. */
   readonly disagree: boolean;
-  readonly hazards: Readonly<Partial<Record<Moment, number>>>;
+  readonly hazards: Readonly<Partial<Record<CrashPoint, number>>>;
   readonly faults: readonly (readonly [Fault, number])[];
   /** Mean time between two faults. */
   readonly everyMs: number;
@@ -92,10 +92,10 @@ export interface Plan extends Weather {
 type Weights = Readonly<Partial<Record<Fault, number>>>;
 
 /** A fault profile. Several of them target typical bugs in election algorithms. */
-interface Character {
+interface Profile {
   readonly faults: Weights;
   /** The sets of crash points to choose from. See {@link CRASH_POINTS}. */
-  readonly aims: readonly (readonly Moment[])[];
+  readonly aims: readonly (readonly CrashPoint[])[];
   readonly every: readonly number[];
   /** Provokes competing candidates: no stagger, slow messages and instant restarts. */
   readonly tight?: true;
@@ -104,7 +104,7 @@ interface Character {
 }
 
 /** Each seed uses only a few crash points, so that each of them is hit often. */
-const AIMS: Character['aims'] = [
+const CRASH_POINTS: Profile['aims'] = [
   ...[[], [], [], []],
   ['persist', 'persisted'],
   ['granted'],
@@ -118,7 +118,7 @@ const AIMS: Character['aims'] = [
 const OFTEN = [150, 400, 900] as const;
 const SELDOM = [1500, 2500] as const;
 
-const CHARACTERS: readonly Character[] = [
+const PROFILES: readonly Profile[] = [
   {
     faults: { change: 6, transfer: 1, 'step-down': 1, campaign: 1, lie: 6 },
     aims: [[]],
@@ -131,7 +131,7 @@ const CHARACTERS: readonly Character[] = [
   },
   {
     faults: { crash: 4, 'crash-leader': 3, 'restart-all': 1, change: 4, 'slow-disk': 1 },
-    aims: AIMS,
+    aims: CRASH_POINTS,
     every: OFTEN,
   },
   {
@@ -144,12 +144,12 @@ const CHARACTERS: readonly Character[] = [
       loss: 2,
       change: 5,
     },
-    aims: AIMS,
+    aims: CRASH_POINTS,
     every: OFTEN,
   },
   {
     faults: { pause: 2, 'pause-leader': 5, 'crash-leader': 1, change: 5, campaign: 1 },
-    aims: AIMS,
+    aims: CRASH_POINTS,
     every: OFTEN,
   },
   {
@@ -161,7 +161,7 @@ const CHARACTERS: readonly Character[] = [
       'isolate-leader': 1,
       split: 1,
     },
-    aims: AIMS,
+    aims: CRASH_POINTS,
     every: OFTEN,
   },
   {
@@ -214,7 +214,7 @@ const CHARACTERS: readonly Character[] = [
       lie: 2,
       damage: 1,
     },
-    aims: AIMS,
+    aims: CRASH_POINTS,
     every: OFTEN,
   },
 ];
@@ -234,7 +234,7 @@ function timingOf(rng: Rng, tight: boolean): Timing {
 }
 
 export function planOf(rng: Rng): Plan {
-  const { faults, aims, every, tight = false, five = false } = rng.pick(CHARACTERS);
+  const { faults, aims, every, tight = false, five = false } = rng.pick(PROFILES);
   const voters = five ? 5 : rng.pick(SIZES);
   const members = five ? 2 : rng.below(3);
   const spare = voters < 3 ? 2 : 1;

@@ -5,7 +5,7 @@
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Change } from '../../src/roster/entry.ts';
 import type { Stats } from './checker.ts';
-import { ask, leaderOf, unleash } from './faults.ts';
+import { leaderOf, requestChange, scheduleFaults } from './faults.ts';
 import type { SimNode } from './node.ts';
 import { majorityOf } from './toy.ts';
 import { Violation } from './violation.ts';
@@ -29,15 +29,15 @@ export function runSeed(seed: number, options: WorldOptions): SeedResult {
   const world = new World(seed, options);
   let violation: Violation | undefined;
   try {
-    unleash(world);
+    scheduleFaults(world);
     world.run(world.plan.chaosMs + world.plan.timing.timeoutMs);
-    live(world);
+    checkLiveness(world);
   } catch (thrown) {
     violation = asViolation(thrown);
-    world.say(undefined, violation.message);
+    world.trace(undefined, violation.message);
   }
   const { events, now, lines } = world;
-  const { stats, wishes } = world.checker;
+  const { stats, requests: wishes } = world.checker;
   return { seed, violation, events, ms: now, stats, refusals: wishes.refusals, lines };
 }
 
@@ -48,30 +48,30 @@ function asViolation(thrown: unknown): Violation {
 }
 
 /** E6, E8: once a majority is connected, a leader is elected and the roster can change. */
-function live(world: World): void {
+function checkLiveness(world: World): void {
   const { plan, checker } = world;
-  const there = survivors(world);
-  makePeace(world, there);
+  const alive = survivors(world);
+  endFaults(world, alive);
   // Delayed messages from a dead leader may still arrive and postpone the election.
   const late = plan.straggle > 0 ? plan.straggleMs : 0;
-  const patience = (5 * plan.timing.timeoutMs) / (1 - plan.skew) + 500 + late;
-  const isLed = (): boolean => settled(world, there) !== undefined;
-  if (!world.run(patience, isLed) && hasMajority(there)) {
-    checker.fail('E6', `no leader after ${Math.round(patience)} ms without faults`);
+  const timeoutMs = (5 * plan.timing.timeoutMs) / (1 - plan.skew) + 500 + late;
+  const isLed = (): boolean => stableLeader(world, alive) !== undefined;
+  if (!world.run(timeoutMs, isLed) && hasMajority(alive)) {
+    checker.fail('E6', `no leader after ${Math.round(timeoutMs)} ms without faults`);
   }
-  if (!changes(world, there, patience) && hasMajority(there)) {
+  if (!canChangeRoster(world, alive, timeoutMs) && hasMajority(alive)) {
     checker.fail('E6', 'no roster change succeeds without faults');
   }
   world.run(plan.timing.timeoutMs);
-  if (checker.wishes.unanswered.length > 0)
-    checker.fail('ANSWER', `no response to ${checker.wishes.unanswered.join()}`);
+  if (checker.requests.pending.length > 0)
+    checker.fail('ANSWER', `no response to ${checker.requests.pending.join()}`);
   if (plan.wild) return;
   // A lagging node may still consider itself a voter and campaign. So may one that followed a liar,
   // until it hears from the leader. Wait for both before forbidding elections.
   const agree = (): boolean =>
-    new Set(there.map((node) => node.head.epoch)).size === 1 &&
-    there.every(({ state }) => state?.role === 'follower' || state?.role === 'leader') &&
-    new Set(there.flatMap((node) => node.state?.leader?.leader ?? [])).size === 1;
+    new Set(alive.map((node) => node.head.epoch)).size === 1 &&
+    alive.every(({ state }) => state?.role === 'follower' || state?.role === 'leader') &&
+    new Set(alive.flatMap((node) => node.state?.leader?.leader ?? [])).size === 1;
   checker.quiet = world.run(plan.timing.timeoutMs, agree) && isLed();
   world.run(3 * plan.timing.timeoutMs);
 }
@@ -101,35 +101,35 @@ function hasMajority(nodes: readonly SimNode[]): boolean {
   return voters.filter((voter) => ids.has(voter)).length >= majorityOf(voters.length);
 }
 
-function makePeace(world: World, there: readonly SimNode[]): void {
+function endFaults(world: World, alive: readonly SimNode[]): void {
   const { checker } = world;
-  world.say(undefined, `faults end; alive: ${there.map((node) => node.id).join()}`);
-  world.calm();
-  const inside = new Set(there.map((node) => node.index));
-  for (const node of world.list) if (!inside.has(node.index)) world.bury(node);
+  world.trace(undefined, `faults end; alive: ${alive.map((node) => node.id).join()}`);
+  world.endFaults();
+  const inside = new Set(alive.map((node) => node.index));
+  for (const node of world.list) if (!inside.has(node.index)) world.killForever(node);
   // This ends all partitions, so heal events that are still scheduled do nothing.
   world.net.heal();
-  for (const node of there) {
+  for (const node of alive) {
     node.resume();
     node.rearm();
-    world.revive(node);
+    world.restart(node);
   }
   // Nodes dial peers that they do not know yet, and sync rosters first.
-  for (const one of there) {
-    for (const other of there) {
-      if (!one.head.facts.members.has(other.id)) world.meet(one.index, other.index);
+  for (const one of alive) {
+    for (const other of alive) {
+      if (!one.head.facts.members.has(other.id)) world.syncRosters(one.index, other.index);
     }
   }
   // Abandon queued requests so that they cannot promote dead nodes. Signed proposals continue.
-  for (const node of there) {
-    for (const id of checker.wishes.give(node)) node.give({ type: 'abandon', id });
+  for (const node of alive) {
+    for (const id of checker.requests.abandonAll(node)) node.feed({ type: 'abandon', id });
   }
 }
 
 /** Returns the leader if a majority of its voters follows it. */
-function settled(world: World, there: readonly SimNode[]): SimNode | undefined {
+function stableLeader(world: World, alive: readonly SimNode[]): SimNode | undefined {
   const leader = leaderOf(world);
-  if (leader === undefined || !there.includes(leader)) return undefined;
+  if (leader === undefined || !alive.includes(leader)) return undefined;
   const { voters } = leader.head.facts;
   const followers = voters.filter((voter) => {
     const led = world.nodes.get(voter)?.state?.leader;
@@ -139,17 +139,17 @@ function settled(world: World, there: readonly SimNode[]): SimNode | undefined {
 }
 
 /** Admits a new host, retrying across leader changes. Returns whether that succeeded. */
-function changes(world: World, there: readonly SimNode[], patience: number): boolean {
-  const stranger = 'z' as PeerId;
-  const change: Change = { kind: 'admit', peer: stranger, role: 'observer', noVoter: true };
-  const until = world.now + patience;
+function canChangeRoster(world: World, alive: readonly SimNode[], timeoutMs: number): boolean {
+  const newcomer = 'z' as PeerId;
+  const change: Change = { kind: 'admit', peer: newcomer, role: 'observer', noVoter: true };
+  const until = world.now + timeoutMs;
   const isDone = (): boolean => {
-    const leader = settled(world, there);
-    return leader?.head.facts.members.has(stranger) === true;
+    const leader = stableLeader(world, alive);
+    return leader?.head.facts.members.has(newcomer) === true;
   };
   while (world.now < until) {
-    const leader = settled(world, there);
-    if (leader !== undefined) ask(world, leader, change);
+    const leader = stableLeader(world, alive);
+    if (leader !== undefined) requestChange(world, leader, change);
     if (world.run(world.plan.timing.timeoutMs, isDone)) return true;
   }
   return false;

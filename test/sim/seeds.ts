@@ -33,7 +33,7 @@ export interface Simulator<Stats> {
   /** Failures of the code under test are returned as violations rather than thrown. */
   runSeed(seed: number, trace: boolean): Promise<SeedResult<Stats>>;
   /** Formats the statistics for the summary line. */
-  tell(campaign: Campaign<Stats>): string;
+  summarize(campaign: Campaign<Stats>): string;
 }
 
 /** Number of trace lines shown for a failing run. */
@@ -126,7 +126,7 @@ export async function runCommand<Stats extends Readonly<Record<keyof Stats, numb
   const { seconds, events, minutes, failures } = campaign;
   console.log(
     `${campaign.seeds} seeds in ${seconds.toFixed(1)} s: ${events} events, ` +
-      `${minutes.toFixed(0)} simulated minutes, ${simulator.tell(campaign)}, ` +
+      `${minutes.toFixed(0)} simulated minutes, ${simulator.summarize(campaign)}, ` +
       `${failures.length} violations`,
   );
   for (const failure of failures) console.log(await describeFailure(simulator, failure));

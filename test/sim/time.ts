@@ -7,7 +7,7 @@ import { Violation } from './violation.ts';
 
 interface Item {
   readonly at: number;
-  readonly what: () => void;
+  readonly callback: () => void;
 }
 
 export class VirtualTime {
@@ -16,7 +16,7 @@ export class VirtualTime {
   /** Number of events run so far. */
   events = 0;
   /** Sorted so that the next event is last. */
-  readonly #agenda: Item[] = [];
+  readonly #queue: Item[] = [];
   readonly #limit: number;
 
   /** @param limit a run with more events than this is reported as a livelock. */
@@ -25,33 +25,33 @@ export class VirtualTime {
   }
 
   /** Schedules a callback to run `ms` from now. */
-  at(ms: number, what: () => void): Cancel {
-    const agenda = this.#agenda;
-    const item = { at: this.now + Math.max(0, ms), what };
-    let [from, to] = [0, agenda.length];
+  at(ms: number, callback: () => void): Cancel {
+    const queue = this.#queue;
+    const item = { at: this.now + Math.max(0, ms), callback };
+    let [from, to] = [0, queue.length];
     while (from < to) {
       const middle = (from + to) >> 1;
-      if ((agenda[middle] as Item).at > item.at) from = middle + 1;
+      if ((queue[middle] as Item).at > item.at) from = middle + 1;
       else to = middle;
     }
-    agenda.splice(from, 0, item);
+    queue.splice(from, 0, item);
     return () => {
-      const place = agenda.indexOf(item);
-      if (place >= 0) agenda.splice(place, 1);
+      const index = queue.indexOf(item);
+      if (index >= 0) queue.splice(index, 1);
     };
   }
 
   /** Runs the next event. If none is due by `until`, advances to that time and returns false. */
   step(until: number): boolean {
-    const next = this.#agenda.at(-1);
+    const next = this.#queue.at(-1);
     if (next === undefined || next.at > until) {
       this.now = until;
       return false;
     }
-    this.#agenda.pop();
+    this.#queue.pop();
     this.now = next.at;
     if (this.events++ === this.#limit) throw new Violation('LOOP', `livelock after ${this.now} ms`);
-    next.what();
+    next.callback();
     return true;
   }
 

@@ -80,15 +80,15 @@ export class Toy {
       invitations: new Map(),
       recoveries: [],
     };
-    const hash = this.#seal('hash', 'genesis', null);
+    const hash = this.#intern('hash', 'genesis', null);
     this.genesis = linkOf(null, hash, null, membership, null);
   }
 
   /** Returns the fake signing functions of one node. */
-  sealsOf(self: PeerId): ElectionCrypto {
+  cryptoOf(self: PeerId): ElectionCrypto {
     return {
       signVote: (vote) =>
-        this.#seal('vote', `${self} ${vote.term} ${vote.epoch} ${vote.candidate}`, {
+        this.#intern('vote', `${self} ${vote.term} ${vote.epoch} ${vote.candidate}`, {
           ...vote,
           voter: self,
         }),
@@ -125,7 +125,7 @@ export class Toy {
   sign(signer: PeerId, body: EntryBody, ballot: Term): Uint8Array {
     const hash = this.hash(body);
     const what = `${signer} ${indexOf(hash)} ${ballot}`;
-    return this.#seal('signature', what, { hash, ballot, signer });
+    return this.#intern('signature', what, { hash, ballot, signer });
   }
 
   /** Hashes by content, so equal bodies have the same hash. */
@@ -134,7 +134,7 @@ export class Toy {
     if (known !== undefined) return known;
     const { epoch, term, prev, change, time, invitationId = '' } = body;
     const text = `${epoch} ${term} ${indexOf(prev)} ${time} ${invitationId} ${changeText(change)}`;
-    const hash = this.#seal('hash', text, body);
+    const hash = this.#intern('hash', text, body);
     this.#hashes.set(body, hash);
     return hash;
   }
@@ -149,7 +149,7 @@ export class Toy {
     });
     signers.sort();
     const what = `${indexOf(hash)} ${ballot} ${signers.join()}`;
-    return this.#seal('entry', what, { body, hash, ballot, signers });
+    return this.#intern('entry', what, { body, hash, ballot, signers });
   }
 
   /**
@@ -173,9 +173,9 @@ export class Toy {
     } catch (thrown) {
       bad(`epoch ${epoch}: ${toBzzzError(thrown).message}`);
     }
-    const draft = mutableCopy(head.membership);
-    applyChange(draft, epoch, change, invitationId);
-    const link = linkOf(head, entry.hash, entry.body, draft, bytes);
+    const membership = mutableCopy(head.membership);
+    applyChange(membership, epoch, change, invitationId);
+    const link = linkOf(head, entry.hash, entry.body, membership, bytes);
     this.#links.set(index, link);
     return link;
   }
@@ -205,7 +205,7 @@ export class Toy {
     throw new BzzzError('ROSTER_FORK', `two entries of epoch ${entry.body.epoch}`);
   }
 
-  #seal(kind: Kind, text: string, content: unknown): Uint8Array {
+  #intern(kind: Kind, text: string, content: unknown): Uint8Array {
     const key = `${kind} ${text}`;
     const known = this.#interned.get(key);
     if (known !== undefined) return known;

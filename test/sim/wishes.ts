@@ -9,15 +9,15 @@ import type { SimNode } from './node.ts';
 import { ancestor, changeText } from './toy.ts';
 import type { Invariant } from './violation.ts';
 
-interface Wish {
+interface PendingRequest {
   readonly node: number;
   readonly change: Change | undefined;
   /** True if the caller has stopped waiting. */
   readonly optional: boolean;
 }
 
-export class Wishes {
-  readonly #open = new Map<string, Wish>();
+export class RequestTracker {
+  readonly #open = new Map<string, PendingRequest>();
   readonly #fail: (invariant: Invariant, message: string) => never;
   refusals = 0;
 
@@ -26,12 +26,12 @@ export class Wishes {
   }
 
   /** @param change omitted for a transfer or a step-down. */
-  asked(node: SimNode, id: string, change?: Change, optional = false): void {
+  submitted(node: SimNode, id: string, change?: Change, optional = false): void {
     this.#open.set(id, { node: node.index, change, optional });
   }
 
   done(node: SimNode, id: string, epoch: Epoch): void {
-    const { change } = this.#answered(node, id);
+    const { change } = this.#complete(node, id);
     if (node.head.epoch < epoch) {
       this.#fail('E8', `${id} is done, ${node.id} has no epoch ${epoch}`);
     }
@@ -45,35 +45,35 @@ export class Wishes {
   refused(node: SimNode, id: string, error: BzzzError): void {
     this.refusals++;
     if (error.code === 'INTERNAL') this.#fail('ANSWER', `${id} is refused: ${error.message}`);
-    this.#answered(node, id);
+    this.#complete(node, id);
   }
 
   /** Drops the requests of a crashed node. */
   died(node: SimNode): void {
-    for (const [id, wish] of this.#open) if (wish.node === node.index) this.#open.delete(id);
+    for (const [id, request] of this.#open) if (request.node === node.index) this.#open.delete(id);
   }
 
   /** Ids of the requests whose callers are still waiting. */
-  get unanswered(): readonly string[] {
-    return [...this.#open].filter(([, wish]) => !wish.optional).map(([id]) => id);
+  get pending(): readonly string[] {
+    return [...this.#open].filter(([, request]) => !request.optional).map(([id]) => id);
   }
 
   /** Marks this node's requests as abandoned and returns their ids. */
-  give(node: SimNode): readonly string[] {
-    const ids = [...this.#open].filter(([, wish]) => wish.node === node.index);
-    for (const [id, wish] of ids) this.#open.set(id, { ...wish, optional: true });
+  abandonAll(node: SimNode): readonly string[] {
+    const ids = [...this.#open].filter(([, request]) => request.node === node.index);
+    for (const [id, request] of ids) this.#open.set(id, { ...request, optional: true });
     return ids.map(([id]) => id);
   }
 
-  #answered(node: SimNode, id: string): Wish {
-    const wish = this.#open.get(id);
-    if (wish === undefined || wish.node !== node.index) {
+  #complete(node: SimNode, id: string): PendingRequest {
+    const request = this.#open.get(id);
+    if (request === undefined || request.node !== node.index) {
       return this.#fail(
         'ANSWER',
         `${node.id} responds to ${id}, which is unknown or already complete`,
       );
     }
     this.#open.delete(id);
-    return wish;
+    return request;
   }
 }

@@ -5,7 +5,7 @@ import type { Change } from '../../src/roster/entry.ts';
 import { Checker } from './checker.ts';
 import { Network } from './network.ts';
 import { SimNode } from './node.ts';
-import { type Moment, type Plan, planOf } from './plan.ts';
+import { type CrashPoint, type Plan, planOf } from './plan.ts';
 import { createRng, type Rng } from './random.ts';
 import { VirtualTime } from './time.ts';
 import { changeText, type Link, Toy } from './toy.ts';
@@ -33,7 +33,7 @@ export class World extends VirtualTime {
   /** The current write delay of each slow disk, by node index. */
   readonly slowDisks = new Map<number, number>();
   readonly #options: WorldOptions;
-  readonly #buried = new Set<SimNode>();
+  readonly #killed = new Set<SimNode>();
   readonly #meeting = new Set<number>();
   /** True after the fault phase: no more crashes, restarts, losses or delays. */
   peaceful = false;
@@ -65,7 +65,7 @@ export class World extends VirtualTime {
   }
 
   /** Whether the process crashes at this point. */
-  strikes(moment: Moment): boolean {
+  crashesAt(moment: CrashPoint): boolean {
     if (this.peaceful || this.#crashes >= MAX_CRASHES) return false;
     return this.rng.chance(this.plan.hazards[moment] ?? 0);
   }
@@ -76,24 +76,24 @@ export class World extends VirtualTime {
     this.checker.died(node);
     const noticed = this.rng.chance(this.plan.notice);
     for (let other = 0; other < this.list.length; other++) {
-      if (other !== node.index) this.net.part(node.index, other, noticed);
+      if (other !== node.index) this.net.disconnect(node.index, other, noticed);
     }
     if (this.peaceful) return;
     const { timing, quick } = this.plan;
     const soon = this.rng.between(0.5, quick ? 5 : timing.timeoutMs / 4);
     const long = this.rng.exponential(2 * timing.timeoutMs);
-    this.at(quick || this.rng.chance(0.5) ? soon : long, () => this.revive(node));
+    this.at(quick || this.rng.chance(0.5) ? soon : long, () => this.restart(node));
   }
 
-  revive(node: SimNode): void {
-    if (node.up || this.#buried.has(node)) return;
+  restart(node: SimNode): void {
+    if (node.up || this.#killed.has(node)) return;
     this.checker.disturbNode(node);
     node.start();
     this.net.joinAll(node.index);
   }
 
   /** Ends all faults, and allows slow roster exchanges to be started again. */
-  calm(): void {
+  endFaults(): void {
     this.peaceful = true;
     this.net.loss = 0;
     this.slowDisks.clear();
@@ -101,8 +101,8 @@ export class World extends VirtualTime {
   }
 
   /** Crashes a node permanently. */
-  bury(node: SimNode): void {
-    this.#buried.add(node);
+  killForever(node: SimNode): void {
+    this.#killed.add(node);
     node.crash();
   }
 
@@ -111,14 +111,14 @@ export class World extends VirtualTime {
     const a = this.nodes.get(from);
     const b = this.nodes.get(to);
     const { rng, plan } = this;
-    const way = 1 + rng.exponential(this.peaceful ? plan.delay : plan.exchangeMs);
-    this.at(way, () => {
+    const delay = 1 + rng.exponential(this.peaceful ? plan.delay : plan.exchangeMs);
+    this.at(delay, () => {
       const possible = a?.runs && b?.runs && this.net.connects(a.index, b.index);
       if (!possible || (!this.peaceful && rng.chance(plan.drop))) return void this.at(50, done);
       const [mine, theirs] = [a.head, b.head];
       this.checker.compare(mine, theirs);
       if (mine.epoch > theirs.epoch) b.adopt(mine);
-      this.at(way, () => {
+      this.at(delay, () => {
         if (theirs.epoch > a.head.epoch) a.adopt(theirs);
         done();
       });
@@ -129,26 +129,27 @@ export class World extends VirtualTime {
    * Simulates a certificate fetch. It succeeds if `by` knows the leader of `term` and the
    * requester's roster is recent enough to verify the votes.
    */
-  prove(asker: SimNode, by: PeerId, term: Term): void {
+  prove(requester: SimNode, by: PeerId, term: Term): void {
     const other = this.nodes.get(by);
-    const way = 1 + this.rng.exponential(this.plan.delay);
-    this.at(2 * way, () => {
-      if (!other?.runs || !asker.runs || !this.net.connects(asker.index, other.index)) return;
+    const delay = 1 + this.rng.exponential(this.plan.delay);
+    this.at(2 * delay, () => {
+      if (!other?.runs || !requester.runs || !this.net.connects(requester.index, other.index))
+        return;
       const epoch = this.checker.electedIn(term);
       const knows = other.state?.leader?.term === term && epoch !== undefined;
-      if (knows && epoch <= asker.head.epoch) asker.give({ type: 'proven', term });
+      if (knows && epoch <= requester.head.epoch) requester.feed({ type: 'proven', term });
     });
   }
 
   /** Disconnects removed members. They learn of their removal when they reconnect. */
-  dismiss(node: SimNode): void {
+  disconnectRemoved(node: SimNode): void {
     this.at(this.rng.between(10, 300), () => {
       const { members } = node.head.facts;
       for (const other of this.list) {
         if (!node.runs || members.has(other.id) || !this.net.connects(node.index, other.index)) {
           continue;
         }
-        this.net.part(node.index, other.index, true);
+        this.net.disconnect(node.index, other.index, true);
         this.net.joinAll(node.index);
       }
     });
@@ -158,7 +159,7 @@ export class World extends VirtualTime {
    * Starts the roster exchange that two nodes run when they connect.
    * @param fresh the stream is new, so an exchange pending on the old one does not count.
    */
-  meet(a: number, b: number, fresh = false): void {
+  syncRosters(a: number, b: number, fresh = false): void {
     const [x, y] = [this.list[a], this.list[b]];
     const pair = a * this.list.length + b;
     if (x === undefined || y === undefined || (this.#meeting.has(pair) && !fresh)) return;
@@ -168,26 +169,26 @@ export class World extends VirtualTime {
 
   // -- the trace
 
-  say(node: SimNode | undefined, text: string): void {
+  trace(node: SimNode | undefined, text: string): void {
     if (!this.#options.trace) return;
     this.lines.push(`${this.now.toFixed(1).padStart(9)} ${(node?.id ?? '').padEnd(3)} ${text}`);
   }
 
-  heard(node: SimNode, input: ElectionInput): void {
+  traceInput(node: SimNode, input: ElectionInput): void {
     if (!this.#options.trace) return;
     if (input.type === 'message') {
-      this.say(node, `<- ${input.from.padEnd(3)} ${messageText(this.toy, input.message)}`);
+      this.trace(node, `<- ${input.from.padEnd(3)} ${messageText(this.toy, input.message)}`);
     } else if (input.type === 'propose') {
-      this.say(node, `<- request ${input.id}: ${changeText(input.change)}`);
+      this.trace(node, `<- request ${input.id}: ${changeText(input.change)}`);
     } else if (input.type === 'link') {
-      this.say(node, `   link to ${input.peer} ${input.live ? 'up' : 'down'}`);
+      this.trace(node, `   link to ${input.peer} ${input.live ? 'up' : 'down'}`);
     } else if (input.type !== 'tick') {
-      this.say(node, `   ${input.type}`);
+      this.trace(node, `   ${input.type}`);
     }
   }
 
-  saw(node: SimNode, effect: ElectionEffect): void {
-    if (this.#options.trace) this.say(node, effectText(this.toy, effect));
+  traceEffect(node: SimNode, effect: ElectionEffect): void {
+    if (this.#options.trace) this.trace(node, effectText(this.toy, effect));
   }
 
   /** Builds the initial rosters. A minority of the voters may lack the last entries. */

@@ -17,7 +17,7 @@ export type Tamper = (frame: SeenFrame) => 'pass' | 'drop';
 
 /** Nobody waits for what this process says. */
 function quietly(node: Endpoint | undefined, frame: Frame): void {
-  node?.answer(frame).catch((error: unknown) => {
+  node?.handleRequest(frame).catch((error: unknown) => {
     if (toBzzzError(error).code === 'INTERNAL') throw error;
   });
 }
@@ -96,8 +96,8 @@ export class MemoryNet {
       if (other === peer || (only !== undefined && other !== only)) continue;
       if (this.#cut.has(`${peer} ${other}`)) continue;
       setImmediate(() => {
-        node.see(peer, live);
-        self?.see(other, live);
+        node.notifyPeer(peer, live);
+        self?.notifyPeer(other, live);
       });
     }
   }
@@ -129,7 +129,7 @@ export class MemoryNet {
         throw new BzzzError('PEER_UNREACHABLE', `${to} cannot be reached`);
       }
       quietly(this.#twins.get(to), frame);
-      const answer = await other.answer(frame);
+      const answer = await other.handleRequest(frame);
       if (this.#wayMs(self, to) > 0) await new Promise<void>((ok) => this.#later(to, self, ok));
       return answer;
     };
@@ -152,7 +152,7 @@ export class MemoryNet {
       if (!this.#passes(frame)) return;
       for (const peer of connected()) {
         const other = this.#nodes.get(peer);
-        this.#later(self, peer, () => other?.hear(frame));
+        this.#later(self, peer, () => other?.deliverGossip(frame));
       }
     };
     const node: Endpoint = new Endpoint({ deliver, note, connected, publish });

@@ -126,7 +126,7 @@ export class JobCluster {
           node.term.highest = term;
         },
         admit: this.#setup.admit ?? (() => undefined),
-        store: mortal(memoryKeyValue(node.disk), alive),
+        store: killableStore(memoryKeyValue(node.disk), alive),
         log: quietLogger,
         random: testRandom(`${node.peerId} ${Math.random()}`),
         executors: Object.fromEntries(kinds.map((kind) => [kind, this.#executor(node, alive)])),
@@ -152,8 +152,8 @@ export class JobCluster {
   }
 
   /** Makes this node the leader. Only the nodes in `informed` learn of it. */
-  promote(node: TestNode, term: number, hear: readonly TestNode[] = this.nodes): void {
-    for (const one of hear) one.leader = { peerId: node.peerId, term: term as Term };
+  promote(node: TestNode, term: number, informed: readonly TestNode[] = this.nodes): void {
+    for (const one of informed) one.leader = { peerId: node.peerId, term: term as Term };
     node.service.leadershipHooks.start(term as Term);
   }
 
@@ -189,7 +189,7 @@ export class JobCluster {
 }
 
 /** Wraps a store so that writes fail once the process is killed. */
-function mortal(kv: KeyValue, alive: { readonly value: boolean }): KeyValue {
+function killableStore(kv: KeyValue, alive: { readonly value: boolean }): KeyValue {
   const guard = async (write: () => Promise<void>): Promise<void> => {
     if (!alive.value) throw new BzzzError('DISK_FAILED', 'the process is gone');
     await write();
@@ -200,6 +200,6 @@ function mortal(kv: KeyValue, alive: { readonly value: boolean }): KeyValue {
     del: (key, options) => guard(() => kv.del(key, options)),
     batch: (ops, options) => guard(() => kv.batch(ops, options)),
     entries: (prefix) => kv.entries(prefix),
-    sub: (name) => mortal(kv.sub(name), alive),
+    sub: (name) => killableStore(kv.sub(name), alive),
   };
 }

@@ -8,7 +8,7 @@ import { type ClusterOptions, JobCluster, sleep, until } from './cluster.ts';
 const ids = (count: number): string[] => Array.from({ length: count }, (_, i) => `job-${i}`);
 
 /** Returns a seeded generator of numbers in [0, 1). */
-function chances(seed: number): () => number {
+function seededRandom(seed: number): () => number {
   let state = seed * 2_654_435_761 + 1;
   return () => {
     state = (Math.imul(state ^ (state >>> 15), 0x2c1b3c6d) + 0x9e3779b9) | 0;
@@ -189,7 +189,7 @@ describe('jobs', () => {
 describe('50 open jobs each complete exactly once if the leader is', () => {
   const seeds = Array.from({ length: 6 }, (_, i) => i + 1);
   it.each(seeds)('killed at a random moment, seed %i', async (seed) => {
-    const chance = chances(seed);
+    const chance = seededRandom(seed);
     const work = async () => sleep(chance() * 25);
     await withCluster(5, { work, voters: seed % 2 === 0 ? 3 : 5 }, async (cluster) => {
       const [old, next] = [cluster.node(0), cluster.node(1)];
@@ -218,7 +218,7 @@ describe('50 open jobs each complete exactly once if the leader is', () => {
   });
 
   it.each([1, 2, 3])('killed between an execution and its report, seed %i', async (seed) => {
-    const chance = chances(seed);
+    const chance = seededRandom(seed);
     let left = 1 + Math.floor(chance() * 8);
     let old: PeerId | undefined;
     const setup: ClusterOptions = {
@@ -251,7 +251,7 @@ describe('50 open jobs each complete exactly once if the leader is', () => {
   });
 
   it.each([1, 2])('killed three times in a row, seed %i', async (seed) => {
-    const chance = chances(seed + 100);
+    const chance = seededRandom(seed + 100);
     const work = async () => sleep(chance() * 20);
     await withCluster(5, { work }, async (cluster) => {
       const jobs = ids(50);

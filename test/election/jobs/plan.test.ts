@@ -11,9 +11,9 @@ const [A, B, C] = peers as [PeerId, PeerId, PeerId];
 const stamp = { term: 1 as Term, time: 0 };
 
 const apply = (table: JobTable, ...changes: readonly JobChange[]): JobTable => {
-  const draft = new TableBatch(table, stamp);
-  for (const change of changes) draft.apply(change);
-  return draft.table;
+  const batch = new TableBatch(table, stamp);
+  for (const change of changes) batch.apply(change);
+  return batch.table;
 };
 
 const submitted = (...ids: readonly string[]): JobTable =>
@@ -128,8 +128,8 @@ describe('planJobs', () => {
       );
     }
     const plan = planJobs(table, facts({ members: away }));
-    const draft = new TableBatch(table, stamp);
-    for (const change of plan) expect(draft.apply(change).result).toBe('changed');
-    expect(draft.table.jobs.get('j')?.state).toBe('failed');
+    const batch = new TableBatch(table, stamp);
+    for (const change of plan) expect(batch.apply(change).result).toBe('changed');
+    expect(batch.table.jobs.get('j')?.state).toBe('failed');
   });
 });

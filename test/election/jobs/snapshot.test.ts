@@ -34,15 +34,15 @@ beforeAll(async () => {
 
 /** @param marks a suffix for the subjects, to build a different table with the same version. */
 function tableOf(count: number, marks = ''): JobTable {
-  const draft = new TableBatch(EMPTY_TABLE, { term: term(1), time: 5 });
+  const batch = new TableBatch(EMPTY_TABLE, { term: term(1), time: 5 });
   for (let i = 0; i < count; i++) {
     const subject = `${marks}${'x'.repeat(900)}`;
-    draft.apply({ type: 'submit', id: `job-${i}`, kind: 'repair', subject, leaseMs: 1_000 });
+    batch.apply({ type: 'submit', id: `job-${i}`, kind: 'repair', subject, leaseMs: 1_000 });
   }
-  return draft.table;
+  return batch.table;
 }
 
-const seal = (table: JobTable, t = 1, signer = leader): Snapshot =>
+const sign = (table: JobTable, t = 1, signer = leader): Snapshot =>
   signSnapshot(table, term(t), signer, clusterId);
 
 const code = (expected: string) => expect.objectContaining({ code: expected });
@@ -68,7 +68,7 @@ describe('a snapshot', () => {
   it('round-trips tables of any size', () => {
     for (const count of [0, 1, 200]) {
       const table = tableOf(count);
-      const { signed, chunks } = seal(table, 4);
+      const { signed, chunks } = sign(table, 4);
       const opened = openManifest(signed.bytes, clusterId);
       expect(opened.leader).toBe(leader.peerId);
       expect(opened.manifest).toEqual(signed.manifest);
@@ -83,13 +83,13 @@ describe('a snapshot', () => {
   });
 
   it('of a full table with the largest jobs stays within its limits', () => {
-    const draft = new TableBatch(EMPTY_TABLE, { term: term(1), time: 5 });
+    const batch = new TableBatch(EMPTY_TABLE, { term: term(1), time: 5 });
     for (let i = 0; i < LIMITS.jobs; i++) {
       const id = `${i}`.padStart(128, 'x');
       const subject = '\u{1f41d}'.repeat(LIMITS.jobSubjectBytes / 4);
-      draft.apply({ type: 'submit', id, kind: 'index', subject, leaseMs: 1 });
+      batch.apply({ type: 'submit', id, kind: 'index', subject, leaseMs: 1 });
     }
-    const { signed, chunks } = seal(draft.table);
+    const { signed, chunks } = sign(batch.table);
     expect(signed.manifest.chunks.length).toBeLessThan(LIMITS.snapshotChunks);
     expect(openTable(openManifest(signed.bytes, clusterId).manifest, chunks).jobs.size).toBe(
       LIMITS.jobs,
@@ -98,9 +98,9 @@ describe('a snapshot', () => {
 
   it('differs in one chunk after one job changes', () => {
     const before = tableOf(200);
-    const draft = new TableBatch(before, { term: term(1), time: 5 });
-    draft.apply({ type: 'assign', id: 'job-17', owner: leader.peerId });
-    const [a, b] = [seal(before), seal(draft.table)];
+    const batch = new TableBatch(before, { term: term(1), time: 5 });
+    batch.apply({ type: 'assign', id: 'job-17', owner: leader.peerId });
+    const [a, b] = [sign(before), sign(batch.table)];
     expect(missingChunks(b.signed.manifest, a.chunks)).toHaveLength(1);
   });
 
@@ -113,18 +113,18 @@ describe('a snapshot', () => {
     ],
     ['of an older schema', (m) => ({ ...m, schemaVersion: 0 }), 'BAD_MESSAGE'],
     ['without a version', ({ stateVersion: _, ...m }) => m, 'BAD_MESSAGE'],
-    ['with a field that must be known', (m) => ({ ...m, x: 1, must: ['x'] }), 'BAD_MESSAGE'],
+    ['with an unknown mandatory field', (m) => ({ ...m, x: 1, must: ['x'] }), 'BAD_MESSAGE'],
     ['with another root', (m) => ({ ...m, root: new Uint8Array(32) }), 'BAD_MESSAGE'],
-    ['with a chunk less', (m) => ({ ...m, chunks: m.chunks.slice(1) }), 'BAD_MESSAGE'],
+    ['with a missing chunk', (m) => ({ ...m, chunks: m.chunks.slice(1) }), 'BAD_MESSAGE'],
   ];
   it.each(forged)('is rejected: %s', (_name, forge, expected) => {
-    const { manifest } = seal(tableOf(60)).signed;
+    const { manifest } = sign(tableOf(60)).signed;
     const bytes = leader.seal(`bzzz/${clusterId}/snapshot/1`, encode(forge(manifest)));
     expect(() => openManifest(bytes, clusterId)).toThrow(code(expected));
   });
 
   it('is rejected if it is from another cluster or was altered', () => {
-    const { bytes } = seal(tableOf(3)).signed;
+    const { bytes } = sign(tableOf(3)).signed;
     expect(() => openManifest(bytes, 'cd'.repeat(32) as ClusterId)).toThrow(code('BAD_MESSAGE'));
     const bent = new Uint8Array(bytes);
     bent[bent.length - 70]! ^= 1;
@@ -132,7 +132,7 @@ describe('a snapshot', () => {
   });
 
   it('is rejected if a chunk is corrupted, missing or swapped', () => {
-    const { signed, chunks } = seal(tableOf(60));
+    const { signed, chunks } = sign(tableOf(60));
     const [name = '', bytes = new Uint8Array()] = [...chunks][0] ?? [];
     const bent = new Uint8Array(bytes);
     bent[100]! ^= 1;
@@ -208,9 +208,9 @@ describe("a voter's replica", () => {
   it('stores a snapshot only when all chunks have arrived', async () => {
     const disk = disks();
     const { replica, store } = await voter(disk);
-    const first = seal(tableOf(3), 1);
+    const first = sign(tableOf(3), 1);
     expect(await store(first)).toEqual([]);
-    const next = seal(tableOf(100), 2);
+    const next = sign(tableOf(100), 2);
     const bodies = [...next.chunks.values()];
     expect(await store(next, bodies.slice(0, 2))).toHaveLength(next.chunks.size - 2);
     expect(replica.table?.jobs.size).toBe(3);
@@ -224,7 +224,7 @@ describe("a voter's replica", () => {
 
   it('requests a corrupted chunk again', async () => {
     const { replica, store } = await voter(disks());
-    const snapshot = seal(tableOf(60));
+    const snapshot = sign(tableOf(60));
     const bodies = [...snapshot.chunks.values()].map((bytes) => new Uint8Array(bytes));
     bodies[1]![50]! ^= 1;
     const missing = await store(snapshot, bodies);
@@ -236,21 +236,21 @@ describe("a voter's replica", () => {
 
   it('stays unchanged when it rejects a snapshot', async () => {
     const { replica, store } = await voter(disks());
-    await store(seal(tableOf(5), 3));
+    await store(sign(tableOf(5), 3));
     const held = replica.table;
     const refused: readonly (readonly [string, Promise<unknown>, string])[] = [
-      ['an older version', store(seal(tableOf(4), 3)), 'STALE_TERM'],
-      ['an older term', store(seal(tableOf(9), 2)), 'STALE_TERM'],
-      ['another state of the same version', store(seal(tableOf(5, 'y'), 3)), 'BAD_MESSAGE'],
-      ['one that another signed', store(seal(tableOf(6), 4), [], other.peerId), 'BAD_MESSAGE'],
-      ['one of another term', store(seal(tableOf(6), 5), [], undefined, term(6)), 'BAD_MESSAGE'],
-      ['one of no voter', store(seal(tableOf(6), 7), [], 'nobody' as PeerId), 'NOT_A_VOTER'],
+      ['an older version', store(sign(tableOf(4), 3)), 'STALE_TERM'],
+      ['an older term', store(sign(tableOf(9), 2)), 'STALE_TERM'],
+      ['another state of the same version', store(sign(tableOf(5, 'y'), 3)), 'BAD_MESSAGE'],
+      ['one that another signed', store(sign(tableOf(6), 4), [], other.peerId), 'BAD_MESSAGE'],
+      ['one of another term', store(sign(tableOf(6), 5), [], undefined, term(6)), 'BAD_MESSAGE'],
+      ['one from a non-voter', store(sign(tableOf(6), 7), [], 'nobody' as PeerId), 'NOT_A_VOTER'],
     ];
     for (const [what, act, expected] of refused) {
       await expect(act, what).rejects.toMatchObject({ code: expected });
     }
     expect(replica.table).toBe(held);
-    expect(await store(seal(tableOf(5), 6)), 'the same state of a later leader').toEqual([]);
+    expect(await store(sign(tableOf(5), 6)), 'the same state of a later leader').toEqual([]);
   });
 
   it('rejects a leader if it knows a different one for that term', async () => {
@@ -270,21 +270,21 @@ describe("a voter's replica", () => {
 
   it('rejects an earlier leader after responding to a later one', async () => {
     const { replica, store } = await voter(disks());
-    await store(seal(tableOf(2), 3));
+    await store(sign(tableOf(2), 3));
     await connect(replica)(jobRpc.state, other.peerId, { v: 1, term: term(5) });
-    await expect(store(seal(tableOf(4), 4))).rejects.toMatchObject({ code: 'STALE_TERM' });
-    await expect(store(seal(tableOf(4), 3))).rejects.toMatchObject({ code: 'STALE_TERM' });
+    await expect(store(sign(tableOf(4), 4))).rejects.toMatchObject({ code: 'STALE_TERM' });
+    await expect(store(sign(tableOf(4), 3))).rejects.toMatchObject({ code: 'STALE_TERM' });
     expect(replica.table?.jobs.size).toBe(2);
     const chunk = { v: 1, term: term(4), hashes: [] } as const;
     await expect(connect(replica)(jobRpc.chunk, leader.peerId, chunk)).rejects.toMatchObject({
       code: 'STALE_TERM',
     });
-    expect(await store(seal(tableOf(4), 6))).toEqual([]);
+    expect(await store(sign(tableOf(4), 6))).toEqual([]);
   });
 
   it('reports an error if its manifest is corrupted', async () => {
     const disk = disks();
-    await (await voter(disk)).store(seal(tableOf(5), 3));
+    await (await voter(disk)).store(sign(tableOf(5), 3));
     const [key = ''] = [...disk.keys()].filter((k) => k.endsWith('manifest'));
     disk.get(key)![40]! ^= 1;
     const { replica, store } = await voter(disk);
@@ -292,14 +292,14 @@ describe("a voter's replica", () => {
     await expect(connect(replica)(jobRpc.state, leader.peerId, body)).rejects.toMatchObject({
       code: 'DISK_FAILED',
     });
-    await store(seal(tableOf(5), 4));
+    await store(sign(tableOf(5), 4));
     const { manifest } = await connect(replica)(jobRpc.state, leader.peerId, body);
     expect(manifest).not.toBeNull();
   });
 
   it('repairs a corrupted chunk from the same snapshot', async () => {
     const disk = disks();
-    const snapshot = seal(tableOf(60), 3);
+    const snapshot = sign(tableOf(60), 3);
     await (await voter(disk)).store(snapshot);
     const [key = ''] = [...disk.keys()].filter((k) => k.includes('c/'));
     disk.get(key)![40]! ^= 1;

@@ -12,7 +12,7 @@ const [leader, flood, other] = peers as [PeerId, PeerId, PeerId];
 
 function scene() {
   const submitters = new Submitters(leader);
-  const draft = new TableBatch(EMPTY_TABLE, { term: 1 as Term, time: 0 });
+  const batch = new TableBatch(EMPTY_TABLE, { term: 1 as Term, time: 0 });
   /** Submits `count` jobs and returns how many were accepted. */
   const submit = (from: PeerId, count: number): number => {
     for (let i = 0; i < count; i++) {
@@ -22,12 +22,12 @@ function scene() {
       } catch {
         return i;
       }
-      draft.apply({ type: 'submit', id, kind: 'index', subject: '', leaseMs: 100 });
+      batch.apply({ type: 'submit', id, kind: 'index', subject: '', leaseMs: 100 });
     }
     return count;
   };
   const plan = (present: readonly PeerId[]) =>
-    planJobs(draft.table, {
+    planJobs(batch.table, {
       now: millis(0),
       present: new Set(present),
       members: new Set(peers),
@@ -38,18 +38,18 @@ function scene() {
       orphanMs: 50,
       submitter: (id) => submitters.of(id),
     }).map(({ id }) => id);
-  return { submit, plan, submitters, draft };
+  return { submit, plan, submitters, draft: batch };
 }
 
 describe('a member that submits too many jobs', () => {
   it('leaves capacity for other members and for the leader', () => {
-    const { submit, submitters, draft } = scene();
+    const { submit, submitters, draft: batch } = scene();
     const shared = LIMITS.jobs - LIMITS.jobsOfLeader;
     expect(submit(flood, LIMITS.jobs)).toBe(shared / 2);
     expect(submit(other, 500)).toBe(500);
     expect(submit(leader, LIMITS.jobsOfLeader)).toBe(LIMITS.jobsOfLeader);
     // The quota still applies in the next batch.
-    submitters.count(draft.table);
+    submitters.count(batch.table);
     expect(() => submitters.admit('one more', flood)).toThrow(/jobs of flood are waiting/);
   });
 

@@ -32,9 +32,9 @@ const ended = (
 const release = (attempt: number, id = 'j'): JobChange => ({ type: 'release', id, attempt });
 
 function changeTable(table: JobTable, change: JobChange) {
-  const draft = new TableBatch(table, stamp);
-  const step = draft.apply(change);
-  return { ...step, table: draft.table };
+  const batch = new TableBatch(table, stamp);
+  const step = batch.apply(change);
+  return { ...step, table: batch.table };
 }
 
 function walk(...changes: readonly JobChange[]): {
@@ -54,7 +54,7 @@ const STALE: readonly (readonly [string, readonly JobChange[], ChangeResult])[] 
   ['submitted again', [submit(), submit()], 'same'],
   ['submitted again when done', [submit(), assign(A), ended(A, 1), submit()], 'same'],
   ['assigned twice', [submit(), assign(A), assign(B)], 'superseded'],
-  ['begun by another', [submit(), assign(A), begin(B, 1)], 'superseded'],
+  ['begun by another peer', [submit(), assign(A), begin(B, 1)], 'superseded'],
   [
     'begun under an old attempt',
     [submit(), assign(A), release(1), assign(A), begin(A, 1)],
@@ -62,7 +62,7 @@ const STALE: readonly (readonly [string, readonly JobChange[], ChangeResult])[] 
   ],
   ['begun while open', [submit(), begin(A, 0)], 'superseded'],
   ['begun twice', [submit(), assign(A), begin(A, 1), begin(A, 1)], 'same'],
-  ['done by a stranger', [submit(), assign(A), ended(B, 1)], 'superseded'],
+  ['reported done by a peer that never owned it', [submit(), assign(A), ended(B, 1)], 'superseded'],
   ['done by the owner under a later attempt', [submit(), assign(A), ended(A, 2)], 'superseded'],
   ['done twice', [submit(), assign(A), ended(A, 1), ended(A, 1)], 'same'],
   [
@@ -147,8 +147,8 @@ describe('the job table', () => {
   });
 
   it('evicts the job that ended first when it is full, and is busy if none has ended', () => {
-    const draft = new TableBatch(EMPTY_TABLE, stamp);
-    const feed = (change: JobChange) => void draft.apply(change);
+    const batch = new TableBatch(EMPTY_TABLE, stamp);
+    const feed = (change: JobChange) => void batch.apply(change);
     for (let i = 0; i < LIMITS.jobs; i++) feed(submit(`j${i}`));
     expect(() => feed(submit('more'))).toThrow(expect.objectContaining({ code: 'BUSY' }));
     for (const id of ['j7', 'j3']) {
@@ -156,7 +156,7 @@ describe('the job table', () => {
       feed(ended(A, 1, 'done', id));
     }
     feed(submit('more'));
-    const { table } = draft;
+    const { table } = batch;
     expect(table.jobs.size).toBe(LIMITS.jobs);
     expect([table.jobs.has('j7'), table.jobs.has('j3'), table.jobs.has('more')]).toEqual([
       ...[false, true, true],
@@ -170,10 +170,10 @@ describe('the job table', () => {
     const kind = fc.constantFrom(...kinds);
     // Generate mostly changes that match the job's state, and enough that do not.
     const lag = fc.constantFrom(0, 0, 0, 0, 1, 2, -1);
-    const wish = fc.record({ id, peer, kind, lag, own: fc.integer({ min: 0, max: 3 }) });
+    const request = fc.record({ id, peer, kind, lag, own: fc.integer({ min: 0, max: 3 }) });
     const changeFor = (
       table: JobTable,
-      w: typeof wish extends fc.Arbitrary<infer T> ? T : never,
+      w: typeof request extends fc.Arbitrary<infer T> ? T : never,
     ) => {
       const job = table.jobs.get(w.id);
       const n = Math.max(0, (job?.attempt ?? 0) - w.lag);
@@ -188,7 +188,7 @@ describe('the job table', () => {
     let byEarlier = 0;
     let finished = 0;
     fc.assert(
-      fc.property(fc.array(wish, { minLength: 10, maxLength: 60 }), (wishes) => {
+      fc.property(fc.array(request, { minLength: 10, maxLength: 60 }), (wishes) => {
         const owners = new Map<string, PeerId>();
         const done = new Map<string, Job>();
         let table = EMPTY_TABLE;

@@ -19,15 +19,15 @@ beforeAll(async () => {
 });
 
 function tableOf(count: number): JobTable {
-  const draft = new TableBatch(EMPTY_TABLE, { term: 1 as Term, time: 5 });
+  const batch = new TableBatch(EMPTY_TABLE, { term: 1 as Term, time: 5 });
   for (let i = 0; i < count; i++) {
     const subject = 'x'.repeat(900);
-    draft.apply({ type: 'submit', id: `job-${i}`, kind: 'repair', subject, leaseMs: 1_000 });
+    batch.apply({ type: 'submit', id: `job-${i}`, kind: 'repair', subject, leaseMs: 1_000 });
   }
-  return draft.table;
+  return batch.table;
 }
 
-const seal = (count: number, term: number): Snapshot =>
+const sign = (count: number, term: number): Snapshot =>
   signSnapshot(tableOf(count), term as Term, leader, clusterId);
 
 /** A voter's scripted responses. */
@@ -92,9 +92,9 @@ describe('a new leader that recovers the job table', () => {
     const { found } = await run(
       [A, B, C],
       fakes(
-        [A, { snapshot: seal(9, 3) }],
-        [B, { snapshot: seal(4, 5) }],
-        [C, { snapshot: seal(6, 5) }],
+        [A, { snapshot: sign(9, 3) }],
+        [B, { snapshot: sign(4, 5) }],
+        [C, { snapshot: sign(6, 5) }],
       ),
     );
     expect(found.from).toBe(C);
@@ -102,7 +102,7 @@ describe('a new leader that recovers the job table', () => {
   });
 
   it('needs responses from a majority of the voters', async () => {
-    const known = fakes([A, { snapshot: seal(5, 3) }], [D, { snapshot: seal(5, 3) }]);
+    const known = fakes([A, { snapshot: sign(5, 3) }], [D, { snapshot: sign(5, 3) }]);
     const alone = run([A, B, C], known, [A, D]);
     await expect(alone).rejects.toMatchObject({ code: 'NO_QUORUM', details: { have: 1, need: 2 } });
     const silent = new Map(known).set(B, { fails: 'PEER_UNREACHABLE' });
@@ -112,21 +112,21 @@ describe('a new leader that recovers the job table', () => {
   });
 
   it("uses a former voter's replica if it is newer", async () => {
-    const known = fakes([A, { snapshot: seal(5, 3) }], [D, { snapshot: seal(7, 4) }]);
+    const known = fakes([A, { snapshot: sign(5, 3) }], [D, { snapshot: sign(7, 4) }]);
     expect((await run([A, B, C], known, [A, B, C, D])).found.from).toBe(D);
   });
 
   it('stops if a voter knows a newer leader', async () => {
     const late = run([A, B, C], fakes([B, { fails: 'STALE_TERM' }]));
     await expect(late).rejects.toMatchObject({ code: 'STALE_TERM' });
-    const later = run([A, B, C], fakes([A, { snapshot: seal(5, 3), chunks: 'stale' }]));
+    const later = run([A, B, C], fakes([A, { snapshot: sign(5, 3), chunks: 'stale' }]));
     await expect(later).rejects.toMatchObject({ code: 'STALE_TERM' });
   });
 
   it.each(['bent', 'none', 'down'] as const)(
     'fetches a chunk again from another holder when the first one is %s',
     async (chunks) => {
-      const snapshot = seal(60, 3);
+      const snapshot = sign(60, 3);
       expect(snapshot.chunks.size).toBeGreaterThan(1);
       const known = fakes([A, { snapshot, chunks }], [B, { snapshot }], [C, { snapshot }]);
       const { found, asked } = await run([A, B, C], known);
@@ -137,10 +137,10 @@ describe('a new leader that recovers the job table', () => {
   );
 
   it('also fetches chunks from members with an older replica', async () => {
-    const draft = new TableBatch(tableOf(200), { term: 1 as Term, time: 5 });
-    draft.apply({ type: 'assign', id: 'job-5', owner: leader.peerId });
-    const newer = signSnapshot(draft.table, 3 as Term, leader, clusterId);
-    const known = fakes([A, { snapshot: newer, chunks: 'bent' }], [B, { snapshot: seal(200, 3) }]);
+    const batch = new TableBatch(tableOf(200), { term: 1 as Term, time: 5 });
+    batch.apply({ type: 'assign', id: 'job-5', owner: leader.peerId });
+    const newer = signSnapshot(batch.table, 3 as Term, leader, clusterId);
+    const known = fakes([A, { snapshot: newer, chunks: 'bent' }], [B, { snapshot: sign(200, 3) }]);
     // The corrupted chunk is requested first. The table is complete only if B has that chunk.
     const outcome = await run([A, B, C], known);
     expect(outcome.asked).toContain(B);
@@ -148,8 +148,8 @@ describe('a new leader that recovers the job table', () => {
   });
 
   it('does not count a voter with an incomplete replica', async () => {
-    const broken: Fake = { snapshot: seal(60, 5), chunks: 'bent' };
-    const known = fakes([A, broken], [B, { snapshot: seal(4, 4) }]);
+    const broken: Fake = { snapshot: sign(60, 5), chunks: 'bent' };
+    const known = fakes([A, broken], [B, { snapshot: sign(4, 4) }]);
     const { found } = await run([A, B, C], known);
     expect(found.from).toBe(B);
     await expect(run([A, B, C], known, [A, B])).rejects.toMatchObject({ code: 'NO_QUORUM' });
@@ -158,7 +158,7 @@ describe('a new leader that recovers the job table', () => {
   it('does not count a voter whose manifest has a newer schema or no valid signature', async () => {
     const newer = leader.seal(`bzzz/${clusterId}/snapshot/1`, encode({ schemaVersion: 2 }));
     for (const manifest of [newer, new Uint8Array(40)]) {
-      const known = fakes([A, { manifest }], [B, { snapshot: seal(4, 4) }]);
+      const known = fakes([A, { manifest }], [B, { snapshot: sign(4, 4) }]);
       expect((await run([A, B, C], known)).found.from).toBe(B);
       await expect(run([A, B, C], known, [A, B])).rejects.toMatchObject({ code: 'NO_QUORUM' });
     }
@@ -177,6 +177,6 @@ it.each([
 });
 
 it('does not blame a voter for an incomplete list when the term ends during the transfer', async () => {
-  const fakes = new Map<PeerId, Fake>([[A, { snapshot: seal(3, 1), chunks: 'aborted' }]]);
+  const fakes = new Map<PeerId, Fake>([[A, { snapshot: sign(3, 1), chunks: 'aborted' }]]);
   await expect(run([A, B, C], fakes)).rejects.toMatchObject({ code: 'LEADERSHIP_LOST' });
 });

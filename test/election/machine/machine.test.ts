@@ -4,7 +4,7 @@
 import { describe, expect, it } from 'vitest';
 import { millis } from '../../../src/base/brands.ts';
 import { wakeAt } from '../../../src/election/machine/machine.ts';
-import { Cluster, NOTHING } from '../harness.ts';
+import { Cluster, EMPTY_HARD_STATE } from '../harness.ts';
 import {
   admit,
   beat,
@@ -20,7 +20,7 @@ import {
   term,
   vote,
 } from '../messages.ts';
-import { RUBBISH, transcript } from '../transcript.ts';
+import { GARBAGE, transcript } from '../transcript.ts';
 
 const three = (): Cluster => {
   const cluster = new Cluster({ voters: 'ABC' });
@@ -31,45 +31,45 @@ const three = (): Cluster => {
 describe('the election machine', () => {
   it('ignores messages from non-members', () => {
     const cluster = three();
-    cluster.say('X', 'B', vote(9));
-    expect(cluster.told()).toEqual(transcript`
+    cluster.inject('X', 'B', vote(9));
+    expect(cluster.takeTranscript()).toEqual(transcript`
       X -> B: vote 9 @4
       B: ignores vote of X: not a member
     `);
-    expect(cluster.mail).toEqual([]);
+    expect(cluster.inFlight).toEqual([]);
     expect(cluster.host('B').disk.term).toBe(1);
   });
 
   it('replies to a stale heartbeat with the newer term', () => {
     const cluster = three();
-    cluster.say('A', 'B', beat(7));
-    cluster.mail.length = 0;
-    cluster.told();
-    cluster.say('C', 'B', beat(6, { round: 3 }));
-    expect(cluster.told()).toEqual(transcript`
+    cluster.inject('A', 'B', beat(7));
+    cluster.inFlight.length = 0;
+    cluster.takeTranscript();
+    cluster.inject('C', 'B', beat(6, { round: 3 }));
+    expect(cluster.takeTranscript()).toEqual(transcript`
       C -> B: beat 6 #3 @4
       B: ignores beat of C: term 6 after 7
     `);
-    expect(cluster.answer('B')).toEqual(beatReply(7, 3));
+    expect(cluster.takeReply('B')).toEqual(beatReply(7, 3));
   });
 
   it('does not reply to other stale messages', () => {
     const cluster = three();
-    cluster.say('A', 'B', beat(7));
-    cluster.mail.length = 0;
-    cluster.told();
-    cluster.say('C', 'B', { type: 'entry', term: term(6), entry: RUBBISH });
-    cluster.say('A', 'B', stand(6));
+    cluster.inject('A', 'B', beat(7));
+    cluster.inFlight.length = 0;
+    cluster.takeTranscript();
+    cluster.inject('C', 'B', { type: 'entry', term: term(6), entry: GARBAGE });
+    cluster.inject('A', 'B', stand(6));
     expect(cluster.effectsOf('B', 'ignored').map(({ what }) => what)).toEqual(['entry', 'stand']);
     expect(cluster.effectsOf('B', 'append')).toEqual([]);
-    expect(cluster.mail).toEqual([]);
+    expect(cluster.inFlight).toEqual([]);
   });
 
   it('ignores a second leader in the same term', () => {
     const cluster = three();
-    cluster.say('C', 'B', beat(1));
-    cluster.say('C', 'A', beat(1));
-    expect(cluster.told()).toEqual(transcript`
+    cluster.inject('C', 'B', beat(1));
+    cluster.inject('C', 'A', beat(1));
+    expect(cluster.takeTranscript()).toEqual(transcript`
       C -> B: beat 1 #1 @4
       B: ignores beat of C: term 1 has another leader
       C -> A: beat 1 #1 @4
@@ -80,8 +80,8 @@ describe('the election machine', () => {
 
   it('persists a higher term and follows its leader, even if it is a leader itself', () => {
     const cluster = three();
-    cluster.say('B', 'A', beat(5));
-    expect(cluster.told()).toEqual(transcript`
+    cluster.inject('B', 'A', beat(5));
+    expect(cluster.takeTranscript()).toEqual(transcript`
       B -> A: beat 5 #1 @4
       A: deposed 1 (split-brain)
       A: leader none (split-brain)
@@ -99,10 +99,10 @@ describe('the election machine', () => {
     cluster.propose('B', 'w', demote('A'));
     cluster.settle();
     cluster.heal();
-    cluster.told();
+    cluster.takeTranscript();
     // This holds whatever term it claims to lead.
-    cluster.say('A', 'C', beat(9));
-    expect(cluster.told().slice(0, 2)).toEqual(transcript`
+    cluster.inject('A', 'C', beat(9));
+    expect(cluster.takeTranscript().slice(0, 2)).toEqual(transcript`
       A -> C: beat 9 #1 @4
       C: ignores beat of A: it is no voter by the roster here
     `);
@@ -120,9 +120,9 @@ describe('the election machine', () => {
     cluster.input('A', { type: 'transfer', id: 't', to: peer('D'), force: true });
     cluster.settle();
     cluster.heal();
-    cluster.told();
+    cluster.takeTranscript();
     cluster.run(100);
-    expect(cluster.told()).toEqual(
+    expect(cluster.takeTranscript()).toEqual(
       expect.arrayContaining([
         ...transcript`
         B: ignores beat of D: it is no voter by the roster here
@@ -140,10 +140,10 @@ describe('a member that is not a voter', () => {
     const cluster = new Cluster({ voters: 'A', others: 'D' });
     cluster.start();
     cluster.run(0);
-    cluster.told();
-    cluster.say('A', 'D', beat(4, { epoch: epoch(1) }));
-    cluster.say('A', 'D', beat(3, { epoch: epoch(1) }));
-    expect(cluster.told()).toEqual(transcript`
+    cluster.takeTranscript();
+    cluster.inject('A', 'D', beat(4, { epoch: epoch(1) }));
+    cluster.inject('A', 'D', beat(3, { epoch: epoch(1) }));
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A -> D: beat 4 #1 @1
       D: keeps 4 for nobody
       D: leader A in 4 (start)
@@ -159,9 +159,9 @@ describe('a member that is not a voter', () => {
     cluster.input('D', { type: 'campaign', trigger: 'manual' });
     cluster.pass(60_000);
     cluster.tick('D');
-    cluster.say('A', 'D', vote(1, { epoch: epoch(1) }));
+    cluster.inject('A', 'D', vote(1, { epoch: epoch(1) }));
     expect(cluster.effectsOf('D', 'persist')).toEqual([]);
-    expect(cluster.answer('D')).toMatchObject({ refusal: 'ineligible', vote: null });
+    expect(cluster.takeReply('D')).toMatchObject({ refusal: 'ineligible', vote: null });
   });
 
   it('forgets a silent leader after three timeouts, without campaigning', () => {
@@ -169,11 +169,11 @@ describe('a member that is not a voter', () => {
     cluster.start();
     cluster.run(0);
     cluster.kill('A');
-    cluster.told();
+    cluster.takeTranscript();
     cluster.run(1_499);
-    expect(cluster.told()).toEqual([]);
+    expect(cluster.takeTranscript()).toEqual([]);
     cluster.run(1);
-    expect(cluster.told()).toEqual(transcript`D: leader none (timeout)`);
+    expect(cluster.takeTranscript()).toEqual(transcript`D: leader none (timeout)`);
     expect(wakeAt(cluster.state('D'))).toBe(Number.POSITIVE_INFINITY);
   });
 
@@ -181,16 +181,16 @@ describe('a member that is not a voter', () => {
     const cluster = new Cluster({ voters: 'A', others: 'D' });
     cluster.start();
     cluster.run(0);
-    cluster.told();
+    cluster.takeTranscript();
     cluster.link('D', 'A', false);
-    expect(cluster.told()).toEqual(transcript`D: leader none (closed)`);
+    expect(cluster.takeTranscript()).toEqual(transcript`D: leader none (closed)`);
     expect(wakeAt(cluster.state('D'))).toBe(Number.POSITIVE_INFINITY);
   });
 
   it('adopts a higher term from a late reply, without campaigning', () => {
     const cluster = new Cluster({ voters: 'A', others: 'D' });
     cluster.start('D');
-    cluster.say('A', 'D', preVoteReply(6, 'term', { epoch: epoch(1) }));
+    cluster.inject('A', 'D', preVoteReply(6, 'term', { epoch: epoch(1) }));
     expect(cluster.host('D').disk.term).toBe(6);
     expect(wakeAt(cluster.state('D'))).toBe(Number.POSITIVE_INFINITY);
   });
@@ -201,7 +201,7 @@ describe('closed and new connections', () => {
     const cluster = three();
     cluster.link('B', 'C', false);
     cluster.link('A', 'C', false);
-    expect(cluster.told()).toEqual([]);
+    expect(cluster.takeTranscript()).toEqual([]);
     expect(cluster.leaders()).toBe('A:A1 B:A1 C:A1');
   });
 
@@ -221,9 +221,9 @@ describe('closed and new connections', () => {
   it('get a heartbeat from the leader only', () => {
     const cluster = three();
     cluster.link('B', 'C', true);
-    expect(cluster.mail).toEqual([]);
+    expect(cluster.inFlight).toEqual([]);
     cluster.link('A', 'C', true);
-    expect(cluster.answer('A')).toMatchObject({ type: 'beat', term: 1, epoch: 4 });
+    expect(cluster.takeReply('A')).toMatchObject({ type: 'beat', term: 1, epoch: 4 });
   });
 });
 
@@ -232,8 +232,8 @@ describe('a restart', () => {
     const cluster = three();
     cluster.kill('B');
     cluster.start('B');
-    cluster.say('C', 'B', vote(2));
-    expect(cluster.answer('B')).toMatchObject({ refusal: 'led' });
+    cluster.inject('C', 'B', vote(2));
+    expect(cluster.takeReply('B')).toMatchObject({ refusal: 'led' });
     expect(cluster.host('B').disk.term).toBe(1);
   });
 
@@ -242,14 +242,14 @@ describe('a restart', () => {
     cluster.start();
     cluster.pass(700);
     cluster.host('B').diesBefore = 'send';
-    cluster.say('A', 'B', vote(1));
+    cluster.inject('A', 'B', vote(1));
     expect(cluster.host('B').disk).toMatchObject({ term: 1, votedFor: 'A' });
     cluster.start('B');
     cluster.pass(700);
-    cluster.say('C', 'B', vote(1));
-    expect(cluster.answer('B')).toMatchObject({ refusal: 'term', vote: null });
-    cluster.say('A', 'B', vote(1));
-    expect(cluster.answer('B')).toMatchObject({ refusal: null });
+    cluster.inject('C', 'B', vote(1));
+    expect(cluster.takeReply('B')).toMatchObject({ refusal: 'term', vote: null });
+    cluster.inject('A', 'B', vote(1));
+    expect(cluster.takeReply('B')).toMatchObject({ refusal: null });
   });
 
   it('forgets a vote that was neither stored nor sent', () => {
@@ -257,23 +257,23 @@ describe('a restart', () => {
     cluster.start();
     cluster.pass(700);
     cluster.host('B').diesBefore = 'persist';
-    cluster.say('A', 'B', vote(1));
+    cluster.inject('A', 'B', vote(1));
     cluster.start('B');
     cluster.pass(700);
-    cluster.say('C', 'B', vote(1));
-    expect(cluster.answer('B')).toMatchObject({ refusal: null });
+    cluster.inject('C', 'B', vote(1));
+    expect(cluster.takeReply('B')).toMatchObject({ refusal: null });
   });
 
   it('with a roster of a higher term leads to a campaign in a term above both', () => {
     const cluster = new Cluster({ voters: 'ABC' });
-    cluster.host('A').disk = { ...NOTHING, term: term(5) };
+    cluster.host('A').disk = { ...EMPTY_HARD_STATE, term: term(5) };
     cluster.elect('A');
     cluster.propose('A', 'w', admit('D'));
     cluster.settle();
     expect(cluster.host('B').chain.facts.term).toBe(6);
     for (const name of 'ABC') cluster.kill(name);
     // As after a recovery: these two have the roster, but have never heard from its leader.
-    for (const name of 'BC') cluster.host(name).disk = { ...NOTHING };
+    for (const name of 'BC') cluster.host(name).disk = { ...EMPTY_HARD_STATE };
     cluster.start('BC');
     cluster.run(700);
     expect(cluster.effectsOf('B', 'elected')).toMatchObject([{ term: 7 }]);
@@ -293,7 +293,7 @@ describe('a requested campaign', () => {
     const cluster = three();
     cluster.input('B', { type: 'campaign', trigger: 'manual' });
     cluster.run(10);
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       B -> A: pre-vote 2 @4
       B -> C: pre-vote 2 @4
       A -> B: pre-vote-reply 1 led
@@ -349,7 +349,7 @@ describe('a roster change', () => {
     const roster = { ...cluster.host('A').chain.facts, term: term(5) };
     cluster.host('A').override = { roster };
     cluster.input('A', { type: 'roster' });
-    expect(cluster.told()).toEqual(transcript`
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A: deposed 1 (quorum)
       A: leader none (quorum)
       A: keeps 5 for nobody
@@ -373,9 +373,9 @@ describe('a roster change', () => {
     expect(cluster.host('C').chain.epoch).toBe(5);
     cluster.kill('A');
     cluster.link('C', 'A', false);
-    cluster.told();
+    cluster.takeTranscript();
     cluster.run(60_000);
-    expect(cluster.told().filter((line) => line.startsWith('C'))).toEqual([]);
+    expect(cluster.takeTranscript().filter((line) => line.startsWith('C'))).toEqual([]);
     expect(cluster.role('C')).toBe('follower');
     expect(cluster.host('C').disk.term).toBe(1);
   });
@@ -393,9 +393,9 @@ describe('a roster change', () => {
 describe('a TimeoutNow message', () => {
   it('is accepted from the leader of this term only', () => {
     const cluster = three();
-    cluster.say('C', 'B', stand(1));
-    cluster.say('A', 'B', stand(2));
-    expect(cluster.told()).toEqual(transcript`
+    cluster.inject('C', 'B', stand(1));
+    cluster.inject('A', 'B', stand(2));
+    expect(cluster.takeTranscript()).toEqual(transcript`
       C -> B: stand 1
       B: ignores stand of C: it does not lead
       A -> B: stand 2
@@ -408,9 +408,9 @@ describe('a TimeoutNow message', () => {
     const cluster = new Cluster({ voters: 'A', others: 'D' });
     cluster.start();
     cluster.run(0);
-    cluster.told();
-    cluster.say('A', 'D', stand(1));
-    expect(cluster.told()).toEqual(transcript`
+    cluster.takeTranscript();
+    cluster.inject('A', 'D', stand(1));
+    expect(cluster.takeTranscript()).toEqual(transcript`
       A -> D: stand 1
       D: ignores stand of A: this host is no voter
     `);
@@ -429,15 +429,19 @@ describe('a proposal', () => {
 
   it('from a lower term gets the newer term in reply, and no signature', () => {
     const cluster = three();
-    cluster.say('A', 'B', beat(7));
-    cluster.say('A', 'B', proposal(1, body(cluster)));
-    expect(cluster.answer('B')).toMatchObject({ type: 'propose-reply', term: 7, signature: null });
+    cluster.inject('A', 'B', beat(7));
+    cluster.inject('A', 'B', proposal(1, body(cluster)));
+    expect(cluster.takeReply('B')).toMatchObject({
+      type: 'propose-reply',
+      term: 7,
+      signature: null,
+    });
     expect(cluster.host('B').disk.accepted).toBeNull();
   });
 
   it('from a higher term makes the receiver follow its sender', () => {
     const cluster = three();
-    cluster.say('C', 'B', proposal(3, body(cluster)));
+    cluster.inject('C', 'B', proposal(3, body(cluster)));
     expect(cluster.host('B').disk).toMatchObject({ term: 3, accepted: { ballot: 3 } });
     expect(cluster.state('B').leader).toEqual({ leader: 'C', term: 3 });
   });
@@ -457,7 +461,7 @@ describe('the election timer', () => {
 
   it('staggers campaigns by rank, with jitter', () => {
     const cluster = new Cluster({ voters: 'ABC' });
-    cluster.chance = 0.5;
+    cluster.jitter = 0.5;
     cluster.host('C').ranking = [peer('A'), peer('B')];
     cluster.start();
     expect([...'ABC'].map((name) => wakeAt(cluster.state(name)))).toEqual([525, 625, 725]);

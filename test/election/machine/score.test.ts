@@ -40,12 +40,12 @@ describe('the score components', () => {
     ['an hour', { connectedMs: HOUR }, { uptime: 1 }],
     ['a year', { connectedMs: 9_000 * HOUR }, { uptime: 1 }],
     [
-      'one of four words, and others',
+      'one of four known capabilities, plus unknown ones',
       { capabilities: { suites: ['ed25519', 'rsa'], protocols: ['x'] } },
       { capabilities: 0.25 },
     ],
     ['all words', { capabilities: known }, { capabilities: 1 }],
-    ['no word about itself', { capabilities: null, resources: null }, { resources: 0 }],
+    ['no self-reported data', { capabilities: null, resources: null }, { resources: 0 }],
     [
       'half the memory, half the load',
       { resources: { freeMemory: 0.5, cpus: 8, load1: 4 } },

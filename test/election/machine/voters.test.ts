@@ -115,7 +115,7 @@ describe('adding voters', () => {
     ['a temporary member', { role: 'temporary' }],
     ['an observer', { role: 'observer' }],
     ['one that opted out', { noVoter: true }],
-    ['one that is away', { awayMs: 1 }],
+    ['one that is disconnected', { awayMs: 1 }],
     ['one whose roster is old', { behind: 2 }],
   ])('ignores %s', (_what, extra) => {
     expect(plan({ voters: ['a'], hosts: [...hosts('ab'), host('c', extra)] })).toBe('-');
@@ -275,9 +275,9 @@ describe('starting from any roster', () => {
   it('the same holds while hosts connect and disconnect', () => {
     const step = fc.tuple(...NAMES.map(anyHost));
     fc.assert(
-      fc.property(anyWorld, fc.array(step, { minLength: 1, maxLength: 12 }), (first, weather) => {
+      fc.property(anyWorld, fc.array(step, { minLength: 1, maxLength: 12 }), (first, outages) => {
         let world = first;
-        for (const now of weather) {
+        for (const now of outages) {
           world = { ...world, hosts: now };
           const change = planVoters(factsOf(world));
           if (change === undefined) continue;

@@ -44,20 +44,20 @@ const sorted = (peers: readonly PeerId[]) => [...peers].sort(compareText);
 
 describe('a signed vote', () => {
   it('yields its content and voter when verified', () => {
-    const sealed = signVote(CLUSTER_ID, ben, vote());
-    expect(openVote(CLUSTER_ID, sealed)).toEqual({ ...vote(), voter: ben.peerId });
-    expect(sealed.length).toBeLessThanOrEqual(LIMITS.voteBytes);
+    const signed = signVote(CLUSTER_ID, ben, vote());
+    expect(openVote(CLUSTER_ID, signed)).toEqual({ ...vote(), voter: ben.peerId });
+    expect(signed.length).toBeLessThanOrEqual(LIMITS.voteBytes);
   });
 
   it('is invalid in another cluster, for another purpose, or if altered', () => {
-    const sealed = signVote(CLUSTER_ID, ben, vote());
-    expect(() => openVote(OTHER_ID, sealed)).toThrow(/signature/);
+    const signed = signVote(CLUSTER_ID, ben, vote());
+    expect(() => openVote(OTHER_ID, signed)).toThrow(/signature/);
     const other = ben.seal(`bzzz/${CLUSTER_ID}/announce/1`, encode({ ...vote() }));
     expect(() => openVote(CLUSTER_ID, other)).toThrow(/signature/);
     expect(() => openVote(CLUSTER_ID, new Uint8Array(LIMITS.voteBytes + 1))).toThrow(/at most/);
     fc.assert(
-      fc.property(fc.nat(sealed.length * 8 - 1), (bit) => {
-        const altered = new Uint8Array(sealed);
+      fc.property(fc.nat(signed.length * 8 - 1), (bit) => {
+        const altered = new Uint8Array(signed);
         altered[bit >> 3] = (altered[bit >> 3] ?? 0) ^ (1 << (bit & 7));
         expect(() => openVote(CLUSTER_ID, altered)).toThrow();
       }),
@@ -66,7 +66,7 @@ describe('a signed vote', () => {
   });
 
   it('must match its schema and size limit, even with a valid signature', () => {
-    const seal = (value: unknown) => ben.seal(`bzzz/${CLUSTER_ID}/vote/1`, encode(value));
+    const sign = (value: unknown) => ben.seal(`bzzz/${CLUSTER_ID}/vote/1`, encode(value));
     const bad = [
       { ...vote(), term: 0 },
       { ...vote(), term: 1.5 },
@@ -76,7 +76,7 @@ describe('a signed vote', () => {
       { term: 7, epoch: 0 },
       'vote',
     ];
-    for (const value of bad) expect(() => openVote(CLUSTER_ID, seal(value))).toThrow(/^vote/);
+    for (const value of bad) expect(() => openVote(CLUSTER_ID, sign(value))).toThrow(/^vote/);
     expect(() => openVote(CLUSTER_ID, new Uint8Array(LIMITS.voteBytes + 1))).toThrow(/at most 512/);
     expect(() => signVote(CLUSTER_ID, ben, vote({ term: 0 }))).toThrow(/at least 1/);
   });
@@ -131,15 +131,19 @@ describe('a leader certificate', () => {
     ['one vote of two', 'too-few', rawCertificate(votesBy([ada], { epoch: 2 }), { epoch: 2 })],
     ['one vote twice', 'order', rawCertificate([first, first])],
     ['votes in another order', 'order', rawCertificate([second, first])],
-    ['a vote for another', 'candidate', rawCertificate(votesBy([ada, ben], { candidate: cyd }))],
+    [
+      'a vote for another candidate',
+      'candidate',
+      rawCertificate(votesBy([ada, ben], { candidate: cyd })),
+    ],
     ['a vote of another term', 'term', rawCertificate(votesBy([ada, ben], { term: 6 }))],
     ['a vote of another epoch', 'epoch', rawCertificate(votesBy([ada, ben], { epoch: 2 }))],
     ['another term than its votes', 'term', rawCertificate(good, { term: 8 })],
     ['another leader than its votes', 'candidate', rawCertificate(good, { leader: ben.peerId })],
     ['another epoch than its votes', 'epoch', rawCertificate(good, { epoch: 5 })],
-    ['a vote of a member that is no voter', 'voter', rawCertificate(votesBy([ada, ben, dov]))],
+    ['a vote from a non-voter', 'voter', rawCertificate(votesBy([ada, ben, dov]))],
     [
-      'a leader that is no voter',
+      'a leader that is not a voter',
       'leader',
       rawCertificate(votesBy([ada, ben], { candidate: dov }), { leader: dov.peerId }),
     ],
@@ -152,12 +156,12 @@ describe('a leader certificate', () => {
       }),
     ],
     [
-      'a vote that became one later',
+      'a vote from a later voter',
       'voter',
       rawCertificate(votesBy([ada, ben, cyd], { epoch: 2 }), { epoch: 2 }),
     ],
     ['votes of another cluster', 'seal', rawCertificate(votesBy([ada, ben], {}, OTHER_ID))],
-    ['a vote that is none', 'seal', rawCertificate([new Uint8Array(40), first])],
+    ['a malformed vote', 'seal', rawCertificate([new Uint8Array(40), first])],
     [
       'an epoch beyond the roster',
       'epoch-unknown',
@@ -166,7 +170,7 @@ describe('a leader certificate', () => {
     ['term 0', 'form', rawCertificate(good, { term: 0 })],
     ['no votes', 'form', rawCertificate([])],
     ['another version', 'form', rawCertificate(good, { v: 2 })],
-    ['more votes than voters can be', 'form', rawCertificate(Array(17).fill(first))],
+    ['more votes than the voter limit', 'form', rawCertificate(Array(17).fill(first))],
     ['too many bytes', 'form', new Uint8Array(LIMITS.leaderCertificateBytes + 1)],
     ['no CBOR', 'form', new Uint8Array([0xff])],
     ['nothing', 'form', new Uint8Array()],

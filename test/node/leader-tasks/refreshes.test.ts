@@ -89,7 +89,7 @@ describe('a refresh job', () => {
   it.each(['release', `${'ab'.repeat(32)}@3`])(
     "for %s can be requested only by the key's holders and requesters",
     (key) => {
-      for (const asker of [holder, requester]) checkRefresher(party, asker, key);
+      for (const peer of [holder, requester]) checkRefresher(party, peer, key);
       expect(() => checkRefresher(party, observer, key)).toThrow(
         expect.objectContaining({
           code: 'REFUSED_BY_POLICY',

@@ -28,11 +28,11 @@ async function failAfter(clock: Clock, ms: number, code: ErrorCode = 'TIMEOUT'):
 
 /** Runs a task for three minutes and returns the faults that the watchdog reported. */
 async function faultsOf(
-  dutyOn: (clock: Clock) => LeaderTask,
+  createTask: (clock: Clock) => LeaderTask,
   clock: TestClock = testClock(),
   eachStep: (ms: number, runner: LeaderTaskRunner) => void = () => {},
 ): Promise<readonly string[]> {
-  const runner = new LeaderTaskRunner(dutyOn(clock), { clock, log: quietLogger });
+  const runner = new LeaderTaskRunner(createTask(clock), { clock, log: quietLogger });
   const faults = new Set<string>();
   runner.promote(1 as Term);
   for (let ms = 0; ms < 3 * MINUTE; ms += 250) {
@@ -61,23 +61,23 @@ describe('the key refresh task', () => {
     isRefreshable: true,
   });
   const keys = () => ['a', 'b', 'c'].map(due);
-  const duty = (everyMs: number | undefined, submit: (clock: Clock) => Promise<unknown>) => {
+  const task = (everyMs: number | undefined, submit: (clock: Clock) => Promise<unknown>) => {
     return (clock: Clock) =>
       refreshTask(() => everyMs, { keys, submit: () => submit(clock), clock, log: quietLogger });
   };
 
   it('is healthy while it sleeps between two checks', async () => {
-    expect(await faultsOf(duty(undefined, never))).toEqual([]);
-    expect(await faultsOf(duty(60 * MINUTE, async () => {}))).toEqual([]);
+    expect(await faultsOf(task(undefined, never))).toEqual([]);
+    expect(await faultsOf(task(60 * MINUTE, async () => {}))).toEqual([]);
   });
 
   it('is healthy while several submissions time out', async () => {
     const submit = (clock: Clock) => failAfter(clock, JOB_DEFAULTS.submitMs);
-    expect(await faultsOf(duty(60 * MINUTE, submit))).toEqual([]);
+    expect(await faultsOf(task(60 * MINUTE, submit))).toEqual([]);
   });
 
   it('is stalled when a submission never ends', async () => {
-    expect(await faultsOf(duty(60 * MINUTE, never))).toEqual(['keys: stalled']);
+    expect(await faultsOf(task(60 * MINUTE, never))).toEqual(['keys: stalled']);
   });
 
   it('is not blamed for time in which the process was suspended', async () => {
@@ -87,7 +87,7 @@ describe('the key refresh task', () => {
     const suspend = (ms: number): void => {
       if (ms === 10_000) suspendedMs = 60 * MINUTE;
     };
-    expect(await faultsOf(duty(undefined, never), clock, suspend)).toEqual([]);
+    expect(await faultsOf(task(undefined, never), clock, suspend)).toEqual([]);
   });
 });
 
@@ -95,7 +95,7 @@ describe('the voters task', () => {
   /**
    * Creates the task for a leader with two spare members, so that it keeps proposing a promotion.
    */
-  const duty = (propose: (clock: Clock) => Promise<unknown>) => (clock: Clock) => {
+  const task = (propose: (clock: Clock) => Promise<unknown>) => (clock: Clock) => {
     const members = new Map([A, B, C].map((peerId) => [peerId, { peerId, role: 'persistent' }]));
     const announcement = { rosterEpoch: 2 };
     const deps = {
@@ -121,27 +121,27 @@ describe('the voters task', () => {
   };
 
   it('is healthy while a roster change times out', async () => {
-    expect(await faultsOf(duty((clock) => failAfter(clock, 15_000)))).toEqual([]);
+    expect(await faultsOf(task((clock) => failAfter(clock, 15_000)))).toEqual([]);
   });
 
   it('is reported as late to stop only if it outlasts that timeout', async () => {
     const demote = (ms: number, runner: LeaderTaskRunner): void => {
       if (ms === 1_000) void runner.demote(1 as Term);
     };
-    const timesOut = duty((clock) => failAfter(clock, 15_000));
+    const timesOut = task((clock) => failAfter(clock, 15_000));
     expect(await faultsOf(timesOut, testClock(), demote)).toEqual([]);
-    expect(await faultsOf(duty(never), testClock(), demote)).toEqual(['voters: late stop']);
+    expect(await faultsOf(task(never), testClock(), demote)).toEqual(['voters: late stop']);
   });
 
   it('is stalled when a change never ends', async () => {
-    expect(await faultsOf(duty(never))).toEqual(['voters: stalled']);
+    expect(await faultsOf(task(never))).toEqual(['voters: stalled']);
   });
 });
 
 describe('the job scheduler', async () => {
   const signer = await testSigner('leader');
   /** @param failing members whose requests fail after `afterMs`. */
-  const duty =
+  const task =
     (failing: readonly PeerId[], afterMs: number, code?: ErrorCode) => (clock: Clock) => {
       const request: Requester['request'] = async (to, topic) => {
         if (failing.includes(to)) return failAfter(clock, afterMs, code);
@@ -167,23 +167,23 @@ describe('the job scheduler', async () => {
     };
 
   it('is healthy while its takeover waits for a frozen member', async () => {
-    expect(await faultsOf(duty([C], LIMITS.directRequestMs + 500))).toEqual([]);
+    expect(await faultsOf(task([C], LIMITS.directRequestMs + 500))).toEqual([]);
   });
 
   it('is healthy when a voter reports a newer term just before the demotion', async () => {
     const demote = (ms: number, runner: LeaderTaskRunner): void => {
       if (ms === 1_000) void runner.demote(1 as Term);
     };
-    expect(await faultsOf(duty([C], 100, 'STALE_TERM'), testClock(), demote)).toEqual([]);
+    expect(await faultsOf(task([C], 100, 'STALE_TERM'), testClock(), demote)).toEqual([]);
   });
 
   it('is reported when a voter keeps reporting a newer term and no demotion follows', async () => {
-    expect(await faultsOf(duty([C], 100, 'STALE_TERM'))).toEqual([
+    expect(await faultsOf(task([C], 100, 'STALE_TERM'))).toEqual([
       'jobs: ended by itself: refused',
     ]);
   });
 
   it('is stalled when a majority of the voters keeps failing', async () => {
-    expect(await faultsOf(duty([B, C], 100))).toEqual(['jobs: stalled']);
+    expect(await faultsOf(task([B, C], 100))).toEqual(['jobs: stalled']);
   });
 });

@@ -4,7 +4,7 @@ import { failedChecks, type Measurements } from '../../../src/node/readiness/che
 
 const HOUR_MS = 3_600_000;
 
-const findings = ({
+const measurements = ({
   disk = {},
   links = {},
   clockErrorMs = 0,
@@ -19,26 +19,29 @@ const findings = ({
 });
 
 describe('a host is ready', () => {
-  it.each<[string, Parameters<typeof findings>[0]]>([
-    ['with everything in order', {}],
+  it.each<[string, Parameters<typeof measurements>[0]]>([
+    ['when all checks pass', {}],
     ['after one slow write', { disk: { lastMs: [8_000, 2] } }],
     ['before its first write', { disk: { lastMs: [] } }],
     ['during a write', { disk: { waitingMs: 9_000 } }],
     ['alone in its cluster', { links: { parties: 0, connected: 0, live: 0, isolatedMs: HOUR_MS } }],
-    ['with an observer alone', { links: { connected: 0, live: 0, isolatedMs: HOUR_MS } }],
     [
-      'without others for a moment',
+      'when connected only to an observer',
+      { links: { connected: 0, live: 0, isolatedMs: HOUR_MS } },
+    ],
+    [
+      'after a brief loss of all connections',
       { links: { connected: 0, isLinked: false, live: 0, isolatedMs: 40_000 } },
     ],
     ['while most others are down', { links: { connected: 1, live: 1, isolatedMs: HOUR_MS } }],
     ['without a link to half of the others', { links: { connected: 2, isolatedMs: HOUR_MS } }],
   ])('%s', (_name, what) => {
-    expect(failedChecks(findings(what))).toEqual([]);
+    expect(failedChecks(measurements(what))).toEqual([]);
   });
 });
 
 describe('a host is not ready', () => {
-  it.each<[Parameters<typeof findings>[0], string, RegExp]>([
+  it.each<[Parameters<typeof measurements>[0], string, RegExp]>([
     [{ disk: { refusal: 'no space left' } }, 'disk', /nothing can be written.*no space left/],
     [{ disk: { freeBytes: 3_500_000 } }, 'disk', /full: 3 MiB are free, 16 are needed/],
     [{ disk: { waitingMs: 12_000 } }, 'disk', /not answered for 12s/],
@@ -52,7 +55,7 @@ describe('a host is not ready', () => {
     [{ clockErrorMs: 3 * HOUR_MS }, 'clock', /this host is 3h ahead of those of most members/],
     [{ clockErrorMs: -25 * HOUR_MS }, 'clock', /1d 1h behind those/],
   ])('with %j', (what, kind, reason) => {
-    expect(failedChecks(findings(what))).toEqual([
+    expect(failedChecks(measurements(what))).toEqual([
       { with: kind, reason: expect.stringMatching(reason) },
     ]);
   });

@@ -12,7 +12,7 @@ function host() {
   const kinds: string[] = [];
   /** While set, writes block until it resolves. */
   let thaw: PromiseWithResolvers<void> | undefined;
-  const room = { bytes: 1e9 };
+  const free = { bytes: 1e9 };
   const memory = memoryKeyValue();
   const root: KeyValue = {
     ...memory,
@@ -26,7 +26,7 @@ function host() {
     ['ben', 'cyd'].map((peerId) => ({ peerId, connected: connected.has(peerId), fresh: false }));
   const members = new Map(['ada', 'ben', 'cyd'].map((peer) => [peer, { role: 'persistent' }]));
   const fitness = new ReadinessMonitor({
-    store: { root, writeError: () => undefined, freeBytes: async () => room.bytes },
+    store: { root, writeError: () => undefined, freeBytes: async () => free.bytes },
     network: { peers, clocks: { ownErrorMs: () => 0 } },
     roster: { view: { members } },
     clock,
@@ -43,7 +43,7 @@ function host() {
   return {
     connected,
     kinds,
-    room,
+    room: free,
     freeze() {
       thaw = Promise.withResolvers();
     },
@@ -73,10 +73,10 @@ it('detects a hanging disk and its recovery', async () => {
 });
 
 it('detects a full disk and its recovery', async () => {
-  const { room, pass, kinds } = host();
-  room.bytes = 0;
+  const { room: free, pass, kinds } = host();
+  free.bytes = 0;
   await pass(3);
-  room.bytes = 1e9;
+  free.bytes = 1e9;
   await pass(3);
   expect(kinds).toEqual(['disk', '']);
 });

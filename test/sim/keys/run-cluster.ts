@@ -8,7 +8,7 @@ await runCommand({
   script: 'sim:keys:cluster',
   none: NO_CLUSTER_STATS,
   runSeed: runClusterSeed,
-  tell: ({ stats: { offers, forks, signatures, refusals } }) =>
+  summarize: ({ stats: { offers, forks, signatures, refusals } }) =>
     `${offers} certificates offered, ${forks} forks resolved, ${signatures} signatures verified, ` +
     `${refusals} requests refused`,
 });

@@ -91,6 +91,6 @@ export function keySimulator(
     script,
     none: statsOf(new Set()),
     runSeed,
-    tell: ({ stats }) => MILESTONES.map((name) => `${stats[name]} with ${name}`).join(', '),
+    summarize: ({ stats }) => MILESTONES.map((name) => `${stats[name]} with ${name}`).join(', '),
   };
 }

@@ -8,7 +8,7 @@ import { BzzzError, toBzzzError } from '../../../src/base/errors.ts';
 import { openProposal } from '../../../src/mpc/proposal.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { type Carrier, Endpoint, type Frame } from '../endpoint.ts';
-import { Lines } from '../lines.ts';
+import { LinkModel } from '../lines.ts';
 import type { Host } from './host.ts';
 import type { Process } from './process.ts';
 import type { World } from './world.ts';
@@ -32,7 +32,7 @@ interface InFlight {
 
 const REPLAY_BUFFER = 150;
 
-export class Network extends Lines<Host> {
+export class Network extends LinkModel<Host> {
   /** Recently sent frames, oldest first, for replay faults. */
   readonly frames: Sent[] = [];
   readonly #world: World;
@@ -97,7 +97,7 @@ export class Network extends Lines<Host> {
     ] as const) {
       const { process } = self;
       process?.later(this.#world.rng.between(0, 10), () => {
-        process.endpoint.see(other.id, live);
+        process.endpoint.notifyPeer(other.id, live);
         if (live) process.party?.peerConnected(other.id);
       });
     }
@@ -147,7 +147,8 @@ export class Network extends Lines<Host> {
         const target = other.process;
         if (target === undefined || target === process) continue;
         if (!world.rng.chance(world.plan.gossip) || this.loses()) continue;
-        if (!this.isCut(host, other)) target.later(this.delay(), () => target.endpoint.hear(frame));
+        if (!this.isCut(host, other))
+          target.later(this.delay(), () => target.endpoint.deliverGossip(frame));
       }
     };
     const connected = (): readonly PeerId[] => {
@@ -169,7 +170,10 @@ export class Network extends Lines<Host> {
   replay(frame: Sent): void {
     for (const { id, process } of this.#world.list) {
       if (id !== frame.to) continue;
-      process?.later(this.delay(), () => void process.endpoint.answer(frame).catch(() => {}));
+      process?.later(
+        this.delay(),
+        () => void process.endpoint.handleRequest(frame).catch(() => {}),
+      );
     }
   }
 
@@ -228,7 +232,7 @@ export class Network extends Lines<Host> {
   }
 
   #receive(message: InFlight, target: Process): void {
-    target.endpoint.answer(message.frame).then(
+    target.endpoint.handleRequest(message.frame).then(
       (answer) => {
         if (target.dies('answer')) return;
         this.#noteRefusal(message, answer);

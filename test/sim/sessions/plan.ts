@@ -3,7 +3,7 @@
  * the behaviour of network, disks and clocks, and the faults to inject. It is fixed before the run
  * starts.
  */
-import type { Weather } from '../lines.ts';
+import type { NetworkConditions } from '../lines.ts';
 import type { Rng } from '../random.ts';
 
 /** The points at which a process may crash. */
@@ -35,7 +35,7 @@ export type Fault =
   /** A clone with the same identity runs on a copy of the disk. */
   | 'clone';
 
-export interface Plan extends Weather {
+export interface Plan extends NetworkConditions {
   readonly hosts: number;
   readonly threshold: number;
   /** The first `holders` hosts hold the initial key. */

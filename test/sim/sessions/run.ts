@@ -8,7 +8,7 @@ await runCommand({
   script: 'sim:sessions',
   none: { crashes: 0, keys: 0, refusals: 0, signatures: 0, failures: 0 },
   runSeed,
-  tell: ({ stats: { keys, refusals, signatures, failures, crashes } }) =>
+  summarize: ({ stats: { keys, refusals, signatures, failures, crashes } }) =>
     `${keys} keys made, ${refusals} refusals, ${signatures} signatures returned, ` +
     `${failures} requests failed with a reason, ${crashes} crashes`,
 });

@@ -4,14 +4,14 @@
  */
 import { BzzzError, toBzzzError } from '../../../src/base/errors.ts';
 import { Endpoint, type Frame } from '../endpoint.ts';
-import { Lines } from '../lines.ts';
+import { LinkModel } from '../lines.ts';
 import type { Host } from './host.ts';
 import type { Process } from './process.ts';
 import type { World } from './world.ts';
 
 const LONGEST_MS = 4_000;
 
-export class Network extends Lines<Host> {
+export class Network extends LinkModel<Host> {
   readonly #world: World;
 
   constructor(world: World) {
@@ -62,8 +62,8 @@ export class Network extends Lines<Host> {
   }
 
   #notify(a: Host, b: Host, live: boolean): void {
-    a.process?.endpoint.see(b.id, live);
-    b.process?.endpoint.see(a.id, live);
+    a.process?.endpoint.notifyPeer(b.id, live);
+    b.process?.endpoint.notifyPeer(a.id, live);
   }
 
   // -- requests
@@ -113,13 +113,13 @@ export class Network extends Lines<Host> {
         const { process } = target;
         if (process?.service === undefined || this.isCut(source.host, target)) return;
         try {
-          const response = await process.endpoint.answer(frame);
+          const response = await process.endpoint.handleRequest(frame);
           if (!process.dies('answer')) back(() => resolve(response));
         } catch (thrown) {
           back(() => reject(toBzzzError(thrown)));
         }
       };
-      for (const ms of this.copies()) this.#world.at(ms, () => void arrive());
+      for (const ms of this.deliveries()) this.#world.at(ms, () => void arrive());
     });
   }
 }

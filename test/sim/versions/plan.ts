@@ -2,7 +2,7 @@
  * Derives the parameters of one simulation from its seed: cluster size, workload, network and disk
  * behaviour, and the mix of faults. All of them are drawn before the run begins.
  */
-import type { Weather } from '../lines.ts';
+import type { NetworkConditions } from '../lines.ts';
 import type { Rng } from '../random.ts';
 
 /** The kinds of fault. Each seed picks a few and weights them (swarm testing). */
@@ -19,7 +19,7 @@ export type Fault =
   | 'old-disk'
   | 'new-disk';
 
-export interface Plan extends Weather {
+export interface Plan extends NetworkConditions {
   readonly hosts: number;
   /** The number of shared addresses. Each host also has one private address. */
   readonly sharedAddresses: number;

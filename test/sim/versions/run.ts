@@ -15,7 +15,7 @@ await runCommand({
     settled = Math.max(settled, result.settled);
     return result;
   },
-  tell: ({ stats: { writes, conflicts, forks, disks, crashes } }) =>
+  summarize: ({ stats: { writes, conflicts, forks, disks, crashes } }) =>
     `${writes} writes acknowledged, ${conflicts} refused, ${forks} addresses with siblings, ` +
     `${disks} disks lost, ${crashes} crashes, converged after ${settled} minutes`,
 });

@@ -35,7 +35,7 @@ import type {
   KeyShare,
   SignedProposal,
 } from '../../../../src/mpc/types.ts';
-import { Lines } from '../../../sim/lines.ts';
+import { LinkModel } from '../../../sim/lines.ts';
 import { createRng } from '../../../sim/random.ts';
 import { Timers, VirtualTime } from '../../../sim/time.ts';
 import { testKey, testRandom } from '../../../support/world.ts';
@@ -130,14 +130,14 @@ export class Network {
   executed = 0;
   onEffect: ((node: Node, effect: KeygenEffect, when: 'before' | 'after') => void) | undefined;
   readonly #time = new VirtualTime(200_000);
-  readonly #lines: Lines<PeerId>;
+  readonly #lines: LinkModel<PeerId>;
   readonly #options: Options;
 
   constructor(options: Options) {
     this.#options = options;
     const { seed = 1, loss: drop = 0, duplicates: duplicate = 0 } = options;
     const plan = { drop, duplicate, delay: 10, straggle: 0, straggleMs: 0 };
-    this.#lines = new Lines({ rng: createRng(seed), plan, peaceful: false });
+    this.#lines = new LinkModel({ rng: createRng(seed), plan, peaceful: false });
     const { parties, threshold, suite, real = false, proposer = 0 } = options;
     const used = SIGNERS.slice(0, Math.max(parties, proposer + 1)).map((s) =>
       real ? s : toySigner(s),
@@ -250,7 +250,7 @@ export class Network {
     this.frames.push(packet);
     const node = this.nodes.find(({ peerId }) => peerId === to);
     if (node === undefined) return;
-    for (const ms of this.#lines.copies()) {
+    for (const ms of this.#lines.deliveries()) {
       this.#later(node, ms, () => this.#arrive(from, node, packet));
     }
   }

@@ -49,7 +49,7 @@ import type { NoncePort } from '../../../../src/mpc/protocols/sign/nonces/types.
 import { requestIdOf } from '../../../../src/mpc/request-id.ts';
 import type { HashedMessage, Suite } from '../../../../src/mpc/suites/types.ts';
 import type { KeyInfo, KeyShare, SignedProposal, SignProposal } from '../../../../src/mpc/types.ts';
-import { Lines, type Weather } from '../../../sim/lines.ts';
+import { LinkModel, type NetworkConditions } from '../../../sim/lines.ts';
 import type { Rng } from '../../../sim/random.ts';
 import { Timers, VirtualTime } from '../../../sim/time.ts';
 import { dealToyKey, type ToySuite, toySuite } from '../../../support/toy-suite.ts';
@@ -145,9 +145,9 @@ export type Wire = (sent: {
 }) => readonly { readonly envelope: Uint8Array; readonly delayMs: number }[];
 
 /** Returns a wire that drops, duplicates and delays messages at random. */
-export function badWire(rng: Rng, plan: Weather): Wire {
-  const lines = new Lines({ rng, plan, peaceful: false });
-  return ({ envelope }) => lines.copies().map((delayMs) => ({ envelope, delayMs }));
+export function badWire(rng: Rng, plan: NetworkConditions): Wire {
+  const lines = new LinkModel({ rng, plan, peaceful: false });
+  return ({ envelope }) => lines.deliveries().map((delayMs) => ({ envelope, delayMs }));
 }
 
 export interface NetOptions {
