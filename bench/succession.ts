@@ -4,7 +4,7 @@
  * `--runs N` for each line (400), `--timeout MS` of the election (1000).
  */
 import { parseArgs } from 'node:util';
-import { failoverTimes, quantile } from '../test/election/succession.ts';
+import { failoverTimes, quantile } from '../test/election/failover-time.ts';
 import { report, round } from './stats.ts';
 
 const { values } = parseArgs({

@@ -28,9 +28,9 @@ import type { EntryBody } from '../../src/roster/entry.ts';
 import { Churn, hasRunawayTerm } from './churn.ts';
 import { leaderOf } from './faults.ts';
 import type { SimNode } from './node.ts';
+import { RequestTracker } from './request-tracker.ts';
 import { ancestor, indexOf, type Link, majorityOf } from './toy.ts';
 import { type Invariant, Violation } from './violation.ts';
-import { RequestTracker } from './wishes.ts';
 import type { World } from './world.ts';
 
 export interface Stats {

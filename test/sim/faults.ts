@@ -4,7 +4,7 @@
 import type { PeerId, Term } from '../../src/base/brands.ts';
 import { equalBytes } from '../../src/base/bytes.ts';
 import type { Change, EntryBody } from '../../src/roster/entry.ts';
-import { damageDisk, lie } from './lies.ts';
+import { damageDisk, lie } from './byzantine.ts';
 import type { SimNode } from './node.ts';
 import type { Fault } from './plan.ts';
 import { pickWeighted } from './random.ts';

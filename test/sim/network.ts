@@ -4,7 +4,7 @@
  */
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Message } from '../../src/election/machine/types.ts';
-import { LinkModel } from './lines.ts';
+import { LinkModel } from './link-model.ts';
 import type { SimNode } from './node.ts';
 import type { World } from './world.ts';
 

@@ -4,7 +4,7 @@
  */
 import { type Millis, millis, type PeerId } from '../../src/base/brands.ts';
 import type { Timing } from '../../src/election/machine/types.ts';
-import type { NetworkConditions } from './lines.ts';
+import type { NetworkConditions } from './link-model.ts';
 import type { Rng } from './random.ts';
 
 /** The points at which a process may crash. */

@@ -3,7 +3,7 @@
  * the behaviour of network, disks and clocks, and the faults to inject. It is fixed before the run
  * starts.
  */
-import type { NetworkConditions } from '../lines.ts';
+import type { NetworkConditions } from '../link-model.ts';
 import type { Rng } from '../random.ts';
 
 /** The points at which a process may crash. */

@@ -4,7 +4,7 @@
  */
 import { BzzzError, toBzzzError } from '../../../src/base/errors.ts';
 import { Endpoint, type Frame } from '../endpoint.ts';
-import { LinkModel } from '../lines.ts';
+import { LinkModel } from '../link-model.ts';
 import type { Host } from './host.ts';
 import type { Process } from './process.ts';
 import type { World } from './world.ts';

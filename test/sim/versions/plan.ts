@@ -2,7 +2,7 @@
  * Derives the parameters of one simulation from its seed: cluster size, workload, network and disk
  * behaviour, and the mix of faults. All of them are drawn before the run begins.
  */
-import type { NetworkConditions } from '../lines.ts';
+import type { NetworkConditions } from '../link-model.ts';
 import type { Rng } from '../random.ts';
 
 /** The kinds of fault. Each seed picks a few and weights them (swarm testing). */

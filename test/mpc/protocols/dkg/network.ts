@@ -35,7 +35,7 @@ import type {
   KeyShare,
   SignedProposal,
 } from '../../../../src/mpc/types.ts';
-import { LinkModel } from '../../../sim/lines.ts';
+import { LinkModel } from '../../../sim/link-model.ts';
 import { createRng } from '../../../sim/random.ts';
 import { Timers, VirtualTime } from '../../../sim/time.ts';
 import { testKey, testRandom } from '../../../support/world.ts';

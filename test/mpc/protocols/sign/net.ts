@@ -49,7 +49,7 @@ import type { NoncePort } from '../../../../src/mpc/protocols/sign/nonces/types.
 import { requestIdOf } from '../../../../src/mpc/request-id.ts';
 import type { HashedMessage, Suite } from '../../../../src/mpc/suites/types.ts';
 import type { KeyInfo, KeyShare, SignedProposal, SignProposal } from '../../../../src/mpc/types.ts';
-import { LinkModel, type NetworkConditions } from '../../../sim/lines.ts';
+import { LinkModel, type NetworkConditions } from '../../../sim/link-model.ts';
 import type { Rng } from '../../../sim/random.ts';
 import { Timers, VirtualTime } from '../../../sim/time.ts';
 import { dealToyKey, type ToySuite, toySuite } from '../../../support/toy-suite.ts';

@@ -1,6 +1,6 @@
 /** Tests how long a failover takes for a given round-trip time, in virtual time. */
 import { describe, expect, it } from 'vitest';
-import { failoverMs, failoverTimes, quantile } from './succession.ts';
+import { failoverMs, failoverTimes, quantile } from './failover-time.ts';
 
 const ROUND_TRIPS = [0, 10, 40, 120, 240, 300, 400, 500];
 const RUNS = 50;
