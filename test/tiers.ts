@@ -34,7 +34,6 @@ export const CI: readonly string[] = [
   'dht/providers',
   'dht/repair',
   'election/jobs/failover',
-  'election/service',
   'mpc/byzantine/table',
   'mpc/formats/files/differential',
   'mpc/formats/files/files',

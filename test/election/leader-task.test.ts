@@ -7,6 +7,7 @@ import { describe, expect, it } from 'vitest';
 import { millis, type Term } from '../../src/base/brands.ts';
 import {
   LeaderTaskRunner,
+  sleepInTask,
   stepTask,
   TASK_IDLE,
   type TaskInput,
@@ -301,4 +302,19 @@ describe('the leader task runner', () => {
     expect(log).toEqual(['start 1', 'end 1', 'start 2', 'end 2', 'start 3', 'end 3']);
     expect(most()).toBe(1);
   });
+});
+
+it('sleepInTask declares its wait to the watchdog, and sleeps for that long', async () => {
+  const clock = testClock();
+  const calls: unknown[] = [];
+  const { signal } = new AbortController();
+  void sleepInTask(clock, 500, signal, (waitMs) => calls.push(waitMs)).then(() =>
+    calls.push('woke'),
+  );
+  clock.advance(499);
+  await settle();
+  expect(calls).toEqual([500]);
+  clock.advance(1);
+  await settle();
+  expect(calls).toEqual([500, 'woke']);
 });

@@ -386,7 +386,7 @@ describe('certified entries from other nodes', () => {
       const cluster = three();
       cluster.propose('A', 'w', admit('D'));
       const state = cluster.state('A');
-      if (state.role !== 'leader' || state.proposal === null) throw new Error('none gathered');
+      if (state.role !== 'leader' || state.proposal === null) throw new Error('no proposal');
       cluster.host('A').state = { ...state, proposal: { ...state.proposal, certified } };
       const grown = cluster.toy.grow(cluster.host('A').chain, admit('D'));
       cluster.host('A').chain = cluster.toy.grow(grown, admit('E'));

@@ -207,6 +207,19 @@ describe('a leader', () => {
     expect(seen.slice(4)).toEqual(['a 5 true', 'b 5 true', 'a -5', 'b -5']);
   });
 
+  it('reports its election without a certificate if the votes do not form one', () => {
+    const votes = votesOf([ben], 4, ben);
+    reporter.elected({
+      type: 'elected',
+      term: term(4),
+      epoch: chain.view.epoch,
+      votes,
+      trigger: 'timeout',
+    });
+    expect(reporter.proofOf(term(4))).toBeUndefined();
+    expect(events).toMatchObject([{ kind: 'leader.elected', data: { term: 4, votes: [] } }]);
+  });
+
   it('creates its certificate itself', () => {
     elected(4);
     expect(reporter.proofOf(term(4))?.voters).toEqual([ben.peerId, cyd.peerId].sort());

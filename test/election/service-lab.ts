@@ -2,19 +2,21 @@
  * Runs several election services in one process, with real signatures, an in-memory network and
  * virtual time. The clock advances by 1 ms per event loop iteration, so runs are deterministic.
  */
+
 import type { PeerId, Term } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
-import type { KeyValue, Signer } from '../../src/base/ports.ts';
+import { pause } from '../../src/base/pause.ts';
+import type { KeyValue, Logger, Signer } from '../../src/base/ports.ts';
 import type { Timing } from '../../src/election/machine/types.ts';
 import { type ElectionDeps, ElectionService } from '../../src/election/service.ts';
 import { entriesFrom } from '../../src/roster/chain.ts';
 import type { Change } from '../../src/roster/entry.ts';
 import { RosterService } from '../../src/roster/service.ts';
-import { systemRandom } from '../../src/system/system.ts';
+
 import * as paper from '../roster/support.ts';
 import { MemoryNet } from '../support/memory-net.ts';
-import { steadyClock, steadySleep } from '../support/steady-clock.ts';
-import { memoryKeyValue, quietLogger } from '../support/world.ts';
+
+import { memoryKeyValue, quietLogger, testClock, testRandom } from '../support/world.ts';
 
 const ms = (n: number) => n as Timing['timeoutMs'];
 export const TIMING: Timing = {
@@ -27,12 +29,16 @@ export const TIMING: Timing = {
 
 export const SIGNERS = [paper.ada, paper.ben, paper.cyd, paper.dov, paper.eve] as const;
 
-export const sleep = steadySleep;
+/** The clock of the current lab. */
+let clock = testClock();
+
+export const now = (): number => clock.now();
+export const sleep = (ms: number): Promise<void> => pause(clock, ms);
 
 export async function until(what: string, holds: () => boolean, limitMs = 60_000): Promise<void> {
-  const end = Date.now() + limitMs;
+  const end = now() + limitMs;
   while (!holds()) {
-    if (Date.now() > end) throw new Error(`not within ${limitMs} ms: ${what}`);
+    if (now() > end) throw new Error(`not within ${limitMs} ms: ${what}`);
     await sleep(5);
   }
 }
@@ -52,7 +58,7 @@ export interface LabSettings {
   readonly timing?: Partial<Timing>;
   readonly changeTimeoutMs?: number;
   readonly store?: (store: KeyValue) => KeyValue;
-  readonly nextTurn?: () => Promise<void>;
+  readonly log?: Logger;
 }
 
 export const admit = (signer: Signer): Change => paper.admit(signer);
@@ -63,6 +69,7 @@ export class ElectionLab {
   readonly nodes: LabNode[] = [];
   readonly #disks = new Map<PeerId, Map<string, Uint8Array>>();
   readonly #entries: readonly Uint8Array[];
+  #ticker: NodeJS.Immediate;
 
   /**
    * @param voters how many of `SIGNERS` are voters.
@@ -75,6 +82,12 @@ export class ElectionLab {
       ...others.slice(0, voters - 1).map((signer) => paper.promote(signer)),
     ]);
     this.#entries = paper.bytesOf(chain);
+    clock = testClock();
+    const tick = (): void => {
+      this.#ticker = setImmediate(tick);
+      clock.advance(1);
+    };
+    this.#ticker = setImmediate(tick);
   }
 
   /** Starts the first `count` members. */
@@ -90,7 +103,7 @@ export class ElectionLab {
     const disk = this.#disks.get(peerId) ?? new Map<string, Uint8Array>();
     this.#disks.set(peerId, disk);
     const root = memoryKeyValue(disk);
-    const rosterDeps = { store: root.sub('roster'), clock: steadyClock, log: quietLogger };
+    const rosterDeps = { store: root.sub('roster'), clock, log: quietLogger };
     const { bytes: genesis } = paper.genesisOf();
     const roster = await RosterService.open({ genesis }, { ...rosterDeps, signer });
     await roster.extend(this.#entries);
@@ -102,11 +115,11 @@ export class ElectionLab {
       direct,
       signer,
       tags: { supports: () => true },
-      clock: steadyClock,
-      random: systemRandom,
-      log: quietLogger,
+      clock,
+      random: testRandom(peerId),
+      log: settings.log ?? quietLogger,
       store: (settings.store ?? ((store) => store))(root.sub('election')),
-      nextTurn: settings.nextTurn ?? (() => new Promise((resolve) => setImmediate(resolve))),
+      nextTurn: () => new Promise((resolve) => setImmediate(resolve)),
       timing: { ...TIMING, ...settings.timing },
       ranking: () => roster.view.voters,
       roundTripMs: () => 0,
@@ -185,5 +198,6 @@ export class ElectionLab {
       await node.election.stop();
       await node.roster.close();
     }
+    clearImmediate(this.#ticker);
   }
 }

@@ -9,12 +9,13 @@ import { TERM_MARGIN } from '../../src/election/store.ts';
 import { ELECTION_TOPIC, encodeMessage } from '../../src/election/wire.ts';
 import type { Change } from '../../src/roster/entry.ts';
 import { fay, gus, hal } from '../roster/support.ts';
-import { steadyClock } from '../support/steady-clock.ts';
+
 import {
   admit,
   ElectionLab,
   type LabNode,
   type LabSettings,
+  now,
   SIGNERS,
   sleep,
   until,
@@ -86,10 +87,10 @@ describe('an election', () => {
     const first = await lab.leader();
     const before = first.election.term;
     await lab.kill(first);
-    const at = steadyClock.now();
+    const at = now();
     const next = await lab.leader(lab.living, before);
     // This is well below the timeout, because the closed stream reveals the failure.
-    expect(steadyClock.now() - at).toBeLessThan(1_200);
+    expect(now() - at).toBeLessThan(1_200);
     expect(next.election.term).toBeGreaterThan(before);
     expect(next.election.history()[0]?.trigger).toBe('closed');
     const follower = lab.living.find((node) => node !== next);
@@ -336,8 +337,8 @@ describe('leadership', () => {
         () => old.election.positionOf(target.peerId) !== undefined,
       );
       const before = old.election.term;
-      const now = await by.election.transfer(target.peerId);
-      expect(now).toEqual({ peerId: target.peerId, term: before + 1 });
+      const result = await by.election.transfer(target.peerId);
+      expect(result).toEqual({ peerId: target.peerId, term: before + 1 });
       expect(await lab.leader()).toBe(target);
       expect(old.hookCalls.at(-1)).toBe(`stop ${before}`);
       await expect(by.election.transfer(target.peerId)).rejects.toMatchObject({ code: 'CONFLICT' });
@@ -347,11 +348,11 @@ describe('leadership', () => {
   it('is transferred before a node stops, without a timeout (P1)', async () => {
     await started(3, { timing: SLOW });
     const old = await lab.leader();
-    const at = steadyClock.now();
+    const at = now();
     await old.election.handOver(1_900);
     const next = await lab.leader(lab.living, old.election.term - 1);
     expect(next).not.toBe(old);
-    expect(steadyClock.now() - at).toBeLessThan(1_200);
+    expect(now() - at).toBeLessThan(1_200);
     await next.election.handOver(10);
     await old.election.handOver(10);
   });

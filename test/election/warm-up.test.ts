@@ -1,5 +1,7 @@
 /** Tests the JIT warm-up, which simulates failovers in memory without blocking the event loop. */
-import { expect, it } from 'vitest';
+
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { LIMITS } from '../../src/base/limits.ts';
 import { warmUp } from '../../src/election/warm-up.ts';
 import { systemRandom } from '../../src/system/system.ts';
 
@@ -26,4 +28,15 @@ it('the warm-up ends early when the node stops', async () => {
   const nextTurn = async () => void turns++;
   await warmUp(100, { random: systemRandom, nextTurn, isCancelled: () => turns >= 7 });
   expect(turns).toBe(7);
+});
+
+it.each([
+  // No candidate can reach term 2 if that counts as impossibly high.
+  ['no leader is elected', 'term', 2, 'INTERNAL'],
+  ['a roster change is refused', 'rosterQueue', 0, 'BUSY'],
+] as const)('the warm-up fails instead of hanging if %s', async (_name, limit, value, code) => {
+  const spy = vi.spyOn(LIMITS as Record<typeof limit, number>, limit, 'get').mockReturnValue(value);
+  onTestFinished(() => spy.mockRestore());
+  const deps = { random: systemRandom, nextTurn: async () => {}, isCancelled: () => false };
+  await expect(warmUp(1, deps)).rejects.toMatchObject({ code });
 });

@@ -59,6 +59,10 @@ describe('the npm scripts', () => {
     expect(inCi).toEqual(expect.arrayContaining([...required, pathOf('cluster/versions')]));
   });
 
+  it('include the coverage check of the election, whose failure fails .ci/run', () => {
+    expect(read('.ci/run')).toContain('\nnpm run coverage:election || status=1\n');
+  });
+
   it('are called by .ci/run', () => {
     expect(read('.ci/run').match(/npm (?:run )?test\S*/g)).toEqual(['npm test', 'npm run test:ci']);
   });
