@@ -189,7 +189,7 @@ describe('a leader', () => {
     });
     reporter.addHooks({
       start: () => {
-        throw new Error('a duty that fails');
+        throw new Error('a hook that fails');
       },
       stop: () => undefined,
     });

@@ -37,8 +37,8 @@ export function runSeed(seed: number, options: WorldOptions): SeedResult {
     world.trace(undefined, violation.message);
   }
   const { events, now, lines } = world;
-  const { stats, requests: wishes } = world.checker;
-  return { seed, violation, events, ms: now, stats, refusals: wishes.refusals, lines };
+  const { stats, requests } = world.checker;
+  return { seed, violation, events, ms: now, stats, refusals: requests.refusals, lines };
 }
 
 function asViolation(thrown: unknown): Violation {

@@ -241,15 +241,15 @@ const leafCache = new WeakMap<Job, TrieLeaf>();
 
 /** Upper bounds on the encoded size of a job without its strings, and of one past owner. */
 const JOB_BYTES = 400;
-const TENURE_BYTES = 80;
+const PAST_OWNER_BYTES = 80;
 /** Largest header of a CBOR array (RFC 8949, section 3). */
 const ARRAY_BYTES = 5;
 
-function place(job: Job): TrieLeaf {
+function leafOf(job: Job): TrieLeaf {
   const known = leafCache.get(job);
   if (known !== undefined) return known;
   const texts = job.id.length + utf8Bytes(job.subject).length + utf8Bytes(job.result ?? '').length;
-  const size = JOB_BYTES + texts + job.past.length * TENURE_BYTES;
+  const size = JOB_BYTES + texts + job.past.length * PAST_OWNER_BYTES;
   const leaf = { job, path: sha256(utf8Bytes(job.id)), size };
   leafCache.set(job, leaf);
   return leaf;
@@ -275,9 +275,9 @@ function chunksOf(table: JobTable): readonly Chunk[] {
       bit + 1,
     );
   };
-  split([...table.jobs.values()].map(place), 0);
+  split([...table.jobs.values()].map(leafOf), 0);
   return chunks;
 }
 
-const bitAt = (place: Uint8Array, bit: number): boolean =>
-  (((place[bit >> 3] ?? 0) >> (7 - (bit & 7))) & 1) === 1;
+const bitAt = (path: Uint8Array, bit: number): boolean =>
+  (((path[bit >> 3] ?? 0) >> (7 - (bit & 7))) & 1) === 1;

@@ -211,7 +211,7 @@ function ended(
     return current ? reopened({ ...job, began: true }, text, version, stamp) : 'superseded';
   }
   const earlier =
-    !job.began && job.past.some((tenure) => tenure.peer === by && tenure.attempt === attempt);
+    !job.began && job.past.some((past) => past.peer === by && past.attempt === attempt);
   if (!current && !earlier) return 'superseded';
   return {
     ...job,

@@ -155,6 +155,7 @@ export type Message =
       /** The entry that the voter accepted last. null if there is none or the vote is refused. */
       readonly accepted: Accepted | null;
     } & RosterPosition)
+  /** A heartbeat. */
   | ({ readonly type: 'beat'; readonly term: Term; readonly round: number } & RosterPosition)
   | ({ readonly type: 'beat-reply'; readonly term: Term; readonly round: number } & RosterPosition)
   | { readonly type: 'propose'; readonly term: Term; readonly body: EntryBody }
@@ -164,6 +165,7 @@ export type Message =
       readonly hash: Uint8Array;
       /** null if the voter does not sign, for example because it has another epoch. */
       readonly signature: Uint8Array | null;
+      /** The voter's roster position. `standing` is the wire name. */
       readonly standing: RosterPosition;
     }
   /** A certified entry, sent to all members. */

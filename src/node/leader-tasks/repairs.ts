@@ -37,6 +37,7 @@ export const orderSchema = wireObject({ v: z.literal(1), changed: changedSchema 
 export const reportSchema = wireObject({
   v: z.literal(1),
   checked: field.uint,
+  /** The number of fully replicated records. `whole` is the wire name. */
   whole: field.uint,
 }).readonly();
 

@@ -157,7 +157,10 @@ describe('jobs', () => {
     await withCluster(3, { work }, async (cluster) => {
       cluster.promote(cluster.node(0), 1);
       await cluster.node(1).service.submit('repair', '', 'bad');
-      await until('given up', () => cluster.jobsAt(cluster.node(0)).get('bad')?.state === 'failed');
+      await until(
+        'the job has failed',
+        () => cluster.jobsAt(cluster.node(0)).get('bad')?.state === 'failed',
+      );
       const owners = cluster.begun.map(({ by }) => by);
       expect(owners).toHaveLength(5);
       expect(new Set(owners.slice(0, 3)).size).toBe(3);

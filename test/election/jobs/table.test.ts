@@ -188,11 +188,11 @@ describe('the job table', () => {
     let byEarlier = 0;
     let finished = 0;
     fc.assert(
-      fc.property(fc.array(request, { minLength: 10, maxLength: 60 }), (wishes) => {
+      fc.property(fc.array(request, { minLength: 10, maxLength: 60 }), (requests) => {
         const owners = new Map<string, PeerId>();
         const done = new Map<string, Job>();
         let table = EMPTY_TABLE;
-        for (const w of wishes) {
+        for (const w of requests) {
           const next = changeFor(table, w);
           const was = table.jobs.get(next.id);
           const step = changeTable(table, next);

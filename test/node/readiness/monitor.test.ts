@@ -25,7 +25,7 @@ function host() {
   const peers = () =>
     ['ben', 'cyd'].map((peerId) => ({ peerId, connected: connected.has(peerId), fresh: false }));
   const members = new Map(['ada', 'ben', 'cyd'].map((peer) => [peer, { role: 'persistent' }]));
-  const fitness = new ReadinessMonitor({
+  const monitor = new ReadinessMonitor({
     store: { root, writeError: () => undefined, freeBytes: async () => free.bytes },
     network: { peers, clocks: { ownErrorMs: () => 0 } },
     roster: { view: { members } },
@@ -33,13 +33,13 @@ function host() {
     log: quietLogger,
     changed: () =>
       void kinds.push(
-        fitness
+        monitor
           .failedChecks()
           .map((trouble) => trouble.with)
           .join(),
       ),
   } as unknown as ReadinessDeps);
-  fitness.start();
+  monitor.start();
   return {
     connected,
     kinds,
