@@ -69,7 +69,7 @@ export class Network implements Service {
   readonly clockSkew: ClockSkew;
   readonly duplicateIdentities: DuplicateIdentities;
   /** Handles requests to join and leave the cluster. */
-  readonly petitions: MembershipRequests;
+  readonly membershipRequests: MembershipRequests;
   readonly #joining: Joining;
   readonly #services: SrvDiscovery;
   readonly #unread: UnreadStreams;
@@ -138,7 +138,7 @@ export class Network implements Service {
         }
       },
     });
-    this.petitions = new MembershipRequests({
+    this.membershipRequests = new MembershipRequests({
       ...deps,
       log,
       ...deps.election,
@@ -146,10 +146,12 @@ export class Network implements Service {
       askIssuer: (issuer, query) => this.#request(issuer, INVITATION_TOPIC, query),
     });
     this.direct.handle(MEMBERSHIP_REQUEST_TOPIC, (from, bytes) =>
-      this.petitions.serveForwarded(bytes, from),
+      this.membershipRequests.serveForwarded(bytes, from),
     );
-    this.direct.handle(INVITATION_TOPIC, (from, query) => this.petitions.serveQuery(query, from));
-    const port = rosterPort(roster, this.petitions, clock);
+    this.direct.handle(INVITATION_TOPIC, (from, query) =>
+      this.membershipRequests.serveQuery(query, from),
+    );
+    const port = rosterPort(roster, this.membershipRequests, clock);
     this.admission = new Admission(
       { self, protocol: names.roster, ...options.timing },
       { host, gate, roster: port, clock, log },

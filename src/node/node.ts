@@ -58,7 +58,7 @@ export class Node {
   /** The bearer tokens for the control API over HTTP. */
   readonly tokens: TokenBook;
   /** Readiness checks of disk, clock and network. */
-  readonly fitness: ReadinessMonitor;
+  readonly readiness: ReadinessMonitor;
   /** Asks members to dial this node, to test its reachability. */
   readonly dialBack: DialBack;
   /** Set on a voter that was restored from a backup and must not vote. */
@@ -92,7 +92,7 @@ export class Node {
     this.tokens = parts.tokens;
     this.abstention = parts.abstention;
     this.dialBack = new DialBack({ ...parts, ...deps });
-    this.fitness = new ReadinessMonitor({
+    this.readiness = new ReadinessMonitor({
       store: parts.store,
       network: parts.network,
       roster: parts.roster,
@@ -123,15 +123,15 @@ export class Node {
 
   /** The reasons why this node is not ready; empty if it is. */
   unready(): readonly string[] {
-    const troubles = this.fitness.failedChecks().map(({ reason }) => reason);
-    return [...this.#refusals(), ...troubles, ...this.leadership.failures()];
+    const failures = this.readiness.failedChecks().map(({ reason }) => reason);
+    return [...this.#refusals(), ...failures, ...this.leadership.failures()];
   }
 
   /**
    * Whether this node accepts new sessions. It does with a wrong clock, although it is not ready.
    */
   acceptsSessions(): boolean {
-    return this.fitness.failedChecks().every(isSoftFailure) && this.#refusals().length === 0;
+    return this.readiness.failedChecks().every(isSoftFailure) && this.#refusals().length === 0;
   }
 
   #refusals(): readonly string[] {
@@ -204,7 +204,7 @@ export class Node {
       },
       stopped.signal,
     );
-    this.fitness.start();
+    this.readiness.start();
     this.#announce();
     this.#probeEvery();
   }
@@ -222,7 +222,7 @@ export class Node {
       await this.network.announcer.flush({ partyReady: false, draining: true });
       await this.party.drain(DRAIN_MS);
     }
-    this.fitness.stop();
+    this.readiness.stop();
     for (const end of this.#cleanups) end();
     this.#probe?.();
     this.#announcement?.();

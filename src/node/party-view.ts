@@ -22,7 +22,7 @@ const SILENT_MS = 2_500;
 export interface OwnStatus {
   readonly roster: Pick<RosterService, 'self' | 'view'>;
   readonly draining: boolean;
-  readonly fitness: Pick<ReadinessMonitor, 'failedChecks'>;
+  readonly readiness: Pick<ReadinessMonitor, 'failedChecks'>;
   /** Whether it accepts new sessions. */
   acceptsSessions(): boolean;
 }
@@ -56,7 +56,7 @@ function ownParty(node: OwnStatus | undefined): AnnouncedParty | undefined {
     peerId: node.roster.self,
     role,
     ready: node.acceptsSessions(),
-    isLastChoice: node.fitness.failedChecks().some(isSoftFailure),
+    isLastChoice: node.readiness.failedChecks().some(isSoftFailure),
     draining: node.draining,
     suites: [...SUITE_TABLE.keys()],
     fresh: true,

@@ -140,7 +140,7 @@ export function electionHealth({
   return trouble.length === 0 ? HEALTHY : degraded(trouble.join('; '));
 }
 
-function mpc({ party, fitness }: Node): Finding {
-  const reasons = [...party.unready(), ...fitness.failedChecks().map(({ reason }) => reason)];
+function mpc({ party, readiness }: Node): Finding {
+  const reasons = [...party.unready(), ...readiness.failedChecks().map(({ reason }) => reason)];
   return reasons.length === 0 ? HEALTHY : degraded(reasons.join('; '));
 }

@@ -317,11 +317,15 @@ export const METRICS: readonly MetricDefinition[] = [
     ({ audit }) => audit.log.state.dropped,
   ),
   // Host and process
-  gauge('disk_free_bytes', 'Free space for the data directory', ({ fitness }) => fitness.freeBytes),
+  gauge(
+    'disk_free_bytes',
+    'Free space for the data directory',
+    ({ readiness }) => readiness.freeBytes,
+  ),
   gauge(
     'host_troubles',
     'Troubles with disk, clock or network of this host',
-    ({ fitness }) => fitness.failedChecks().length,
+    ({ readiness }) => readiness.failedChecks().length,
   ),
   counter('event_loop_busy_seconds_total', 'Time in which the event loop was not idle', () =>
     seconds(performance.eventLoopUtilization().active),

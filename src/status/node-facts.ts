@@ -18,11 +18,13 @@ const DIAL_MS = 3_000;
 
 /** Can take as long as a dial timeout plus the dial-back request. */
 export async function nodeFacts(node: Node): Promise<NodeFacts> {
-  const { network, roster, deps, joinRefusal, missingAddresses, fitness } = node;
+  const { network, roster, deps, joinRefusal, missingAddresses, readiness } = node;
   const [electionStop] = node.leadership.failures();
   const { view, self } = roster;
-  const troubles = new Map(fitness.failedChecks().map(({ with: what, reason }) => [what, reason]));
-  const [disk, slowDisk] = [troubles.get('disk'), troubles.get('slow')];
+  const failures = new Map(
+    readiness.failedChecks().map(({ with: what, reason }) => [what, reason]),
+  );
+  const [disk, slowDisk] = [failures.get('disk'), failures.get('slow')];
   const peers = network.peers().filter(({ peerId }) => view.members.has(peerId));
   const givenName = network.names.of(self).name;
   return {

@@ -55,7 +55,7 @@ function contextOf(fake: FakeNode): NodeContext {
       network: {
         names: { list: members },
         direct: { connected: () => members().map(({ peerId }) => peerId) },
-        petitions: { leave: async () => (await fake.leave()).epoch },
+        membershipRequests: { leave: async () => (await fake.leave()).epoch },
       },
       leadership: {
         election: { transfer: fake.transferLeadership, stepDown: fake.stepDown },

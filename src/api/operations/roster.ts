@@ -106,7 +106,7 @@ const leave = operation({
   budget: API_BUDGETS.admin,
   audit: 'roster.leave',
   response: s.changed,
-  run: async ({ node }) => ({ epoch: await node.network.petitions.leave() }),
+  run: async ({ node }) => ({ epoch: await node.network.membershipRequests.leave() }),
 });
 
 const createInvitation = operation({

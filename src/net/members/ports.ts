@@ -65,7 +65,7 @@ export interface MembershipCheck {
 
 export function rosterPort(
   roster: RosterService,
-  petitions: MembershipRequests,
+  membershipRequests: MembershipRequests,
   clock: Clock,
 ): RosterPort {
   return {
@@ -75,7 +75,7 @@ export function rosterPort(
     async exchange(stream, remote, timeoutMs) {
       await runExchange(stream, { roster, clock, remote, timeoutMs });
     },
-    serveJoin: (request, from) => petitions.serveJoin(request, from),
+    serveJoin: (request, from) => membershipRequests.serveJoin(request, from),
   };
 }
 
