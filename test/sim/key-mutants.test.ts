@@ -1,4 +1,7 @@
-/** The key simulator finds the flaws of release 7c34aee0, and every weakening of the rule. */
+/**
+ * Mutation test of the key simulator. It must find the known bugs in release 7c34aee0, and every
+ * fault that keys/mutants.ts plants in the validation of key histories.
+ */
 import { describe, expect, it } from 'vitest';
 import { oldReleaseMissing } from '../support/old-release.ts';
 import { KEY_MUTANTS } from './keys/mutants.ts';
@@ -17,15 +20,15 @@ describe.skipIf(missing !== undefined)('in release 7c34aee0, the simulator finds
   it.each<[string, Invariant, number]>([
     ['the link of a reshare alone drops agreed changes', 'ROLLBACK_IN_RESHARE', 166],
     ['links that fill the record drop agreed changes', 'ROLLBACK_WHEN_FULL', 242],
-    ['holders under earlier terms can rewrite the history', 'ROLLBACK_BY_REWRITE', 360],
+    ['former holders can rewrite the history', 'ROLLBACK_BY_REWRITE', 360],
     ['refreshes can fill the certificate', 'GROWTH', 302],
-    ['rival links leave honest holders with shares that do not fit', 'SPLIT', 175],
+    ['competing links leave honest holders with incompatible shares', 'SPLIT', 175],
   ])('%s', (name, expected, from) => {
     expectFound(expected, { name, edits: [], from, script: 'test/sim/keys/run-release.ts' });
   });
 });
 
-describe('the simulator notices if', () => {
+describe('the simulator detects a mutant in which', () => {
   it.each(KEY_MUTANTS)('$name', ({ name, expects, seed, script = 'run.ts', ...edit }) => {
     expectFound(expects, { name, edits: [edit], from: seed, script: `test/sim/keys/${script}` });
   });

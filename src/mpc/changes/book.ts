@@ -1,6 +1,6 @@
 /**
- * The changes that have not ended, in memory and on the disk, with the sealed consents and denials
- * of operators. The desk is the only writer.
+ * Persistent store of proposed key changes that have not ended, with the operators' signed votes
+ * (consents and denials). Only the key change manager writes to it.
  * @module
  */
 
@@ -47,13 +47,13 @@ export interface BookDeps {
 
 const LATE_MAX = 64;
 
-/** One row for each change. */
+/** Keeps one database row per change, and all changes in memory. */
 export class ChangeBook {
   readonly #deps: BookDeps;
   readonly #pending = new Map<ChangeId, PendingChange>();
   /**
-   * Agreed changes whose consents ran out before new shares were certified; a host may still send
-   * the certificate of shares that were dealt.
+   * Agreed changes whose consents expired before the reshare was certified. They are kept because a
+   * host may still deliver the certificate for shares that were already dealt.
    */
   readonly #late = new Map<ChangeId, PendingChange>();
 
@@ -61,7 +61,7 @@ export class ChangeBook {
     this.#deps = deps;
   }
 
-  /** Loads the changes that the last run stored. */
+  /** Loads the stored changes at startup. */
   async load(): Promise<void> {
     for await (const [row, bytes] of this.#deps.kv.entries()) this.#load(row, bytes);
   }
@@ -74,7 +74,7 @@ export class ChangeBook {
     return this.#pending.get(id);
   }
 
-  /** Oldest first. */
+  /** Returns the pending changes, oldest first. */
   list(): readonly PendingChange[] {
     return [...this.#pending.values()];
   }
@@ -83,7 +83,10 @@ export class ChangeBook {
     return this.list().filter(({ change }) => change.keyId === keyId);
   }
 
-  /** Writes to the disk, then to memory. @param sync survives a power cut. */
+  /**
+   * Writes to disk, then to memory.
+   * @param sync whether to fsync.
+   */
   async put(pending: PendingChange, sync: boolean): Promise<void> {
     const { id } = pending.change;
     const { denials, body } = messageOf(pending);
@@ -96,7 +99,7 @@ export class ChangeBook {
     this.#late.delete(id);
   }
 
-  /** Moves a change that is no longer open to `late`; its row stays. */
+  /** Moves an ended change to {@link late}, and keeps its row. */
   setAside(pending: PendingChange): void {
     this.#pending.delete(pending.change.id);
     this.#late.set(pending.change.id, pending);
@@ -108,7 +111,7 @@ export class ChangeBook {
     return [...this.#late.values()];
   }
 
-  /** Removes a change, from memory at once. */
+  /** Deletes a change. It disappears from memory before the disk write completes. */
   async drop(id: ChangeId): Promise<void> {
     this.#pending.delete(id);
     this.#late.delete(id);
@@ -116,8 +119,9 @@ export class ChangeBook {
   }
 
   /**
-   * Opens the statements of hosts that have a vote, and leaves out others. @throws BAD_MESSAGE for
-   * a bad seal.
+   * Verifies and decodes votes. Drops those that are for another change or from a host without a
+   * vote.
+   * @throws BAD_MESSAGE for an invalid signature.
    */
   open(
     { consents, denials }: Omit<ChangeMessage, 'body'>,
@@ -125,7 +129,7 @@ export class ChangeBook {
   ): { readonly consents: readonly Consent[]; readonly denials: readonly Denial[] } {
     const { clusterId, clock } = this.#deps;
     const holders = persistentHolders(before);
-    // A statement from the future would stay its author's latest one for ever.
+    // Ignore a vote dated in the future, because no later vote could replace it.
     const latest = clock.wallMs() + CLOCK_TOLERANCE_MS;
     const counts = (statement: Pick<Consent, 'by' | 'change' | 'timeMs'>): boolean =>
       statement.change === change.id &&
@@ -153,7 +157,7 @@ export class ChangeBook {
       };
       this.#pending.set(change.id, withStatements(empty, this.open(stored, empty)));
     } catch (error) {
-      // The other hosts have the change too, and send it again.
+      // Not fatal: the other hosts have the change too, and will send it again.
       logger.warn(
         { row, error: errorText(error), hint: CHECK_DISK },
         'a question about a key was damaged on the disk, and is left out',
@@ -162,7 +166,7 @@ export class ChangeBook {
   }
 }
 
-/** A change in the form for other hosts. */
+/** Converts a change to its wire format. */
 export const messageOf = ({ change, consents, denials }: PendingChange): ChangeMessage => ({
   body: change.body,
   consents: [...consents.values()].map(({ envelope }) => envelope),

@@ -1,7 +1,7 @@
 /**
- * Anti-entropy for the whole key ring, so that every host lists all keys. A host pulls the
- * certificates that it lacks when a peer connects, and when a session names a key or epoch that it
- * does not know. The key ring treats each certificate as evidence, regardless of its sender.
+ * Pull-based anti-entropy for the whole keyring, so that every host knows all keys. A host pulls
+ * the key certificates that it lacks when a peer connects, and when a session refers to an unknown
+ * key or epoch. The keyring validates each certificate itself, so the sender need not be trusted.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -13,14 +13,14 @@ import type { PartyDeps } from '../runtime/ports.ts';
 import { CERTS_ANSWER_BYTES, type KnownKey, TOPICS, wire } from '../runtime/wire.ts';
 import type { KeyStates } from './key-states.ts';
 
-/** Maximum number of pages in one pull: enough for a full key ring of the largest certificates. */
+/** Maximum number of pages in one pull. Enough for a full keyring of maximum-size certificates. */
 const PAGES = (4 * LIMITS.keys * LIMITS.recordBytes) / CERTS_ANSWER_BYTES;
 
 type ExchangeDeps = Pick<PartyDeps, 'direct' | 'keyring' | 'tags' | 'logger' | 'emit'>;
 
 export interface ExchangeHooks {
   readonly states: Pick<KeyStates, 'received'>;
-  /** Handles the statement of a single host that a key is retired. */
+  /** Handles a retirement statement that a single host signed. */
   readonly retired: (envelope: Uint8Array) => Promise<void>;
 }
 
@@ -29,18 +29,21 @@ interface Pull {
   readonly peer: PeerId;
   /** The keys for which the peer has sent a certificate. */
   readonly seen: Set<KeyId>;
-  /** The first refusal, and the number of refusals; they are logged once per pull. */
+  /** The first rejected key's error, and the number of rejections. Logged once per pull. */
   refused?: { readonly first: string; readonly count: number };
 }
 
 const byId = (entries: readonly KeyEntry[]): readonly KeyEntry[] =>
   entries.toSorted((a, b) => compareText(a.key.keyId, b.key.keyId));
 
-/** Identifies a configuration and a link. 128 bits keep a full list of keys within one frame. */
+/**
+ * Identifies a key's configuration and current shares. At 128 bits, a full key list fits in a
+ * frame.
+ */
 const digestOf = ({ configHash, key }: KeyEntry): string =>
   configHash.slice(0, 16) + key.sid.slice(0, 16);
 
-/** Requests certificates from peers, and answers their requests. */
+/** Both the client and the server of the exchange. */
 export class CertificateExchange {
   readonly #deps: ExchangeDeps;
   readonly #hooks: ExchangeHooks;
@@ -58,8 +61,8 @@ export class CertificateExchange {
   }
 
   /**
-   * Learns the certificates that `peer` has and this host lacks. One pull per peer at a time; a
-   * peer that does not answer is asked again when it connects.
+   * Fetches the certificates that `peer` has and this host lacks. Concurrent calls for one peer
+   * share a pull. A failed pull is repeated when the peer next connects.
    */
   pull(peer: PeerId): Promise<void> {
     const running = this.#running.get(peer);
@@ -83,8 +86,9 @@ export class CertificateExchange {
   }
 
   /**
-   * Pulls again if a peer has other tags than at the last pull. A stream often opens before the
-   * peer's announcement arrives, and the older protocol misses rival links and changes.
+   * Pulls again if the peer's feature tags changed since the last pull. A connection often opens
+   * before the peer's announcement arrives, and the older protocol used meanwhile misses competing
+   * reshares and changes.
    */
   announced(peer: PeerId): void {
     const last = this.#pulledWith.get(peer);
@@ -112,14 +116,14 @@ export class CertificateExchange {
         await this.#hooks.retired(envelope).catch((thrown: unknown) => refuse(thrown, pull));
       }
       if (!answer.more) return;
-      // A peer that promises more without making progress would keep this going.
+      // Stop if the peer promises more but makes no progress.
       const isStuck = isPaged ? (answer.next ?? '') <= (after ?? '') : seen.size === before;
       if (isStuck) return;
       after = answer.next;
     }
   }
 
-  /** Lists this host's keys in the order of their ids, from a cursor. */
+  /** Builds the request for one page, listing this host's keys in id order after the cursor. */
   #pageRequest(after: KeyId | undefined): Uint8Array {
     const rest = byId(this.#deps.keyring.list()).filter(({ key }) => key.keyId > (after ?? ''));
     const page = rest.slice(0, LIMITS.keys);
@@ -132,7 +136,7 @@ export class CertificateExchange {
     return wire.certsRequest(known, { after: after ?? null, upTo: upTo ?? null });
   }
 
-  /** Older hosts have no cursor, so the keys that they have sent are listed as up to date. */
+  /** Older hosts do not support a cursor, so list the keys that they already sent as up to date. */
   #olderRequest({ peer, seen }: Pull): Uint8Array {
     const { keyring, tags } = this.#deps;
     const seq = (rank: number) => (rank > 0 && tags.supports(peer, 'keys/2') ? { seq: rank } : {});
@@ -154,7 +158,7 @@ export class CertificateExchange {
     return wire.certsRequest([...known.values()].slice(0, LIMITS.keys));
   }
 
-  /** @throws BAD_MESSAGE, which ends the pull: no honest host sends a malformed certificate. */
+  /** @throws BAD_MESSAGE, which aborts the pull. No honest host sends a malformed certificate. */
   async #learn(certificate: Uint8Array, pull: Pull): Promise<void> {
     const { keyring, logger, emit } = this.#deps;
     const { peer: from, seen } = pull;
@@ -215,7 +219,7 @@ export class CertificateExchange {
 
 const FAULTY = 'if it happens again, remove that member: `bzzz roster remove PEER`';
 
-/** A restored key is requested like an unknown one, so that each peer shows its state. */
+/** A key restored from a backup is left out of the request, so that every peer sends its state. */
 const isListed = ({ isRestored }: KeyEntry): boolean => !isRestored;
 
 const knownKey = ({ key: { keyId, epoch }, retirement }: KeyEntry): KnownKey => ({
@@ -224,11 +228,14 @@ const knownKey = ({ key: { keyId, epoch }, retirement }: KeyEntry): KnownKey => 
   retired: retirement !== undefined,
 });
 
-/** Whether a host without the tag `keys/3` would rank this certificate above its own. */
+/** Whether a host without the tag `keys/3` would rank this host's certificate above its own. */
 const outranks = ({ order: [epoch, seq] }: KeyEntry, theirs: KnownKey | undefined): boolean =>
   (theirs?.epoch ?? -1) < epoch || (theirs?.seq ?? 0) < seq;
 
-/** Whether the states differ, unless the requester is simply ahead: then this host pulls from it. */
+/**
+ * Whether the states differ. False if the requester is strictly ahead, because this host will pull
+ * from it instead.
+ */
 function mayHaveNews(entry: KeyEntry, theirs: KnownKey | undefined): boolean {
   if (theirs === undefined) return true;
   const epochs = theirs.epoch - entry.key.epoch;
@@ -237,7 +244,7 @@ function mayHaveNews(entry: KeyEntry, theirs: KnownKey | undefined): boolean {
   return !isAhead && theirs.digest !== digestOf(entry);
 }
 
-/** Counts an error that concerns one key, so that the others are still learned. */
+/** Records an error that affects only one key, so that the pull can continue with the others. */
 function refuse(thrown: unknown, pull: Pull): void {
   const { code, message } = toBzzzError(thrown);
   if (code === 'DISK_FAILED' || code === 'INTERNAL') throw thrown;

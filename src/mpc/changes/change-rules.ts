@@ -1,6 +1,7 @@
 /**
- * An operator's request for other terms of a key: asks the operators of its holders, and waits for
- * their answers as long as the client does. The change goes on without the client.
+ * Handles an operator's request to change a key's configuration (`key rules`, and the approval step
+ * of `key reshare`). It proposes the change to the holders' operators, and waits for their votes
+ * until the client's deadline. The change stays open if the client leaves.
  * @module
  */
 
@@ -21,7 +22,10 @@ import { requireTerms } from './holder-versions.ts';
 import { checkLimits, checkRules, requestersOf } from './rule-checks.ts';
 import type { KeyServices } from './services.ts';
 
-/** Gives a key other rules. @throws BAD_REQUEST, NOT_A_MEMBER; what {@link askTerms} throws. */
+/**
+ * Changes a key's rules.
+ * @throws BAD_REQUEST, NOT_A_MEMBER; the errors of {@link proposeAndWait}.
+ */
 export async function changeRules(
   request: KeyRulesRequest,
   signal: AbortSignal,
@@ -63,10 +67,10 @@ function limitsOf(
 }
 
 /**
- * Asks, and waits until the terms are in force.
- * @param untilMs on the steady clock, when the client goes.
- * @throws what `ChangeDesk.ask` throws; REFUSED_BY_POLICY when operators denied it; SESSION_EXPIRED
- * with the change still open; INTERRUPTED.
+ * Proposes a configuration and waits until it is in effect.
+ * @param untilMs the client's deadline, on the monotonic clock.
+ * @throws the errors of `KeyChangeManager.propose`; REFUSED_BY_POLICY if the operators denied it;
+ * SESSION_EXPIRED if it is still open at the deadline; INTERRUPTED.
  */
 export async function askTerms(
   entry: KeyEntry,
@@ -96,7 +100,7 @@ const connectedHolders = ({ parties }: KeyInfo, deps: PartyDeps): readonly PeerI
   return parties.flatMap(({ peerId }) => (here.has(peerId) ? [peerId] : []));
 };
 
-/** The error when the client's time is over and the change still open. */
+/** The error for a change that has not completed by the client's deadline. */
 function stillOpen({ sessionId, change }: ChangeSession): BzzzError {
   const { waitingFor, key, reason = 'its new shares are not made yet' } = change;
   const isOpen = change.state === 'open';
@@ -114,7 +118,10 @@ function stillOpen({ sessionId, change }: ChangeSession): BzzzError {
   );
 }
 
-/** The state at the end of the change, or of the client's time. @throws INTERRUPTED. */
+/**
+ * Waits until the change ends or `waitMs` has passed, and returns its state.
+ * @throws INTERRUPTED.
+ */
 function endOf(
   id: ChangeId,
   waitMs: number,

@@ -1,7 +1,7 @@
 /**
- * The holders whose configuration of a key still differs from this host's after an exchange of
- * certificates. A conflict changes nothing by itself; the operator sees it in `key show`. The list
- * is kept in memory, and the exchange on connect rebuilds it.
+ * Tracks conflicts: holders whose configuration of a key still differs from this host's after they
+ * have exchanged certificates. A conflict has no automatic effect, and is shown to the operator by
+ * `key show`. The list is kept in memory and is rebuilt as peers connect.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -10,11 +10,11 @@ import { epochOf } from '../certificate/link.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
 
-/** What a peer reported about a key. */
+/** A peer's claimed state of a key. */
 export interface Report {
   readonly peer: PeerId;
   readonly configHash: string;
-  /** Undefined if the peer's certificate does not lead to its hash. */
+  /** Undefined if the peer's certificate does not produce the hash that it reported. */
   readonly history: KeyHistory | undefined;
 }
 
@@ -23,26 +23,26 @@ type ConflictDeps = Pick<PartyDeps, 'roster' | 'logger' | 'emit'>;
 export class Conflicts {
   readonly #deps: ConflictDeps;
   readonly #reports = new Map<KeyId, Map<PeerId, Report>>();
-  /** This host's configuration hash at the last event about each key. */
+  /** For each key, this host's configuration hash when `key.conflict` was last emitted. */
   readonly #announced = new Map<KeyId, string>();
 
   constructor(deps: ConflictDeps) {
     this.#deps = deps;
   }
 
-  /** The reports of members that conflict with this state of the key. */
+  /** Returns the reports from current members that conflict with this state of the key. */
   of(entry: KeyEntry): readonly Report[] {
     const reports = [...(this.#reports.get(entry.key.keyId)?.values() ?? [])];
     const { members } = this.#deps.roster();
     return reports.filter((report) => members.has(report.peer) && isConflict(entry, report));
   }
 
-  /** The keys about which any peer has a report here. */
+  /** The keys for which any peer's report is stored. */
   get keyIds(): readonly KeyId[] {
     return [...this.#reports.keys()];
   }
 
-  /** The keys about which a peer has a report here. */
+  /** Returns the keys for which this peer's report is stored. */
   keysOf(peer: PeerId): readonly KeyId[] {
     return [...this.#reports].flatMap(([keyId, reports]) => (reports.has(peer) ? [keyId] : []));
   }
@@ -73,7 +73,7 @@ export class Conflicts {
       configHash: entry.configHash,
       peerHash: report.configHash,
     });
-    // The name of this event in version 0.2, for the programs that wait for it.
+    // Version 0.2 used this event name, and existing programs may still listen for it.
     const peerEpoch = report.history === undefined ? epoch : epochOf(currentLink(report.history));
     emit('key.contested', {
       sessionId: report.configHash,
@@ -96,7 +96,7 @@ function isConflict(entry: KeyEntry, { peer, configHash, history }: Report): boo
   if (configHash === entry.configHash) return false;
   const holds =
     isHolder(entry.key, peer) || (history !== undefined && isHolder(history.config, peer));
-  // A peer that is merely behind will catch up, unless its shares are newer than the ones here.
+  // A peer that is only behind will catch up, unless its shares are newer than this host's.
   const hasNewerShares = history !== undefined && epochOf(currentLink(history)) > entry.key.epoch;
   return holds && (hasNewerShares || !hasPassed(entry.state, configHash));
 }

@@ -1,8 +1,11 @@
 /**
- * The desk for changes of keys: other holders, other rules, or the end of a key. It stores each
- * change that was asked for, exchanges the consents of operators with the other hosts, and carries
- * out what was agreed. The party service has one. Without consents of operators on threshold-many
- * holders it changes nothing.
+ * Manages changes to a key's configuration: new holders, new rules or retirement. It stores each
+ * proposed change, gossips the operators' signed votes (consents and denials) to other hosts, and
+ * applies a change once the operators of a threshold of holders have consented.
+ *
+ * A change of rules or a retirement is applied directly to the keyring. A change of holders also
+ * needs a reshare, which the consenting hosts take turns to start (dealer-rotation.ts). The states
+ * of a change are defined in pending-change.ts.
  * @module
  */
 
@@ -58,9 +61,12 @@ import {
   encodeChanges,
 } from './wire.ts';
 
-/** Longest time from the last consent to new shares, in ms: a host may have been away meanwhile. */
+/**
+ * How long after its proposal a change can still be completed by a late reshare certificate. A host
+ * may have been offline meanwhile.
+ */
 const LATE_MS = 30 * 86_400_000;
-/** Interval between two checks of all open changes, in ms. */
+/** How often the open changes are re-evaluated. */
 const UPDATE_MS = 2_000;
 
 export interface DeskDeps {
@@ -74,28 +80,33 @@ export interface DeskDeps {
   readonly signer: Signer;
   readonly logger: Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
-  /** Asks a peer for certificates that are not known here. */
+  /** Pulls the key certificates that this host lacks from a peer. */
   readonly learnKeys: (from: PeerId) => Promise<void>;
-  /** Deals the shares of new terms. @throws while that is not possible. */
+  /**
+   * Runs the reshare for a new configuration.
+   * @throws if it cannot run at the moment.
+   */
   readonly deal: (
     keyId: KeyId,
     terms: KeyConfig,
     timeoutMs: number,
     signal: AbortSignal,
   ) => Promise<void>;
-  /** A key has new terms that needed no new shares. */
+  /**
+   * Called after a change that needs no reshare took effect. `isFirst` is true on the host whose
+   * consent is listed first.
+   */
   readonly amended: (entry: KeyEntry, isFirst: boolean) => void;
 }
 
 type Listener = (session: ChangeSession) => void;
 
-/** Every change that is known here. */
 export class ChangeDesk {
   readonly #deps: DeskDeps;
   readonly #book: ChangeBook;
-  /** Changes that are over or in force. */
+  /** Recent changes that took effect or failed. */
   readonly ended = new EndedChanges();
-  /** The state that was last reported of each change, so that each is reported once. */
+  /** The last reported state of each change, to suppress duplicate events. */
   readonly #reported = new Map<ChangeId, string>();
   readonly #listeners = new Set<Listener>();
   readonly #turns = new Turns();
@@ -109,17 +120,17 @@ export class ChangeDesk {
     this.#book = new ChangeBook(deps);
   }
 
-  /** Running timers. */
+  /** The number of armed timers. */
   get timers(): number {
     return this.#timer === undefined ? 0 : 1;
   }
 
-  /** Loads the changes that the last run stored. */
+  /** Loads the stored changes at startup. */
   async load(): Promise<void> {
     await this.#book.load();
   }
 
-  /** Answers peers from now on, and carries out agreed changes. */
+  /** Starts serving peers and applying agreed changes. */
   start(): void {
     const { direct, keyring } = this.#deps;
     direct.handle(CHANGE_TOPIC, async (from, body) => this.#answer(from, decodeChanges(body)));
@@ -141,12 +152,12 @@ export class ChangeDesk {
   }
 
   /**
-   * Asks for new terms of a key; on a persistent holder that is its operator's consent. The same
-   * terms asked for twice, even on two hosts, are one change.
-   * @param terms null retires the key.
-   * @param author of a statement from the network that asks for the change. Such a request is never
-   * a consent, even if it is a replay of this host's own statement.
-   * @throws REFUSED_BY_POLICY for a host that may not ask; BUSY; DISK_FAILED.
+   * Proposes a new configuration for a key. On a persistent holder this also counts as its
+   * operator's consent. Identical proposals, even from two hosts, are one change.
+   * @param config null to retire the key.
+   * @param author set if a signed statement from the network triggered the proposal. That never
+   * counts as a consent, even if it is a replay of this host's own statement.
+   * @throws REFUSED_BY_POLICY if the host may not propose changes; BUSY; DISK_FAILED.
    */
   async ask(entry: KeyEntry, terms: KeyConfig | null, author?: PeerId): Promise<ChangeId> {
     const asker = author ?? this.#deps.signer.peerId;
@@ -175,7 +186,10 @@ export class ChangeDesk {
     return change.id;
   }
 
-  /** This host's operator consents. @throws CONFLICT when nothing is asked here; DISK_FAILED. */
+  /**
+   * Records this host's operator's consent.
+   * @throws CONFLICT if no vote is expected; DISK_FAILED.
+   */
   async approve(id: ChangeId): Promise<void> {
     await this.#queue.run(id, async () => {
       await this.#keep(this.#consented(this.#waiting(id, 'approved')), true);
@@ -183,8 +197,9 @@ export class ChangeDesk {
   }
 
   /**
-   * This host's operator denies, possibly after a consent; hosts that have that consent may use it
-   * for another day. @throws CONFLICT when nothing is asked here; DISK_FAILED.
+   * Records this host's operator's denial. It may follow a consent, but hosts that already have
+   * that consent can use it until it expires, for up to a day.
+   * @throws CONFLICT if no vote is expected; DISK_FAILED.
    */
   async deny(id: ChangeId, reason: string): Promise<void> {
     await this.#queue.run(id, async () => {
@@ -197,8 +212,9 @@ export class ChangeDesk {
   }
 
   /**
-   * The agreed change that allows these terms, if there is one.
-   * @param isBegun shares were dealt already: consents that ran out or were withdrawn still count.
+   * Returns the agreed change that authorizes a reshare to these holders, if any.
+   * @param isDealt whether shares have been dealt already. If so, expired and withdrawn consents
+   * count.
    */
   agreed(
     entry: KeyEntry,
@@ -218,7 +234,7 @@ export class ChangeDesk {
     return undefined;
   }
 
-  /** Exchanges known changes with a peer. */
+  /** Exchanges pending changes with a peer. */
   async learn(from: PeerId): Promise<void> {
     const { direct, tags } = this.#deps;
     if (!tags.supports(from, 'keys/2')) return;
@@ -229,7 +245,7 @@ export class ChangeDesk {
     );
   }
 
-  /** @returns undefined for an id that is not known. */
+  /** Returns a pending or recently ended change, or undefined if the id is unknown. */
   find(id: string): ChangeSession | undefined {
     const pending = this.#book.get(id as ChangeId);
     return pending === undefined
@@ -237,12 +253,12 @@ export class ChangeDesk {
       : this.#document(pending);
   }
 
-  /** Changes of one key that have not ended. */
+  /** Returns the pending changes of one key. */
   of(keyId: KeyId): readonly ChangeSession[] {
     return this.#book.of(keyId).map((pending) => this.#document(pending));
   }
 
-  /** Deletes the open changes of a key that has left the key ring. */
+  /** Deletes the pending changes of a key that was removed from the keyring. */
   async forget(keyId: KeyId): Promise<void> {
     for (const { change } of this.#book.of(keyId)) {
       this.#reported.delete(change.id);
@@ -251,7 +267,7 @@ export class ChangeDesk {
     }
   }
 
-  /** Newest first. */
+  /** Returns the pending and recently ended changes, newest first. */
   list(): readonly ChangeSession[] {
     const open = this.#book
       .list()
@@ -261,13 +277,13 @@ export class ChangeDesk {
     return [...ended, ...open].reverse();
   }
 
-  /** Calls back when the state of a change, or the list of missing answers, is different. */
+  /** Registers a listener that is called when a change's state or missing votes change. */
   onChange(listener: Listener): Cancel {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
-  // -- consents and denials
+  // -- votes
 
   #begin(change: DecodedChange, entry: KeyEntry, opener: PeerId): PendingChange {
     const { key } = entry;
@@ -290,7 +306,7 @@ export class ChangeDesk {
 
   #consented(pending: PendingChange): PendingChange {
     checkConfirmed(this.#deps.keyring.get(pending.change.keyId));
-    // A change that an earlier version stored has not been validated.
+    // Validate again, because a change that an earlier version stored was never validated.
     validateRules(pending.change.terms?.allow, pending.before.allow);
     const { clock, clusterId, signer } = this.#deps;
     const timeMs = timeAfter(pending, signer.peerId, clock.wallMs());
@@ -298,7 +314,11 @@ export class ChangeDesk {
     return withStatements(pending, { consents: [consent] });
   }
 
-  /** @param answer of this host's operator, who may have given the other one before. */
+  /**
+   * Returns a change on which this host may cast this vote. It may have cast the opposite vote
+   * before.
+   * @throws CONFLICT otherwise.
+   */
   #waiting(id: ChangeId, answer: 'approved' | 'denied'): PendingChange {
     const pending = this.#book.get(id);
     const said = pending && this.#document(pending).change.answer;
@@ -309,8 +329,8 @@ export class ChangeDesk {
   }
 
   /**
-   * Writes to the disk before any host gets it. @param isOwn it has a new statement of this host's
-   * operator.
+   * Stores a change and only then broadcasts it.
+   * @param isOwn whether this host's operator caused the update, in which case it is fsynced.
    */
   async #keep(pending: PendingChange, isOwn: boolean): Promise<void> {
     const { id } = pending.change;
@@ -321,9 +341,9 @@ export class ChangeDesk {
     this.#update(pending);
   }
 
-  // -- other hosts
+  // -- gossip
 
-  /** Answers a host that sent changes with everything that is known of them here. */
+  /** Handles a peer's changes, and responds with ours, starting with the ones that it sent. */
   async #answer(from: PeerId, received: readonly ChangeMessage[]): Promise<Uint8Array> {
     await this.#receive(from, received);
     const ids = received.map(({ body }) => decodeChange(body).id);
@@ -335,7 +355,7 @@ export class ChangeDesk {
   async #receive(from: PeerId, all: readonly ChangeMessage[]): Promise<void> {
     const { keyring, learnKeys, logger } = this.#deps;
     const changes = all.map((received) => [decodeChange(received.body), received] as const);
-    // A host that sends a change knows the key as it was then, or a newer epoch.
+    // A change that skips a number means that the sender has a newer certificate, so pull it first.
     const isNew = ([{ keyId, number }]: (typeof changes)[number]): boolean =>
       (keyring.byId(keyId)?.changeCount ?? -1) + 1 < number;
     if (changes.some(isNew)) await learnKeys(from);
@@ -343,7 +363,7 @@ export class ChangeDesk {
       try {
         await this.#queue.run(change.id, () => this.#take(from, change, received));
       } catch (thrown) {
-        // One refused change must not keep the others from being read.
+        // One rejected change must not block the others.
         const { code, message } = toBzzzError(thrown);
         logger.info({ from, change: change.id, code }, `a change of a key is not kept: ${message}`);
       }
@@ -359,10 +379,11 @@ export class ChangeDesk {
     if (known === undefined && !isOpen) return;
     const statements = this.#book.open(received, known ?? { change, before: keyConfigOf(key) });
     const ended = this.ended.get(change.id)?.pending;
-    // A new consent asks again for a change that is over; any other statement about it is old.
+    // Only a new consent reopens an ended change. Any other vote on it is stale.
     const yes = ended === undefined ? statements.consents : newConsents(ended, statements.consents);
     if (known === undefined && ended !== undefined && yes.length === 0) return;
-    // Charge a member that consented, or the sender of a bare request; never a host that relays.
+    // Charge the quota of a member that consented, or of the sender if the change has no votes.
+    // Never charge a host that only relays it.
     const { members } = this.#deps.roster();
     const isBare = received.consents.length + received.denials.length === 0;
     const opener =
@@ -370,14 +391,18 @@ export class ChangeDesk {
       (isBare && mayProposeChange(key, from) ? from : undefined);
     if (known === undefined && opener === undefined) return;
     const pending = withStatements(known ?? this.#begin(change, entry, opener ?? from), statements);
-    // A change that is over on arrival is not kept: other hosts may have learned of it too late.
+    // Do not store a change that has already ended on arrival. Other hosts may have learned of it
+    // late.
     const isPast = yes.length > 0 && yes.every((one) => one.untilMs <= this.#deps.clock.wallMs());
     const isOver = isPast || this.#progress(pending, entry).state === 'over';
     if (known === undefined && isOver) return;
     await this.#keep(pending, false);
   }
 
-  /** A change without statements is charged to its sender, so only the host that asked sends it. */
+  /**
+   * Builds the messages for these changes. A change without votes is charged to its sender's quota,
+   * so only its initiator sends it.
+   */
   #toSend(changes: readonly PendingChange[]): readonly ChangeMessage[] {
     const { peerId: self } = this.#deps.signer;
     return changes.flatMap((pending) => {
@@ -407,7 +432,7 @@ export class ChangeDesk {
     }
   }
 
-  // -- from consents to new terms
+  // -- applying changes
 
   #progress(pending: PendingChange, entry: KeyEntry, toleranceMs = 0): Progress {
     const { roster, clock } = this.#deps;
@@ -430,7 +455,7 @@ export class ChangeDesk {
     for (const pending of this.#book.list()) this.#update(pending);
   }
 
-  /** Reports the state of a change and acts on it. */
+  /** Re-evaluates a change, reports its state, and applies or ends it if it is due. */
   #update(pending: PendingChange): void {
     if (this.#over.signal.aborted) return;
     const { keyring } = this.#deps;

@@ -1,5 +1,6 @@
 /**
- * Changes of keys as the control socket shows them, among the sessions.
+ * Converts a proposed key change to the API's session format, because clients list and approve key
+ * changes alongside sessions.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -8,14 +9,17 @@ import type { KeyChangeView, SessionResponse } from '../api/documents.ts';
 import { CONSENT_TTL_MS } from '../certificate/consents.ts';
 import type { PendingChange, Progress } from './pending-change.ts';
 
-/** A change in the form of a session. */
+/** A key change, presented as a session. */
 export type ChangeSession = SessionResponse & { readonly change: KeyChangeView };
 
 const STATES = { open: 'proposed', agreed: 'ready', done: 'completed', over: 'failed' } as const;
 
 const iso = (ms: number): string => new Date(ms).toISOString();
 
-/** @param name of the key; @param trouble why new shares were not made yet. */
+/**
+ * @param name the key's name.
+ * @param lastError why the last attempt at the reshare failed.
+ */
 export function changeSession(
   { change, before, consents, denials, opener, sinceMs }: PendingChange,
   progress: Progress,
@@ -30,7 +34,8 @@ export function changeSession(
   const holder = before.parties.find(({ peerId }) => peerId === self)?.role === 'persistent';
   const reason = progress.state === 'over' ? progress.reason : trouble?.message;
   return {
-    // Other rules and retirements have this kind too: clients know no kind of their own for them.
+    // Rule changes and retirements also use the kind `reshare`, because clients know no other for
+    // them.
     sessionId: change.id,
     kind: 'reshare',
     state: STATES[progress.state],

@@ -1,6 +1,6 @@
 /**
- * Changes that are over or in force. The desk keeps them in memory for a while: to show them, and
- * because a change may be asked for again.
+ * In-memory history of recent key changes that took effect or failed. It is used to show them to
+ * clients, and to keep their votes in case the same change is proposed again.
  * @module
  */
 import type { ChangeId } from '../../base/brands.ts';
@@ -11,23 +11,23 @@ import type { PendingChange } from './pending-change.ts';
 
 const KEPT = 64;
 
-/** An ended change. `pending` has its consents and denials. */
+/** An ended change. `pending` has its votes. */
 export interface EndedChange {
   readonly session: ChangeSession;
   readonly pending: PendingChange;
 }
 
-/** Bounded; the oldest are forgotten first. */
+/** A bounded cache that evicts the oldest change first. */
 export class EndedChanges {
   readonly #ended = new Map<ChangeId, EndedChange>();
-  /** Changes whose client left before the answer. */
+  /** Changes whose client timed out before they completed. */
   readonly #unanswered = new Set<ChangeId>();
 
   get(id: ChangeId): EndedChange | undefined {
     return this.#ended.get(id);
   }
 
-  /** Oldest first. */
+  /** Returns the changes, oldest first. */
   list(): readonly EndedChange[] {
     return [...this.#ended.values()];
   }
@@ -42,12 +42,15 @@ export class EndedChanges {
     this.#ended.delete(id);
   }
 
-  /** The client that asked has left; {@link answered} finds the change when it asks again. */
+  /** Records that the client timed out, so that {@link takeAbandoned} can recognize its retry. */
   leave(id: ChangeId): void {
     this.#unanswered.add(id);
   }
 
-  /** Whether the key has these holders through a change whose client left before the answer. */
+  /**
+   * Whether the key already has these holders because of a change whose client timed out. Returns
+   * true only once per change.
+   */
   answered(key: KeyInfo, wish: Pick<KeyConfig, 'threshold' | 'parties'>): boolean {
     for (const id of this.#unanswered) {
       const change = this.#ended.get(id)?.pending.change;

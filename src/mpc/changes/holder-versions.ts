@@ -1,5 +1,6 @@
 /**
- * Which holders have a version that can do what a request needs.
+ * Checks that a key's holders run a version that supports a request. Hosts announce the features
+ * that they support as tags, such as `keys/2`.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -12,14 +13,14 @@ import type { PartyPool } from '../pool.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
 import type { FormatRule, KeyConfig } from '../types.ts';
 
-/** What each tag stands for, where an earlier version cannot do it. */
+/** The feature that a host without each tag lacks, for error messages. */
 const LACKS = {
   'keys/2': 'consents',
   'forms/1': 'rules about what is signed, and messages above 1 MiB',
   'forms/2': 'the limits purpose, extension, sub, command and source',
 } as const;
 
-/** @throws NOT_SUPPORTED naming the hosts whose version lacks what a tag stands for. */
+/** @throws NOT_SUPPORTED, listing the hosts that lack the tag. */
 function requireTag(
   peers: readonly PeerId[],
   tag: keyof typeof LACKS & Tag,
@@ -29,7 +30,10 @@ function requireTag(
   if (old.length > 0) throw outdated(old, LACKS[tag]);
 }
 
-/** @param lacks what the version of these holders cannot do. */
+/**
+ * The error for holders that must be upgraded.
+ * @param feature what their version lacks.
+ */
 export const outdated = (old: readonly PeerId[], lacks: string): BzzzError =>
   new BzzzError(
     'NOT_SUPPORTED',
@@ -41,11 +45,11 @@ export const outdated = (old: readonly PeerId[], lacks: string): BzzzError =>
     },
   );
 
-/** Whether only hosts with the tag `forms/1` can keep to these terms. */
+/** Whether enforcing this configuration requires the tag `forms/1`. */
 export const needsForms = ({ allow, limits }: Pick<KeyConfig, 'allow' | 'limits'>): boolean =>
   allow !== undefined || (limits?.messageBytes ?? 0) > LIMITS.signMessageBytes;
 
-/** @throws NOT_SUPPORTED naming the hosts whose version cannot apply these rules. */
+/** @throws NOT_SUPPORTED, listing the hosts whose version cannot enforce these rules. */
 export function requireForms(
   peers: readonly PeerId[],
   rules: readonly FormatRule[] | undefined,
@@ -55,7 +59,7 @@ export function requireForms(
   requireTag(peers, tagForRules(rules ?? []), deps);
 }
 
-/** @throws NOT_SUPPORTED naming the hosts whose version cannot agree to these terms. */
+/** @throws NOT_SUPPORTED, listing the hosts whose version cannot adopt this configuration. */
 export function requireTerms(
   peers: readonly PeerId[],
   terms: KeyConfig,
@@ -65,13 +69,15 @@ export function requireTerms(
   if (needsForms(terms)) requireForms(peers, terms.allow, deps);
 }
 
-/** @throws NOT_SUPPORTED naming the hosts whose version cannot read a key proposal with `meta`. */
+/**
+ * @throws NOT_SUPPORTED, listing the hosts whose version cannot parse a key proposal with `meta`.
+ */
 export function requireKeyMeta(peers: readonly PeerId[], { tags }: Pick<PartyDeps, 'tags'>): void {
   const old = peers.filter((peer) => !tags.supports(peer, 'keys/2'));
   if (old.length > 0) throw outdated(old, '`meta`');
 }
 
-/** The same pool, in which hosts that cannot apply the rules are chosen only for want of others. */
+/** Wraps a pool of candidates so that hosts that cannot enforce the rules are chosen last. */
 export const preferring = (
   pool: PartyPool,
   rules: readonly FormatRule[],

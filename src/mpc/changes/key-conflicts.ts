@@ -1,6 +1,7 @@
 /**
- * The operator's remedies when hosts disagree about a key: `key trust` for a host that was misled or
- * cannot verify a key's past, and `key forget` for unwanted keys. Forks are in resolve-key.ts.
+ * Operator commands for when hosts disagree about a key. `key trust` corrects a host that was
+ * misled or cannot verify a key's history, and `key forget` removes unwanted keys. Forks are
+ * handled in resolve-key.ts.
  * @module
  */
 import type { KeyId } from '../../base/brands.ts';
@@ -18,7 +19,7 @@ export type Parts = Pick<
   'deps' | 'self' | 'clusterId' | 'states' | 'shares' | 'changes' | 'certificates'
 >;
 
-/** Compares a key with every connected member that can. Members that fail are left out. */
+/** Compares a key's state with every connected member that supports it. Omits members that fail. */
 export async function compareWithAll(
   keyId: KeyId,
   { deps, states }: Parts,
@@ -37,8 +38,9 @@ export async function compareWithAll(
 }
 
 /**
- * Adopts a peer's state of a key. This is the only way around the key history rule.
- * @throws NOT_FOUND if no member shows a state with that hash; DISK_FAILED.
+ * Adopts a peer's state of a key without checking consents. This is the only way to bypass the
+ * validation in certificate/history.ts.
+ * @throws NOT_FOUND if no member reports a state with that hash; DISK_FAILED.
  */
 export async function trustKey(
   { key, configHash: hash }: TrustKeyRequest,
@@ -63,7 +65,7 @@ export async function trustKey(
     );
   }
   await parts.shares.update(await deps.keyring.trust(newest));
-  // Clears the conflict on the other hosts too.
+  // Compare again, which also clears the conflict on the other hosts.
   await compareWithAll(keyId, parts);
   deps.logger.warn(
     {
@@ -79,8 +81,9 @@ export async function trustKey(
 }
 
 /**
- * Deletes one key, or all keys of one creator, and blocks their return. Keys with a share here stay.
- * @throws NOT_FOUND; BAD_REQUEST; REFUSED_BY_POLICY for a single key that is held here; DISK_FAILED.
+ * Deletes one key or all keys of one creator, and blocks them from returning. Keys of which this
+ * host holds a share are kept.
+ * @throws NOT_FOUND; BAD_REQUEST; REFUSED_BY_POLICY if a single named key is held; DISK_FAILED.
  */
 export async function forgetKeys(
   request: ForgetKeysRequest,

@@ -1,6 +1,6 @@
 /**
- * The messages of the topic `mpc/key-state`, on which two hosts compare their states of one key.
- * Only hosts with the tag `keys/3` get them.
+ * Wire format of the topic `mpc/key-state`, on which two hosts compare their state of one key. It
+ * is used only with hosts that have the tag `keys/3`.
  * @module
  */
 import { z } from 'zod';
@@ -10,10 +10,10 @@ import { LIMITS } from '../../base/limits.ts';
 import { MAX_VOTE_BYTES } from '../certificate/consents.ts';
 import { MAX_CHANGES } from '../certificate/encoding.ts';
 
-/** Most consents that one host gives to the repair of one fork. */
+/** Maximum number of consents that one host contributes to resolving one fork. */
 const RESOLUTION_CONSENTS = MAX_CHANGES + 1;
 
-/** A host's configuration hash, and the session of its link in force. */
+/** A host's configuration hash, and the id of the session that created the current shares. */
 const stateSchema = wireObject({ config: field.hash<string>(), link: field.hash<SessionId>() });
 export type KeyState = z.infer<typeof stateSchema>;
 
@@ -24,16 +24,16 @@ const requestSchema = wireObject({
   v: z.literal(1),
   keyId: field.hash<KeyId>(),
   state: stateSchema,
-  /** Evidence for the receiver to apply before it responds. */
+  /** The sender's certificate, which the receiver applies before it responds. */
   certificate,
-  /** Asks for the receiver's consents to the repair of a fork. */
+  /** Requests the receiver's consents for resolving a fork. */
   wantsConsents: z.literal(true).exactOptional(),
 });
 export type KeyStateRequest = z.infer<typeof requestSchema>;
 
 const responseSchema = wireObject({
   v: z.literal(1),
-  /** null if the key is not known there. */
+  /** Null if the responder does not know the key. */
   state: stateSchema.nullable(),
   /** Present if the state differs from the requester's. */
   certificate,

@@ -1,9 +1,10 @@
 /**
- * Anti-entropy for a single key. Two hosts compare their configuration hash and link, and exchange
- * certificates if those differ. Whatever difference remains is a conflict (conflicts.ts).
+ * Anti-entropy for a single key. Two hosts compare their configuration hash and current link (the
+ * signed record of the latest key generation, refresh or reshare), and exchange certificates if
+ * these differ. Any difference that remains is recorded as a conflict (conflicts.ts).
  *
- * Holders compare shortly after a key changes, so that rival links converge and rival changes are
- * noticed at once. The participants of a refresh or reshare compare before they attest.
+ * Holders compare shortly after a key changes, so that competing links converge and forks are
+ * noticed quickly. The participants of a refresh or reshare also compare before they attest.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -22,9 +23,9 @@ import {
   keyStateWire,
 } from './key-state-wire.ts';
 
-/** Delay before a comparison, in ms. By then the other holders normally have the same change. */
+/** Delay before a comparison, by which time the other holders normally have the same change. */
 const DELAY_MS = 500;
-/** Timeout of one request, in ms. It covers a participant that has to reconnect. */
+/** Timeout of one request. It allows for a participant that has to reconnect. */
 const REQUEST_MS = 15_000;
 
 type KeyStateDeps = Pick<
@@ -34,11 +35,11 @@ type KeyStateDeps = Pick<
 
 /** The outcome of a comparison with one peer. */
 export interface Comparison extends Report {
-  /** The peer's consents to the repair of a fork, if they were requested. */
+  /** The peer's consents for resolving a fork, if they were requested. */
   readonly consents: readonly Uint8Array[];
 }
 
-/** This host's consents to the repair of a fork, and the holders who may collect them. */
+/** This host's consents for resolving a fork, and the holders that may fetch them. */
 interface ResolutionConsents {
   readonly consents: readonly Consent[];
   readonly voters: readonly PeerId[];
@@ -51,14 +52,14 @@ const isSame = (entry: KeyEntry, { config, link }: KeyState): boolean =>
 
 export class KeyStates {
   readonly conflicts: Conflicts;
-  /** This host's consents to the repair of a fork, for peers to collect. */
+  /** Set by `key resolve`, and served to peers that run the same command. */
   readonly resolutionConsents = new Map<KeyId, ResolutionConsents>();
   readonly #deps: KeyStateDeps;
   /** The keys to compare with each peer when the timer fires. */
   readonly #due = new Map<PeerId, Set<KeyId>>();
-  /** Peers with a scheduled comparison under way. */
+  /** Peers whose scheduled comparisons are running. */
   readonly #busy = new Set<PeerId>();
-  /** For each restored key, the configuration hash that each member has reported. */
+  /** For each key restored from a backup, the configuration hash that each member has reported. */
   readonly #confirmations = new Map<KeyId, Map<PeerId, string>>();
   #timer: Cancel | undefined;
   #unsubscribe: Cancel | undefined;
@@ -68,7 +69,7 @@ export class KeyStates {
     this.conflicts = new Conflicts(deps);
   }
 
-  /** Running timers. */
+  /** The number of armed timers. */
   get timers(): number {
     return this.#timer === undefined ? 0 : 1;
   }
@@ -90,9 +91,9 @@ export class KeyStates {
   }
 
   /**
-   * Exchanges certificates of a key with a peer that has the tag `keys/3`.
-   * @returns undefined if the key is not known there.
-   * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE; NOT_FOUND if the key is not known here.
+   * Compares a key with a peer that has the tag `keys/3`, exchanging certificates if they differ.
+   * @returns undefined if the peer does not know the key.
+   * @throws PEER_UNREACHABLE, TIMEOUT, BAD_MESSAGE; NOT_FOUND if this host does not know the key.
    */
   async compare(
     keyId: KeyId,
@@ -111,17 +112,21 @@ export class KeyStates {
     return { ...report, consents: response.consents ?? [] };
   }
 
-  /** Sends a peer evidence about a key. @throws as {@link compare}. */
+  /**
+   * Pushes a certificate to a peer.
+   * @throws the same errors as {@link compare}.
+   */
   async offer(keyId: KeyId, peer: PeerId, certificate: Uint8Array): Promise<void> {
     await this.#request(keyId, peer, { certificate });
   }
 
   /**
-   * Checks that every participant of a refresh, reshare or repair has this host's configuration. A host
-   * that was led onto a forged branch therefore gets no share, and a completed refresh proves that
-   * all holders have the current rules. Each pair compares directly, so no third host can interfere.
-   * @param ttlMs the lifetime of the session.
-   * @throws CONFLICT; as {@link compare}.
+   * Checks that every participant of a refresh, reshare or repair has this host's configuration. A
+   * host that accepted a forged history therefore gets no share, and a completed refresh proves
+   * that all holders have the current rules. Each pair compares directly, so no third host can
+   * interfere.
+   * @param ttlMs the session's lifetime.
+   * @throws CONFLICT; the errors of {@link compare}.
    */
   async requireAgreement(
     keyId: KeyId,
@@ -151,24 +156,29 @@ export class KeyStates {
     return peer !== signer.peerId && tags.supports(peer, 'keys/3');
   }
 
-  /** Checks a peer's earlier reports again. A pull does not: equal states send no certificate. */
+  /**
+   * Re-checks the keys on which a peer was in conflict. A pull cannot clear a conflict, because the
+   * peer sends no certificate if the states are equal.
+   */
   recheck(peer: PeerId): void {
     for (const keyId of this.conflicts.keysOf(peer)) {
-      // An older host sends its certificate again in the pull, if it still ranks it higher.
+      // An older host resends its certificate in the pull if it still ranks it higher.
       if (this.canCompare(peer)) this.#schedule(keyId, peer);
       else this.conflicts.clear(keyId, peer);
     }
   }
 
-  /** Follows up a certificate from a pull that differs from this host's, or may confirm it. */
+  /**
+   * Handles a pulled certificate that differs from this host's, or that may confirm a restored key.
+   */
   async received(keyId: KeyId, peer: PeerId, certificate: Uint8Array): Promise<void> {
     if (this.canCompare(peer)) {
       this.#schedule(keyId, peer);
-      // A restored key cannot sign until then, so it does not wait for the timer.
+      // A restored key cannot sign until it is confirmed, so skip the delay.
       if (this.#deps.keyring.get(keyId).isRestored) void this.#compareDue(peer);
       return;
     }
-    // An older host reports no hash; its certificate is all there is.
+    // An older host reports no hash, so derive it from the certificate.
     const history = this.#deps.keyring.claimed(certificate, undefined);
     if (history !== undefined)
       await this.#record(keyId, { peer, configHash: configHash(history), history });
@@ -193,7 +203,7 @@ export class KeyStates {
     const { keyId, state, certificate, wantsConsents } = request;
     if (certificate !== undefined) await this.#apply(keyId, from, certificate);
     if (keyring.byId(keyId) === undefined) return { state: null };
-    // A first request has no certificate. If the hashes differ, a second one brings it.
+    // The first request has no certificate. If the hashes differ, wait for the second, which does.
     if (certificate !== undefined || state.config === keyring.get(keyId).configHash) {
       await this.#note(keyId, from, state.config, certificate);
     }
@@ -213,7 +223,7 @@ export class KeyStates {
     return this.#deps.keyring.add(certificate, { from, keyId });
   }
 
-  /** Records the hash that a peer reported, with the state that its certificate shows. */
+  /** Records the hash that a peer reported, along with the state that its certificate proves. */
   async #note(
     keyId: KeyId,
     peer: PeerId,
@@ -236,8 +246,9 @@ export class KeyStates {
   }
 
   /**
-   * A restored host would enforce the rules of its backup. It takes part again once a threshold of
-   * other holders have the same configuration, because at least one of them is honest.
+   * A host restored from a backup could enforce outdated rules. It resumes using the key once a
+   * threshold of other holders report the same configuration, because at least one of them is
+   * honest.
    */
   async #confirm({ key, configHash: own }: KeyEntry, report: Report): Promise<void> {
     const { keyring, logger } = this.#deps;
@@ -255,7 +266,7 @@ export class KeyStates {
 
   #changed(entry: KeyEntry): void {
     const { key, changeCount: changes } = entry;
-    // A new key has nothing to compare.
+    // A newly generated key needs no comparison.
     const holds = isHolder(key, this.#deps.signer.peerId) && (key.epoch > 0 || changes > 0);
     const holders = holds ? key.parties.map(({ peerId }) => peerId) : [];
     for (const peer of [...holders, ...this.conflicts.of(entry).map((report) => report.peer)]) {
@@ -272,7 +283,10 @@ export class KeyStates {
     });
   }
 
-  /** One comparison per peer at a time. A peer that is offline compares when it connects. */
+  /**
+   * Runs a peer's scheduled comparisons one at a time. An offline peer is compared when it
+   * connects.
+   */
   async #compareDue(peer: PeerId): Promise<void> {
     const { direct, logger } = this.#deps;
     if (this.#busy.has(peer)) return;

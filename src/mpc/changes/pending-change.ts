@@ -1,17 +1,18 @@
 /**
- * A change of a key's terms that somebody asked for, from the request to the certificate, as one
- * host sees it. Pure; desk.ts acts on what follows.
+ * The state machine of a proposed change to a key's configuration, as one host sees it. The
+ * operators of the key's holders vote on the change with signed consents and denials. These
+ * functions are pure, and manager.ts acts on their results.
  *
- * | state  | event                                              | next   |
- * | ------ | -------------------------------------------------- | ------ |
- * | open   | operators on threshold-many holders have consented | agreed |
- * | open   | 24 h, or too few holders are left who did not deny | over   |
- * | agreed | the certificate has the terms                      | done   |
- * | agreed | consents ended before new shares were dealt        | open   |
- * | any    | other terms are in force                           | over   |
+ * | state  | event                                                   | next   |
+ * | ------ | ------------------------------------------------------- | ------ |
+ * | open   | a threshold of holders have consented                   | agreed |
+ * | open   | 24 h have passed, or denials make a quorum impossible   | over   |
+ * | agreed | the key's certificate has the new configuration         | done   |
+ * | agreed | the consents expire or are withdrawn before the reshare | open   |
+ * | any    | another change takes effect                             | over   |
  *
- * Only `done` and `over` are final. The state is never stored: it follows from the consents and
- * denials of the operators, the key as it is known here, the roster and the clock.
+ * Only `done` and `over` are final. The state is never stored. It is derived from the votes, this
+ * host's state of the key, the roster and the clock.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -29,26 +30,28 @@ import { sameHolders, sameKeyConfig, samePeers } from '../key-config.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import type { KeyConfig } from '../types.ts';
 
-/** A change with the consents and denials of operators. */
+/** A proposed change with the votes received so far. */
 export interface PendingChange {
   readonly change: DecodedChange;
-  /** The terms that it replaces. */
+  /** The configuration that the change replaces. */
   readonly before: KeyConfig;
   /** When this host learned of it, by its wall clock. */
   readonly sinceMs: number;
-  /** The host that asked: the first to consent, otherwise the host that sent the change. */
+  /** The host whose quota the change counts against: the first to consent, or else its sender. */
   readonly opener: PeerId;
-  /** Times of denials from before the change was asked for again; those no longer count. */
+  /** The times of denials from before the change was proposed again. They no longer count. */
   readonly past: ReadonlyMap<PeerId, number>;
   readonly consents: ReadonlyMap<PeerId, Consent>;
-  /** The consents when there were last enough of them; some may have been withdrawn since. */
+  /**
+   * The consents as of the last time that they formed a quorum. Some may have been withdrawn since.
+   */
   readonly given: ReadonlyMap<PeerId, Consent>;
   readonly denials: ReadonlyMap<PeerId, Denial>;
-  /** How many statements of each host have counted since this host started. */
+  /** The number of votes accepted from each host since this host started. */
   readonly counted: ReadonlyMap<PeerId, number>;
 }
 
-/** The fields of a change without any consent or denial. */
+/** The vote fields of a new change. */
 export const noStatements = (): Omit<
   PendingChange,
   'change' | 'before' | 'sinceMs' | 'opener'
@@ -60,25 +63,24 @@ export const noStatements = (): Omit<
   counted: new Map(),
 });
 
-/** The state of a change. */
 export type Progress =
-  /** @property needs the number of consents that are missing. */
+  /** @property needs the number of consents still needed. */
   | { readonly state: 'open'; readonly waitingFor: readonly PeerId[]; readonly needs: number }
-  /** @property consents of exactly threshold-many holders, the same on every host that has all. */
+  /** @property consents exactly a threshold of them, chosen the same way on every host. */
   | { readonly state: 'agreed'; readonly consents: readonly Consent[] }
   | { readonly state: 'done' }
   | { readonly state: 'over'; readonly reason: string };
 
-/** @returns undefined unless enough have consented. */
+/** Returns the quorum of consents, or undefined if the change is not in the state `agreed`. */
 export const agreedBy = (progress: Progress): readonly Consent[] | undefined =>
   progress.state === 'agreed' ? progress.consents : undefined;
 
-/** What a change is checked against. */
+/** The roster and clock that a change is evaluated against. */
 export interface World {
   readonly isMember: (peer: PeerId) => boolean;
-  /** Wall clock. */
+  /** Wall-clock time. */
   readonly nowMs: number;
-  /** The largest difference between the clocks of two hosts, in ms. @default 0 */
+  /** Tolerated clock skew between hosts. @default 0 */
   readonly toleranceMs?: number;
 }
 
@@ -89,7 +91,7 @@ const isInForce = ({ terms, number }: DecodedChange, now: KeyNow): boolean =>
     ? now.retirement !== undefined
     : now.changeCount >= number && sameKeyConfig(terms, now.key);
 
-/** Consents that count when this host acts on them, in the order of the key's parties. */
+/** Returns the unexpired consents of current members, in the order of the key's parties. */
 function valid(
   { change, consents }: Pick<PendingChange, 'change' | 'consents'>,
   { key }: KeyNow,
@@ -103,7 +105,10 @@ function valid(
   });
 }
 
-/** @param now the key as it is known here. */
+/**
+ * Derives the state of a change.
+ * @param now this host's current state of the key.
+ */
 export function progressOf(pending: PendingChange, now: KeyNow, world: World): Progress {
   const { change, denials, sinceMs } = pending;
   const { key, changeCount: changes, retirement } = now;
@@ -136,20 +141,21 @@ function denialsText({ denials }: PendingChange): string {
   return `denied by ${reasons.join('; ')}`;
 }
 
-/**
- * Least time between two statements of one host about one change, in ms: each goes to everybody.
- */
+/** Minimum interval between one host's votes on one change, because each vote is broadcast. */
 const GAP_MS = 10_000;
-/** Statements of one host that count: it chooses their times itself. */
+/**
+ * Maximum number of votes per host. The interval is not enough, because a host dates its own votes.
+ */
 const STATEMENTS_MAX = 64;
 
-/** The time of a host's latest statement; undefined for a host that made none. */
+/** Returns the time of a host's latest vote, or undefined if it has not voted. */
 const lastOf = ({ consents, denials, past }: PendingChange, by: PeerId): number | undefined =>
   consents.get(by)?.timeMs ?? denials.get(by)?.timeMs ?? past.get(by);
 
 /**
- * The time for a host's next statement: after the last one, whatever its clock says.
- * @throws BUSY when the others would ignore it.
+ * Returns the timestamp for a host's next vote, which is later than its last vote whatever its
+ * clock says.
+ * @throws BUSY if the other hosts would ignore the vote.
  */
 export function timeAfter(pending: PendingChange, by: PeerId, nowMs: number): number {
   if ((pending.counted.get(by) ?? 0) >= STATEMENTS_MAX) {
@@ -161,11 +167,11 @@ export function timeAfter(pending: PendingChange, by: PeerId, nowMs: number): nu
   return Math.max(nowMs, (lastOf(pending, by) ?? -GAP_MS) + GAP_MS);
 }
 
-/** Whether a host consented so recently that another consent would change nothing. */
+/** Whether a host consented so recently that another consent would be pointless. */
 export const consentedLately = ({ consents }: PendingChange, by: PeerId, nowMs: number): boolean =>
   (consents.get(by)?.timeMs ?? -Infinity) > nowMs - CLOCK_TOLERANCE_MS;
 
-/** Adds consents and denials to a change; the latest one of each host counts. */
+/** Merges votes into a change. Each host's latest vote wins. */
 export function withStatements(
   pending: PendingChange,
   { consents = [], denials = [] }: { consents?: readonly Consent[]; denials?: readonly Denial[] },
@@ -189,14 +195,14 @@ export function withStatements(
   return now;
 }
 
-/** Consents that are newer than every known statement of their authors. */
+/** Returns the consents that are newer than their authors' known votes. */
 export const newConsents = (
   ended: PendingChange,
   consents: readonly Consent[],
 ): readonly Consent[] =>
   consents.filter((consent) => withStatements(ended, { consents: [consent] }) !== ended);
 
-/** The same change asked for again after its end: operators who denied it are asked again. */
+/** Reopens an ended change. Earlier denials are cleared, so those operators are asked again. */
 export const again = (ended: PendingChange, opener: PeerId, sinceMs: number): PendingChange => {
   const denied = [...ended.denials.values()].map(({ by, timeMs }) => [by, timeMs] as const);
   return {
@@ -210,8 +216,8 @@ export const again = (ended: PendingChange, opener: PeerId, sinceMs: number): Pe
 };
 
 /**
- * Whether a change gives the key to these holders. Other rules alone need no new shares, so they
- * take effect without a dealing.
+ * Whether a change hands the key over to these holders. False for a change of rules alone, which
+ * takes effect without a reshare.
  */
 export function givesKeyTo(
   { change }: Pick<PendingChange, 'change'>,
@@ -225,10 +231,10 @@ export function givesKeyTo(
 }
 
 /**
- * The consents on which shares may have been dealt. They count for the certificate even if they
- * were withdrawn, ran out, or their authors left since: every party checked them before it took
- * part.
- * @returns undefined when there were never enough at one time.
+ * Returns the consents on which shares may already have been dealt. They remain valid for the
+ * certificate even if they have since expired or been withdrawn, or their authors have left,
+ * because every participant checked them before it took part.
+ * @returns undefined if the consents never formed a quorum.
  */
 export function dealtUpon({ before, given }: PendingChange): readonly Consent[] | undefined {
   const said = persistentHolders(before).flatMap((peer) => given.get(peer) ?? []);

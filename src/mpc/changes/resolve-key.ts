@@ -1,10 +1,11 @@
 /**
- * `key resolve`: leads two branches of a fork to one configuration, with ordinary changes.
+ * `key resolve`: merges two branches of a fork in a key's history. It uses ordinary changes, with
+ * operator consents, that bring both branches to the same configuration.
  *
- * Earlier holders can forge a branch, so a peer's claim must not decide what this host signs. The
- * operator names the host that has the target terms. The other branch can only add a few changes
- * that alter nothing to the target, and gets this host's consent only when it cannot lie in this
- * host's future.
+ * Former holders can forge a branch, so a peer's claim must not decide what this host signs. The
+ * operator names the host that has the target configuration. The other branch can cause only a few
+ * no-op changes ("padding") to be added to the target. This host consents to a change on that
+ * branch only if the consent could not later be used to undo one of its own changes.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -31,10 +32,10 @@ import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
 import { compareWithAll, type Parts } from './key-conflicts.ts';
 import type { Comparison } from './key-states.ts';
 
-/** Most changes that one resolution adds to the target branch. */
+/** Maximum number of no-op changes that one resolution adds to the target branch. */
 const MAX_PADDING = 4;
 
-/** The states that a plan is made from. */
+/** The inputs for planning a resolution. */
 interface Fork {
   readonly entry: KeyEntry;
   readonly reports: readonly Comparison[];
@@ -43,9 +44,9 @@ interface Fork {
 }
 
 /**
- * Consents to the changes that resolve a fork, and applies those that have enough consents.
+ * Consents to the changes that resolve a fork, and applies those that have a quorum.
  * @throws NOT_FOUND, PEER_UNREACHABLE; CONFLICT if the named host's branch cannot be the target;
- * TOO_LARGE; REFUSED_BY_POLICY on a restored host.
+ * TOO_LARGE; REFUSED_BY_POLICY if the key was restored from a backup and is unconfirmed.
  */
 export async function resolveKey(
   request: ResolveKeyRequest,
@@ -54,7 +55,7 @@ export async function resolveKey(
   const { keyId } = parts.deps.keyring.get(request.key).key;
   let fork = await findFork(keyId, request, parts);
   let waitingFor: readonly PeerId[] = [];
-  // The first round may pad this host's branch, after which it can consent for the other one.
+  // Two rounds: the first may pad this host's branch, which lets it consent for the other branch.
   for (let round = 0; round < 2 && fork !== undefined; round++) {
     const { target } = fork;
     waitingFor = await consentAndApply(fork, parts);
@@ -65,11 +66,17 @@ export async function resolveKey(
   return fork === undefined ? { state: 'done', waitingFor: [] } : { state: 'waiting', waitingFor };
 }
 
-/** Whether two histories differ in their padding at most. A retired key keeps its last terms. */
+/**
+ * Whether two histories are equal apart from padding. A retired key keeps its last configuration,
+ * so retirement is compared separately.
+ */
 const sameOutcome = (a: KeyHistory, b: KeyHistory): boolean =>
   sameKeyConfig(a.config, b.config) && (a.retired === undefined) === (b.retired === undefined);
 
-/** Compares with all members. @returns undefined if there is nothing to resolve. */
+/**
+ * Compares the key with all members.
+ * @returns undefined if there is nothing to resolve.
+ */
 async function findFork(
   keyId: KeyId,
   request: ResolveKeyRequest,
@@ -127,7 +134,7 @@ const changedMeanwhile = (request: ResolveKeyRequest, { key: { name } }: KeyEntr
     hint: `check \`bzzz key show ${name}\` and run the command again`,
   });
 
-/** @throws CONFLICT if `other` cannot be led to `target`. */
+/** @throws CONFLICT if `other` cannot be brought to `target`. */
 function checkTarget(other: KeyHistory, target: KeyHistory, name: string): void {
   const isLong =
     target.retired === undefined && other.changes.length - target.changes.length >= MAX_PADDING;
@@ -144,7 +151,7 @@ function checkTarget(other: KeyHistory, target: KeyHistory, name: string): void 
   });
 }
 
-/** @returns the holders whose consents are missing. */
+/** @returns the holders whose consents are still missing. */
 async function consentAndApply(
   { entry, reports, target, other }: Fork,
   parts: Parts,
@@ -195,8 +202,8 @@ async function consentAndApply(
 }
 
 /**
- * Whether a consent cannot undo a change that this host makes later: the step alters nothing, or
- * replaces a configuration whose number this host has reached.
+ * Whether consenting to a step cannot undo a change that this host makes later. That holds if the
+ * step is a no-op, or if it replaces a configuration whose number this host has already reached.
  */
 const isSafe = (
   { change, before }: PlannedChange,
@@ -206,7 +213,7 @@ const isSafe = (
   change.number <= changes + 1 ||
   (change.terms !== null && sameKeyConfig(change.terms, before));
 
-/** A peer's own unexpired consents. A peer that sends a malformed one has none that count. */
+/** Returns a peer's own unexpired consents. If any is malformed, all are ignored. */
 function consentsOf(
   { peer, consents }: Comparison,
   { deps, clusterId }: Parts,
@@ -230,7 +237,10 @@ const votesFor = (
     (peer) => consents.find((consent) => consent.by === peer && consent.change === change.id) ?? [],
   );
 
-/** Applies evidence here and offers it to the peers. Those that miss it learn it on connect. */
+/**
+ * Applies a certificate locally and pushes it to the peers. A peer that misses it learns it when it
+ * next connects.
+ */
 async function spread(
   keyId: KeyId,
   evidence: Uint8Array,

@@ -1,6 +1,7 @@
 /**
- * An operator's requests to end the use of a key: on this host alone and at once, or everywhere,
- * once operators on threshold-many holders agree (changes/desk.ts).
+ * Operator commands that disable a key. `key stop` and `key start` affect only this host and take
+ * effect immediately. `key retire` disables the key everywhere, once the operators of a threshold
+ * of holders have consented (manager.ts).
  * @module
  */
 import type { ChangeId } from '../../base/brands.ts';
@@ -12,7 +13,7 @@ import type { SessionKind } from '../runtime/kind.ts';
 import type { KeyServices } from './services.ts';
 
 /**
- * Ends the use of a key on this host. The other holders sign without it.
+ * Disables a key on this host. The other holders can still sign.
  * @throws DISK_FAILED.
  */
 export async function stopKey(
@@ -28,13 +29,16 @@ export async function stopKey(
   deps.emit('key.stopped', { keyId, name });
 }
 
-/** Throws unless the client is the owner of this node. @param why explains the refusal. */
+/**
+ * Throws unless the client is this node's owner.
+ * @param why the reason that the owner is required.
+ */
 export type RequireOwner = (why: string) => void;
 
 /**
- * Uses a key again that was stopped on this host, and withdraws this host's consent to its
- * retirement. Clients other than the owner can only lift a stop by `key stop`.
- * @throws REFUSED_BY_POLICY for a key that was retired everywhere; what `requireOwner` throws.
+ * Re-enables a key that was stopped on this host, and withdraws this host's consent to retire it.
+ * Clients other than the owner can undo only a `key stop`.
+ * @throws REFUSED_BY_POLICY if the key is retired; the error of `requireOwner`.
  */
 export async function startKey(
   entry: KeyEntry,
@@ -61,8 +65,9 @@ export async function startKey(
 }
 
 /**
- * Stops a key here, and asks the operators of its holders to end it for everybody.
- * @throws NOT_FOUND, CONFLICT for the key; REFUSED_BY_POLICY for a host that may not ask.
+ * Stops a key on this host, and proposes its retirement to the other holders' operators.
+ * @throws NOT_FOUND or CONFLICT for the key name; REFUSED_BY_POLICY if this host may not propose
+ * it.
  */
 export async function retireKey(
   { key: name, wipe = false }: RetireKeyRequest,

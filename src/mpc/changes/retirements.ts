@@ -1,8 +1,10 @@
 /**
- * Retirements of keys, between hosts. What operators agreed to stands in the key's certificate
- * (changes/desk.ts). Hosts of the first release cannot read that: they get a statement that one
- * authorised host signs, and send such statements themselves. Here a statement of one host alone
- * retires no key; it only asks this host's operator.
+ * Key retirement for compatibility with the first release. A retirement is normally an agreed
+ * change in the key's certificate (manager.ts). Hosts of the first release cannot read that, and
+ * instead exchange a retirement statement that one authorized host signs.
+ *
+ * We send such statements to those hosts. A statement that we receive does not retire the key, and
+ * only proposes the retirement to this host's operator.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
@@ -18,7 +20,7 @@ import type { KeyEntry } from '../keys/keyring.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
 import { TOPICS } from '../runtime/wire.ts';
 
-/** Statements of single hosts that are remembered. */
+/** Maximum number of statements remembered for deduplication. */
 const STATEMENTS = 4_096;
 
 type RetirementDeps = Pick<
@@ -26,16 +28,19 @@ type RetirementDeps = Pick<
   'direct' | 'tags' | 'roster' | 'keyring' | 'signer' | 'clock' | 'logger' | 'emit'
 >;
 
-/** Sends and receives the statements of single hosts. */
+/** Sends and receives retirement statements. */
 export class Retirements {
   readonly #deps: RetirementDeps;
   readonly #clusterId: ClusterId;
   readonly #ask: (entry: KeyEntry, by: PeerId) => Promise<unknown>;
   readonly #reported = new Set<KeyId>();
-  /** Their times, by key and author: hosts of the first release repeat theirs for ever. */
+  /**
+   * The latest statement's time, per key and author. Hosts of the first release resend
+   * indefinitely.
+   */
   readonly #received = new BoundedMap<string, number>(STATEMENTS);
 
-  /** @param ask asks this host's operator whether a key shall be retired. */
+  /** @param propose asks this host's operator whether to retire a key. */
   constructor(
     deps: RetirementDeps,
     clusterId: ClusterId,
@@ -53,10 +58,13 @@ export class Retirements {
     });
   }
 
-  /** The statement of one host. @throws BAD_MESSAGE or NOT_A_MEMBER unless its author may ask. */
+  /**
+   * Handles a retirement statement.
+   * @throws BAD_MESSAGE or NOT_A_MEMBER if its author is not authorized.
+   */
   async receive(envelope: Uint8Array): Promise<void> {
     const entry = this.#deps.keyring.byId(retirementKeyId(envelope, this.#clusterId));
-    // A node without the certificate learns both when it asks for certificates.
+    // If the key is unknown, the next pull of certificates delivers both the key and the statement.
     if (entry === undefined || entry.retirement !== undefined) return;
     const { by, timeMs } = openRetirement(envelope, entry, this.#clusterId);
     if (!this.#deps.roster().members.has(by)) {
@@ -68,7 +76,7 @@ export class Retirements {
     this.#received.set(name, timeMs);
   }
 
-  /** Logs the retirement of a key once; does nothing for a key in use. */
+  /** Logs and emits a key's retirement, once. Does nothing if the key is not retired. */
   report({ key: { keyId, name }, retirement }: KeyEntry): void {
     if (retirement === undefined || this.#reported.has(keyId)) return;
     this.#reported.add(keyId);
@@ -77,7 +85,7 @@ export class Retirements {
     this.#deps.emit('key.retired', { keyId, name, by });
   }
 
-  /** Sends hosts of the first release the retirement of a key, if this host may sign it. */
+  /** Sends a retirement statement to hosts of the first release, if this host may sign one. */
   async sendToOldHosts(entry: KeyEntry): Promise<void> {
     const { keyring, clock, signer, direct, tags, logger } = this.#deps;
     if (entry.retirement === undefined || !mayRetire(entry, signer.peerId)) return;

@@ -1,6 +1,6 @@
 /**
- * Limits how many changes one host may ask for: each is a question to operators, and a row on every
- * disk.
+ * Quotas on open key changes. Each proposed change prompts operators and takes a row on every
+ * host's disk, so one host may propose only a limited number.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -8,19 +8,20 @@ import { BzzzError } from '../../base/errors.ts';
 import type { KeyInfo } from '../types.ts';
 import type { PendingChange } from './pending-change.ts';
 
-/** Open changes that one host may have asked for: of one key, and in total. */
+/** Maximum number of open changes from one host: per key, and in total. */
 const OPEN_EACH = 4;
 const OPEN_ALL = 64;
-/** Open changes that are kept, from all hosts together. */
+/** Maximum number of open changes from all hosts together. */
 const OPEN_MAX = 512;
 /**
- * A denied change still counts as open for this long, in ms: its asker may have denied it itself.
+ * A denied change counts against the quota until it is this old. Otherwise its initiator could free
+ * the quota by denying its own changes.
  */
 const DENIED_MS = 600_000;
 
 /**
- * @param open changes; @param denied those that ended without consent.
- * @throws BUSY when `opener` may not ask for another one now.
+ * Checks that `initiator` may propose another change, given the open and the denied changes.
+ * @throws BUSY.
  */
 export function checkRoomToAsk(
   { keyId, name }: Pick<KeyInfo, 'keyId' | 'name'>,

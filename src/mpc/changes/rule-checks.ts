@@ -16,9 +16,10 @@ import { checkMember } from '../selection.ts';
 import type { FormatRule, Party, SigningLimits, SuiteName } from '../types.ts';
 
 /**
- * @param asked as `key create --allow` takes them.
- * @throws BAD_REQUEST for rules that cannot be read, are too many, cannot be told apart, or are for
- * messages that no key of the suite signs.
+ * Parses and validates message format rules.
+ * @param requested in the syntax of `key create --allow`.
+ * @throws BAD_REQUEST if the rules are malformed, too many or ambiguous, or name a format that the
+ * suite cannot sign.
  */
 export function checkRules(asked: readonly string[], suite: SuiteName): readonly FormatRule[] {
   const rules = parseRules(asked);
@@ -36,7 +37,10 @@ export function checkRules(asked: readonly string[], suite: SuiteName): readonly
   );
 }
 
-/** @returns undefined when nothing is limited. */
+/**
+ * Validates size and rate limits.
+ * @returns undefined if there are none.
+ */
 export function checkLimits(
   asked: SigningLimits | undefined,
   mostBytes: number = LIMITS.largeMessageBytes,
@@ -55,7 +59,7 @@ export function checkLimits(
   };
 }
 
-/** By default only the holders. */
+/** Returns the sorted requesters of a key. The default is its holders. */
 export function requestersOf(
   asked: readonly string[] | undefined,
   parties: readonly Party[],
@@ -67,7 +71,7 @@ export function requestersOf(
   return ([...all] as PeerId[]).sort(compareText);
 }
 
-/** Checked first: a request that names impossible requesters must not wait for parties. */
+/** Call this early, so that a request with invalid requesters fails without waiting for parties. */
 export function checkRequesters(asked: readonly string[] | undefined, roster: RosterView): void {
   for (const peer of asked ?? []) checkMember('requester', peer, membership(roster));
   if (new Set(asked).size > LIMITS.requesters) {

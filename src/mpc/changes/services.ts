@@ -87,10 +87,11 @@ export class KeyServices implements Services {
     this.background('settle a share', this.shares.update(entry));
   }
 
-  /** Publishes a key's certificate at its address; a failure is logged. */
+  /** Publishes a key's certificate to the record store, in the background. */
   readonly publish = (entry: KeyEntry, role: 'author' | 'witness'): void => {
     const { key, certificate, isPortable } = entry;
-    // Every release validates a record as a self-contained chain, and would refuse this one.
+    // Every release validates a record as a self-contained chain, and would reject this
+    // certificate.
     if (!isPortable) return;
     const address = certificateAddress(key.keyId, this.deps.roster().clusterName);
     this.background(
@@ -100,8 +101,8 @@ export class KeyServices implements Services {
   };
 
   /**
-   * Runs work that nobody waits for; its failure is logged.
-   * @param what completes "could not …".
+   * Runs work in the background, and logs its failure.
+   * @param what completes the log message "could not …".
    */
   readonly background = (what: string, work: Promise<unknown>): void => {
     work.catch((thrown: unknown) => {

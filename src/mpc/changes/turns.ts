@@ -1,46 +1,43 @@
 /**
- * Decides which host deals the new shares of an agreed change, and when. The host of every operator
- * who consented may deal, so the change does not depend on the host that asked. The first of them
- * in the order of the key's parties begins; each of the others waits one turn longer, in case those
- * before it cannot.
+ * Dealer rotation: decides which host starts the reshare for an agreed change of holders, and when.
  *
- * | this host               | event                        | next                              |
- * | ----------------------- | ---------------------------- | --------------------------------- |
- * | waits                   | its turn begins              | deals                             |
- * | deals                   | a new certificate            | done                              |
- * | deals                   | a failure                    | waits, twice as long as before    |
+ * Every host whose operator consented may start it, so the change does not depend on the host that
+ * proposed it. They are staggered in the order of the key's parties: the first starts immediately,
+ * and each further host waits one more turn (15 s) in case those before it fail. A host whose
+ * attempt fails retries with exponential backoff.
  *
- * A dealer may die, and the others are bound until its session ends. So the first session lives for
- * one turn, and each later one twice as long as the one before.
+ * If a dealer crashes, the other participants stay locked until its session expires. The first
+ * session therefore lasts only one turn, and each retry doubles the timeout.
  * @module
  */
 import type { ChangeId, PeerId } from '../../base/brands.ts';
 import type { ErrorShape } from '../../base/errors.ts';
 
-/** Head start of a host before the next one deals too, in ms. */
+/** How long each host waits after the previous one before it also tries. */
 const TURN_MS = 15_000;
 const FIRST_PAUSE_MS = 1_000;
 const LONGEST_PAUSE_MS = 60_000;
 const LONGEST_SESSION_MS = 8 * TURN_MS;
 
 interface Turn {
-  /** When this host saw the change agreed, by the monotonic clock. */
+  /** When this host saw that the change was agreed, by the monotonic clock. */
   readonly sinceMs: number;
   readonly nextMs: number;
   readonly pauseMs: number;
   readonly isDealing: boolean;
-  /** Why the last dealing failed. */
+  /** Why the last attempt failed. */
   readonly trouble: ErrorShape | undefined;
 }
 
-/** The turns of this host. */
+/** This host's retry state for each agreed change. */
 export class Turns {
   readonly #turns = new Map<ChangeId, Turn>();
 
   /**
-   * Whether this host deals now; if so, it counts as dealing until {@link failed} or {@link drop}.
-   * @param present consenters that can deal, in the order of the key's parties.
-   * @returns how long the session may live, in ms; undefined when it is not this host's turn.
+   * Starts an attempt if it is this host's turn. The attempt counts as running until {@link failed}
+   * or {@link drop} is called.
+   * @param present the reachable hosts that consented, in the order of the key's parties.
+   * @returns the session's timeout in ms, or undefined if it is not this host's turn.
    */
   take(id: ChangeId, self: PeerId, present: readonly PeerId[], nowMs: number): number | undefined {
     const turn = this.#turns.get(id) ?? {

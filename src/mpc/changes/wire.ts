@@ -1,6 +1,7 @@
 /**
- * The messages about changes between hosts: requests on the topic `mpc/change`, in which both sides
- * send the changes that they know. Hosts without the tag `keys/2` never get them.
+ * Wire format of the topic `mpc/change`, on which hosts gossip proposed key changes and the
+ * operators' votes. The request and the response both list the changes that their sender knows. It
+ * is used only with hosts that have the tag `keys/2`.
  * @module
  */
 import { z } from 'zod';
@@ -8,15 +9,14 @@ import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { MAX_CHANGE_BYTES, MAX_VOTE_BYTES } from '../certificate/consents.ts';
 
-/** Direct topic. */
 export const CHANGE_TOPIC = 'mpc/change';
 
-/** Changes in one message. A host with more sends the others when they change. */
+/** Maximum number of changes in one message. Any others are sent when they are next updated. */
 export const CHANGES_PER_MESSAGE = 16;
 
 const statements = z.array(field.bytesUpTo(MAX_VOTE_BYTES)).max(LIMITS.parties);
 
-/** One change with the sealed consents and denials of all operators. */
+/** One change, with all known signed consents and denials. */
 const changeSchema = wireObject({
   body: field.bytesUpTo(MAX_CHANGE_BYTES),
   consents: statements,

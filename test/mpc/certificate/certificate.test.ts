@@ -68,11 +68,11 @@ describe('a key certificate', () => {
   it.each([
     ['a statement is missing', () => encodeCertificate(proposal, mine.slice(1))],
     [
-      'a statement is there twice',
+      'a statement is duplicated',
       () => encodeCertificate(proposal, [mine[0]!, mine[0]!, mine[2]!]),
     ],
     ['statements are swapped', () => encodeCertificate(proposal, mine.toReversed())],
-    ['there is one too many', () => encodeCertificate(proposal, [...mine, mine[0]!])],
+    ['it has an extra statement', () => encodeCertificate(proposal, [...mine, mine[0]!])],
     [
       'one statement differs',
       () =>
@@ -81,8 +81,11 @@ describe('a key certificate', () => {
           mine.with(1, restated(() => ({ transcript: new Uint8Array(32) }))[1]!),
         ),
     ],
-    ['the statements are of another session', () => encodeCertificate(proposal, statements(other))],
-    ['the proposal is of another session', () => encodeCertificate(other.signed.envelope, mine)],
+    [
+      'the statements are from another session',
+      () => encodeCertificate(proposal, statements(other)),
+    ],
+    ['the proposal is from another session', () => encodeCertificate(other.signed.envelope, mine)],
     [
       'the key id is wrong',
       () =>
@@ -116,7 +119,7 @@ describe('a key certificate', () => {
         ),
     ],
     ['it has an unknown field', () => encode({ v: 1, proposal, statements: mine, more: 1 })],
-    ['it is of another version', () => encode({ v: 2, proposal, statements: mine })],
+    ['it has another version', () => encode({ v: 2, proposal, statements: mine })],
     ['it is empty', () => new Uint8Array()],
     ['it is huge', () => new Uint8Array(200_000)],
   ])('is rejected when %s', (_what, make) => {

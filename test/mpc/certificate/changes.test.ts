@@ -76,7 +76,7 @@ describe('rule changes in a certificate', () => {
   it.each([
     ['too few holders', holders.slice(0, 1)],
     ['one holder twice', [holders[0]!, holders[0]!]],
-    ['somebody who holds no share', [holders[0]!, stranger]],
+    ['a host that is not a holder', [holders[0]!, stranger]],
     ['nobody', []],
   ])('are rejected with consents from %s', (_what, by) => {
     expect(() => amend(held.certificate, agreed(made, 0, approve, by))).toThrow(

@@ -38,7 +38,7 @@ describe('the SSH codec', () => {
   });
 
   it.each([
-    ['text that is no UTF-8', new SshWriter().string(Uint8Array.of(0xff)).bytes(), 'text'],
+    ['invalid UTF-8', new SshWriter().string(Uint8Array.of(0xff)).bytes(), 'text'],
     ['a list with half a string', new SshWriter().string('\0\0\0\u0005ab').bytes(), 'texts'],
   ] as const)('rejects %s', (_, bytes, read) => {
     const reader = new SshReader(bytes);
@@ -57,7 +57,7 @@ describe('the DER codec', () => {
 
   it.each([
     ['a length in too many bytes', '0481020101'],
-    ['a length with a zero in front', `048200ff${'01'.repeat(255)}`],
+    ['a length with a leading zero', `048200ff${'01'.repeat(255)}`],
     ['an indefinite length', '308001000000'],
     ['a length beyond the end', '0403aaaa'],
     ['a length of four gigabytes', '0484ffffffffaa'],

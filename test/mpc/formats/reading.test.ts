@@ -120,14 +120,14 @@ describe('an ambiguous message', () => {
   });
 
   it.each([
-    ['a token with a claim twice', jwt('{"alg":"EdDSA"}', '{"aud":"ci","aud":"root"}'), 'jws'],
+    ['a token with a duplicate claim', jwt('{"alg":"EdDSA"}', '{"aud":"ci","aud":"root"}'), 'jws'],
     [
-      'a token with a claim twice, once in escapes',
+      'a token with a duplicate claim, once in escapes',
       jwt('{"alg":"EdDSA"}', '{"a":1,"\\u0061":2}'),
       'jws',
     ],
     [
-      'a token with a second end in capitals',
+      'a token with a second expiry in capitals',
       jwt('{"alg":"EdDSA"}', '{"exp":1,"EXP":1999999999}'),
       'jws',
     ],
@@ -139,7 +139,7 @@ describe('an ambiguous message', () => {
     ],
     ['a token of another algorithm', jwt('{"alg":"none"}', '{}'), 'jws'],
     ['an SSH signature with a new hash', 'SSHSIG\0\0\0\u0004file', 'ssh-sig'],
-    ['a certificate type of the future', '\0\0\0\u000fssh-new-cert-v2\0\0', 'ssh-cert'],
+    ['an unknown certificate type', '\0\0\0\u000fssh-new-cert-v2\0\0', 'ssh-cert'],
   ])('is raw with a warning: %s', (_, message, form) => {
     expect(read(message)).toMatchObject({ form: 'raw', fields: { resembles: [form] } });
   });

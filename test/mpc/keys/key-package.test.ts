@@ -154,7 +154,7 @@ describe('a key file is rejected if it has', () => {
   it.each<[string, object, RegExp]>([
     ['another version', { header: { ...good.header, version: 1 } }, /header\.version/],
     ['a short key', { verifying_key: 'ab' }, /verifying_key: expected 32 bytes/],
-    ['a field too many', { secret: '00' }, /secret/],
+    ['an unknown field', { secret: '00' }, /secret/],
     ['a threshold of 1', { min_signers: 1 }, /min_signers/],
     ['a short identifier', { verifying_shares: { ab: key.groupKey } }, /verifying_shares/],
     [

@@ -206,8 +206,8 @@ describe('a change whose consents have expired', () => {
 
 describe('an unknown key', () => {
   it.each([
-    ['its creator is no member', [outsider, a, b]],
-    ['a holder is no member', [a, b, outsider]],
+    ['its creator is not a member', [outsider, a, b]],
+    ['a holder is not a member', [a, b, outsider]],
     ['a holder is an observer', [a, b, observer]],
   ])('is rejected if %s', async (_why, holders) => {
     const ring = await open(memoryKeyValue());

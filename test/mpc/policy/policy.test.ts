@@ -199,13 +199,13 @@ describe('policy for a new key', () => {
         'NOT_A_MEMBER',
       ],
       [
-        'observer dressed as persistent',
+        'observer listed as persistent',
         { parties: [...keygen.parties.slice(0, 2), { peerId: d, index: 3, role: 'persistent' }] },
         {},
         'REFUSED_BY_POLICY',
       ],
       [
-        'a key that a restart may destroy, not called ephemeral',
+        'too few persistent parties without the ephemeral flag',
         {
           parties: keygen.parties.map((one, i) => ({
             ...one,

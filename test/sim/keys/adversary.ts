@@ -1,7 +1,11 @@
 /**
- * The adversary controls the network and the faulty hosts, and sees every envelope. It corrupts
- * hosts over time, and assembles certificates at random from what it has seen and what it can sign.
- * No attack is scripted. The choices only lean towards certificates that come close to verifying.
+ * The Byzantine adversary of the key simulator. It controls the network and the faulty hosts, and
+ * sees every signed message. It corrupts hosts over time, and assembles random key certificates
+ * from the parts that it has seen or can sign. No attack is scripted, but the choices are biased
+ * towards certificates that almost verify.
+ *
+ * A certificate consists of links (signed results of a key generation, refresh or reshare) and
+ * configuration changes with the operators' consents.
  */
 import { encode } from '../../../src/base/codec.ts';
 import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
@@ -18,7 +22,7 @@ import {
 } from './ledger.ts';
 import type { World } from './world.ts';
 
-/** Rules that no honest operator asks for. */
+/** A value for the rules that no honest operator proposes. */
 const LOOSE_RULES = 3;
 
 export class Adversary {
@@ -29,7 +33,7 @@ export class Adversary {
     this.#world = world;
   }
 
-  /** Corrupts any host, or else as many of the key's first holders as possible. */
+  /** Corrupts either one random host, or as many of the key's original holders as possible. */
   corrupt(): void {
     const world = this.#world;
     const { rng, ledger } = world;
@@ -39,7 +43,10 @@ export class Adversary {
     for (const { name } of victims) this.#corrupt(name);
   }
 
-  /** Does nothing if the key would then be lost under its newest terms. */
+  /**
+   * Does nothing if it would leave the latest configuration without an honest threshold, or with a
+   * faulty one.
+   */
   #corrupt(name: string): void {
     const world = this.#world;
     world.faulty.add(name);
@@ -53,7 +60,7 @@ export class Adversary {
     else world.faulty.delete(name);
   }
 
-  /** Assembles a certificate, and hands it or its last parts to some hosts. */
+  /** Assembles a certificate, and delivers it, its last link or its last change to some hosts. */
   async offer(): Promise<void> {
     const world = this.#world;
     const { rng, faulty } = world;
@@ -63,7 +70,8 @@ export class Adversary {
     const certificate = encode({ v: 3, links, changes });
     for (const host of targets) {
       const [link, change] = [links.at(-1), changes.at(-1)];
-      // The release trusted the results of sessions, and checked them elsewhere.
+      // The old release trusted session results, which it checked elsewhere, so send only
+      // certificates.
       const way = world.version.isRelease ? 'certificate' : rng.pick(WAYS);
       if (way === 'session' && link !== undefined) await world.conclude(host, link, change);
       else if (way === 'change' && change !== undefined) await world.announce(host, change);
@@ -71,7 +79,7 @@ export class Adversary {
     }
   }
 
-  /** @param base the state of one of the receivers. */
+  /** @param base the state of one of the recipients. */
   #assemble(base: View | undefined): Parts {
     const world = this.#world;
     const { rng, ledger } = world;
@@ -91,7 +99,7 @@ export class Adversary {
     return rng.chance(0.03) ? { ...parts, changes: rng.shuffled(parts.changes) } : parts;
   }
 
-  /** The beginning of a host's history, continued with agreed or invented changes. */
+  /** Takes a prefix of a host's history, and extends it with agreed or invented changes. */
   #chooseChanges(base: View | undefined): Change[] {
     const world = this.#world;
     const { rng, ledger } = world;
@@ -103,7 +111,7 @@ export class Adversary {
       const agreed = ledger.changesFrom(last).filter((change) => ledger.isAgreed(change));
       const loose = base?.config.terms && { ...base.config.terms, rules: LOOSE_RULES };
       if (loose && world.isCaptured(last.terms) && rng.chance(0.7)) {
-        // The adversary can sign alone here, and keeps that power until its last change.
+        // The faulty hosts have a quorum here, and keep that configuration until the last change.
         changes.push(ledger.change(last, more > 1 ? last.terms : loose));
       } else if (agreed.length > 0 && rng.chance(0.6)) changes.push(rng.pick(agreed));
       else
@@ -115,7 +123,9 @@ export class Adversary {
     return changes;
   }
 
-  /** The whole ancestry of a complete link, its two ends, or any complete links. */
+  /**
+   * Picks a complete link's whole ancestry, only its key points, or a random set of complete links.
+   */
   #chooseLinks(): Link[] {
     const world = this.#world;
     const { rng, ledger } = world;
@@ -130,7 +140,7 @@ export class Adversary {
     return [ledger.firstLink, ...world.sample(complete.slice(1), 0.5)];
   }
 
-  /** Appends any reshare that was completed, however long ago, with its change. */
+  /** Appends a random completed reshare, however old, with its change. */
   #addReshare(changes: Change[], links: Link[]): void {
     const { rng, ledger } = this.#world;
     const link = rng.shuffled(ledger.sessions).find((one) => one.change && ledger.isComplete(one));
@@ -162,7 +172,7 @@ export class Adversary {
     );
   }
 
-  /** All consents to a change, sometimes padded with ones that must not count. */
+  /** Attaches all available consents to a change, sometimes padded with invalid ones. */
   #withConsents(change: Change): AgreedChange {
     const { rng, ledger, faulty, nowMs } = this.#world;
     const { body, consents: real } = ledger.withConsents(change, nowMs);
@@ -171,7 +181,7 @@ export class Adversary {
     if (isPadded || consents.length === 0) {
       const elsewhere = ledger.changes.flatMap((other) => [...other.consents.values()]);
       const padding = [
-        // Copies, second consents of one holder, consents of outsiders, consents to other changes.
+        // Duplicates, second consents or those of non-holders, and consents to other changes.
         real,
         [...faulty].map((name) => ledger.forgeConsent(change, name, nowMs + 1)),
         elsewhere.slice(-3).map(({ envelope }) => envelope),
@@ -200,7 +210,7 @@ export class Adversary {
     if (link.change !== undefined) changes.push(this.#withConsents(link.change));
   }
 
-  /** Appends a true link or change of another key, which has the same first holders. */
+  /** Appends a genuine link or change of another key that has the same original holders. */
   #addOtherKey(links: Uint8Array[], changes: AgreedChange[]): void {
     const world = this.#world;
     const { rng, ledger, faulty, nowMs } = world;
@@ -233,5 +243,5 @@ export class Adversary {
   }
 }
 
-/** The entry points of a key ring, weighted. */
+/** The keyring's entry points, repeated to weight the choice. */
 const WAYS = ['certificate', 'certificate', 'certificate', 'session', 'change'] as const;

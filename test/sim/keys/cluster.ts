@@ -1,11 +1,11 @@
 /**
- * The key adversary against whole party services, with real signatures and real time. It is much
- * slower than the simulator, and covers what that leaves out: every message in which a certificate
- * can arrive, the comparison of configurations before a dealing, `key resolve`, and signing. A seed
- * fixes the choices of the adversary and the operators, but not the timing.
+ * Runs the key adversary against complete signing services, with real signatures and real time. It
+ * is much slower than the simulator, and covers what the simulator omits: every message that can
+ * carry a certificate, the comparison of configurations before a reshare, `key resolve`, and
+ * signing. A seed fixes the choices of the adversary and the operators, but not the timing.
  *
- * Two faulty hosts reach the threshold of the key's first terms, 2-of-3, but not that of its
- * present ones, 3-of-5.
+ * The two faulty hosts are a quorum of the key's original configuration (2-of-3), but not of its
+ * current one (3-of-5).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ed25519 } from '@noble/curves/ed25519.js';
@@ -58,11 +58,11 @@ class Campaign {
   readonly lines: string[] = [];
   readonly #rng: Rng;
   #scene!: KeyFixture;
-  /** The terms that operators agreed to, in order. This is the judge's record. */
+  /** The configurations that operators agreed to, in order. The checks use this as ground truth. */
   readonly #agreed: KeyConfig[] = [];
-  /** Every link that was in force, oldest first. */
+  /** Every link (signed result of a key generation, refresh or reshare) so far, oldest first. */
   readonly #links: Uint8Array[] = [];
-  /** The certificates with which faulty hosts answer, by the host that asks. */
+  /** The certificate that faulty hosts return to each requester. */
   readonly #answers = new Map<PeerId, { readonly way: Way; readonly certificate: Uint8Array }>();
 
   constructor(seed: number) {
@@ -119,8 +119,8 @@ class Campaign {
   }
 
   /**
-   * A faulty host compares nothing itself, tells each peer that their states are the same, and
-   * passes on only the certificates that the adversary has chosen.
+   * Makes a host faulty. It starts no comparisons, tells every peer that their states match, and
+   * sends only the certificates that the adversary chose.
    */
   #corrupt(deps: PartyServiceDeps): PartyServiceDeps {
     const { direct, tags } = deps;
@@ -158,7 +158,7 @@ class Campaign {
     this.#checkTerms();
   }
 
-  /** The three honest operators limit the length of messages. */
+  /** The three honest operators add a limit on the message size. */
   async #tighten(): Promise<void> {
     const limits = { messageBytes: 8 + this.#rng.below(8) };
     this.lines.push(`the operators allow ${limits.messageBytes} bytes`);
@@ -176,7 +176,10 @@ class Campaign {
     await this.#settle(epoch + 1);
   }
 
-  /** A change of the terms with this number, with the consents of the faulty hosts and `others`. */
+  /**
+   * Builds the change after `number` earlier ones, with consents from the faulty hosts and
+   * `others`.
+   */
   #change(
     number: number,
     before: KeyConfig,
@@ -187,7 +190,10 @@ class Campaign {
     return consented(withKeyConfig(info, before), number, after, [...this.#faulty, ...others]);
   }
 
-  /** The true links with the beginning of the true history, continued by the faulty hosts. */
+  /**
+   * Builds a certificate with the genuine links and a prefix of the genuine changes, followed by
+   * changes that only the faulty hosts signed.
+   */
   #forge(): Uint8Array {
     const rng = this.#rng;
     const kept = rng.pick([0, 0, 1, 2]);
@@ -203,12 +209,12 @@ class Campaign {
     return encode({ v: 3, links: this.#links, changes });
   }
 
-  /** Has a faulty host deliver a certificate, and waits until the key ring has dealt with it. */
+  /** Has a faulty host deliver a certificate, and waits until the keyring has processed it. */
   async #deliver(to: TestNode, certificate: Uint8Array, way: Way): Promise<void> {
     const from = this.#rng.pick(this.#faulty);
     this.lines.push(`${from.name} sends ${to.name} a certificate in ${way}`);
     this.stats.offers++;
-    // A running session would take the message itself, and a new process has none.
+    // Restart the host, because a session that is still in memory would consume the message.
     if (way === 'a finished session') await this.#scene.restart(to);
     const { keyring } = to.deps;
     const { add, addEpoch } = keyring;
@@ -221,7 +227,7 @@ class Campaign {
     keyring.addEpoch = (id, bytes, agreed) =>
       watch(bytes, addEpoch.call(keyring, id, bytes, agreed));
     this.#answers.set(to.peerId, { way, certificate });
-    // A host starts no pull while an earlier one from that peer is running.
+    // Retry, because a host starts no pull while an earlier one from that peer is running.
     for (let tries = 0; !hasArrived; tries++) {
       if (tries === 300) throw new Violation('LIVENESS', `no certificate arrives in ${way}`);
       await this.#provoke(from, to, certificate, way);
@@ -239,7 +245,7 @@ class Campaign {
       const state = { config: UNKNOWN, link: sid };
       await request(TOPICS.keyState, keyStateWire.request({ keyId, state, certificate }));
     } else if (way === 'a state response') {
-      // This command compares with every peer first, and then finds nobody with that hash.
+      // `key trust` first compares with every peer, and then fails because none has this hash.
       const error = await failureOf(to.party.trustKey({ key, configHash: UNKNOWN }));
       if (error !== 'NOT_FOUND') throw new Violation('ANSWER', `key trust ended with ${error}`);
     } else if (way === 'a pull') {
@@ -250,7 +256,7 @@ class Campaign {
     }
   }
 
-  /** The faulty hosts announce a change with their own two consents, each of them twice. */
+  /** The faulty hosts propose a change with their own two consents, each sent twice. */
   async #askForLooseRules(): Promise<void> {
     const { limits: _limits, ...loose } = this.#terms;
     const { body, consents } = this.#change(this.#agreed.length - 1, this.#terms, loose);
@@ -261,7 +267,7 @@ class Campaign {
     }
   }
 
-  /** Two honest operators consent to rival changes, and the faulty hosts consent to both. */
+  /** Two honest operators consent to competing changes, and the faulty hosts consent to both. */
   async #forkAndResolve(): Promise<void> {
     const rng = this.#rng;
     const [winner, loser] = rng.shuffled(this.#honest) as [TestNode, TestNode];
@@ -271,7 +277,7 @@ class Campaign {
       ...before,
       limits: { ...before.limits, perMinute },
     });
-    // A session message carries no changes for a session that its receiver knows.
+    // A host ignores the changes in a message for a session that it knows.
     const ways = WAYS.filter((way) => way !== 'a finished session');
     // Without the partition, the others might learn the loser's change first.
     const others = this.#honest.filter((node) => node !== loser);
@@ -316,11 +322,17 @@ class Campaign {
       const entry = entryAt(node);
       if (entry.changeCount === this.#agreed.length - 1 && sameKeyConfig(entry.key, this.#terms))
         continue;
-      throw new Violation('ROLLBACK', `${node.name} has terms that the operators did not agree to`);
+      throw new Violation(
+        'ROLLBACK',
+        `${node.name} has a configuration that the operators did not agree to`,
+      );
     }
   }
 
-  /** An honest host gets a valid signature, and a faulty one gets none against the rules. */
+  /**
+   * Checks that an honest host gets a valid signature, and that a faulty one cannot bypass the
+   * rules.
+   */
   async #checkSigning(): Promise<void> {
     const requester = this.#rng.pick(this.#honest);
     const text = `ok ${this.stats.signatures++}`;
@@ -329,7 +341,7 @@ class Campaign {
     if (!ed25519.verify(Buffer.from(signature, 'hex'), utf8Bytes(text), groupKey)) {
       throw new Violation('SPLIT', 'a signature does not verify');
     }
-    // The faulty hosts drop the limit from their own entries, so only honest holders can refuse.
+    // The faulty hosts drop the limit from their own state, so only honest holders can refuse.
     const entries = this.#faulty.map(entryAt);
     for (const entry of entries) Object.assign(entry.key, { limits: undefined });
     const error = await failureOf(
@@ -343,7 +355,7 @@ class Campaign {
   }
 }
 
-/** The code of the error with which a call ends; undefined if it succeeds. */
+/** Returns the error code of a call, or undefined if it succeeds. */
 const failureOf = (call: Promise<unknown>): Promise<string | undefined> =>
   call.then(
     () => undefined,

@@ -1,4 +1,4 @@
-/** The key ring and share store of this checkout. */
+/** Adapts the current keyring and share store to the key simulator. */
 import type { Epoch } from '../../../src/base/brands.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
@@ -9,7 +9,7 @@ import { quietLogger } from '../../support/world.ts';
 import { clusterId, NAMES, peerOf } from './ledger.ts';
 import { type Machine, openShares, type Program, TOYS, type Version } from './program.ts';
 
-/** Room for two links and all the changes of a run, but not for every intermediate link. */
+/** Enough for two links and all the changes of a run, but not for every intermediate link. */
 const MAX_BYTES = 26_000;
 
 const members = new Map(

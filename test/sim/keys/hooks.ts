@@ -1,7 +1,7 @@
 /**
- * Import this before the code under test. It memoizes some pure functions, which six hosts call
- * with the same arguments over and over, and which would otherwise take most of the time. The first
- * call with any arguments runs the real code, errors are not cached, and every caller gets a copy
+ * A module loader hook that speeds up the key simulator. Import it before the code under test. It
+ * memoizes pure functions that the six hosts call repeatedly with the same arguments, and that
+ * would otherwise dominate the run time. Errors are not cached, and every caller gets its own copy
  * of the result.
  */
 import { registerHooks } from 'node:module';

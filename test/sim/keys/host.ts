@@ -1,4 +1,7 @@
-/** One simulated host: a disk whose writes can fail, a clock, and the process that runs on them. */
+/**
+ * One host in the key simulator: a disk with fault injection, a clock, and the code under test. A
+ * "link" is the signed result of a key generation, refresh or reshare.
+ */
 import * as dagCbor from '@ipld/dag-cbor';
 import type { SessionId } from '../../../src/base/brands.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
@@ -23,7 +26,7 @@ export function partsOf(certificate: Uint8Array): Parts {
   return { links, changes };
 }
 
-/** A host's entry for the key, in the terms of the ledger. */
+/** A host's keyring entry, mapped to the ledger's objects. */
 export interface View extends Parts {
   readonly entry: Entry;
   readonly config: Config;
@@ -39,19 +42,19 @@ interface Backup {
 const ACTIVE = 'shares!a/';
 const PENDING = 'shares!p/';
 
-/** The links of decrypted shares, by their stored bytes, because decrypting is slow. */
+/** Caches the link of each stored share, keyed by its ciphertext, because decrypting is slow. */
 const linksOfRows = new WeakMap<Uint8Array, Link | undefined>();
 
 export class Host {
   readonly name: string;
   readonly clock = testClock();
-  /** The state that the judge saw last; undefined while the host does not know the key. */
+  /** The state that the checker saw last. Undefined while the host does not know the key. */
   view: View | undefined;
-  /** The links whose shares the host has stored, unless a backup has replaced them since. */
+  /** The links whose shares the host has stored. Restoring a backup resets the set. */
   owed = new Set<Link>();
-  /** The ids of all configurations that the host has had, or passed through. */
+  /** The ids of all configurations that the host has had or passed through. */
   readonly had = new Set<string>();
-  /** Whether a threshold of faulty former holders has led the host onto a forged branch. */
+  /** Whether a threshold of faulty former holders made the host accept a forged history. */
   isMisled = false;
   isRestored = false;
   /** Whether a write has failed since the process started. */
@@ -61,7 +64,10 @@ export class Host {
   readonly #ledger: Ledger;
   #disk = new Map<string, Uint8Array>();
   #program: Program | undefined;
-  /** The coming disk fault: after how many more writes, and whether that write still lands. */
+  /**
+   * The next disk fault: how many writes succeed first, and whether the failed write still
+   * persists.
+   */
   #fault: { after: number; readonly lands: boolean } | undefined;
 
   constructor(name: string, version: Version, ledger: Ledger) {
@@ -76,7 +82,7 @@ export class Host {
     return this.#program;
   }
 
-  /** Starts a new process on the disk. The caller updates the shares afterwards. */
+  /** Starts a new process on the existing disk. The caller updates the shares afterwards. */
   async start(): Promise<void> {
     this.#fault = undefined;
     this.hasFailed = false;
@@ -85,7 +91,7 @@ export class Host {
       keyId: this.#ledger.keyId,
       kv: this.#failing(memoryKeyValue(this.#disk)),
       clock: this.clock,
-      // Only the encryption of shares draws from it, and nothing here is secret.
+      // Only the encryption of shares uses randomness, and nothing here is secret.
       random: { bytes: (length) => new Uint8Array(length) },
     });
   }
@@ -102,7 +108,7 @@ export class Host {
     this.backup = { disk: new Map(this.#disk), owed: new Set(this.owed) };
   }
 
-  /** Puts the backup in place of the disk. The caller starts the host afterwards. */
+  /** Replaces the disk with a backup. The caller starts the host afterwards. */
   restore({ disk, owed }: Backup): void {
     this.#disk = new Map(disk);
     this.owed = new Set(owed);
@@ -110,7 +116,7 @@ export class Host {
     this.isRestored = true;
   }
 
-  /** The current state of the process. It is {@link view} itself if the entry is the same. */
+  /** Reads the process's current state. Returns {@link view} itself if the entry is unchanged. */
   look(): View | undefined {
     const entry = this.program.entry();
     if (entry === undefined) return undefined;
@@ -137,7 +143,7 @@ export class Host {
     this.owed.add(link);
   }
 
-  /** The link of the share that the host would sign with. */
+  /** Returns the link of the share that the host would sign with. */
   activeShare(): Promise<Link | undefined> {
     const { keyId } = this.#ledger;
     return this.#linkOfRow(`${ACTIVE}${keyId}`, () => this.program.keystore.share(keyId));

@@ -1,20 +1,22 @@
 /**
- * The properties of a key's history, checked against the ledger of what was really signed.
+ * The invariant checker of the key simulator. It compares each host's state with the ledger of
+ * everything that was actually signed. A "link" is the signed result of a key generation, refresh
+ * or reshare, and a "consent" is an operator's signed approval of a configuration change.
  *
- * | violation | meaning                                                                        |
- * | --------- | ------------------------------------------------------------------------------ |
- * | ROLLBACK  | a configuration was replaced without a threshold of consents under it          |
- * | EPOCH     | the link in force went back to an earlier epoch                                |
- * | FORGED    | a host accepted a link that lacks a statement or has other holders than agreed |
- * | EXPIRY    | expired consents took effect on the word of fewer than a threshold of holders  |
- * | GROWTH    | a certificate grew without consents                                            |
- * | DURABLE   | a restart changed the state                                                    |
- * | ERASURE   | a share was erased too early, or outlived its epoch                            |
- * | SPLIT     | honest holders are left with shares that do not fit together                   |
- * | DEALING   | a holder uses a share that was dealt under a configuration that it never had   |
- * | LIVENESS  | honest hosts cannot converge, or cannot change the key; see recovery.ts        |
+ * | violation | meaning                                                                       |
+ * | --------- | ----------------------------------------------------------------------------- |
+ * | ROLLBACK  | a configuration was replaced without consents from a threshold of its holders |
+ * | EPOCH     | the current link went back to an earlier epoch                                |
+ * | FORGED    | a host accepted a link that lacks a statement or has the wrong holders        |
+ * | EXPIRY    | expired consents took effect without support from a threshold of holders      |
+ * | GROWTH    | a certificate grew without consents                                           |
+ * | DURABLE   | a restart changed the state                                                   |
+ * | ERASURE   | a share was erased too early, or outlived its epoch                           |
+ * | SPLIT     | honest holders were left with incompatible shares                             |
+ * | DEALING   | a holder uses a share that was dealt under a configuration that it never had  |
+ * | LIVENESS  | honest hosts cannot converge or cannot change the key; see recovery.ts        |
  *
- * Three known kinds of ROLLBACK have names of their own; see {@link Judge.#rollback}.
+ * Three known kinds of ROLLBACK have their own names. See {@link Checker.#rollback}.
  */
 import { CLOCK_TOLERANCE_MS } from '../../../src/mpc/certificate/consents.ts';
 import { type Invariant, Violation } from '../violation.ts';
@@ -22,7 +24,7 @@ import { type Host, partsOf, type View } from './host.ts';
 import { type Change, type Config, describeLink, type Link, sameHolders } from './ledger.ts';
 import type { World } from './world.ts';
 
-/** What was handed to a key ring. */
+/** An input that was given to a keyring. */
 export interface Evidence {
   /** The name of a host, or a description of a local source. */
   readonly from: string;
@@ -34,7 +36,7 @@ interface State {
   readonly link: Link;
 }
 
-/** A certificate with less room than this cannot take another change. */
+/** A certificate with less free space than this cannot take another change. */
 const CHANGE_BYTES = 1_500;
 
 const sizeOf = (parts: readonly Uint8Array[]): number =>
@@ -53,7 +55,10 @@ export class Judge {
     this.#world = world;
   }
 
-  /** Checks what a host made of some evidence. @returns whether its entry has changed. */
+  /**
+   * Checks a host's state after it processed an input.
+   * @returns whether its entry changed.
+   */
   checkEvidence(host: Host, evidence: Evidence): boolean {
     const received = this.#received.get(host) ?? [];
     received.push(evidence);
@@ -65,7 +70,7 @@ export class Judge {
     return true;
   }
 
-  /** @param hasFailed whether a write failed before. It may have reached the disk all the same. */
+  /** @param hasFailed whether a write failed before the restart. It may have persisted anyway. */
   checkRestart(host: Host, hasFailed: boolean): void {
     const [before, after] = [host.view, host.look()];
     const isSame = after?.config.id === before?.config.id && after?.link === before?.link;
@@ -73,7 +78,10 @@ export class Judge {
     if (after !== before) this.#checkStep(host, after, { from: 'its disk' });
   }
 
-  /** Checks the shares of one host. @param isUpdated whether their last update succeeded. */
+  /**
+   * Checks one host's shares.
+   * @param isUpdated whether their last update succeeded.
+   */
   async checkShares(host: Host, isUpdated: boolean): Promise<void> {
     const { name, view } = host;
     if (view === undefined || this.#world.version.isRelease) return;
@@ -105,7 +113,7 @@ export class Judge {
     }
   }
 
-  /** Some link of the newest epoch must still have the shares of all its honest holders. */
+  /** Checks that all honest holders still have their shares for some link of the newest epoch. */
   async checkCluster(): Promise<void> {
     const world = this.#world;
     const views = world.sound().map(({ view }) => view);
@@ -117,7 +125,7 @@ export class Judge {
     fail('SPLIT', `no link of epoch ${epoch} has the shares of all its honest holders`);
   }
 
-  /** The changes in a host's certificate. */
+  /** Returns the changes in a host's certificate. */
   changesOf({ changes }: View): readonly Change[] {
     return changes.map(
       ({ body }) =>
@@ -132,7 +140,9 @@ export class Judge {
     return true;
   }
 
-  /** A backup can contain a write that was reported as failed, and that the judge has not seen. */
+  /**
+   * A backup can contain a write that was reported as failed, and that the checker has not seen.
+   */
   checkRestored(host: Host): void {
     const world = this.#world;
     const { view, name } = host;
@@ -146,7 +156,7 @@ export class Judge {
     host.isMisled = true;
   }
 
-  /** Checks the move from the state that the judge saw last to `after`, and records it. */
+  /** Checks the transition from the last observed state to `after`, and records it. */
   #checkStep(host: Host, after: View | undefined, evidence: Evidence): void {
     const world = this.#world;
     const { ledger, version } = world;
@@ -161,7 +171,8 @@ export class Judge {
 
     const reachable = ledger.reachable(before.config);
     const isStep = reachable.has(config.id);
-    // Signatures cannot protect a host once a configuration ahead of it has fallen.
+    // Signatures cannot protect a host once faulty hosts have a quorum in a reachable
+    // configuration.
     const isExposed = [...reachable.values()].some(({ terms }) => world.isCaptured(terms));
     const isForged =
       link.attested.size === 0 || changes.some(({ consents }) => consents.size === 0);
@@ -194,11 +205,11 @@ export class Judge {
     }
   }
 
-  /** Tells the ways apart in which release 7c34aee0 lost agreed changes. */
+  /** Classifies the ways in which release 7c34aee0 lost agreed changes. */
   #rollback(before: View | undefined, after: View, { certificate }: Evidence, isForged: boolean) {
     if (before === undefined || certificate === undefined) return 'ROLLBACK';
     const keepsHolders = sameHolders(after.link, before.link);
-    // Holders under earlier terms signed another history, which ends with the present holders.
+    // Former holders signed an alternative history that ends with the current holders.
     if (isForged && keepsHolders && after.changes.length >= before.changes.length) {
       return 'ROLLBACK_BY_REWRITE';
     }
@@ -206,16 +217,16 @@ export class Judge {
     const kept = this.changesOf(after);
     const isCut = kept.length < known.length && kept.every((change, i) => change === known[i]);
     if (isForged || !isCut || after.link.epoch <= before.link.epoch) return 'ROLLBACK';
-    // The true link of a wanted reshare arrived without the changes.
+    // The genuine link of an agreed reshare arrived without the changes.
     if (after.link.change?.from.id === before.config.id) return 'ROLLBACK_IN_RESHARE';
-    // True refresh links arrived, so many that the changes had no room beside them.
+    // So many genuine refresh links arrived that the changes no longer fit.
     const knownBytes = sizeOf(before.changes.flatMap(({ body, consents }) => [body, ...consents]));
     const isFull = sizeOf(partsOf(certificate).links) + knownBytes > this.#world.version.maxBytes;
     const isRefreshed = known.every(({ to }) => to.terms && sameHolders(to.terms, after.link));
     return isFull && keepsHolders && isRefreshed ? 'ROLLBACK_WHEN_FULL' : 'ROLLBACK';
   }
 
-  /** A host stores two links per set of holders at most, and no spare consents. */
+  /** Checks that a host stores at most two links per set of holders, and no surplus consents. */
   #checkGrowth(name: string, view: View, changes: readonly Change[]): void {
     const { isRelease, maxBytes } = this.#world.version;
     const { length } = view.entry.certificate;
@@ -235,8 +246,9 @@ export class Judge {
   }
 
   /**
-   * A final change that keeps the holders needs a threshold of holders who stand by it: each with a
-   * consent that has not expired, or by delivering it. Faulty holders can sign afresh at any time.
+   * The last change, if it keeps the holders, needs current support from a threshold of holders.
+   * Each must have an unexpired consent or have delivered the change. Faulty holders can always
+   * sign a new consent.
    */
   #checkExpiry(host: Host, before: View, after: View): void {
     const world = this.#world;
@@ -245,7 +257,7 @@ export class Judge {
     if (world.version.isRelease || after.config.id === before.config.id || !change) return;
     const { terms } = change.from;
     if (change.to.terms !== null && !sameHolders(change.to.terms, terms)) return;
-    // A change that holders have built on is not final.
+    // Skip a change that a later agreed change builds on.
     if (ledger.changesFrom(change.to).some((next) => ledger.isAgreed(next))) return;
     const oldestMs = host.clock.wallMs() - CLOCK_TOLERANCE_MS;
     const isFresh = (name: string): boolean =>

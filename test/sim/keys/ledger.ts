@@ -1,10 +1,11 @@
 /**
- * The record of everything that was really signed about one key: its changes with their consents,
- * and its links with their statements. The judge reads only this record, and never asks the
- * product whether a signature is valid.
+ * The key simulator's ground truth: everything that was actually signed about one key. That is its
+ * configuration changes with the operators' consents, and its links (results of a key generation,
+ * refresh or reshare) with the participants' statements. The checker relies only on this ledger,
+ * and never asks the code under test whether a signature is valid.
  *
  * Hosts are named by letters. An honest host signs through `consent` and `attest`. The adversary
- * gets the envelopes of those calls, and can sign as a faulty host at any time.
+ * sees those signatures, and can sign as a faulty host at any time.
  */
 import type { ClusterId, Epoch, KeyId, PeerId, SessionId } from '../../../src/base/brands.ts';
 import { taggedHash } from '../../../src/base/bytes.ts';
@@ -27,7 +28,7 @@ import { createSigner } from '../sessions/envelope.ts';
 export const clusterId = 'c1'.repeat(32) as ClusterId;
 export const NAMES: readonly string[] = [...'abcdef'];
 
-/** Sorted by peer id, so that names in alphabetical order are also sorted peers. */
+/** Sorted by peer id, so that alphabetical order of names matches the order of peer ids. */
 const SIGNERS = (await Promise.all(NAMES.map(testKey)))
   .map(createSigner)
   .sort((a, b) => (a.peerId < b.peerId ? -1 : 1));
@@ -42,12 +43,12 @@ export interface Holders {
   readonly holders: readonly string[];
 }
 
-/** The terms of a key, with one number that stands for all its rules. */
+/** A simplified key configuration, in which one number represents all the rules. */
 export interface ShortTerms extends Holders {
   readonly rules: number;
 }
 
-/** A configuration: the number of changes so far, and the terms (null for a retired key). */
+/** A configuration with its number of changes so far. `spec` is null for a retired key. */
 export interface Config {
   readonly id: string;
   readonly number: number;
@@ -58,24 +59,24 @@ export interface Change {
   readonly from: Config & { readonly terms: ShortTerms };
   readonly to: Config;
   readonly open: DecodedChange;
-  /** The consent with the latest date of each host that consented while it was honest. */
+  /** The latest consent of each host that consented while it was honest. */
   readonly consents: Map<string, Consent>;
 }
 
 export interface Link extends Holders {
   readonly sid: SessionId;
   readonly epoch: number;
-  /** Those who must sign: the holders, then the departing holders who take part. */
+  /** The hosts that must sign: the new holders, then the departing holders that take part. */
   readonly seats: readonly string[];
   readonly previous: Link | undefined;
-  /** The change that a reshare carries out. */
+  /** The change that this reshare implements. */
   readonly change: Change | undefined;
   readonly proposal: Uint8Array;
   readonly statement: Statement;
   readonly hash: Uint8Array;
-  /** The hosts that attested while they were honest, each with the configuration that it had. */
+  /** The hosts that attested while they were honest, each with its configuration at that time. */
   readonly attested: Map<string, string>;
-  /** Whether a participant has ended the session with a refusal. */
+  /** Whether a participant has aborted the session. */
   isRefused: boolean;
 }
 
@@ -85,7 +86,7 @@ export interface Dealing extends Holders {
   readonly previous: Link;
   readonly proposer: string;
   readonly change?: Change | undefined;
-  /** Only a forged link has another epoch than the one after `previous`. */
+  /** Set only for a forged link. The default is the epoch after `previous`. */
   readonly epoch?: number;
 }
 
@@ -120,7 +121,7 @@ export const shortTerms = ({ threshold, parties, limits }: KeyConfig): ShortTerm
   rules: limits?.perMinute ?? 0,
 });
 
-/** A scalar of the toy suite, in which a point is its own logarithm. */
+/** Encodes a scalar of the toy suite, in which a point equals its discrete logarithm. */
 function scalar(value: number): Uint8Array {
   const bytes = new Uint8Array(32);
   new DataView(bytes.buffer).setBigUint64(24, BigInt(value));
@@ -131,14 +132,14 @@ export const textOfBytes = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 
 const STATEMENT_DOMAIN = keygenDomain(clusterId, 'statement');
-/** All keys have this secret, so only the key id tells the links of two keys apart. */
+/** All keys share this secret, so the links of two keys differ only in their key id. */
 const SECRET = 42;
 
 export class Ledger {
   readonly keyId: KeyId;
   readonly firstConfig: Config;
   readonly firstLink: Link;
-  /** All links for which a session ran, oldest first. */
+  /** The link of every session that was started, oldest first. */
   readonly sessions: Link[] = [];
   readonly #faulty: ReadonlySet<string>;
   readonly #links = new Map<string, Link>();
@@ -148,7 +149,10 @@ export class Ledger {
   readonly #encoded = new Map<Link, Uint8Array>();
   readonly #forgedConsents = new Map<string, Uint8Array>();
 
-  /** Generates a key. @param faulty the faulty hosts; the caller adds to this set over time. */
+  /**
+   * Generates a key.
+   * @param faulty the faulty hosts. The caller adds to this set over time.
+   */
   constructor(name: string, terms: ShortTerms, faulty: ReadonlySet<string>) {
     this.#faulty = faulty;
     this.firstConfig = configOf(0, terms);
@@ -171,7 +175,7 @@ export class Ledger {
     return [...this.#changesByBody.values()];
   }
 
-  /** The change from one configuration to these terms. Nobody has signed a new one. */
+  /** Returns the change from one configuration to `spec`. A new change has no consents yet. */
   change(from: Config, terms: ShortTerms | null): Change {
     if (from.terms === null) throw new Error('a retired key has no next change');
     const to = configOf(from.number + 1, terms);
@@ -194,13 +198,13 @@ export class Ledger {
     return this.#changesByBody.get(textOfBytes(body));
   }
 
-  /** The operator of an honest host consents. */
+  /** Records a consent by the operator of an honest host. */
   consent(change: Change, name: string, timeMs: number): void {
     if (timeMs <= (change.consents.get(name)?.timeMs ?? 0)) return;
     change.consents.set(name, signConsent(change.open.id, timeMs, clusterId, signerOf(name)));
   }
 
-  /** A consent that the adversary signs, with any date. */
+  /** Signs a consent as a faulty host, with any date. */
   forgeConsent({ open }: Change, name: string, timeMs: number): Uint8Array {
     if (!this.#faulty.has(name)) throw new Error(`the adversary cannot sign as ${name}`);
     const id = `${open.id} ${name} ${timeMs}`;
@@ -211,7 +215,7 @@ export class Ledger {
     return envelope;
   }
 
-  /** The holders whose consent to a change exists, or can be forged. */
+  /** Returns the holders whose consent to a change exists or can be forged. */
   supporters({ from, consents }: Change): readonly string[] {
     return from.terms.holders.filter((name) => consents.has(name) || this.#faulty.has(name));
   }
@@ -220,7 +224,7 @@ export class Ledger {
     return this.supporters(change).length >= change.from.terms.threshold;
   }
 
-  /** A change with every consent that anybody can show. Forged ones are dated `timeMs`. */
+  /** Returns a change with all available consents. Forged ones are dated `timeMs`. */
   withConsents(change: Change, timeMs: number): AgreedChange {
     const consents = this.supporters(change).map((name) =>
       this.#faulty.has(name)
@@ -230,7 +234,9 @@ export class Ledger {
     return { body: change.open.body, consents };
   }
 
-  /** The configurations to which agreed changes lead from this one, itself included, by id. */
+  /**
+   * Returns, by id, the configurations that agreed changes lead to from `start`, including itself.
+   */
   reachable(start: Config): ReadonlyMap<string, Config> {
     const found = new Map([[start.id, start]]);
     for (const config of found.values()) {
@@ -263,12 +269,12 @@ export class Ledger {
     });
   }
 
-  /** An honest host signs its statement, while it has this configuration. */
+  /** Records that an honest host signed its statement while it had this configuration. */
   attest(link: Link, name: string, config: Config): void {
     link.attested.set(name, config.id);
   }
 
-  /** Whether the statement of a host exists, or can be forged. */
+  /** Whether a host's statement exists or can be forged. */
   hasStatement(link: Link, name: string): boolean {
     return link.attested.has(name) || this.#faulty.has(name);
   }
@@ -282,7 +288,7 @@ export class Ledger {
     return signerOf(name).seal(STATEMENT_DOMAIN, encode(link.statement));
   }
 
-  /** A complete link, as a certificate contains it. */
+  /** Encodes a complete link for a certificate. */
   encode(link: Link): Uint8Array {
     const known = this.#encoded.get(link);
     if (known !== undefined) return known;
@@ -296,7 +302,9 @@ export class Ledger {
     return this.#links.get(sid);
   }
 
-  /** The link that a share belongs to. In the toy suite a share equals its verifying share. */
+  /**
+   * Returns the link that a share belongs to. In the toy suite a share equals its verifying share.
+   */
   linkOfShare(signingShare: Uint8Array): Link | undefined {
     return this.#linksByShare.get(textOfBytes(signingShare));
   }

@@ -1,13 +1,16 @@
-/** Ways to weaken the key history rule on purpose, one at a time; see ../mutants.ts. */
+/**
+ * Mutants for the key simulator. Each plants one fault in the validation of key histories, and
+ * names the invariant that must catch it. See ../mutants.ts.
+ */
 import type { Edit } from '../mutants.ts';
 import type { Invariant } from '../violation.ts';
 
 export interface KeyMutant extends Edit {
   readonly name: string;
   readonly expects: Invariant;
-  /** The first seed that finds it; see ../mutate.ts. */
+  /** The first seed that detects the mutant. See ../mutate.ts. */
   readonly seed: number;
-  /** The simulator that finds it. @default run.ts */
+  /** The simulator that detects it. @default run.ts */
   readonly script?: string;
 }
 
@@ -15,7 +18,7 @@ const HISTORY = 'src/mpc/certificate/history.ts';
 
 export const KEY_MUTANTS: readonly KeyMutant[] = [
   {
-    name: 'consents are judged by the terms that the offered history names',
+    name: 'consents are checked against the configuration in the offered history',
     file: HISTORY,
     snippet: 'const steps = followChanges(known, evidence, deps);',
     replacement: `const first = { ...known, config: initialHistory(known).config, changes: [] };
@@ -27,7 +30,7 @@ export const KEY_MUTANTS: readonly KeyMutant[] = [
     seed: 52,
   },
   {
-    name: 'a link of an earlier epoch can come into force',
+    name: 'a link of an earlier epoch can become current',
     file: HISTORY,
     snippet: '[current, ...offered].filter((link) => epochOf(link) >= epochOf(current))',
     replacement: '[current, ...evidence.links]',
@@ -35,7 +38,7 @@ export const KEY_MUTANTS: readonly KeyMutant[] = [
     seed: 136,
   },
   {
-    name: 'rival links of one epoch have no order',
+    name: 'competing links of one epoch are not ordered',
     file: HISTORY,
     snippet: ' || compareText(a.signed.sid, b.signed.sid)',
     replacement: '',
@@ -51,7 +54,7 @@ export const KEY_MUTANTS: readonly KeyMutant[] = [
     seed: 1,
   },
   {
-    name: 'the shares of rival links are erased',
+    name: 'the shares of competing links are erased',
     file: 'src/mpc/keys/pending-shares.ts',
     snippet: 'pending.epoch < epoch',
     replacement: 'pending.epoch <= epoch',

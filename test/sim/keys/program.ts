@@ -1,4 +1,7 @@
-/** The code under test, as the simulator sees it: one version's key ring and share store. */
+/**
+ * The interface between the key simulator and the code under test: the keyring and share store of
+ * either the current code or release 7c34aee0.
+ */
 import type { KeyId, PeerId } from '../../../src/base/brands.ts';
 import type { Clock, KeyValue, Random } from '../../../src/base/ports.ts';
 import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
@@ -12,20 +15,20 @@ import { quietLogger } from '../../support/world.ts';
 import { openEnvelope } from '../sessions/envelope.ts';
 import { clusterId } from './ledger.ts';
 
-/** Toy envelopes and the toy suite. Real signatures would take nearly all of the time. */
+/** Fake signatures and the toy suite. Real cryptography would dominate the run time. */
 export const TOYS = {
   open: openEnvelope,
   suites: new Map([['ed25519', toyDkg()]] as const),
 } satisfies CertificateDeps;
 
-/** The fields of a key ring's entry that all versions have. */
+/** The fields of a keyring entry that both versions have. */
 export interface Entry {
   readonly key: KeyInfo;
   readonly certificate: Uint8Array;
   readonly retirement: object | undefined;
 }
 
-/** What a process gets from its host. */
+/** The resources that a simulated host gives its process. */
 export interface Machine {
   readonly self: PeerId;
   readonly keyId: KeyId;
@@ -34,29 +37,31 @@ export interface Machine {
   readonly random: Random;
 }
 
-/** One process, from its start to its end. */
+/** One process of the code under test, from startup until the next restart. */
 export interface Program {
   readonly keystore: Keystore;
   readonly shares: ShareStore;
   entry(): Entry | undefined;
   changeCount(): number;
   shareStatus(): ShareStatus;
-  /** What the participants of a session compare before they attest. */
+  /** The hash that a session's participants compare before they attest. */
   configHash(): string | undefined;
   add(certificate: Uint8Array, from: PeerId): Promise<unknown>;
   addEpoch(link: Uint8Array, agreed: AgreedChange | undefined): Promise<unknown>;
   addChange(agreed: AgreedChange): Promise<unknown>;
-  /** What the daemon does with its shares at its start, and when the entry has changed. */
+  /**
+   * Reconciles the shares with the keyring, as the daemon does at startup and after each change.
+   */
   updateShares(): Promise<void>;
 }
 
 export interface Version {
   /**
-   * Whether it is release 7c34aee0. That release allows one open session per epoch, and is judged
-   * only by the properties that it promised.
+   * Whether this is release 7c34aee0. That release allows one open session per epoch, and is
+   * checked only against the invariants that it promised.
    */
   readonly isRelease: boolean;
-  /** The record limit, scaled down so that a run can reach it. */
+  /** The record size limit, scaled down so that a run can reach it. */
   readonly maxBytes: number;
   start(machine: Machine): Promise<Program>;
 }

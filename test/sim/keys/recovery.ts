@@ -1,7 +1,8 @@
 /**
- * The liveness check at the end of a run. The adversary falls silent, and disks and clocks work
- * again. The honest hosts must then converge, with `key resolve` after a fork, and must be able to
- * change the rules, reshare and refresh. A run in which too few sound holders remain ends early.
+ * The liveness check at the end of a key simulator run. The adversary stops, and disks and clocks
+ * work again. The honest hosts must then converge, using `key resolve` after a fork, and must be
+ * able to change the rules, reshare and refresh. The check ends early if too few holders are both
+ * honest and not misled.
  */
 import { encode } from '../../../src/base/codec.ts';
 import { CLOCK_TOLERANCE_MS, openConsent } from '../../../src/mpc/certificate/consents.ts';
@@ -21,12 +22,14 @@ function fail(message: string): never {
 
 const stateOf = ({ entry }: View) => (entry as KeyEntry).state;
 
-/** Retired states are all alike, whichever link they ended with. */
+/**
+ * Whether two hosts have the same state. All retired states are equal, whatever their last link.
+ */
 const isLevel = (a: View | undefined, b: View | undefined): boolean =>
   a?.config.id === b?.config.id && (a?.config.terms === null || a?.link === b?.link);
 
 export async function recover(world: World): Promise<void> {
-  world.log('the adversary falls silent');
+  world.log('the adversary stops');
   world.offline.clear();
   for (const host of world.honest()) {
     world.setClock(host, 0);
@@ -51,12 +54,12 @@ export async function recover(world: World): Promise<void> {
   if (new Set(hosts.map(({ program }) => program.configHash())).size > 1) {
     fail('hosts with one configuration report different hashes');
   }
-  // This is a third of the work of a run, so uneventful runs are only sampled.
+  // This step is a third of a run's cost, so only a sample of the uneventful runs take it.
   const isEventful = EVENTFUL.some((milestone) => world.reached.has(milestone));
   if (isEventful || world.rng.chance(0.2)) await changeAndRefresh(world, hosts);
 }
 
-/** Hosts exchange certificates until nobody learns anything. */
+/** Hosts exchange certificates until none learns anything new. */
 async function exchange(world: World, hosts: readonly Host[]): Promise<void> {
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false;
@@ -69,8 +72,8 @@ async function exchange(world: World, hosts: readonly Host[]): Promise<void> {
 }
 
 /**
- * A host that is merely behind must have caught up, unless the last consents have expired.
- * @returns whether two of the states exclude each other.
+ * Checks that a host that was only behind has caught up, unless the last consents have expired.
+ * @returns whether the states include a fork.
  */
 function checkBranches(world: World, branches: readonly View[]): boolean {
   const leadsTo = (behind: View, ahead: View): boolean =>
@@ -87,7 +90,10 @@ function checkBranches(world: World, branches: readonly View[]): boolean {
   return branches.some((a) => branches.some((b) => a !== b && !leadsTo(a, b) && !leadsTo(b, a)));
 }
 
-/** Carries out the plan of `key resolve`. @returns false if a branch has too few sound holders. */
+/**
+ * Executes the plan of `key resolve`.
+ * @returns false if a branch has too few usable holders.
+ */
 async function resolve(
   world: World,
   hosts: readonly Informed[],
@@ -120,7 +126,7 @@ async function resolve(
   return true;
 }
 
-/** Changes the rules, hands the key to the sound hosts, and refreshes it. */
+/** Changes the rules, reshares the key to the given hosts, and refreshes it. */
 async function changeAndRefresh(world: World, hosts: readonly Informed[]): Promise<void> {
   const { config, link } = (hosts[0] as Informed).view;
   if (config.terms === null) return;

@@ -1,6 +1,7 @@
 /**
- * The key ring and share store of release 7c34aee0, loaded from the git history. That release
- * ranked certificates and adopted the winner. The simulator must keep finding its flaws.
+ * Adapts the keyring and share store of release 7c34aee0 to the key simulator, loading them from
+ * git history. It must use that release's names and paths. The release ranked certificates and
+ * adopted the winner, and the simulator must keep finding the resulting bugs.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
@@ -14,7 +15,7 @@ import { type Machine, openShares, type Program, TOYS, type Version } from './pr
 const MAX_BYTES = 20_000;
 const projectRoot = resolve(import.meta.dirname, '../../..');
 
-/** Imports the modules from a temporary copy of the release's sources. They have no types here. */
+/** Imports the modules from a temporary copy of the release's sources. They are untyped here. */
 async function importRelease() {
   const root = mkdtempSync(join(tmpdir(), 'bzzz-keys-'));
   const load = (path: string) => import(pathToFileURL(join(root, 'src', path)).href);
@@ -25,7 +26,7 @@ async function importRelease() {
     });
     execFileSync('tar', ['-x', '-C', root], { input: archive });
     symlinkSync(join(projectRoot, 'node_modules'), join(root, 'node_modules'));
-    // Schemas read the limit when their module is loaded, so it has to be set first.
+    // Set the limit first, because schemas read it when their module is loaded.
     (await load('base/limits.ts')).LIMITS.recordBytes = MAX_BYTES;
     return {
       ...(await load('mpc/certificate/certificate.ts')),

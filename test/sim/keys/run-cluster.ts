@@ -1,4 +1,4 @@
-/** The command line of the campaign in cluster.ts. `runCommand` in ../seeds.ts has the options. */
+/** Command-line entry point for cluster.ts. See `runCommand` in ../seeds.ts for the options. */
 import { runCommand } from '../seeds.ts';
 import { NO_CLUSTER_STATS, runClusterSeed } from './cluster.ts';
 

@@ -1,4 +1,6 @@
-/** The key simulator against release 7c34aee0. `runCommand` in ../seeds.ts has the options. */
+/**
+ * Runs the key simulator against release 7c34aee0. See `runCommand` in ../seeds.ts for the options.
+ */
 import './hooks.ts';
 import { runCommand } from '../seeds.ts';
 

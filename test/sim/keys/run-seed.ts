@@ -1,4 +1,7 @@
-/** One run: a random sequence of honest and hostile actions, judged after each of them. */
+/**
+ * Runs one seed of the key simulator: a random sequence of honest and adversarial actions, with the
+ * invariants checked after each.
+ */
 import { pickWeighted } from '../random.ts';
 import type { SeedResult, Simulator } from '../seeds.ts';
 import { Violation } from '../violation.ts';
@@ -9,13 +12,18 @@ import { type Informed, MILESTONES, type Milestone, World } from './world.ts';
 /** The possible numbers of actions in a run. */
 const STEPS = [25, 40, 70];
 const HOUR_MS = 3_600_000;
-/** Operators ask for no more changes than this, so that a recovery still fits the small record. */
+/**
+ * Operators propose at most this many changes, so that the final recovery still fits in the record.
+ */
 const MOST_CHANGES = 6;
 
 type Action = () => Promise<void> | void;
 type Stats = Record<Milestone, number>;
 
-/** The actions with their weights. Each run has its own, so that long streaks of one kind occur. */
+/**
+ * Returns the actions with random weights. They differ per run (swarm testing), so that some runs
+ * have long streaks of one action.
+ */
 function chooseActions(world: World): (readonly [Action, number])[] {
   const { rng, ledger } = world;
   const adversary = new Adversary(world);
@@ -53,7 +61,7 @@ function chooseActions(world: World): (readonly [Action, number])[] {
   return [
     [ask, rng.pick([2, 3, 6])],
     ...common.map((action) => [action, rng.pick([1, 1, 2, 6])] as const),
-    // The flaws of the release need no accidents, and it made no promise about restored hosts.
+    // The old release's bugs need no injected faults, and it promised nothing about restored hosts.
     ...(world.version.isRelease ? [] : accidents).map(
       (action) => [action, rng.pick([0, 0.3, 1])] as const,
     ),

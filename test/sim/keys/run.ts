@@ -1,4 +1,6 @@
-/** The command line of the key simulator. `runCommand` in ../seeds.ts has the options. */
+/**
+ * Command-line entry point of the key simulator. See `runCommand` in ../seeds.ts for the options.
+ */
 import './hooks.ts';
 import { runCommand } from '../seeds.ts';
 

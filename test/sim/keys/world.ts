@@ -1,6 +1,7 @@
 /**
- * Six hosts and one key. This file has the actions of honest hosts and their operators. Every step
- * of an action can be lost, as it would be in a crash or a partition.
+ * The key simulator's model: six hosts and one key, with the actions of honest hosts and their
+ * operators. Any step of an action can be dropped, which models crashes and partitions. A "link" is
+ * the signed result of a key generation, refresh or reshare.
  */
 import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
 import { createRng, type Rng } from '../random.ts';
@@ -20,7 +21,7 @@ import {
 } from './ledger.ts';
 import type { Version } from './program.ts';
 
-/** What a run can reach. The summary counts the runs that reached each of these. */
+/** Coverage goals. The summary counts the runs that reached each of them. */
 export const MILESTONES = [
   'reshares',
   'retirements',
@@ -39,7 +40,7 @@ export type Milestone = (typeof MILESTONES)[number];
 /** A host that knows the key. */
 export type Informed = Host & { view: View };
 
-/** Thresholds and numbers of holders of new keys. */
+/** The possible thresholds and holder counts of the initial key. */
 const SIZES = [
   [2, 3],
   [2, 3],
@@ -49,7 +50,7 @@ const SIZES = [
   [3, 5],
 ] as const;
 
-/** The errors with which a key ring may refuse evidence. */
+/** The error codes with which a keyring may reject an input. */
 const REFUSALS = ['BAD_MESSAGE', 'TOO_LARGE', 'CONFLICT', 'REFUSED_BY_POLICY', 'NOT_FOUND'];
 
 export class World {
@@ -63,13 +64,13 @@ export class World {
   readonly offline = new Set<Host>();
   readonly reached = new Set<Milestone>();
   readonly lines: string[] = [];
-  /** Hosts that take no part in anything. */
+  /** Hosts that no longer take part in anything. */
   readonly #isolated = new Set<string>();
   /** The probability that a faulty participant withholds its statement. */
   readonly #withholding: number;
   readonly startMs: number;
   elapsedMs = 0;
-  /** The number of calls to key rings. */
+  /** The number of keyring calls so far. */
   events = 0;
 
   constructor(seed: number, version: Version) {
@@ -83,12 +84,12 @@ export class World {
     this.startMs = this.host('a').clock.wallMs();
   }
 
-  /** The true time. The wall clocks of the hosts can differ from it. */
+  /** The true time. The hosts' wall clocks may differ from it. */
   get nowMs(): number {
     return this.startMs + this.elapsedMs;
   }
 
-  /** Starts the hosts. The holders and some of the other members get the key. */
+  /** Starts the hosts, and gives the key's certificate to the holders and some other members. */
   async begin(): Promise<void> {
     const { firstLink, firstConfig } = this.ledger;
     this.log(`the key begins as ${firstConfig.id}`);
@@ -115,17 +116,17 @@ export class World {
       .map((name) => this.host(name));
   }
 
-  /** From now on the other hosts, honest or not, neither consent nor take part in sessions. */
+  /** Excludes all other hosts, honest or not, from future votes and sessions. */
   isolateAllBut(hosts: readonly Host[]): void {
     for (const host of this.hosts) if (!hosts.includes(host)) this.#isolated.add(host.name);
   }
 
-  /** The honest hosts that know the key. */
+  /** Returns the honest hosts that know the key. */
   informed(names = NAMES): Informed[] {
     return this.honest(names).filter((host): host is Informed => host.view !== undefined);
   }
 
-  /** The honest hosts that know the key and were not misled. */
+  /** Returns the honest hosts that know the key and have not accepted a forged history. */
   sound(names = NAMES): Informed[] {
     return this.informed(names).filter(({ isMisled }) => !isMisled);
   }
@@ -147,12 +148,12 @@ export class World {
     return items.filter(() => this.rng.chance(p));
   }
 
-  /** The hosts that a message reaches, if each copy arrives with probability `p`. */
+  /** Returns the hosts that a broadcast reaches, if each message arrives with probability `p`. */
   #reach<T extends Host>(hosts: readonly T[], p: number): T[] {
     return this.sample(hosts, p).filter((host) => !this.offline.has(host));
   }
 
-  /** Delivers a certificate, as the exchange between hosts does. */
+  /** Delivers a certificate, as anti-entropy between hosts does. */
   send(host: Host, certificate: Uint8Array, from: string): Promise<void> {
     const evidence = { certificate, from };
     return this.#apply(host, evidence, () => host.program.add(certificate, peerOf(from)));
@@ -181,7 +182,7 @@ export class World {
     await this.#updateShares(host);
   }
 
-  /** Takes a backup of a host, or restores the one that it has. */
+  /** Backs up a host, or restores its backup if it has one. */
   async backUpOrRestore(host: Host): Promise<void> {
     if (host.backup === undefined) return host.takeBackup();
     this.log(`${host.name} is restored from a backup`);
@@ -193,12 +194,12 @@ export class World {
     await this.#updateShares(host);
   }
 
-  /** New terms that an operator might ask for; null retires the key. */
+  /** Returns a random configuration for an operator to propose. Null retires the key. */
   wish(terms: ShortTerms): ShortTerms | null {
     const { rng } = this;
     if (rng.chance(0.03)) return null;
     if (rng.chance(0.35)) return { ...terms, rules: rng.below(3) };
-    // Back to earlier holders, whose old links still exist.
+    // Sometimes return to former holders, whose old links still exist.
     const others = this.ledger.sessions.filter((link) => !sameHolders(link, terms));
     if (others.length > 0 && rng.chance(0.5)) {
       const { threshold, holders } = rng.pick(others);
@@ -209,7 +210,7 @@ export class World {
   }
 
   /**
-   * Asks the operators for a change. If enough consent, it is applied or a reshare begins.
+   * Proposes a change. If enough operators consent, it is applied or a reshare starts.
    * @param p the probability that each step happens.
    */
   async ask(asker: Informed, terms: ShortTerms | null, p: number): Promise<void> {
@@ -231,7 +232,7 @@ export class World {
     this.log(`${names} consent to ${change.from.id} -> ${change.to.id}`);
   }
 
-  /** Runs the reshare of an agreed change, or else a refresh. */
+  /** Runs the reshare for an agreed change, or a refresh if `change` is undefined. */
   async deal(proposer: Informed, change: Change | undefined, p: number): Promise<void> {
     const { link: previous, entry } = proposer.view;
     const { threshold, holders } = change?.to.terms ?? previous;
@@ -270,7 +271,7 @@ export class World {
     for (const host of this.#reach(participants, p)) await this.finish(host, link);
   }
 
-  /** A participant stores its new share and signs its statement, if the protocol lets it. */
+  /** A participant stores its new share and signs its statement, if the protocol allows it. */
   async attest(host: Host, link: Link): Promise<void> {
     const { name, view } = host;
     const { ledger } = this;
@@ -278,10 +279,10 @@ export class World {
     if (link.isRefused || link.attested.has(name) || !link.seats.includes(name)) return;
     const { change } = link;
     if (change !== undefined && change.from.id !== view.config.id) return;
-    // Faulty participants report whichever hash this host wants to hear.
+    // Faulty participants always report the hash that this host expects.
     const hash = host.program.configHash();
     if (this.honest(link.seats).some(({ program }) => program.configHash() !== hash)) return;
-    // The current rule has to be safe without this lock.
+    // Only the old release locks an epoch. The current code must be safe without the lock.
     const isOpenRival = ({ epoch, attested, isRefused }: Link): boolean =>
       epoch === link.epoch && attested.has(name) && !isRefused;
     if (this.version.isRelease && ledger.sessions.some(isOpenRival)) return;
@@ -302,7 +303,7 @@ export class World {
     await this.conclude(host, ledger.encode(link), agreed);
   }
 
-  /** A faulty participant, or one that has not attested, ends a session. */
+  /** A participant that is faulty or has not attested aborts a session. */
   refuse(link: Link): void {
     const isBound = (name: string): boolean => link.attested.has(name) && !this.faulty.has(name);
     if (link.isRefused || link.seats.every(isBound)) return;
@@ -332,7 +333,7 @@ export class World {
     this.log(`the clock of ${name} is off by ${offsetMs / 3_600_000} hours`);
   }
 
-  /** The only way in which evidence reaches a key ring. The judge sees every outcome. */
+  /** All inputs reach a keyring through this method, so that the checker sees every outcome. */
   async #apply(host: Host, evidence: Evidence, call: () => Promise<unknown>): Promise<void> {
     this.events++;
     await this.#attempt(host, call, REFUSALS);
@@ -344,13 +345,13 @@ export class World {
     await this.judge.checkShares(host, isDone);
   }
 
-  /** @returns whether the call succeeded. It may fail with one of `codes`, or with the disk. */
+  /** @returns whether the call succeeded. It may fail only with one of `codes` or a disk fault. */
   async #attempt(host: Host, call: () => Promise<unknown>, codes: string[]): Promise<boolean> {
     try {
       await call();
       return true;
     } catch (error) {
-      // The release has its own error class, so `instanceof` would not work.
+      // The old release has its own error class, so `instanceof` would not work.
       const { code = '', message } = error as { code?: string; message: string };
       if (code === 'DISK_FAILED' && host.hasFailed) this.reached.add('failed writes');
       else if (!codes.includes(code)) throw new Violation('ANSWER', `${host.name} threw ${error}`);

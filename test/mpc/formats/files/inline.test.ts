@@ -13,7 +13,7 @@ describe('a cleartext-signed file', () => {
   it.each([
     ['as it was written', file],
     ['without headers', file.replace('Hash: SHA512\n', '')],
-    ['with line ends of Windows', file.replaceAll('\n', '\r\n')],
+    ['with Windows line endings', file.replaceAll('\n', '\r\n')],
     ['with two hashes', file.replace('SHA512', 'SHA256, SHA512')],
   ])('is parsed %s', (_, whole) => {
     expect(splitInline(whole)?.text.replaceAll('\r', '')).toBe('Pay Ada.\n- now\n');
@@ -24,7 +24,7 @@ describe('a cleartext-signed file', () => {
     ['as a header', file.replace('SHA512\n', 'SHA512\nPay Eve.\n')],
     ['in a header', file.replace('SHA512\n', 'SHA512 Pay Eve.\n')],
     ['in front', `Pay Eve.\n${file}`],
-    ['behind the signature', `${file}\nPay Eve.\n`],
+    ['after the signature', `${file}\nPay Eve.\n`],
   ])('is rejected with unsigned text %s', (_, whole) => {
     expect(whole).not.toBe(file);
     expect(splitInline(whole)).toBeUndefined();

@@ -104,8 +104,8 @@ describe('a key with rules', () => {
   });
 
   it.each([
-    ['a mail address there', 'CN', 'a.lab', 0x81, 'root@shelf.lab'],
-    ['an address on the web there', 'CN', 'a.lab', 0x86, 'spiffe://shelf.lab'],
+    ['an email address in it', 'CN', 'a.lab', 0x81, 'root@shelf.lab'],
+    ['a URI in it', 'CN', 'a.lab', 0x86, 'spiffe://shelf.lab'],
     ['a group', 'O', 'system:masters', 0x82, 'a.lab'],
   ])('signs for the hosts of a domain, but not for %s', (_, type, value, tag, other) => {
     const id = encodeName([[type, value]]);
@@ -141,11 +141,11 @@ describe('a key with rules', () => {
 
   it.each([
     ['basic constraints with a long length', EXTENSION.basicConstraints, '3081030101ff'],
-    ['basic constraints without an end', EXTENSION.basicConstraints, '30800101ff0000'],
-    ['basic constraints that say no', EXTENSION.basicConstraints, '3003010100'],
+    ['basic constraints of indefinite length', EXTENSION.basicConstraints, '30800101ff0000'],
+    ['basic constraints with an explicit false', EXTENSION.basicConstraints, '3003010100'],
     ['a key usage with a long length', EXTENSION.keyUsage, '0381020204'],
-    ['a key usage in parts', EXTENSION.keyUsage, '230403020204'],
-    ['a purpose of Netscape', '2.16.840.1.113730.1.1', '03020001'],
+    ['a constructed key usage', EXTENSION.keyUsage, '230403020204'],
+    ['a Netscape certificate type', '2.16.840.1.113730.1.1', '03020001'],
   ])('treats %s as granting CA rights', (_, id, value) => {
     const name = encodeName([['CN', 'a.lab']]);
     const message = encodeCertificate({
