@@ -25,7 +25,7 @@ import {
 } from '../certificate/consents.ts';
 import { keyConfigOf } from '../key-config.ts';
 import type { Keyring } from '../keys/keyring.ts';
-import { noStatements, type PendingChange, withStatements } from './pending-change.ts';
+import { noVotes, type PendingChange, withVotes } from './pending-change.ts';
 import type { ChangeMessage } from './wire.ts';
 
 const rowSchema = z.strictObject({
@@ -37,7 +37,7 @@ const rowSchema = z.strictObject({
   opener: field.peerId,
 });
 
-export interface BookDeps {
+export interface ChangeStoreDeps {
   readonly kv: KeyValue;
   readonly clusterId: ClusterId;
   readonly keyring: Keyring;
@@ -45,11 +45,11 @@ export interface BookDeps {
   readonly clock: Clock;
 }
 
-const LATE_MAX = 64;
+const MAX_LATE_CHANGES = 64;
 
 /** Keeps one database row per change, and all changes in memory. */
-export class ChangeBook {
-  readonly #deps: BookDeps;
+export class ChangeStore {
+  readonly #deps: ChangeStoreDeps;
   readonly #pending = new Map<ChangeId, PendingChange>();
   /**
    * Agreed changes whose consents expired before the reshare was certified. They are kept because a
@@ -57,7 +57,7 @@ export class ChangeBook {
    */
   readonly #late = new Map<ChangeId, PendingChange>();
 
-  constructor(deps: BookDeps) {
+  constructor(deps: ChangeStoreDeps) {
     this.#deps = deps;
   }
 
@@ -90,10 +90,10 @@ export class ChangeBook {
   async put(pending: PendingChange, sync: boolean): Promise<void> {
     const { id } = pending.change;
     const { denials, body } = messageOf(pending);
-    const { sinceMs, opener } = pending;
-    const statements = new Map([...pending.given, ...pending.consents]);
-    const consents = [...statements.values()].map(({ envelope }) => envelope);
-    const row = encode({ v: 1, body, consents, denials, sinceMs, opener });
+    const { sinceMs, initiator } = pending;
+    const votes = new Map([...pending.lastQuorum, ...pending.consents]);
+    const consents = [...votes.values()].map(({ envelope }) => envelope);
+    const row = encode({ v: 1, body, consents, denials, sinceMs, opener: initiator });
     await this.#deps.kv.put(id, row, { sync });
     this.#pending.set(id, pending);
     this.#late.delete(id);
@@ -104,7 +104,7 @@ export class ChangeBook {
     this.#pending.delete(pending.change.id);
     this.#late.set(pending.change.id, pending);
     const [oldest] = this.#late.keys();
-    if (this.#late.size > LATE_MAX && oldest !== undefined) this.#late.delete(oldest);
+    if (this.#late.size > MAX_LATE_CHANGES && oldest !== undefined) this.#late.delete(oldest);
   }
 
   get late(): readonly PendingChange[] {
@@ -123,7 +123,7 @@ export class ChangeBook {
    * vote.
    * @throws BAD_MESSAGE for an invalid signature.
    */
-  open(
+  openVotes(
     { consents, denials }: Omit<ChangeMessage, 'body'>,
     { change, before }: Pick<PendingChange, 'change' | 'before'>,
   ): { readonly consents: readonly Consent[]; readonly denials: readonly Denial[] } {
@@ -131,13 +131,11 @@ export class ChangeBook {
     const holders = persistentHolders(before);
     // Ignore a vote dated in the future, because no later vote could replace it.
     const latest = clock.wallMs() + CLOCK_TOLERANCE_MS;
-    const counts = (statement: Pick<Consent, 'by' | 'change' | 'timeMs'>): boolean =>
-      statement.change === change.id &&
-      holders.includes(statement.by) &&
-      statement.timeMs <= latest;
+    const isValid = (vote: Pick<Consent, 'by' | 'change' | 'timeMs'>): boolean =>
+      vote.change === change.id && holders.includes(vote.by) && vote.timeMs <= latest;
     return {
-      consents: consents.map((bytes) => openConsent(bytes, clusterId)).filter(counts),
-      denials: denials.map((bytes) => openDenial(bytes, clusterId)).filter(counts),
+      consents: consents.map((bytes) => openConsent(bytes, clusterId)).filter(isValid),
+      denials: denials.map((bytes) => openDenial(bytes, clusterId)).filter(isValid),
     };
   }
 
@@ -152,10 +150,10 @@ export class ChangeBook {
         change,
         before: keyConfigOf(key),
         sinceMs: stored.sinceMs,
-        ...noStatements(),
-        opener: stored.opener,
+        ...noVotes(),
+        initiator: stored.opener,
       };
-      this.#pending.set(change.id, withStatements(empty, this.open(stored, empty)));
+      this.#pending.set(change.id, withVotes(empty, this.openVotes(stored, empty)));
     } catch (error) {
       // Not fatal: the other hosts have the change too, and will send it again.
       logger.warn(

@@ -14,7 +14,7 @@ import { CERTS_ANSWER_BYTES, type KnownKey, TOPICS, wire } from '../runtime/wire
 import type { KeyStates } from './key-states.ts';
 
 /** Maximum number of pages in one pull. Enough for a full keyring of maximum-size certificates. */
-const PAGES = (4 * LIMITS.keys * LIMITS.recordBytes) / CERTS_ANSWER_BYTES;
+const MAX_PAGES = (4 * LIMITS.keys * LIMITS.recordBytes) / CERTS_ANSWER_BYTES;
 
 type ExchangeDeps = Pick<PartyDeps, 'direct' | 'keyring' | 'tags' | 'logger' | 'emit'>;
 
@@ -57,7 +57,7 @@ export class CertificateExchange {
   }
 
   start(): void {
-    this.#deps.direct.handle(TOPICS.certificates, async (from, body) => this.#answer(from, body));
+    this.#deps.direct.handle(TOPICS.certificates, async (from, body) => this.#respond(from, body));
   }
 
   /**
@@ -107,19 +107,23 @@ export class CertificateExchange {
     const { peer, seen } = pull;
     const isPaged = this.#versionOf(peer) === 3;
     let after: KeyId | undefined;
-    for (let page = 0; page < PAGES; page++) {
+    for (let page = 0; page < MAX_PAGES; page++) {
       const request = isPaged ? this.#pageRequest(after) : this.#olderRequest(pull);
-      const answer = wire.readCertsAnswer(await direct.request(peer, TOPICS.certificates, request));
+      const response = wire.readCertsAnswer(
+        await direct.request(peer, TOPICS.certificates, request),
+      );
       const before = seen.size;
-      for (const certificate of answer.certificates) await this.#learn(certificate, pull);
-      for (const envelope of answer.retirements) {
-        await this.#hooks.retired(envelope).catch((thrown: unknown) => refuse(thrown, pull));
+      for (const certificate of response.certificates) await this.#learn(certificate, pull);
+      for (const envelope of response.retirements) {
+        await this.#hooks
+          .retired(envelope)
+          .catch((thrown: unknown) => recordRejection(thrown, pull));
       }
-      if (!answer.more) return;
+      if (!response.more) return;
       // Stop if the peer promises more but makes no progress.
-      const isStuck = isPaged ? (answer.next ?? '') <= (after ?? '') : seen.size === before;
+      const isStuck = isPaged ? (response.next ?? '') <= (after ?? '') : seen.size === before;
       if (isStuck) return;
-      after = answer.next;
+      after = response.next;
     }
   }
 
@@ -176,17 +180,17 @@ export class CertificateExchange {
       const { code, message, details } = toBzzzError(thrown);
       if (code === 'BAD_MESSAGE') {
         logger.warn(
-          { peer: from, code, hint: FAULTY },
+          { peer: from, code, hint: FAULTY_MEMBER_HINT },
           `a member sent an invalid certificate: ${message}`,
         );
         throw thrown;
       }
-      refuse(thrown, pull);
+      recordRejection(thrown, pull);
       if (typeof details.keyId === 'string') seen.add(details.keyId as KeyId);
     }
   }
 
-  #answer(from: PeerId, body: Uint8Array): Uint8Array {
+  #respond(from: PeerId, body: Uint8Array): Uint8Array {
     const { keyring, tags } = this.#deps;
     const { known, range } = wire.readCertsRequest(body);
     const { after = null, upTo = null } = range ?? {};
@@ -204,20 +208,20 @@ export class CertificateExchange {
       const isWanted =
         range === undefined
           ? entry.isPortable && (readsVersion3 || !entry.isVersion3) && outranks(entry, theirs)
-          : mayHaveNews(entry, theirs);
+          : shouldSend(entry, theirs);
       const isInCertificate = readsVersion3 && entry.state.retired !== undefined;
-      const statement = theirs?.retired || isInCertificate ? undefined : entry.retirement?.envelope;
-      size += (isWanted ? entry.certificate.length : 0) + (statement?.length ?? 0);
+      const vote = theirs?.retired || isInCertificate ? undefined : entry.retirement?.envelope;
+      size += (isWanted ? entry.certificate.length : 0) + (vote?.length ?? 0);
       if (size > CERTS_ANSWER_BYTES) return page(true, last);
       if (isWanted) certificates.push(entry.certificate);
-      if (statement !== undefined) retirements.push(statement);
+      if (vote !== undefined) retirements.push(vote);
       last = keyId;
     }
     return page(upTo !== null, upTo);
   }
 }
 
-const FAULTY = 'if it happens again, remove that member: `bzzz roster remove PEER`';
+const FAULTY_MEMBER_HINT = 'if it happens again, remove that member: `bzzz roster remove PEER`';
 
 /** A key restored from a backup is left out of the request, so that every peer sends its state. */
 const isListed = ({ isRestored }: KeyEntry): boolean => !isRestored;
@@ -236,7 +240,7 @@ const outranks = ({ order: [epoch, seq] }: KeyEntry, theirs: KnownKey | undefine
  * Whether the states differ. False if the requester is strictly ahead, because this host will pull
  * from it instead.
  */
-function mayHaveNews(entry: KeyEntry, theirs: KnownKey | undefined): boolean {
+function shouldSend(entry: KeyEntry, theirs: KnownKey | undefined): boolean {
   if (theirs === undefined) return true;
   const epochs = theirs.epoch - entry.key.epoch;
   const changes = (theirs.changes ?? 0) - entry.changeCount;
@@ -245,7 +249,7 @@ function mayHaveNews(entry: KeyEntry, theirs: KnownKey | undefined): boolean {
 }
 
 /** Records an error that affects only one key, so that the pull can continue with the others. */
-function refuse(thrown: unknown, pull: Pull): void {
+function recordRejection(thrown: unknown, pull: Pull): void {
   const { code, message } = toBzzzError(thrown);
   if (code === 'DISK_FAILED' || code === 'INTERNAL') throw thrown;
   pull.refused = { first: pull.refused?.first ?? message, count: (pull.refused?.count ?? 0) + 1 };

@@ -18,7 +18,7 @@ import { connectedPeers } from '../runtime/presence.ts';
 import { throwIfGone } from '../runtime/wait.ts';
 import type { KeyConfig, KeyInfo, SigningLimits } from '../types.ts';
 import type { ChangeSession } from './document.ts';
-import { requireTerms } from './holder-versions.ts';
+import { requireConfigSupport } from './holder-versions.ts';
 import { checkLimits, checkRules, requestersOf } from './rule-checks.ts';
 import type { KeyServices } from './services.ts';
 
@@ -40,28 +40,32 @@ export async function changeRules(
   const limits = checkLimits(limitsOf(key.limits, request.limits));
   const allow = allowedAfter(key, request.allow);
   const { limits: _limits, allow: _allow, ...rest } = keyConfigOf(key);
-  const asked = requesters === undefined ? key.requesters : (requesters ?? undefined);
-  const terms: KeyConfig = {
+  const requested = requesters === undefined ? key.requesters : (requesters ?? undefined);
+  const config: KeyConfig = {
     ...rest,
     policy,
-    requesters: requestersOf(asked, key.parties, roster()),
+    requesters: requestersOf(requested, key.parties, roster()),
     ...(limits === undefined ? {} : { limits }),
     ...(allow === undefined ? {} : { allow }),
   };
-  if (sameKeyConfig(terms, key)) {
+  if (sameKeyConfig(config, key)) {
     throw badRequest(`key ${key.name} has these rules already`, '`bzzz key show` has its rules');
   }
-  return askTerms(entry, terms, untilMs, signal, services);
+  return proposeAndWait(entry, config, untilMs, signal, services);
 }
 
-const allowedAfter = (key: KeyInfo, asked: KeyRulesRequest['allow']): KeyConfig['allow'] =>
-  asked === undefined ? key.allow : asked === null ? undefined : checkRules(asked, key.suite);
+const allowedAfter = (key: KeyInfo, requested: KeyRulesRequest['allow']): KeyConfig['allow'] =>
+  requested === undefined
+    ? key.allow
+    : requested === null
+      ? undefined
+      : checkRules(requested, key.suite);
 
 function limitsOf(
   before: SigningLimits | undefined,
-  asked: KeyRulesRequest['limits'],
+  requested: KeyRulesRequest['limits'],
 ): SigningLimits {
-  const all = { ...before, ...asked };
+  const all = { ...before, ...requested };
   const set = Object.entries(all).filter(([, n]) => n !== null && n !== undefined);
   return Object.fromEntries(set);
 }
@@ -72,17 +76,17 @@ function limitsOf(
  * @throws the errors of `KeyChangeManager.propose`; REFUSED_BY_POLICY if the operators denied it;
  * SESSION_EXPIRED if it is still open at the deadline; INTERRUPTED.
  */
-export async function askTerms(
+export async function proposeAndWait(
   entry: KeyEntry,
-  terms: KeyConfig,
+  config: KeyConfig,
   untilMs: number,
   signal: AbortSignal,
   { changes, deps }: Pick<KeyServices, 'changes' | 'deps'>,
 ): Promise<KeyEntry> {
   throwIfGone(signal);
-  requireTerms(connectedHolders(entry.key, deps), terms, deps);
-  const id = await changes.ask(entry, terms);
-  const end = await endOf(id, untilMs - deps.clock.now(), signal, { changes, deps });
+  requireConfigSupport(connectedHolders(entry.key, deps), config, deps);
+  const id = await changes.propose(entry, config);
+  const end = await waitForEnd(id, untilMs - deps.clock.now(), signal, { changes, deps });
   if (end.change.state === 'done') return deps.keyring.get(entry.key.keyId);
   if (end.change.state === 'over') {
     throw new BzzzError('REFUSED_BY_POLICY', `key ${entry.key.name} stays as it is`, {
@@ -91,13 +95,13 @@ export async function askTerms(
       details: { rule: 'consent', sessionId: id },
     });
   }
-  changes.ended.leave(id);
+  changes.ended.markAbandoned(id);
   throw stillOpen(end);
 }
 
 const connectedHolders = ({ parties }: KeyInfo, deps: PartyDeps): readonly PeerId[] => {
-  const here = connectedPeers(deps);
-  return parties.flatMap(({ peerId }) => (here.has(peerId) ? [peerId] : []));
+  const connected = connectedPeers(deps);
+  return parties.flatMap(({ peerId }) => (connected.has(peerId) ? [peerId] : []));
 };
 
 /** The error for a change that has not completed by the client's deadline. */
@@ -122,7 +126,7 @@ function stillOpen({ sessionId, change }: ChangeSession): BzzzError {
  * Waits until the change ends or `waitMs` has passed, and returns its state.
  * @throws INTERRUPTED.
  */
-function endOf(
+function waitForEnd(
   id: ChangeId,
   waitMs: number,
   signal: AbortSignal,
@@ -135,13 +139,13 @@ function endOf(
       signal.removeEventListener('abort', onAbort);
       act();
     };
-    const look = (session = changes.find(id)): void => {
+    const checkEnded = (session = changes.find(id)): void => {
       if (session?.sessionId !== id || !['done', 'over'].includes(session.change.state)) return;
       settle(() => resolve(session));
     };
     const onAbort = (): void =>
       settle(() => reject(new BzzzError('INTERRUPTED', 'the request was withdrawn')));
-    const stop = changes.onChange((session) => look(session));
+    const stop = changes.onChange((session) => checkEnded(session));
     const cancel = deps.clock.after(Math.max(0, Math.min(waitMs, LIMITS.sessionTtlMs)), () => {
       const session = changes.find(id);
       settle(() =>
@@ -151,6 +155,6 @@ function endOf(
       );
     });
     signal.addEventListener('abort', onAbort, { once: true });
-    look();
+    checkEnded();
   });
 }

@@ -34,25 +34,25 @@ import { keyConfigOf, sameHolders } from '../key-config.ts';
 import type { KeyEntry, Keyring } from '../keys/keyring.ts';
 import { validateRules } from '../policy/formats/rule-text.ts';
 import type { KeyConfig } from '../types.ts';
-import { ChangeBook, messageOf } from './book.ts';
+import { ChangeStore, messageOf } from './book.ts';
 import { type ChangeSession, changeSession } from './document.ts';
 import { EndedChanges } from './ended.ts';
 import {
-  again,
   agreedBy,
-  consentedLately,
-  dealtUpon,
-  givesKeyTo,
+  consentedRecently,
+  handsOverTo,
+  lastQuorumOf,
   newConsents,
-  noStatements,
+  nextVoteTime,
+  noVotes,
   type PendingChange,
   type Progress,
   progressOf,
-  timeAfter,
-  withStatements,
+  reopen,
+  withVotes,
 } from './pending-change.ts';
-import { checkRoomToAsk } from './room.ts';
-import { Turns } from './turns.ts';
+import { checkChangeQuota } from './room.ts';
+import { DealerRotation } from './turns.ts';
 import {
   CHANGE_TOPIC,
   CHANGES_PER_MESSAGE,
@@ -65,11 +65,11 @@ import {
  * How long after its proposal a change can still be completed by a late reshare certificate. A host
  * may have been offline meanwhile.
  */
-const LATE_MS = 30 * 86_400_000;
+const LATE_CERTIFICATE_MS = 30 * 86_400_000;
 /** How often the open changes are re-evaluated. */
 const UPDATE_MS = 2_000;
 
-export interface DeskDeps {
+export interface KeyChangeManagerDeps {
   readonly kv: KeyValue;
   readonly clusterId: ClusterId;
   readonly keyring: Keyring;
@@ -88,7 +88,7 @@ export interface DeskDeps {
    */
   readonly deal: (
     keyId: KeyId,
-    terms: KeyConfig,
+    config: KeyConfig,
     timeoutMs: number,
     signal: AbortSignal,
   ) => Promise<void>;
@@ -96,28 +96,28 @@ export interface DeskDeps {
    * Called after a change that needs no reshare took effect. `isFirst` is true on the host whose
    * consent is listed first.
    */
-  readonly amended: (entry: KeyEntry, isFirst: boolean) => void;
+  readonly onApplied: (entry: KeyEntry, isFirst: boolean) => void;
 }
 
 type Listener = (session: ChangeSession) => void;
 
-export class ChangeDesk {
-  readonly #deps: DeskDeps;
-  readonly #book: ChangeBook;
+export class KeyChangeManager {
+  readonly #deps: KeyChangeManagerDeps;
+  readonly #store: ChangeStore;
   /** Recent changes that took effect or failed. */
   readonly ended = new EndedChanges();
   /** The last reported state of each change, to suppress duplicate events. */
   readonly #reported = new Map<ChangeId, string>();
   readonly #listeners = new Set<Listener>();
-  readonly #turns = new Turns();
+  readonly #rotation = new DealerRotation();
   readonly #queue = new KeyQueue();
-  readonly #over = new AbortController();
+  readonly #closed = new AbortController();
   readonly #unsubscribe: Cancel[] = [];
   #timer: Cancel | undefined;
 
-  constructor(deps: DeskDeps) {
+  constructor(deps: KeyChangeManagerDeps) {
     this.#deps = deps;
-    this.#book = new ChangeBook(deps);
+    this.#store = new ChangeStore(deps);
   }
 
   /** The number of armed timers. */
@@ -127,16 +127,16 @@ export class ChangeDesk {
 
   /** Loads the stored changes at startup. */
   async load(): Promise<void> {
-    await this.#book.load();
+    await this.#store.load();
   }
 
   /** Starts serving peers and applying agreed changes. */
   start(): void {
     const { direct, keyring } = this.#deps;
-    direct.handle(CHANGE_TOPIC, async (from, body) => this.#answer(from, decodeChanges(body)));
+    direct.handle(CHANGE_TOPIC, async (from, body) => this.#respond(from, decodeChanges(body)));
     this.#unsubscribe.push(
       direct.onPeer((peer, live) => {
-        if (live) this.#send(peer, this.#book.list());
+        if (live) this.#send(peer, this.#store.list());
         this.#updateAll();
       }),
       keyring.onChange(() => this.#updateAll()),
@@ -145,7 +145,7 @@ export class ChangeDesk {
   }
 
   close(): void {
-    this.#over.abort();
+    this.#closed.abort();
     this.#timer?.();
     this.#timer = undefined;
     for (const stop of this.#unsubscribe.splice(0)) stop();
@@ -159,11 +159,11 @@ export class ChangeDesk {
    * counts as a consent, even if it is a replay of this host's own statement.
    * @throws REFUSED_BY_POLICY if the host may not propose changes; BUSY; DISK_FAILED.
    */
-  async ask(entry: KeyEntry, terms: KeyConfig | null, author?: PeerId): Promise<ChangeId> {
-    const asker = author ?? this.#deps.signer.peerId;
+  async propose(entry: KeyEntry, config: KeyConfig | null, author?: PeerId): Promise<ChangeId> {
+    const requester = author ?? this.#deps.signer.peerId;
     const { key, changeCount: changes } = entry;
-    const change = createChange(key, changes, terms);
-    if (!mayProposeChange(key, asker)) {
+    const change = createChange(key, changes, config);
+    if (!mayProposeChange(key, requester)) {
       throw new BzzzError('REFUSED_BY_POLICY', `this host may not change key ${key.name}`, {
         hint: 'ask on one of its holders or requesters; `bzzz key show` lists them',
         details: { rule: 'requester' },
@@ -176,12 +176,12 @@ export class ChangeDesk {
       });
     }
     await this.#queue.run(change.id, async () => {
-      const known = this.#book.get(change.id);
-      const pending = known ?? this.#begin(change, entry, asker);
+      const known = this.#store.get(change.id);
+      const pending = known ?? this.#create(change, entry, requester);
       const isConsented =
-        known !== undefined && consentedLately(known, asker, this.#deps.clock.wallMs());
+        known !== undefined && consentedRecently(known, requester, this.#deps.clock.wallMs());
       const isConsent = author === undefined && this.#hasVote(pending) && !isConsented;
-      await this.#keep(isConsent ? this.#consented(pending) : pending, true);
+      await this.#save(isConsent ? this.#withOwnConsent(pending) : pending, true);
     });
     return change.id;
   }
@@ -192,7 +192,7 @@ export class ChangeDesk {
    */
   async approve(id: ChangeId): Promise<void> {
     await this.#queue.run(id, async () => {
-      await this.#keep(this.#consented(this.#waiting(id, 'approved')), true);
+      await this.#save(this.#withOwnConsent(this.#awaitingVote(id, 'approved')), true);
     });
   }
 
@@ -203,11 +203,11 @@ export class ChangeDesk {
    */
   async deny(id: ChangeId, reason: string): Promise<void> {
     await this.#queue.run(id, async () => {
-      const pending = this.#waiting(id, 'denied');
+      const pending = this.#awaitingVote(id, 'denied');
       const { clock, clusterId, signer } = this.#deps;
-      const timeMs = timeAfter(pending, signer.peerId, clock.wallMs());
+      const timeMs = nextVoteTime(pending, signer.peerId, clock.wallMs());
       const denial = signDenial({ change: id, timeMs, reason }, clusterId, signer);
-      await this.#keep(withStatements(pending, { denials: [denial] }), true);
+      await this.#save(withVotes(pending, { denials: [denial] }), true);
     });
   }
 
@@ -218,14 +218,14 @@ export class ChangeDesk {
    */
   agreed(
     entry: KeyEntry,
-    wish: Pick<KeyConfig, 'threshold' | 'parties' | 'requesters'>,
-    isBegun = false,
+    target: Pick<KeyConfig, 'threshold' | 'parties' | 'requesters'>,
+    isDealt = false,
   ): AgreedChange | undefined {
-    const known = [...this.#book.list(), ...(isBegun ? this.#book.late : [])];
-    const all = known.filter((pending) => givesKeyTo(pending, entry, wish));
+    const known = [...this.#store.list(), ...(isDealt ? this.#store.late : [])];
+    const all = known.filter((pending) => handsOverTo(pending, entry, target));
     const agreed = (pending: PendingChange) =>
       agreedBy(this.#progress(pending, entry, CLOCK_TOLERANCE_MS));
-    for (const said of isBegun ? [agreed, dealtUpon] : [agreed]) {
+    for (const said of isDealt ? [agreed, lastQuorumOf] : [agreed]) {
       for (const pending of all) {
         const consents = said(pending)?.map(({ envelope }) => envelope);
         if (consents !== undefined) return { body: pending.change.body, consents };
@@ -238,7 +238,7 @@ export class ChangeDesk {
   async learn(from: PeerId): Promise<void> {
     const { direct, tags } = this.#deps;
     if (!tags.supports(from, 'keys/2')) return;
-    const all = this.#toSend(this.#book.list()).slice(0, CHANGES_PER_MESSAGE);
+    const all = this.#messagesFor(this.#store.list()).slice(0, CHANGES_PER_MESSAGE);
     await this.#receive(
       from,
       decodeChanges(await direct.request(from, CHANGE_TOPIC, encodeChanges(all))),
@@ -247,32 +247,30 @@ export class ChangeDesk {
 
   /** Returns a pending or recently ended change, or undefined if the id is unknown. */
   find(id: string): ChangeSession | undefined {
-    const pending = this.#book.get(id as ChangeId);
-    return pending === undefined
-      ? this.ended.get(id as ChangeId)?.session
-      : this.#document(pending);
+    const pending = this.#store.get(id as ChangeId);
+    return pending === undefined ? this.ended.get(id as ChangeId)?.session : this.#view(pending);
   }
 
   /** Returns the pending changes of one key. */
   of(keyId: KeyId): readonly ChangeSession[] {
-    return this.#book.of(keyId).map((pending) => this.#document(pending));
+    return this.#store.of(keyId).map((pending) => this.#view(pending));
   }
 
   /** Deletes the pending changes of a key that was removed from the keyring. */
   async forget(keyId: KeyId): Promise<void> {
-    for (const { change } of this.#book.of(keyId)) {
+    for (const { change } of this.#store.of(keyId)) {
       this.#reported.delete(change.id);
-      this.#turns.drop(change.id);
-      await this.#book.drop(change.id);
+      this.#rotation.drop(change.id);
+      await this.#store.drop(change.id);
     }
   }
 
   /** Returns the pending and recently ended changes, newest first. */
   list(): readonly ChangeSession[] {
-    const open = this.#book
+    const open = this.#store
       .list()
       .filter(({ change }) => this.#deps.keyring.byId(change.keyId) !== undefined)
-      .map((pending) => this.#document(pending));
+      .map((pending) => this.#view(pending));
     const ended = this.ended.list().map(({ session }) => session);
     return [...ended, ...open].reverse();
   }
@@ -285,7 +283,7 @@ export class ChangeDesk {
 
   // -- votes
 
-  #begin(change: DecodedChange, entry: KeyEntry, opener: PeerId): PendingChange {
+  #create(change: DecodedChange, entry: KeyEntry, initiator: PeerId): PendingChange {
     const { key } = entry;
     checkRulesFit(entry, change);
     validateRules(change.terms?.allow, key.allow);
@@ -295,23 +293,23 @@ export class ChangeDesk {
       const isDenied = now.state === 'over' && pending.denials.size > 0;
       return isDenied && pending !== ended ? [pending] : [];
     });
-    checkRoomToAsk(key, opener, { open: this.#book.list(), denied }, sinceMs);
-    if (ended !== undefined) return again(ended, opener, sinceMs);
-    return { change, before: keyConfigOf(key), sinceMs, opener, ...noStatements() };
+    checkChangeQuota(key, initiator, { open: this.#store.list(), denied }, sinceMs);
+    if (ended !== undefined) return reopen(ended, initiator, sinceMs);
+    return { change, before: keyConfigOf(key), sinceMs, initiator, ...noVotes() };
   }
 
   #hasVote({ before }: PendingChange): boolean {
     return persistentHolders(before).includes(this.#deps.signer.peerId);
   }
 
-  #consented(pending: PendingChange): PendingChange {
+  #withOwnConsent(pending: PendingChange): PendingChange {
     checkConfirmed(this.#deps.keyring.get(pending.change.keyId));
     // Validate again, because a change that an earlier version stored was never validated.
     validateRules(pending.change.terms?.allow, pending.before.allow);
     const { clock, clusterId, signer } = this.#deps;
-    const timeMs = timeAfter(pending, signer.peerId, clock.wallMs());
+    const timeMs = nextVoteTime(pending, signer.peerId, clock.wallMs());
     const consent = signConsent(pending.change.id, timeMs, clusterId, signer);
-    return withStatements(pending, { consents: [consent] });
+    return withVotes(pending, { consents: [consent] });
   }
 
   /**
@@ -319,10 +317,10 @@ export class ChangeDesk {
    * before.
    * @throws CONFLICT otherwise.
    */
-  #waiting(id: ChangeId, answer: 'approved' | 'denied'): PendingChange {
-    const pending = this.#book.get(id);
-    const said = pending && this.#document(pending).change.answer;
-    if (pending !== undefined && said !== 'none' && said !== answer) return pending;
+  #awaitingVote(id: ChangeId, response: 'approved' | 'denied'): PendingChange {
+    const pending = this.#store.get(id);
+    const said = pending && this.#view(pending).change.answer;
+    if (pending !== undefined && said !== 'none' && said !== response) return pending;
     throw new BzzzError('CONFLICT', 'this change waits for no answer here', {
       hint: '`bzzz session ls` shows what waits',
     });
@@ -332,10 +330,10 @@ export class ChangeDesk {
    * Stores a change and only then broadcasts it.
    * @param isOwn whether this host's operator caused the update, in which case it is fsynced.
    */
-  async #keep(pending: PendingChange, isOwn: boolean): Promise<void> {
+  async #save(pending: PendingChange, isOwn: boolean): Promise<void> {
     const { id } = pending.change;
-    if (this.#book.get(id) === pending) return;
-    await this.#book.put(pending, isOwn);
+    if (this.#store.get(id) === pending) return;
+    await this.#store.put(pending, isOwn);
     this.ended.delete(id);
     for (const peer of this.#deps.direct.connected()) this.#send(peer, [pending]);
     this.#update(pending);
@@ -344,12 +342,12 @@ export class ChangeDesk {
   // -- gossip
 
   /** Handles a peer's changes, and responds with ours, starting with the ones that it sent. */
-  async #answer(from: PeerId, received: readonly ChangeMessage[]): Promise<Uint8Array> {
+  async #respond(from: PeerId, received: readonly ChangeMessage[]): Promise<Uint8Array> {
     await this.#receive(from, received);
     const ids = received.map(({ body }) => decodeChange(body).id);
-    const known = ids.flatMap((id) => this.#book.get(id) ?? []);
-    const others = this.#book.list().filter(({ change }) => !ids.includes(change.id));
-    return encodeChanges(this.#toSend([...known, ...others]).slice(0, CHANGES_PER_MESSAGE));
+    const known = ids.flatMap((id) => this.#store.get(id) ?? []);
+    const others = this.#store.list().filter(({ change }) => !ids.includes(change.id));
+    return encodeChanges(this.#messagesFor([...known, ...others]).slice(0, CHANGES_PER_MESSAGE));
   }
 
   async #receive(from: PeerId, all: readonly ChangeMessage[]): Promise<void> {
@@ -361,7 +359,7 @@ export class ChangeDesk {
     if (changes.some(isNew)) await learnKeys(from);
     for (const [change, received] of changes) {
       try {
-        await this.#queue.run(change.id, () => this.#take(from, change, received));
+        await this.#queue.run(change.id, () => this.#merge(from, change, received));
       } catch (thrown) {
         // One rejected change must not block the others.
         const { code, message } = toBzzzError(thrown);
@@ -370,44 +368,46 @@ export class ChangeDesk {
     }
   }
 
-  async #take(from: PeerId, change: DecodedChange, received: ChangeMessage): Promise<void> {
+  async #merge(from: PeerId, change: DecodedChange, received: ChangeMessage): Promise<void> {
     const entry = this.#deps.keyring.byId(change.keyId);
     if (entry === undefined) return;
-    const known = this.#book.get(change.id);
+    const known = this.#store.get(change.id);
     const { key, changeCount: changes, retirement } = entry;
     const isOpen = retirement === undefined && appliesTo(change, key.keyId, changes, key);
     if (known === undefined && !isOpen) return;
-    const statements = this.#book.open(received, known ?? { change, before: keyConfigOf(key) });
+    const votes = this.#store.openVotes(received, known ?? { change, before: keyConfigOf(key) });
     const ended = this.ended.get(change.id)?.pending;
     // Only a new consent reopens an ended change. Any other vote on it is stale.
-    const yes = ended === undefined ? statements.consents : newConsents(ended, statements.consents);
-    if (known === undefined && ended !== undefined && yes.length === 0) return;
+    const freshConsents = ended === undefined ? votes.consents : newConsents(ended, votes.consents);
+    if (known === undefined && ended !== undefined && freshConsents.length === 0) return;
     // Charge the quota of a member that consented, or of the sender if the change has no votes.
     // Never charge a host that only relays it.
     const { members } = this.#deps.roster();
     const isBare = received.consents.length + received.denials.length === 0;
-    const opener =
-      yes.find(({ by }) => members.has(by))?.by ??
+    const initiator =
+      freshConsents.find(({ by }) => members.has(by))?.by ??
       (isBare && mayProposeChange(key, from) ? from : undefined);
-    if (known === undefined && opener === undefined) return;
-    const pending = withStatements(known ?? this.#begin(change, entry, opener ?? from), statements);
+    if (known === undefined && initiator === undefined) return;
+    const pending = withVotes(known ?? this.#create(change, entry, initiator ?? from), votes);
     // Do not store a change that has already ended on arrival. Other hosts may have learned of it
     // late.
-    const isPast = yes.length > 0 && yes.every((one) => one.untilMs <= this.#deps.clock.wallMs());
+    const isPast =
+      freshConsents.length > 0 &&
+      freshConsents.every((one) => one.untilMs <= this.#deps.clock.wallMs());
     const isOver = isPast || this.#progress(pending, entry).state === 'over';
     if (known === undefined && isOver) return;
-    await this.#keep(pending, false);
+    await this.#save(pending, false);
   }
 
   /**
    * Builds the messages for these changes. A change without votes is charged to its sender's quota,
    * so only its initiator sends it.
    */
-  #toSend(changes: readonly PendingChange[]): readonly ChangeMessage[] {
+  #messagesFor(changes: readonly PendingChange[]): readonly ChangeMessage[] {
     const { peerId: self } = this.#deps.signer;
     return changes.flatMap((pending) => {
       const message = messageOf(pending);
-      const isAsking = pending.opener === self && message.consents.length === 0;
+      const isAsking = pending.initiator === self && message.consents.length === 0;
       const hasStatements = message.consents.length + message.denials.length > 0;
       return [
         ...(isAsking ? [{ ...message, denials: [] }] : []),
@@ -418,13 +418,13 @@ export class ChangeDesk {
 
   #send(peer: PeerId, pending: readonly PendingChange[]): void {
     const { direct, tags, logger } = this.#deps;
-    const changes = this.#toSend(pending);
+    const changes = this.#messagesFor(pending);
     if (changes.length === 0 || !tags.supports(peer, 'keys/2')) return;
     for (let at = 0; at < changes.length; at += CHANGES_PER_MESSAGE) {
       const part = changes.slice(at, at + CHANGES_PER_MESSAGE);
       direct
         .request(peer, CHANGE_TOPIC, encodeChanges(part))
-        .then((answer) => this.#receive(peer, decodeChanges(answer)))
+        .then((response) => this.#receive(peer, decodeChanges(response)))
         .catch((thrown: unknown) => {
           const { code, message } = toBzzzError(thrown);
           logger.debug({ peer, code }, `a change of a key was not told: ${message}`);
@@ -441,31 +441,31 @@ export class ChangeDesk {
     return progressOf(pending, entry, { isMember, nowMs: clock.wallMs(), toleranceMs });
   }
 
-  #document(pending: PendingChange): ChangeSession {
+  #view(pending: PendingChange): ChangeSession {
     const { keyring, signer } = this.#deps;
     const { keyId, id } = pending.change;
     const entry = keyring.byId(keyId);
     if (entry === undefined) throw new BzzzError('INTERNAL', `a change of unknown key ${keyId}`);
     const progress = this.#progress(pending, entry);
-    const trouble = this.#turns.trouble(id);
-    return changeSession(pending, progress, entry.key.name, signer.peerId, trouble);
+    const lastError = this.#rotation.lastError(id);
+    return changeSession(pending, progress, entry.key.name, signer.peerId, lastError);
   }
 
   #updateAll(): void {
-    for (const pending of this.#book.list()) this.#update(pending);
+    for (const pending of this.#store.list()) this.#update(pending);
   }
 
   /** Re-evaluates a change, reports its state, and applies or ends it if it is due. */
   #update(pending: PendingChange): void {
-    if (this.#over.signal.aborted) return;
+    if (this.#closed.signal.aborted) return;
     const { keyring } = this.#deps;
     const entry = keyring.byId(pending.change.keyId);
     if (entry === undefined) return;
     const progress = this.#progress(pending, entry);
-    this.#report(this.#document(pending));
+    this.#report(this.#view(pending));
     if (progress.state === 'done' || progress.state === 'over') this.#end(pending, entry);
-    else if (progress.state === 'agreed') this.#carryOut(pending, entry, progress);
-    if (this.#book.size > 0) this.#timer ??= this.#deps.clock.after(UPDATE_MS, () => this.#wake());
+    else if (progress.state === 'agreed') this.#apply(pending, entry, progress);
+    if (this.#store.size > 0) this.#timer ??= this.#deps.clock.after(UPDATE_MS, () => this.#wake());
   }
 
   #wake(): void {
@@ -475,60 +475,68 @@ export class ChangeDesk {
 
   #report(session: ChangeSession): void {
     const { sessionId, keyId, change } = session;
-    const { state, key: name, waitingFor, answer, reason } = change;
-    const said = JSON.stringify([state, waitingFor, answer, reason]);
+    const { state, key: name, waitingFor, answer: response, reason } = change;
+    const said = JSON.stringify([state, waitingFor, response, reason]);
     if (this.#reported.get(sessionId as ChangeId) === said) return;
     this.#reported.set(sessionId as ChangeId, said);
-    const data = { sessionId, keyId, name, state, waitingFor, answer };
+    const data = { sessionId, keyId, name, state, waitingFor, answer: response };
     this.#deps.emit('key.change', { ...data, ...(reason === undefined ? {} : { reason }) });
     for (const listener of this.#listeners) listener(session);
   }
 
   #end(pending: PendingChange, { key, changeCount: changes }: KeyEntry): void {
     const { change, sinceMs } = pending;
-    const { id, keyId, terms } = change;
-    this.ended.add(id, { session: this.#document(pending), pending });
+    const { id, keyId, terms: config } = change;
+    this.ended.add(id, { session: this.#view(pending), pending });
     this.#reported.delete(id);
-    this.#turns.drop(id);
-    const isFresh = this.#deps.clock.wallMs() - sinceMs < LATE_MS;
-    const isDealt = terms !== null && !sameHolders(terms, key) && dealtUpon(pending) !== undefined;
-    if (isDealt && isFresh && appliesTo(change, keyId, changes, key)) this.#book.setAside(pending);
-    else this.#background('forget a change', this.#book.drop(id));
+    this.#rotation.drop(id);
+    const isFresh = this.#deps.clock.wallMs() - sinceMs < LATE_CERTIFICATE_MS;
+    const isDealt =
+      config !== null && !sameHolders(config, key) && lastQuorumOf(pending) !== undefined;
+    if (isDealt && isFresh && appliesTo(change, keyId, changes, key)) this.#store.setAside(pending);
+    else this.#background('forget a change', this.#store.drop(id));
   }
 
-  #carryOut(
+  #apply(
     pending: PendingChange,
     entry: KeyEntry,
     { consents }: Progress & { state: 'agreed' },
   ): void {
     const { signer, direct, clock, deal } = this.#deps;
-    const { id, terms, body, keyId } = pending.change;
-    if (terms === null || sameHolders(terms, entry.key)) {
+    const { id, terms: config, body, keyId } = pending.change;
+    if (config === null || sameHolders(config, entry.key)) {
       const agreed = { body, consents: consents.map(({ envelope }) => envelope) };
-      this.#background('change a key', this.#amend(keyId, agreed, consents[0]?.by));
+      this.#background('change a key', this.#applyToKeyring(keyId, agreed, consents[0]?.by));
       return;
     }
-    const here = new Set([signer.peerId, ...direct.connected()]);
+    const reachable = new Set([signer.peerId, ...direct.connected()]);
     const all = persistentHolders(pending.before).filter((peer) => pending.consents.has(peer));
-    const present = all.filter((peer) => here.has(peer));
-    const sessionMs = this.#turns.take(id, signer.peerId, present, clock.now());
+    const present = all.filter((peer) => reachable.has(peer));
+    const sessionMs = this.#rotation.take(id, signer.peerId, present, clock.now());
     if (sessionMs === undefined) return;
-    deal(keyId, terms, sessionMs, this.#over.signal).catch((thrown: unknown) => {
+    deal(keyId, config, sessionMs, this.#closed.signal).catch((thrown: unknown) => {
       this.#failed(id, toBzzzError(thrown).toShape());
     });
   }
 
-  #failed(id: ChangeId, trouble: ErrorShape): void {
-    this.#turns.failed(id, trouble, this.#deps.clock.now());
-    this.#deps.logger.info({ change: id, code: trouble.code }, `no new shares: ${trouble.message}`);
-    const pending = this.#book.get(id);
-    if (pending !== undefined && !this.#over.signal.aborted) this.#report(this.#document(pending));
+  #failed(id: ChangeId, lastError: ErrorShape): void {
+    this.#rotation.failed(id, lastError, this.#deps.clock.now());
+    this.#deps.logger.info(
+      { change: id, code: lastError.code },
+      `no new shares: ${lastError.message}`,
+    );
+    const pending = this.#store.get(id);
+    if (pending !== undefined && !this.#closed.signal.aborted) this.#report(this.#view(pending));
   }
 
-  async #amend(keyId: KeyId, agreed: AgreedChange, first: PeerId | undefined): Promise<void> {
-    const { keyring, amended, signer } = this.#deps;
+  async #applyToKeyring(
+    keyId: KeyId,
+    agreed: AgreedChange,
+    first: PeerId | undefined,
+  ): Promise<void> {
+    const { keyring, onApplied, signer } = this.#deps;
     const { entry, added } = await keyring.addChange(keyId, agreed);
-    if (added) amended(entry, first === signer.peerId);
+    if (added) onApplied(entry, first === signer.peerId);
   }
 
   #background(what: string, work: Promise<unknown>): void {

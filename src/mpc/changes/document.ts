@@ -21,18 +21,18 @@ const iso = (ms: number): string => new Date(ms).toISOString();
  * @param lastError why the last attempt at the reshare failed.
  */
 export function changeSession(
-  { change, before, consents, denials, opener, sinceMs }: PendingChange,
+  { change, before, consents, denials, initiator, sinceMs }: PendingChange,
   progress: Progress,
   name: string,
   self: PeerId,
-  trouble?: ErrorShape,
+  lastError?: ErrorShape,
 ): ChangeSession {
-  const said = (peer: PeerId): KeyChangeView['answer'] => {
+  const voteOf = (peer: PeerId): KeyChangeView['answer'] => {
     if (consents.has(peer)) return 'approved';
     return denials.has(peer) ? 'denied' : 'waiting';
   };
   const holder = before.parties.find(({ peerId }) => peerId === self)?.role === 'persistent';
-  const reason = progress.state === 'over' ? progress.reason : trouble?.message;
+  const reason = progress.state === 'over' ? progress.reason : lastError?.message;
   return {
     // Rule changes and retirements also use the kind `reshare`, because clients know no other for
     // them.
@@ -41,10 +41,10 @@ export function changeSession(
     state: STATES[progress.state],
     keyId: change.keyId,
     key: name,
-    initiator: opener,
+    initiator,
     attempt: 0,
     ...(progress.state === 'open' ? { waitingFor: progress.waitingFor } : {}),
-    parties: before.parties.map((party) => ({ ...party, state: said(party.peerId) })),
+    parties: before.parties.map((party) => ({ ...party, state: voteOf(party.peerId) })),
     createdAt: iso(sinceMs),
     expiresAt: iso(sinceMs + CONSENT_TTL_MS),
     ...(progress.state === 'over'
@@ -55,7 +55,7 @@ export function changeSession(
       key: name,
       before,
       after: change.terms,
-      answer: holder ? said(self) : 'none',
+      answer: holder ? voteOf(self) : 'none',
       waitingFor: progress.state === 'open' ? progress.waitingFor : [],
       needs: progress.state === 'open' ? progress.needs : 0,
       ...(reason === undefined ? {} : { reason }),

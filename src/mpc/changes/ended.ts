@@ -9,7 +9,7 @@ import type { KeyConfig, KeyInfo } from '../types.ts';
 import type { ChangeSession } from './document.ts';
 import type { PendingChange } from './pending-change.ts';
 
-const KEPT = 64;
+const MAX_ENDED_CHANGES = 64;
 
 /** An ended change. `pending` has its votes. */
 export interface EndedChange {
@@ -21,7 +21,7 @@ export interface EndedChange {
 export class EndedChanges {
   readonly #ended = new Map<ChangeId, EndedChange>();
   /** Changes whose client timed out before they completed. */
-  readonly #unanswered = new Set<ChangeId>();
+  readonly #abandoned = new Set<ChangeId>();
 
   get(id: ChangeId): EndedChange | undefined {
     return this.#ended.get(id);
@@ -35,7 +35,7 @@ export class EndedChanges {
   add(id: ChangeId, ended: EndedChange): void {
     this.#ended.set(id, ended);
     const [oldest] = this.#ended.keys();
-    if (this.#ended.size > KEPT && oldest !== undefined) this.#ended.delete(oldest);
+    if (this.#ended.size > MAX_ENDED_CHANGES && oldest !== undefined) this.#ended.delete(oldest);
   }
 
   delete(id: ChangeId): void {
@@ -43,20 +43,20 @@ export class EndedChanges {
   }
 
   /** Records that the client timed out, so that {@link takeAbandoned} can recognize its retry. */
-  leave(id: ChangeId): void {
-    this.#unanswered.add(id);
+  markAbandoned(id: ChangeId): void {
+    this.#abandoned.add(id);
   }
 
   /**
    * Whether the key already has these holders because of a change whose client timed out. Returns
    * true only once per change.
    */
-  answered(key: KeyInfo, wish: Pick<KeyConfig, 'threshold' | 'parties'>): boolean {
-    for (const id of this.#unanswered) {
+  takeAbandoned(key: KeyInfo, target: Pick<KeyConfig, 'threshold' | 'parties'>): boolean {
+    for (const id of this.#abandoned) {
       const change = this.#ended.get(id)?.pending.change;
       if (change?.keyId !== key.keyId || change.terms === null) continue;
-      if (!sameHolders(change.terms, wish) || !sameHolders(key, wish)) continue;
-      this.#unanswered.delete(id);
+      if (!sameHolders(change.terms, target) || !sameHolders(key, target)) continue;
+      this.#abandoned.delete(id);
       return true;
     }
     return false;

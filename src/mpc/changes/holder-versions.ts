@@ -14,7 +14,7 @@ import type { PartyDeps } from '../runtime/ports.ts';
 import type { FormatRule, KeyConfig } from '../types.ts';
 
 /** The feature that a host without each tag lacks, for error messages. */
-const LACKS = {
+const FEATURES = {
   'keys/2': 'consents',
   'forms/1': 'rules about what is signed, and messages above 1 MiB',
   'forms/2': 'the limits purpose, extension, sub, command and source',
@@ -23,21 +23,21 @@ const LACKS = {
 /** @throws NOT_SUPPORTED, listing the hosts that lack the tag. */
 function requireTag(
   peers: readonly PeerId[],
-  tag: keyof typeof LACKS & Tag,
+  tag: keyof typeof FEATURES & Tag,
   { tags }: Pick<PartyDeps, 'tags'>,
 ): void {
   const old = peers.filter((peer) => !tags.supports(peer, tag));
-  if (old.length > 0) throw outdated(old, LACKS[tag]);
+  if (old.length > 0) throw outdatedHolders(old, FEATURES[tag]);
 }
 
 /**
  * The error for holders that must be upgraded.
  * @param feature what their version lacks.
  */
-export const outdated = (old: readonly PeerId[], lacks: string): BzzzError =>
+export const outdatedHolders = (old: readonly PeerId[], feature: string): BzzzError =>
   new BzzzError(
     'NOT_SUPPORTED',
-    `${counted(old.length, 'holder')} with a version without ${lacks}`,
+    `${counted(old.length, 'holder')} with a version without ${feature}`,
     {
       why: `these hosts have to be updated first: ${old.join(', ')}`,
       hint: 'update bzzz there, then ask again; `bzzz peers --json` shows the versions',
@@ -46,11 +46,14 @@ export const outdated = (old: readonly PeerId[], lacks: string): BzzzError =>
   );
 
 /** Whether enforcing this configuration requires the tag `forms/1`. */
-export const needsForms = ({ allow, limits }: Pick<KeyConfig, 'allow' | 'limits'>): boolean =>
+export const needsFormatSupport = ({
+  allow,
+  limits,
+}: Pick<KeyConfig, 'allow' | 'limits'>): boolean =>
   allow !== undefined || (limits?.messageBytes ?? 0) > LIMITS.signMessageBytes;
 
 /** @throws NOT_SUPPORTED, listing the hosts whose version cannot enforce these rules. */
-export function requireForms(
+export function requireRuleSupport(
   peers: readonly PeerId[],
   rules: readonly FormatRule[] | undefined,
   deps: Pick<PartyDeps, 'tags'>,
@@ -60,13 +63,13 @@ export function requireForms(
 }
 
 /** @throws NOT_SUPPORTED, listing the hosts whose version cannot adopt this configuration. */
-export function requireTerms(
+export function requireConfigSupport(
   peers: readonly PeerId[],
-  terms: KeyConfig,
+  config: KeyConfig,
   deps: Pick<PartyDeps, 'tags'>,
 ): void {
   requireTag(peers, 'keys/2', deps);
-  if (needsForms(terms)) requireForms(peers, terms.allow, deps);
+  if (needsFormatSupport(config)) requireRuleSupport(peers, config.allow, deps);
 }
 
 /**
@@ -74,11 +77,11 @@ export function requireTerms(
  */
 export function requireKeyMeta(peers: readonly PeerId[], { tags }: Pick<PartyDeps, 'tags'>): void {
   const old = peers.filter((peer) => !tags.supports(peer, 'keys/2'));
-  if (old.length > 0) throw outdated(old, '`meta`');
+  if (old.length > 0) throw outdatedHolders(old, '`meta`');
 }
 
 /** Wraps a pool of candidates so that hosts that cannot enforce the rules are chosen last. */
-export const preferring = (
+export const preferRuleSupport = (
   pool: PartyPool,
   rules: readonly FormatRule[],
   { tags }: Pick<PartyDeps, 'tags'>,

@@ -14,7 +14,7 @@ import { badRequest } from '../runtime/plan.ts';
 import type { Comparison } from './key-states.ts';
 import type { KeyServices } from './services.ts';
 
-export type Parts = Pick<
+export type ConflictServices = Pick<
   KeyServices,
   'deps' | 'self' | 'clusterId' | 'states' | 'shares' | 'changes' | 'certificates'
 >;
@@ -22,7 +22,7 @@ export type Parts = Pick<
 /** Compares a key's state with every connected member that supports it. Omits members that fail. */
 export async function compareWithAll(
   keyId: KeyId,
-  { deps, states }: Parts,
+  { deps, states }: ConflictServices,
 ): Promise<readonly Comparison[]> {
   const peers = deps.direct.connected().filter((peer) => states.canCompare(peer));
   const all = await Promise.all(
@@ -44,11 +44,11 @@ export async function compareWithAll(
  */
 export async function trustKey(
   { key, configHash: hash }: TrustKeyRequest,
-  parts: Parts,
+  services: ConflictServices,
 ): Promise<void> {
-  const { deps, states } = parts;
+  const { deps, states } = services;
   const { keyId, name } = deps.keyring.get(key).key;
-  const compared = await compareWithAll(keyId, parts);
+  const compared = await compareWithAll(keyId, services);
   const entry = deps.keyring.get(keyId);
   if (entry.configHash === hash) return;
   const [newest] = [...compared, ...states.conflicts.of(entry)]
@@ -64,9 +64,9 @@ export async function trustKey(
       },
     );
   }
-  await parts.shares.update(await deps.keyring.trust(newest));
+  await services.shares.update(await deps.keyring.trust(newest));
   // Compare again, which also clears the conflict on the other hosts.
-  await compareWithAll(keyId, parts);
+  await compareWithAll(keyId, services);
   deps.logger.warn(
     {
       keyId,
@@ -87,16 +87,16 @@ export async function trustKey(
  */
 export async function forgetKeys(
   request: ForgetKeysRequest,
-  parts: Parts,
+  services: ConflictServices,
 ): Promise<ForgetResponse> {
-  const { deps, shares, changes, states } = parts;
+  const { deps, shares, changes, states } = services;
   const { keyring } = deps;
   const { key, creator } = request;
   const named = key ?? creator;
   if (named === undefined || (key !== undefined && creator !== undefined)) {
     throw badRequest('name either a key or a creator', 'for example: bzzz key forget KEY');
   }
-  if (request.undo === true) return unblock(named, parts);
+  if (request.undo === true) return unblock(named, services);
   const all =
     key === undefined
       ? keyring.list().filter((entry) => entry.creator === creator)
@@ -121,7 +121,10 @@ export async function forgetKeys(
   return { forgotten, kept: [...held] };
 }
 
-async function unblock(blocked: string, { deps, certificates }: Parts): Promise<ForgetResponse> {
+async function unblock(
+  blocked: string,
+  { deps, certificates }: ConflictServices,
+): Promise<ForgetResponse> {
   if (!(await deps.keyring.unblock(blocked))) {
     throw new BzzzError('NOT_FOUND', `${blocked} is not the id of a forgotten key or creator`, {
       why: 'a forgotten key has no name on this host, so it needs its full id',

@@ -17,7 +17,7 @@ const RESOLUTION_CONSENTS = MAX_CHANGES + 1;
 const stateSchema = wireObject({ config: field.hash<string>(), link: field.hash<SessionId>() });
 export type KeyState = z.infer<typeof stateSchema>;
 
-const bytesUpTo = (most: number): z.ZodType<Uint8Array> => field.bytesUpTo(most);
+const bytesUpTo = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 const certificate = bytesUpTo(LIMITS.recordBytes).exactOptional();
 
 const requestSchema = wireObject({

@@ -108,7 +108,12 @@ export class KeyStates {
       response = await this.#request(keyId, peer, { ...extra, certificate }, timeoutMs);
     }
     if (response.state === null) return undefined;
-    const report = await this.#note(keyId, peer, response.state.config, response.certificate);
+    const report = await this.#recordReport(
+      keyId,
+      peer,
+      response.state.config,
+      response.certificate,
+    );
     return { ...report, consents: response.consents ?? [] };
   }
 
@@ -205,7 +210,7 @@ export class KeyStates {
     if (keyring.byId(keyId) === undefined) return { state: null };
     // The first request has no certificate. If the hashes differ, wait for the second, which does.
     if (certificate !== undefined || state.config === keyring.get(keyId).configHash) {
-      await this.#note(keyId, from, state.config, certificate);
+      await this.#recordReport(keyId, from, state.config, certificate);
     }
     const entry = keyring.get(keyId);
     const given = this.resolutionConsents.get(keyId);
@@ -224,7 +229,7 @@ export class KeyStates {
   }
 
   /** Records the hash that a peer reported, along with the state that its certificate proves. */
-  async #note(
+  async #recordReport(
     keyId: KeyId,
     peer: PeerId,
     hash: string,

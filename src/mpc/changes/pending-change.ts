@@ -38,29 +38,26 @@ export interface PendingChange {
   /** When this host learned of it, by its wall clock. */
   readonly sinceMs: number;
   /** The host whose quota the change counts against: the first to consent, or else its sender. */
-  readonly opener: PeerId;
+  readonly initiator: PeerId;
   /** The times of denials from before the change was proposed again. They no longer count. */
-  readonly past: ReadonlyMap<PeerId, number>;
+  readonly pastDenials: ReadonlyMap<PeerId, number>;
   readonly consents: ReadonlyMap<PeerId, Consent>;
   /**
    * The consents as of the last time that they formed a quorum. Some may have been withdrawn since.
    */
-  readonly given: ReadonlyMap<PeerId, Consent>;
+  readonly lastQuorum: ReadonlyMap<PeerId, Consent>;
   readonly denials: ReadonlyMap<PeerId, Denial>;
   /** The number of votes accepted from each host since this host started. */
-  readonly counted: ReadonlyMap<PeerId, number>;
+  readonly voteCounts: ReadonlyMap<PeerId, number>;
 }
 
 /** The vote fields of a new change. */
-export const noStatements = (): Omit<
-  PendingChange,
-  'change' | 'before' | 'sinceMs' | 'opener'
-> => ({
-  past: new Map(),
+export const noVotes = (): Omit<PendingChange, 'change' | 'before' | 'sinceMs' | 'initiator'> => ({
+  pastDenials: new Map(),
   consents: new Map(),
-  given: new Map(),
+  lastQuorum: new Map(),
   denials: new Map(),
-  counted: new Map(),
+  voteCounts: new Map(),
 });
 
 export type Progress =
@@ -76,7 +73,7 @@ export const agreedBy = (progress: Progress): readonly Consent[] | undefined =>
   progress.state === 'agreed' ? progress.consents : undefined;
 
 /** The roster and clock that a change is evaluated against. */
-export interface World {
+export interface ChangeContext {
   readonly isMember: (peer: PeerId) => boolean;
   /** Wall-clock time. */
   readonly nowMs: number;
@@ -84,18 +81,18 @@ export interface World {
   readonly toleranceMs?: number;
 }
 
-type KeyNow = Pick<KeyEntry, 'key' | 'changeCount' | 'retirement'>;
+type CurrentKey = Pick<KeyEntry, 'key' | 'changeCount' | 'retirement'>;
 
-const isInForce = ({ terms, number }: DecodedChange, now: KeyNow): boolean =>
-  terms === null
+const isInEffect = ({ terms: config, number }: DecodedChange, now: CurrentKey): boolean =>
+  config === null
     ? now.retirement !== undefined
-    : now.changeCount >= number && sameKeyConfig(terms, now.key);
+    : now.changeCount >= number && sameKeyConfig(config, now.key);
 
 /** Returns the unexpired consents of current members, in the order of the key's parties. */
-function valid(
+function validConsents(
   { change, consents }: Pick<PendingChange, 'change' | 'consents'>,
-  { key }: KeyNow,
-  { isMember, nowMs, toleranceMs = 0 }: World,
+  { key }: CurrentKey,
+  { isMember, nowMs, toleranceMs = 0 }: ChangeContext,
 ): readonly Consent[] {
   return persistentHolders(key).flatMap((peer) => {
     const consent = consents.get(peer);
@@ -109,28 +106,32 @@ function valid(
  * Derives the state of a change.
  * @param now this host's current state of the key.
  */
-export function progressOf(pending: PendingChange, now: KeyNow, world: World): Progress {
+export function progressOf(
+  pending: PendingChange,
+  now: CurrentKey,
+  context: ChangeContext,
+): Progress {
   const { change, denials, sinceMs } = pending;
-  const { key, changeCount: changes, retirement } = now;
-  if (isInForce(change, now)) return { state: 'done' };
+  const { key, changeCount, retirement } = now;
+  if (isInEffect(change, now)) return { state: 'done' };
   if (retirement !== undefined) return { state: 'over', reason: 'the key was retired' };
-  if (!appliesTo(change, key.keyId, changes, key)) {
+  if (!appliesTo(change, key.keyId, changeCount, key)) {
     return { state: 'over', reason: 'the key has other terms since; ask again' };
   }
-  const consents = valid(pending, now, world);
+  const consents = validConsents(pending, now, context);
   if (consents.length >= key.threshold) {
     return { state: 'agreed', consents: consents.slice(0, key.threshold) };
   }
   const open = persistentHolders(key).filter((peer) => !denials.has(peer));
   if (open.length < key.threshold) return { state: 'over', reason: denialsText(pending) };
-  if (world.nowMs - sinceMs >= CONSENT_TTL_MS) {
+  if (context.nowMs - sinceMs >= CONSENT_TTL_MS) {
     return { state: 'over', reason: 'too few operators consented within a day' };
   }
-  const said = new Set(consents.map(({ by }) => by));
+  const consenting = new Set(consents.map(({ by }) => by));
   return {
     state: 'open',
     needs: key.threshold - consents.length,
-    waitingFor: open.filter((peer) => !said.has(peer) && world.isMember(peer)),
+    waitingFor: open.filter((peer) => !consenting.has(peer) && context.isMember(peer)),
   };
 }
 
@@ -142,55 +143,63 @@ function denialsText({ denials }: PendingChange): string {
 }
 
 /** Minimum interval between one host's votes on one change, because each vote is broadcast. */
-const GAP_MS = 10_000;
+const MIN_VOTE_INTERVAL_MS = 10_000;
 /**
  * Maximum number of votes per host. The interval is not enough, because a host dates its own votes.
  */
-const STATEMENTS_MAX = 64;
+const MAX_VOTES_PER_HOST = 64;
 
 /** Returns the time of a host's latest vote, or undefined if it has not voted. */
-const lastOf = ({ consents, denials, past }: PendingChange, by: PeerId): number | undefined =>
-  consents.get(by)?.timeMs ?? denials.get(by)?.timeMs ?? past.get(by);
+const lastVoteTime = (
+  { consents, denials, pastDenials }: PendingChange,
+  by: PeerId,
+): number | undefined => consents.get(by)?.timeMs ?? denials.get(by)?.timeMs ?? pastDenials.get(by);
 
 /**
  * Returns the timestamp for a host's next vote, which is later than its last vote whatever its
  * clock says.
  * @throws BUSY if the other hosts would ignore the vote.
  */
-export function timeAfter(pending: PendingChange, by: PeerId, nowMs: number): number {
-  if ((pending.counted.get(by) ?? 0) >= STATEMENTS_MAX) {
-    throw new BzzzError('BUSY', `this host has answered ${STATEMENTS_MAX} times`, {
+export function nextVoteTime(pending: PendingChange, by: PeerId, nowMs: number): number {
+  if ((pending.voteCounts.get(by) ?? 0) >= MAX_VOTES_PER_HOST) {
+    throw new BzzzError('BUSY', `this host has answered ${MAX_VOTES_PER_HOST} times`, {
       why: 'the others hear no more answers of it to this change',
       hint: 'a change ends a day after it was asked for',
     });
   }
-  return Math.max(nowMs, (lastOf(pending, by) ?? -GAP_MS) + GAP_MS);
+  return Math.max(
+    nowMs,
+    (lastVoteTime(pending, by) ?? -MIN_VOTE_INTERVAL_MS) + MIN_VOTE_INTERVAL_MS,
+  );
 }
 
 /** Whether a host consented so recently that another consent would be pointless. */
-export const consentedLately = ({ consents }: PendingChange, by: PeerId, nowMs: number): boolean =>
-  (consents.get(by)?.timeMs ?? -Infinity) > nowMs - CLOCK_TOLERANCE_MS;
+export const consentedRecently = (
+  { consents }: PendingChange,
+  by: PeerId,
+  nowMs: number,
+): boolean => (consents.get(by)?.timeMs ?? -Infinity) > nowMs - CLOCK_TOLERANCE_MS;
 
 /** Merges votes into a change. Each host's latest vote wins. */
-export function withStatements(
+export function withVotes(
   pending: PendingChange,
   { consents = [], denials = [] }: { consents?: readonly Consent[]; denials?: readonly Denial[] },
 ): PendingChange {
   let now = pending;
-  for (const statement of [...consents, ...denials]) {
-    const last = lastOf(now, statement.by);
-    if (last !== undefined && statement.timeMs < last + GAP_MS) continue;
-    const counted = (now.counted.get(statement.by) ?? 0) + 1;
-    if (counted > STATEMENTS_MAX) continue;
-    const yes = new Map(now.consents);
-    const no = new Map(now.denials);
-    yes.delete(statement.by);
-    no.delete(statement.by);
-    if ('reason' in statement) no.set(statement.by, statement);
-    else yes.set(statement.by, statement);
-    const given = yes.size < now.before.threshold ? now.given : yes;
-    const counts = new Map(now.counted).set(statement.by, counted);
-    now = { ...now, consents: yes, given, denials: no, counted: counts };
+  for (const vote of [...consents, ...denials]) {
+    const last = lastVoteTime(now, vote.by);
+    if (last !== undefined && vote.timeMs < last + MIN_VOTE_INTERVAL_MS) continue;
+    const counted = (now.voteCounts.get(vote.by) ?? 0) + 1;
+    if (counted > MAX_VOTES_PER_HOST) continue;
+    const nextConsents = new Map(now.consents);
+    const nextDenials = new Map(now.denials);
+    nextConsents.delete(vote.by);
+    nextDenials.delete(vote.by);
+    if ('reason' in vote) nextDenials.set(vote.by, vote);
+    else nextConsents.set(vote.by, vote);
+    const lastQuorum = nextConsents.size < now.before.threshold ? now.lastQuorum : nextConsents;
+    const counts = new Map(now.voteCounts).set(vote.by, counted);
+    now = { ...now, consents: nextConsents, lastQuorum, denials: nextDenials, voteCounts: counts };
   }
   return now;
 }
@@ -200,18 +209,18 @@ export const newConsents = (
   ended: PendingChange,
   consents: readonly Consent[],
 ): readonly Consent[] =>
-  consents.filter((consent) => withStatements(ended, { consents: [consent] }) !== ended);
+  consents.filter((consent) => withVotes(ended, { consents: [consent] }) !== ended);
 
 /** Reopens an ended change. Earlier denials are cleared, so those operators are asked again. */
-export const again = (ended: PendingChange, opener: PeerId, sinceMs: number): PendingChange => {
+export const reopen = (ended: PendingChange, initiator: PeerId, sinceMs: number): PendingChange => {
   const denied = [...ended.denials.values()].map(({ by, timeMs }) => [by, timeMs] as const);
   return {
     ...ended,
-    opener,
+    initiator,
     sinceMs,
-    given: ended.consents,
+    lastQuorum: ended.consents,
     denials: new Map(),
-    past: new Map([...ended.past, ...denied]),
+    pastDenials: new Map([...ended.pastDenials, ...denied]),
   };
 };
 
@@ -219,15 +228,15 @@ export const again = (ended: PendingChange, opener: PeerId, sinceMs: number): Pe
  * Whether a change hands the key over to these holders. False for a change of rules alone, which
  * takes effect without a reshare.
  */
-export function givesKeyTo(
+export function handsOverTo(
   { change }: Pick<PendingChange, 'change'>,
-  { key, changeCount: changes }: KeyNow,
+  { key, changeCount }: CurrentKey,
   next: Pick<KeyConfig, 'threshold' | 'parties' | 'requesters'>,
 ): boolean {
-  const { terms } = change;
-  if (terms === null || sameHolders(terms, key)) return false;
-  if (!appliesTo(change, key.keyId, changes, key)) return false;
-  return sameHolders(terms, next) && samePeers(terms.requesters, next.requesters);
+  const { terms: config } = change;
+  if (config === null || sameHolders(config, key)) return false;
+  if (!appliesTo(change, key.keyId, changeCount, key)) return false;
+  return sameHolders(config, next) && samePeers(config.requesters, next.requesters);
 }
 
 /**
@@ -236,7 +245,10 @@ export function givesKeyTo(
  * because every participant checked them before it took part.
  * @returns undefined if the consents never formed a quorum.
  */
-export function dealtUpon({ before, given }: PendingChange): readonly Consent[] | undefined {
-  const said = persistentHolders(before).flatMap((peer) => given.get(peer) ?? []);
-  return said.length < before.threshold ? undefined : said.slice(0, before.threshold);
+export function lastQuorumOf({
+  before,
+  lastQuorum,
+}: PendingChange): readonly Consent[] | undefined {
+  const consenting = persistentHolders(before).flatMap((peer) => lastQuorum.get(peer) ?? []);
+  return consenting.length < before.threshold ? undefined : consenting.slice(0, before.threshold);
 }

@@ -29,7 +29,7 @@ import {
 import { checkConfirmed } from '../certificate/retirement.ts';
 import { sameKeyConfig } from '../key-config.ts';
 import { isHolder, type KeyEntry } from '../keys/key-entry.ts';
-import { compareWithAll, type Parts } from './key-conflicts.ts';
+import { type ConflictServices, compareWithAll } from './key-conflicts.ts';
 import type { Comparison } from './key-states.ts';
 
 /** Maximum number of no-op changes that one resolution adds to the target branch. */
@@ -50,16 +50,16 @@ interface Fork {
  */
 export async function resolveKey(
   request: ResolveKeyRequest,
-  parts: Parts,
+  services: ConflictServices,
 ): Promise<Omit<ResolveResponse, 'key'>> {
-  const { keyId } = parts.deps.keyring.get(request.key).key;
-  let fork = await findFork(keyId, request, parts);
+  const { keyId } = services.deps.keyring.get(request.key).key;
+  let fork = await findFork(keyId, request, services);
   let waitingFor: readonly PeerId[] = [];
   // Two rounds: the first may pad this host's branch, which lets it consent for the other branch.
   for (let round = 0; round < 2 && fork !== undefined; round++) {
     const { target } = fork;
-    waitingFor = await consentAndApply(fork, parts);
-    fork = await findFork(keyId, { ...request, configHash: undefined }, parts);
+    waitingFor = await consentAndApply(fork, services);
+    fork = await findFork(keyId, { ...request, configHash: undefined }, services);
     if (fork !== undefined && !sameOutcome(fork.target, target))
       throw changedMeanwhile(request, fork.entry);
   }
@@ -80,15 +80,15 @@ const sameOutcome = (a: KeyHistory, b: KeyHistory): boolean =>
 async function findFork(
   keyId: KeyId,
   request: ResolveKeyRequest,
-  parts: Parts,
+  services: ConflictServices,
 ): Promise<Fork | undefined> {
-  const reports = await compareWithAll(keyId, parts);
-  const entry = parts.deps.keyring.get(keyId);
+  const reports = await compareWithAll(keyId, services);
+  const entry = services.deps.keyring.get(keyId);
   const { name } = entry.key;
   checkConfirmed(entry);
   const stateAt = (host: string): KeyHistory => {
     const state =
-      host === parts.self ? entry.state : reports.find(({ peer }) => peer === host)?.history;
+      host === services.self ? entry.state : reports.find(({ peer }) => peer === host)?.history;
     if (state !== undefined) return state;
     throw new BzzzError('PEER_UNREACHABLE', `${host} sent no verifiable state of key ${name}`, {
       why: 'it must be connected, know the key, and run a version that has `key resolve`',
@@ -116,12 +116,12 @@ async function findFork(
     });
   }
   if (other === undefined) {
-    const silent = parts.states.conflicts
+    const unreachable = services.states.conflicts
       .of(entry)
       .filter(({ peer }) => !reports.some((report) => report.peer === peer));
-    if (silent.length === 0) return undefined;
+    if (unreachable.length === 0) return undefined;
     throw new BzzzError('PEER_UNREACHABLE', `the other branch of key ${name} did not respond`, {
-      why: `it was last seen on ${silent.map(({ peer }) => peer).join(', ')}`,
+      why: `it was last seen on ${unreachable.map(({ peer }) => peer).join(', ')}`,
       hint: 'start or upgrade those hosts, then run the command again',
     });
   }
@@ -154,9 +154,9 @@ function checkTarget(other: KeyHistory, target: KeyHistory, name: string): void 
 /** @returns the holders whose consents are still missing. */
 async function consentAndApply(
   { entry, reports, target, other }: Fork,
-  parts: Parts,
+  services: ConflictServices,
 ): Promise<readonly PeerId[]> {
-  const { deps, self, clusterId, states } = parts;
+  const { deps, self, clusterId, states } = services;
   const { keyId } = entry.key;
   const branches = [target, other];
   const plan = planResolution(target, branches);
@@ -179,24 +179,24 @@ async function consentAndApply(
     ...own,
     ...reports
       .filter(({ peer }) => voters.includes(peer))
-      .flatMap((report) => consentsOf(report, parts)),
+      .flatMap((report) => consentsOf(report, services)),
   ];
   const missing = new Set<PeerId>();
   for (const branch of plan) {
     const votes = branch.map((step) => ({ ...step, given: votesFor(step, consents) }));
-    const short = votes.filter(({ before, given }) => given.length < before.threshold);
-    for (const { before, given } of short) {
+    const belowQuorum = votes.filter(({ before, given }) => given.length < before.threshold);
+    for (const { before, given } of belowQuorum) {
       for (const peer of persistentHolders(before)) {
         if (peer !== self && !given.some(({ by }) => by === peer)) missing.add(peer);
       }
     }
-    if (short.length > 0 || votes.length === 0) continue;
+    if (belowQuorum.length > 0 || votes.length === 0) continue;
     const changes = votes.map(({ change, before, given }) => ({
       body: change.body,
       consents: given.slice(0, before.threshold).map(({ envelope }) => envelope),
     }));
     const links = [...new Set([firstLink(target), currentLink(target)])];
-    await spread(keyId, encodeParts({ links, changes }), reports, parts);
+    await distribute(keyId, encodeParts({ links, changes }), reports, services);
   }
   return [...missing];
 }
@@ -216,7 +216,7 @@ const isSafe = (
 /** Returns a peer's own unexpired consents. If any is malformed, all are ignored. */
 function consentsOf(
   { peer, consents }: Comparison,
-  { deps, clusterId }: Parts,
+  { deps, clusterId }: ConflictServices,
 ): readonly Consent[] {
   try {
     return consents
@@ -241,11 +241,11 @@ const votesFor = (
  * Applies a certificate locally and pushes it to the peers. A peer that misses it learns it when it
  * next connects.
  */
-async function spread(
+async function distribute(
   keyId: KeyId,
   evidence: Uint8Array,
   reports: readonly Comparison[],
-  { deps, states }: Parts,
+  { deps, states }: ConflictServices,
 ): Promise<void> {
   await deps.keyring.add(evidence);
   const offers = await Promise.allSettled(

@@ -76,7 +76,7 @@ export async function retireKey(
 ): Promise<void> {
   const entry = services.deps.keyring.get(name);
   if (entry.retirement === undefined) {
-    await services.changes.ask(entry, null);
+    await services.changes.propose(entry, null);
     await stopKey(entry, 'retired', services, kinds);
   }
   if (!wipe) return;

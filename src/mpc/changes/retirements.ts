@@ -21,7 +21,7 @@ import type { PartyDeps } from '../runtime/ports.ts';
 import { TOPICS } from '../runtime/wire.ts';
 
 /** Maximum number of statements remembered for deduplication. */
-const STATEMENTS = 4_096;
+const MAX_STATEMENTS = 4_096;
 
 type RetirementDeps = Pick<
   PartyDeps,
@@ -32,23 +32,23 @@ type RetirementDeps = Pick<
 export class Retirements {
   readonly #deps: RetirementDeps;
   readonly #clusterId: ClusterId;
-  readonly #ask: (entry: KeyEntry, by: PeerId) => Promise<unknown>;
+  readonly #propose: (entry: KeyEntry, by: PeerId) => Promise<unknown>;
   readonly #reported = new Set<KeyId>();
   /**
    * The latest statement's time, per key and author. Hosts of the first release resend
    * indefinitely.
    */
-  readonly #received = new BoundedMap<string, number>(STATEMENTS);
+  readonly #received = new BoundedMap<string, number>(MAX_STATEMENTS);
 
   /** @param propose asks this host's operator whether to retire a key. */
   constructor(
     deps: RetirementDeps,
     clusterId: ClusterId,
-    ask: (entry: KeyEntry, by: PeerId) => Promise<unknown>,
+    propose: (entry: KeyEntry, by: PeerId) => Promise<unknown>,
   ) {
     this.#deps = deps;
     this.#clusterId = clusterId;
-    this.#ask = ask;
+    this.#propose = propose;
   }
 
   start(): void {
@@ -72,7 +72,7 @@ export class Retirements {
     }
     const name = `${entry.key.keyId}/${by}`;
     if (timeMs <= (this.#received.get(name) ?? -1)) return;
-    await this.#ask(entry, by);
+    await this.#propose(entry, by);
     this.#received.set(name, timeMs);
   }
 

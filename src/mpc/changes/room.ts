@@ -9,10 +9,10 @@ import type { KeyInfo } from '../types.ts';
 import type { PendingChange } from './pending-change.ts';
 
 /** Maximum number of open changes from one host: per key, and in total. */
-const OPEN_EACH = 4;
-const OPEN_ALL = 64;
+const MAX_PER_HOST_AND_KEY = 4;
+const MAX_PER_HOST = 64;
 /** Maximum number of open changes from all hosts together. */
-const OPEN_MAX = 512;
+const MAX_TOTAL = 512;
 /**
  * A denied change counts against the quota until it is this old. Otherwise its initiator could free
  * the quota by denying its own changes.
@@ -23,20 +23,20 @@ const DENIED_MS = 600_000;
  * Checks that `initiator` may propose another change, given the open and the denied changes.
  * @throws BUSY.
  */
-export function checkRoomToAsk(
+export function checkChangeQuota(
   { keyId, name }: Pick<KeyInfo, 'keyId' | 'name'>,
-  opener: PeerId,
+  initiator: PeerId,
   {
     open,
     denied,
   }: { readonly open: readonly PendingChange[]; readonly denied: readonly PendingChange[] },
   nowMs: number,
 ): void {
-  const lately = denied.filter(({ sinceMs }) => nowMs - sinceMs < DENIED_MS);
-  const own = [...open, ...lately].filter((pending) => pending.opener === opener);
+  const recentlyDenied = denied.filter(({ sinceMs }) => nowMs - sinceMs < DENIED_MS);
+  const own = [...open, ...recentlyDenied].filter((pending) => pending.initiator === initiator);
   const same = own.filter(({ change }) => change.keyId === keyId).length;
-  if (same < OPEN_EACH && own.length < OPEN_ALL && open.length < OPEN_MAX) return;
-  const what = same >= OPEN_EACH ? `${same} changes of key ${name}` : 'too many changes';
+  if (same < MAX_PER_HOST_AND_KEY && own.length < MAX_PER_HOST && open.length < MAX_TOTAL) return;
+  const what = same >= MAX_PER_HOST_AND_KEY ? `${same} changes of key ${name}` : 'too many changes';
   throw new BzzzError('BUSY', `${what} that one host asked for are open`, {
     why: 'one that was denied counts for ten minutes more',
     hint: '`bzzz session ls` shows them; they end a day after they were asked for',

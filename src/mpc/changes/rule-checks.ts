@@ -21,8 +21,8 @@ import type { FormatRule, Party, SigningLimits, SuiteName } from '../types.ts';
  * @throws BAD_REQUEST if the rules are malformed, too many or ambiguous, or name a format that the
  * suite cannot sign.
  */
-export function checkRules(asked: readonly string[], suite: SuiteName): readonly FormatRule[] {
-  const rules = parseRules(asked);
+export function checkRules(requested: readonly string[], suite: SuiteName): readonly FormatRule[] {
+  const rules = parseRules(requested);
   const other = rules.find(({ form }) => form !== 'raw');
   if (suite !== 'ed25519' && other !== undefined) {
     throw badRequest(
@@ -42,15 +42,15 @@ export function checkRules(asked: readonly string[], suite: SuiteName): readonly
  * @returns undefined if there are none.
  */
 export function checkLimits(
-  asked: SigningLimits | undefined,
-  mostBytes: number = LIMITS.largeMessageBytes,
+  requested: SigningLimits | undefined,
+  maxBytes: number = LIMITS.largeMessageBytes,
 ): SigningLimits | undefined {
-  const { messageBytes, perMinute } = asked ?? {};
-  const check = (what: string, n: number | undefined, most: number): void => {
-    if (n === undefined || (Number.isInteger(n) && n >= 1 && n <= most)) return;
-    throw badRequest(`${what}: ${n}`, `give a whole number from 1 to ${most}`);
+  const { messageBytes, perMinute } = requested ?? {};
+  const check = (what: string, n: number | undefined, max: number): void => {
+    if (n === undefined || (Number.isInteger(n) && n >= 1 && n <= max)) return;
+    throw badRequest(`${what}: ${n}`, `give a whole number from 1 to ${max}`);
   };
-  check('longest message', messageBytes, mostBytes);
+  check('longest message', messageBytes, maxBytes);
   check('requests a minute', perMinute, LIMITS.requestsPerMinute);
   if (messageBytes === undefined && perMinute === undefined) return undefined;
   return {
@@ -61,20 +61,23 @@ export function checkLimits(
 
 /** Returns the sorted requesters of a key. The default is its holders. */
 export function requestersOf(
-  asked: readonly string[] | undefined,
+  requested: readonly string[] | undefined,
   parties: readonly Party[],
   roster: RosterView,
 ): readonly PeerId[] {
-  const named = asked === undefined || asked.length === 0 ? undefined : asked;
+  const named = requested === undefined || requested.length === 0 ? undefined : requested;
   checkRequesters(named, roster);
   const all = new Set(named ?? parties.map(({ peerId }) => peerId));
   return ([...all] as PeerId[]).sort(compareText);
 }
 
 /** Call this early, so that a request with invalid requesters fails without waiting for parties. */
-export function checkRequesters(asked: readonly string[] | undefined, roster: RosterView): void {
-  for (const peer of asked ?? []) checkMember('requester', peer, membership(roster));
-  if (new Set(asked).size > LIMITS.requesters) {
+export function checkRequesters(
+  requested: readonly string[] | undefined,
+  roster: RosterView,
+): void {
+  for (const peer of requested ?? []) checkMember('requester', peer, membership(roster));
+  if (new Set(requested).size > LIMITS.requesters) {
     throw badRequest(`more than ${LIMITS.requesters} requesters`);
   }
 }

@@ -14,8 +14,8 @@ import { RateLimiter } from '../policy/rate.ts';
 import type { PartyDeps, PartyOptions } from '../runtime/ports.ts';
 import type { Services } from '../runtime/services.ts';
 import { CertificateExchange } from './certificates.ts';
-import type { DeskDeps } from './desk.ts';
-import { ChangeDesk } from './desk.ts';
+import type { KeyChangeManagerDeps } from './desk.ts';
+import { KeyChangeManager } from './desk.ts';
 import { KeyStates } from './key-states.ts';
 import { Retirements } from './retirements.ts';
 
@@ -30,18 +30,18 @@ export class KeyServices implements Services {
   /** Compares the state of single keys with peers, and records conflicts. */
   readonly states: KeyStates;
   /** Key changes that need the consent of operators. */
-  readonly changes: ChangeDesk;
+  readonly changes: KeyChangeManager;
   readonly #retirements: Retirements;
 
   /** @param deal runs the reshare that operators have agreed to. */
-  constructor(options: PartyOptions, deps: PartyDeps, deal: DeskDeps['deal']) {
+  constructor(options: PartyOptions, deps: PartyDeps, deal: KeyChangeManagerDeps['deal']) {
     this.deps = deps;
     this.options = options;
     this.self = deps.signer.peerId;
     this.clusterId = deps.roster().clusterId;
     const { self, clusterId, background } = this;
     this.#retirements = new Retirements(deps, clusterId, (entry, by) =>
-      this.changes.ask(entry, null, by),
+      this.changes.propose(entry, null, by),
     );
     this.states = new KeyStates(deps);
     this.certificates = new CertificateExchange(deps, {
@@ -49,13 +49,13 @@ export class KeyServices implements Services {
       retired: (envelope) => this.#retirements.receive(envelope),
     });
     this.shares = new ShareStore({ ...deps, self, delegateMs: options.delegateMs });
-    this.changes = new ChangeDesk({
+    this.changes = new KeyChangeManager({
       ...deps,
       kv: deps.changes,
       clusterId,
       deal,
       learnKeys: (from) => this.certificates.pull(from),
-      amended: (entry, isFirst) => {
+      onApplied: (entry, isFirst) => {
         this.publish(entry, isFirst ? 'author' : 'witness');
         background(
           'tell other hosts that a key is retired',

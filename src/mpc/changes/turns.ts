@@ -15,23 +15,23 @@ import type { ErrorShape } from '../../base/errors.ts';
 
 /** How long each host waits after the previous one before it also tries. */
 const TURN_MS = 15_000;
-const FIRST_PAUSE_MS = 1_000;
-const LONGEST_PAUSE_MS = 60_000;
-const LONGEST_SESSION_MS = 8 * TURN_MS;
+const FIRST_DELAY_MS = 1_000;
+const MAX_DELAY_MS = 60_000;
+const MAX_SESSION_MS = 8 * TURN_MS;
 
-interface Turn {
+interface RetryState {
   /** When this host saw that the change was agreed, by the monotonic clock. */
   readonly sinceMs: number;
   readonly nextMs: number;
-  readonly pauseMs: number;
+  readonly delayMs: number;
   readonly isDealing: boolean;
   /** Why the last attempt failed. */
-  readonly trouble: ErrorShape | undefined;
+  readonly lastError: ErrorShape | undefined;
 }
 
 /** This host's retry state for each agreed change. */
-export class Turns {
-  readonly #turns = new Map<ChangeId, Turn>();
+export class DealerRotation {
+  readonly #states = new Map<ChangeId, RetryState>();
 
   /**
    * Starts an attempt if it is this host's turn. The attempt counts as running until {@link failed}
@@ -40,39 +40,39 @@ export class Turns {
    * @returns the session's timeout in ms, or undefined if it is not this host's turn.
    */
   take(id: ChangeId, self: PeerId, present: readonly PeerId[], nowMs: number): number | undefined {
-    const turn = this.#turns.get(id) ?? {
+    const state = this.#states.get(id) ?? {
       sinceMs: nowMs,
       nextMs: nowMs,
-      pauseMs: FIRST_PAUSE_MS,
+      delayMs: FIRST_DELAY_MS,
       isDealing: false,
-      trouble: undefined,
+      lastError: undefined,
     };
-    const place = present.indexOf(self);
-    const isDue = nowMs >= Math.max(turn.nextMs, turn.sinceMs + place * TURN_MS);
-    const isTaken = !turn.isDealing && place >= 0 && isDue;
-    this.#turns.set(id, isTaken ? { ...turn, isDealing: true } : turn);
-    const sessionMs = TURN_MS * (turn.pauseMs / FIRST_PAUSE_MS);
-    return isTaken ? Math.min(sessionMs, LONGEST_SESSION_MS) : undefined;
+    const position = present.indexOf(self);
+    const isDue = nowMs >= Math.max(state.nextMs, state.sinceMs + position * TURN_MS);
+    const isTaken = !state.isDealing && position >= 0 && isDue;
+    this.#states.set(id, isTaken ? { ...state, isDealing: true } : state);
+    const sessionMs = TURN_MS * (state.delayMs / FIRST_DELAY_MS);
+    return isTaken ? Math.min(sessionMs, MAX_SESSION_MS) : undefined;
   }
 
-  failed(id: ChangeId, trouble: ErrorShape, nowMs: number): void {
-    const turn = this.#turns.get(id);
-    if (turn === undefined) return;
-    const pauseMs = Math.min(2 * turn.pauseMs, LONGEST_PAUSE_MS);
-    this.#turns.set(id, {
-      ...turn,
-      pauseMs,
-      trouble,
-      nextMs: nowMs + turn.pauseMs,
+  failed(id: ChangeId, lastError: ErrorShape, nowMs: number): void {
+    const state = this.#states.get(id);
+    if (state === undefined) return;
+    const delayMs = Math.min(2 * state.delayMs, MAX_DELAY_MS);
+    this.#states.set(id, {
+      ...state,
+      delayMs,
+      lastError,
+      nextMs: nowMs + state.delayMs,
       isDealing: false,
     });
   }
 
-  trouble(id: ChangeId): ErrorShape | undefined {
-    return this.#turns.get(id)?.trouble;
+  lastError(id: ChangeId): ErrorShape | undefined {
+    return this.#states.get(id)?.lastError;
   }
 
   drop(id: ChangeId): void {
-    this.#turns.delete(id);
+    this.#states.delete(id);
   }
 }

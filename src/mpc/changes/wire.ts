@@ -14,13 +14,13 @@ export const CHANGE_TOPIC = 'mpc/change';
 /** Maximum number of changes in one message. Any others are sent when they are next updated. */
 export const CHANGES_PER_MESSAGE = 16;
 
-const statements = z.array(field.bytesUpTo(MAX_VOTE_BYTES)).max(LIMITS.parties);
+const votes = z.array(field.bytesUpTo(MAX_VOTE_BYTES)).max(LIMITS.parties);
 
 /** One change, with all known signed consents and denials. */
 const changeSchema = wireObject({
   body: field.bytesUpTo(MAX_CHANGE_BYTES),
-  consents: statements,
-  denials: statements,
+  consents: votes,
+  denials: votes,
 });
 export interface ChangeMessage {
   readonly body: Uint8Array;

@@ -56,9 +56,9 @@ const why = (bytes: Uint8Array, cluster = CLUSTER): string => {
 
 describe('a key certificate', () => {
   it('yields the key and its rules without any other data', () => {
-    const { keyInfo, proposal: sealed } = verifyCertificate(certificate, CLUSTER, deps);
+    const { keyInfo, proposal: signed } = verifyCertificate(certificate, CLUSTER, deps);
     expect(keyInfo).toEqual(info);
-    expect(sealed.sid).toBe(net.signed.sid);
+    expect(signed.sid).toBe(net.signed.sid);
     expect(keyInfo).toMatchObject({ name: 'release', threshold: 2, epoch: 0, policy: 'auto' });
     expect(keyInfo.parties.map(({ index }) => index)).toEqual([1, 2, 3]);
     expect(keyInfo.keyId).toBe(keyIdOf(net.signed.sid, keyInfo.groupKey));

@@ -34,10 +34,10 @@ const stranger = SIGNERS.find(({ peerId }) => !holders.includes(peerId))!.peerId
 function agreed(
   key: KeyInfo,
   number: number,
-  terms: KeyConfig | null,
+  config: KeyConfig | null,
   by: readonly PeerId[] = holders.slice(0, 2),
 ): AgreedChange {
-  const { id, body } = createChange(key, number, terms);
+  const { id, body } = createChange(key, number, config);
   const consents = by.map((peer) => signConsent(id, 1_000, CLUSTER, signerOf(peer)).envelope);
   return { body, consents };
 }
@@ -53,8 +53,8 @@ it('a certificate takes the allowed message formats from the key generation prop
   const link = openLink(held.certificate, CLUSTER, certificateDeps);
   const { proposal } = link.signed;
   const allow = [{ form: 'release', limits: [['max', '1']] }] as const;
-  const sealed = { ...link.signed, proposal: { ...proposal, v: 2, allow } as KeygenProposal };
-  const key = keyOfLink({ ...link, signed: sealed });
+  const signed = { ...link.signed, proposal: { ...proposal, v: 2, allow } as KeygenProposal };
+  const key = keyOfLink({ ...link, signed });
   expect(key.allow).toEqual(allow);
   expect(withKeyConfig(key, keyConfigOf(made))).toEqual(made);
 });
@@ -127,11 +127,11 @@ describe('holder changes in a certificate', () => {
     verify(extendCertificate(held.certificate, link, CLUSTER, certificateDeps, change));
   const taken = extend();
   const { threshold, parties, requesters } = taken.keyInfo;
-  const terms = { ...keyConfigOf(made), threshold, parties, requesters };
+  const config = { ...keyConfigOf(made), threshold, parties, requesters };
   const outsider = 'somebody else' as PeerId;
 
   it('are accepted with consents from the old holders', () => {
-    const given = extend(agreed(made, 0, terms));
+    const given = extend(agreed(made, 0, config));
     expect([given.keyInfo.epoch, given.chain.changes.length]).toEqual([1, 1]);
   });
 
@@ -141,7 +141,7 @@ describe('holder changes in a certificate', () => {
   });
 
   it('are rejected with consents to another configuration', () => {
-    const others = { ...terms, policy: 'approve' as const, requesters: [outsider] };
+    const others = { ...config, policy: 'approve' as const, requesters: [outsider] };
     expect(() => extend(agreed(made, 0, others))).toThrow();
   });
 });

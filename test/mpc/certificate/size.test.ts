@@ -47,7 +47,7 @@ function fill(
     // `next` throws if `check` allowed a reshare that makes the certificate too large.
     held = next(held, net.start().run());
   }
-  return { held, count: most };
+  return { held, count: max };
 }
 
 describe("a key's certificate", () => {

@@ -8,13 +8,13 @@ import {
   signDenial,
 } from '../../../src/mpc/certificate/consents.ts';
 import {
-  again,
-  dealtUpon,
-  noStatements,
+  lastQuorumOf,
+  nextVoteTime,
+  noVotes,
   type PendingChange,
   progressOf,
-  timeAfter,
-  withStatements,
+  reopen,
+  withVotes,
 } from '../../../src/mpc/changes/pending-change.ts';
 import { keyConfigOf } from '../../../src/mpc/key-config.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
@@ -31,15 +31,15 @@ const fresh: PendingChange = {
   change,
   before: keyConfigOf(key),
   sinceMs: 0,
-  opener: a,
-  ...noStatements(),
+  initiator: a,
+  ...noVotes(),
 };
 const yes = (pending: PendingChange, by: readonly PeerId[], timeMs = 0): PendingChange =>
-  withStatements(pending, {
+  withVotes(pending, {
     consents: by.map((peer) => signConsent(change.id, timeMs, cluster, signer(peer))),
   });
 const no = (pending: PendingChange, by: readonly PeerId[], timeMs = 0): PendingChange =>
-  withStatements(pending, {
+  withVotes(pending, {
     denials: by.map((peer) =>
       signDenial({ change: change.id, timeMs, reason: 'no' }, cluster, signer(peer)),
     ),
@@ -77,7 +77,7 @@ describe('a pending change', () => {
   });
 
   it('accepts shares that were dealt before a consent was withdrawn', () => {
-    const authors = (pending: PendingChange) => dealtUpon(pending)?.map(({ by }) => by);
+    const authors = (pending: PendingChange) => lastQuorumOf(pending)?.map(({ by }) => by);
     expect(authors(no(yes(fresh, [a, b]), [a], 10_000))).toEqual([a, b]);
     expect(authors(yes(no(yes(fresh, [a]), [a], 10_000), [b], 20_000))).toBeUndefined();
   });
@@ -91,7 +91,7 @@ describe('a pending change', () => {
       pending = next;
     }
     expect(counted).toBe(64);
-    expect(() => timeAfter(pending, a, 0)).toThrow(expect.objectContaining({ code: 'BUSY' }));
+    expect(() => nextVoteTime(pending, a, 0)).toThrow(expect.objectContaining({ code: 'BUSY' }));
     expect(yes(pending, [b], 0).consents.has(b)).toBe(true);
   });
 
@@ -122,7 +122,7 @@ describe('a pending change', () => {
 
   it('can be proposed again after it ended, and earlier denials then no longer count', () => {
     const ended = no(yes(fresh, [a]), [b, c]);
-    const pending = again(ended, a, 1);
+    const pending = reopen(ended, a, 1);
     expect(progressOf(pending, now(), world(1))).toEqual({
       state: 'open',
       needs: 1,

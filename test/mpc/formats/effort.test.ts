@@ -41,12 +41,12 @@ describe('parsing is fast for', () => {
   it.each(['author', 'tagger'])('a commit or tag with many angle brackets in its %s', (who) => {
     const hash = 'a'.repeat(40);
     const head = who === 'author' ? `tree ${hash}\n` : `object ${hash}\ntype commit\ntag v1\n`;
-    const shown = Buffer.from(`${head}${who} ${' <'.repeat(20_000)}`);
-    const digest = createHash('sha256').update(shown).digest();
+    const preimage = Buffer.from(`${head}${who} ${' <'.repeat(20_000)}`);
+    const digest = createHash('sha256').update(preimage).digest();
     const message = encodeSshSig({ namespace: 'git', hash: 'sha256', digest });
     const times = [1, 2, 3].map(() => {
       const start = performance.now();
-      parseMessage({ message, preimage: shown, groupKey });
+      parseMessage({ message, preimage, groupKey });
       return performance.now() - start;
     });
     expect(Math.min(...times)).toBeLessThan(100);

@@ -92,12 +92,12 @@ describe('a revocation list', () => {
 
 describe('the OpenPGP encoders', () => {
   it('reproduce the bytes that gpg hashed for a user id', () => {
-    const { preimage: shown = new Uint8Array(0), groupKey: key } = signed('own user id');
-    const created = Buffer.from(shown).readUInt32BE(4);
+    const { preimage: preimage = new Uint8Array(0), groupKey: key } = signed('own user id');
+    const created = Buffer.from(preimage).readUInt32BE(4);
     const content = encodeOpenPgpUserId(encodeOpenPgpKey(key, created), 'Lab <lab@lab>');
-    const length = Buffer.from(shown).readUInt16BE(content.length + 4);
-    const subpackets = shown.subarray(content.length + 6, content.length + 6 + length);
+    const length = Buffer.from(preimage).readUInt16BE(content.length + 4);
+    const subpackets = preimage.subarray(content.length + 6, content.length + 6 + length);
     const signature = { type: OPENPGP_TYPE.userId, subpackets };
-    expect(encodeOpenPgpPreimage(content, signature)).toEqual(shown);
+    expect(encodeOpenPgpPreimage(content, signature)).toEqual(preimage);
   });
 });

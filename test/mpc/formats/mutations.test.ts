@@ -11,8 +11,8 @@ import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import type { MessageInput } from '../../../src/mpc/formats/types.ts';
 import { SIGNED, signed } from './vectors/vectors.ts';
 
-const accepting = (question: MessageInput): number =>
-  STRICT_PARSERS.filter((read) => read(question) !== undefined).length;
+const accepting = (input: MessageInput): number =>
+  STRICT_PARSERS.filter((read) => read(input) !== undefined).length;
 
 /** Byte values that are common in lengths, tags and type fields. */
 const LIKELY = [0, 1, 2, 4, 22, 0x30, 50, 0x80, 0xff];
@@ -35,16 +35,16 @@ describe('a mutated message', () => {
     const faults: string[] = [];
     for (let i = 0; i < 1_000; i++) {
       const message = Uint8Array.from(vector.message);
-      const shown = vector.preimage === undefined ? undefined : Uint8Array.from(vector.preimage);
-      const altered = shown !== undefined && below(2) === 0 ? shown : message;
+      const preimage = vector.preimage === undefined ? undefined : Uint8Array.from(vector.preimage);
+      const altered = preimage !== undefined && below(2) === 0 ? preimage : message;
       for (let changes = below(4); changes >= 0; changes--) {
         const to = below(2) === 0 ? below(256) : LIKELY[below(LIKELY.length)];
         altered[below(altered.length)] = to ?? 0;
       }
-      const question = { ...vector, message, preimage: shown };
-      const { text } = parseMessage(question);
+      const input = { ...vector, message, preimage };
+      const { text } = parseMessage(input);
       const isLine = text.length <= 300 && !/\p{C}/u.test(text);
-      if (accepting(question) > 1 || !isLine) faults.push(`${i}: ${text}`);
+      if (accepting(input) > 1 || !isLine) faults.push(`${i}: ${text}`);
     }
     expect(faults).toEqual([]);
   });

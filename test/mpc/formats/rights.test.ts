@@ -145,10 +145,10 @@ describe('an SSH certificate', () => {
 
 describe('an OpenPGP self-signature', () => {
   const USER_ID = 'release <release@lab>';
-  function whyShown(shown: Uint8Array): string | undefined {
-    const message = createHash('sha512').update(shown).digest();
-    const reading = parseMessage({ message, preimage: shown, groupKey });
-    return whyNotAllowed(parseRules(['openpgp']), reading, 0, USER_ID);
+  function whyRefused(preimage: Uint8Array): string | undefined {
+    const message = createHash('sha512').update(preimage).digest();
+    const parsed = parseMessage({ message, preimage, groupKey });
+    return whyNotAllowed(parseRules(['openpgp']), parsed, 0, USER_ID);
   }
   const withSubpackets = (hex: string): Uint8Array =>
     encodeOpenPgpPreimage(encodeOpenPgpUserId(encodeOpenPgpKey(groupKey, 1), USER_ID), {
@@ -158,9 +158,9 @@ describe('an OpenPGP self-signature', () => {
   const PLAIN = '050200000001 021b03';
 
   it("is allowed as `key export` builds it, and only for the key's own user id", () => {
-    expect(whyShown(openPgpKey(groupKey, USER_ID).preimage)).toBeUndefined();
-    expect(whyShown(withSubpackets(PLAIN))).toBeUndefined();
-    expect(whyShown(openPgpKey(groupKey, 'Ada <ada@bank.example>').preimage)).toBe(
+    expect(whyRefused(openPgpKey(groupKey, USER_ID).preimage)).toBeUndefined();
+    expect(whyRefused(withSubpackets(PLAIN))).toBeUndefined();
+    expect(whyRefused(openPgpKey(groupKey, 'Ada <ada@bank.example>').preimage)).toBe(
       `it gives the key another name than ${USER_ID}`,
     );
   });
@@ -176,6 +176,6 @@ describe('an OpenPGP self-signature', () => {
     ['has no flags', '050200000001'],
     ['is newer than the exported one', '050200000002 021b03'],
   ])('is refused if it %s', (_, subpackets) => {
-    expect(whyShown(withSubpackets(subpackets))).toMatch(/^it would change the terms/);
+    expect(whyRefused(withSubpackets(subpackets))).toMatch(/^it would change the terms/);
   });
 });

@@ -24,13 +24,13 @@ const key = (change: Partial<KeyAge> = {}): KeyAge => ({
 });
 const keyReminders = (keys: readonly KeyAge[], everyMs: number | undefined) =>
   remind(keys, everyMs, 'attic');
-const gone = ['p1' as PeerId];
+const removed = ['p1' as PeerId];
 
 describe('key maintenance', () => {
   it('refreshes old keys, unless a holder was removed', () => {
     expect(dueKeys([key({ ageMs: 999 })], 1_000)).toEqual([]);
     expect(dueKeys([key()], 1_000)).toHaveLength(1);
-    expect(dueKeys([key({ removedHolders: gone })], 1_000)).toEqual([]);
+    expect(dueKeys([key({ removedHolders: removed })], 1_000)).toEqual([]);
   });
 
   it('neither refreshes a key with delegates nor reminds the operator to', () => {
@@ -46,11 +46,11 @@ describe('key maintenance', () => {
     ]);
     const old = key({ ageMs: 40 * 24 * 3_600_000 });
     expect(keyReminders([old], 1_000)[0]).toMatch(/40 days/);
-    expect(keyReminders([key({ removedHolders: gone })], undefined)).toEqual([
+    expect(keyReminders([key({ removedHolders: removed })], undefined)).toEqual([
       expect.stringMatching(/key reshare release/),
     ]);
     const [stranded = ''] = keyReminders(
-      [key({ removedHolders: gone, missingHolders: 1 })],
+      [key({ removedHolders: removed, missingHolders: 1 })],
       undefined,
     );
     expect(stranded).toMatch(/cannot sign.*1 of its removed holders/);
@@ -64,7 +64,7 @@ describe('key maintenance', () => {
 
   it('names only a few keys if many have the same problem', () => {
     const many = Array.from({ length: 4_000 }, (_, i) =>
-      key({ name: `key-${i}`, removedHolders: gone }),
+      key({ name: `key-${i}`, removedHolders: removed }),
     );
     expect(keyReminders([...many, key({ status: 'lost' })], undefined)).toEqual([
       ...[0, 1, 2].map((i) => expect.stringContaining(`key-${i} has holders that were removed`)),

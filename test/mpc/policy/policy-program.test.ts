@@ -13,7 +13,7 @@ import {
 import { quietLogger, testClock } from '../../support/world.ts';
 import { forever, TestCluster, until } from '../service/cluster.ts';
 
-const question = (n: number): PolicyInput => ({
+const input = (n: number): PolicyInput => ({
   v: 1,
   sessionId: `${n}` as SessionId,
   key: { keyId: 'aa', name: 'release', suite: 'ed25519' },
@@ -30,8 +30,11 @@ const settle = () => new Promise((resolve) => setImmediate(resolve));
 describe("the policy program's queue", () => {
   function setup() {
     const clock = testClock();
-    const runs: { id: string; end: (verdict: PolicyDecision) => void; fail: (e: Error) => void }[] =
-      [];
+    const runs: {
+      id: string;
+      end: (decision: PolicyDecision) => void;
+      fail: (e: Error) => void;
+    }[] = [];
     const lines: object[] = [];
     const logger: Logger = { ...quietLogger, info: (fields) => void lines.push(fields) };
     const gate = policyGate(
@@ -46,7 +49,7 @@ describe("the policy program's queue", () => {
 
   it('runs four requests at once, and starts the next when one ends', async () => {
     const { runs, gate } = setup();
-    const asked = [0, 1, 2, 3, 4, 5].map((n) => gate(question(n)));
+    const asked = [0, 1, 2, 3, 4, 5].map((n) => gate(input(n)));
     await settle();
     expect(runs.map(({ id }) => id)).toEqual(['0', '1', '2', '3']);
     runs[2]?.end({ ok: true });
@@ -62,8 +65,8 @@ describe("the policy program's queue", () => {
   it('P3: denies a request if the queue is full or the request has waited too long', async () => {
     const { clock, runs, gate } = setup();
     const busy = { ok: false, reason: 'too many requests wait for the policy program' };
-    const asked = Array.from({ length: 68 }, (_, n) => gate(question(n)));
-    expect(await gate(question(99))).toEqual(busy);
+    const asked = Array.from({ length: 68 }, (_, n) => gate(input(n)));
+    expect(await gate(input(99))).toEqual(busy);
     clock.advance(2_000);
     expect(await asked[67]).toEqual(busy);
     for (const run of runs) run.end({ ok: true });
@@ -71,7 +74,7 @@ describe("the policy program's queue", () => {
     await settle();
     expect(runs).toHaveLength(4);
     // All slots are free again.
-    for (let n = 100; n < 104; n++) void gate(question(n));
+    for (let n = 100; n < 104; n++) void gate(input(n));
     await settle();
     expect(runs).toHaveLength(8);
   });
@@ -79,7 +82,7 @@ describe("the policy program's queue", () => {
   it('treats a failure as a denial, frees its slot, and logs every decision', async () => {
     const { runs, gate, lines } = setup();
     for (let n = 0; n < 5; n++) {
-      const asked = gate(question(n));
+      const asked = gate(input(n));
       await settle();
       runs[n]?.fail(new Error('broken'));
       expect(await asked).toEqual({ ok: false, reason: 'broken' });
@@ -91,13 +94,13 @@ describe("the policy program's queue", () => {
 
 describe('key policies in a cluster', () => {
   let cluster: TestCluster;
-  const verdicts = new Map<string, PolicyDecision>();
+  const decisions = new Map<string, PolicyDecision>();
   const asked: { readonly node: string; readonly question: PolicyInput }[] = [];
   beforeAll(async () => {
     cluster = await TestCluster.start(3, {
       judge: (node) => async (one) => {
         asked.push({ node, question: one });
-        return verdicts.get(node) ?? { ok: true };
+        return decisions.get(node) ?? { ok: true };
       },
     });
     const limits = { messageBytes: 32, perMinute: 3 };
@@ -141,7 +144,7 @@ describe('key policies in a cluster', () => {
 
   it('every holder runs its own program, and a threshold of approvals yields a signature', async () => {
     asked.length = 0;
-    verdicts.set('node2', { ok: false, reason: 'not on a Friday' });
+    decisions.set('node2', { ok: false, reason: 'not on a Friday' });
     const done = await sign(0, 'judged', 'with two of three');
     const [a, b] = [cluster.node(0).peerId, cluster.node(1).peerId];
     expect(done).toMatchObject({ ok: true, signed: { signers: [a, b].sort() } });
@@ -156,8 +159,8 @@ describe('key policies in a cluster', () => {
   });
 
   it("after too many denials, the requester gets each holder's rule and reason", async () => {
-    verdicts.set('node1', { ok: false, reason: 'too big a day' });
-    verdicts.set('node2', { ok: false, reason: 'not on a Friday' });
+    decisions.set('node1', { ok: false, reason: 'too big a day' });
+    decisions.set('node2', { ok: false, reason: 'not on a Friday' });
     const done = await sign(0, 'judged', 'with one of three');
     const refused = [1, 2].map((i) => ({
       peerId: cluster.node(i).peerId,
@@ -174,8 +177,8 @@ describe('key policies in a cluster', () => {
   });
 
   it("the requester's own program runs first, and nothing is sent if it denies", async () => {
-    verdicts.clear();
-    verdicts.set('node0', { ok: false, reason: 'not from here' });
+    decisions.clear();
+    decisions.set('node0', { ok: false, reason: 'not from here' });
     asked.length = 0;
     expect(await sign(0, 'judged', 'not at all')).toMatchObject({
       error: { code: 'REFUSED_BY_POLICY', details: { rule: 'program' } },

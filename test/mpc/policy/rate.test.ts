@@ -11,55 +11,55 @@ const at = (ms: number) => ms as Millis;
 
 describe('the rate limiter', () => {
   it("admits a burst of one minute's requests, then one at a time", () => {
-    const book = new RateLimiter();
-    for (let i = 0; i < 6; i++) expect(book.take(key(1), ann, 6, at(0))).toBe(0);
-    expect(book.take(key(1), ann, 6, at(0))).toBe(10_000);
-    expect(book.take(key(1), ann, 6, at(4_000))).toBe(6_000);
-    expect(book.take(key(1), ann, 6, at(10_000))).toBe(0);
-    expect(book.take(key(1), ann, 6, at(10_001))).toBeGreaterThan(9_000);
+    const limiter = new RateLimiter();
+    for (let i = 0; i < 6; i++) expect(limiter.take(key(1), ann, 6, at(0))).toBe(0);
+    expect(limiter.take(key(1), ann, 6, at(0))).toBe(10_000);
+    expect(limiter.take(key(1), ann, 6, at(4_000))).toBe(6_000);
+    expect(limiter.take(key(1), ann, 6, at(10_000))).toBe(0);
+    expect(limiter.take(key(1), ann, 6, at(10_001))).toBeGreaterThan(9_000);
   });
 
   it("caps the burst at one minute's requests after a long idle period", () => {
-    const book = new RateLimiter();
-    expect(book.take(key(1), ann, 2, at(0))).toBe(0);
-    const passed = [1, 2, 3, 4].filter(() => book.take(key(1), ann, 2, at(9_999_999)) === 0);
+    const limiter = new RateLimiter();
+    expect(limiter.take(key(1), ann, 2, at(0))).toBe(0);
+    const passed = [1, 2, 3, 4].filter(() => limiter.take(key(1), ann, 2, at(9_999_999)) === 0);
     expect(passed).toHaveLength(2);
   });
 
   it('counts each requester and each key separately', () => {
-    const book = new RateLimiter();
-    expect(book.take(key(1), ann, 1, at(0))).toBe(0);
-    expect(book.take(key(1), ben, 1, at(0))).toBe(0);
-    expect(book.take(key(2), ann, 1, at(0))).toBe(0);
-    expect(book.take(key(1), ann, 1, at(0))).toBe(60_000);
+    const limiter = new RateLimiter();
+    expect(limiter.take(key(1), ann, 1, at(0))).toBe(0);
+    expect(limiter.take(key(1), ben, 1, at(0))).toBe(0);
+    expect(limiter.take(key(2), ann, 1, at(0))).toBe(0);
+    expect(limiter.take(key(1), ann, 1, at(0))).toBe(60_000);
   });
 
   it('is bounded, and evicts the least recent requester first', () => {
-    const book = new RateLimiter();
-    for (let i = 0; i < 16_384; i++) book.take(key(i), ann, 1, at(0));
-    expect(book.take(key(0), ann, 1, at(1))).toBeGreaterThan(0);
-    book.take(key(99_999), ann, 1, at(1));
-    expect(book.take(key(0), ann, 1, at(1))).toBeGreaterThan(0);
-    expect(book.take(key(1), ann, 1, at(1))).toBe(0);
+    const limiter = new RateLimiter();
+    for (let i = 0; i < 16_384; i++) limiter.take(key(i), ann, 1, at(0));
+    expect(limiter.take(key(0), ann, 1, at(1))).toBeGreaterThan(0);
+    limiter.take(key(99_999), ann, 1, at(1));
+    expect(limiter.take(key(0), ann, 1, at(1))).toBeGreaterThan(0);
+    expect(limiter.take(key(1), ann, 1, at(1))).toBe(0);
   });
 
   it('admits 24 refreshes of a key, then one every ten minutes', () => {
-    const book = new RateLimiter();
-    for (let i = 0; i < 24; i++) expect(book.takeRefresh(key(1), at(0))).toBe(0);
-    expect(book.takeRefresh(key(1), at(0))).toBe(600_000);
-    expect(book.takeRefresh(key(2), at(0))).toBe(0);
-    expect(book.takeRefresh(key(1), at(600_000))).toBe(0);
-    expect(book.takeRefresh(key(1), at(1_199_000))).toBeGreaterThan(0);
-    expect(book.takeRefresh(key(1), at(1_200_000))).toBe(0);
+    const limiter = new RateLimiter();
+    for (let i = 0; i < 24; i++) expect(limiter.takeRefresh(key(1), at(0))).toBe(0);
+    expect(limiter.takeRefresh(key(1), at(0))).toBe(600_000);
+    expect(limiter.takeRefresh(key(2), at(0))).toBe(0);
+    expect(limiter.takeRefresh(key(1), at(600_000))).toBe(0);
+    expect(limiter.takeRefresh(key(1), at(1_199_000))).toBeGreaterThan(0);
+    expect(limiter.takeRefresh(key(1), at(1_200_000))).toBe(0);
   });
 
   it('admits 24 reshare attempts per proposer and epoch', () => {
-    const book = new RateLimiter();
+    const limiter = new RateLimiter();
     const attempt = (proposer: PeerId, epoch: number, ms: number) => () =>
       checkReshareRate(
         { keyId: key(1), name: 'release', epoch } as KeyInfo,
         proposer,
-        book,
+        limiter,
         at(ms),
       );
     for (let i = 0; i < 24; i++) attempt(ann, 0, 0)();
@@ -67,6 +67,6 @@ describe('the rate limiter', () => {
     expect(attempt(ben, 0, 0)).not.toThrow();
     expect(attempt(ann, 1, 0)).not.toThrow();
     expect(attempt(ann, 0, 600_000)).not.toThrow();
-    expect(book.takeRefresh(key(1), at(0))).toBe(0);
+    expect(limiter.takeRefresh(key(1), at(0))).toBe(0);
   });
 });

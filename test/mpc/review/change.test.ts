@@ -6,9 +6,9 @@ import { describe, expect, it } from 'vitest';
 import type { KeyChangeView } from '../../../src/mpc/api/documents.ts';
 import { changeDetails } from '../../../src/mpc/review/change.ts';
 
-type Terms = KeyChangeView['before'];
+type Config = KeyChangeView['before'];
 
-const terms = (holders: readonly string[], rest: Partial<Terms> = {}): Terms => ({
+const config = (holders: readonly string[], rest: Partial<Config> = {}): Config => ({
   threshold: 2,
   parties: holders.map((peerId, i) => ({
     peerId,
@@ -20,12 +20,12 @@ const terms = (holders: readonly string[], rest: Partial<Terms> = {}): Terms => 
   ...rest,
 });
 
-const compare = (before: Terms, after: Terms, called = (peer: string) => peer) =>
+const compare = (before: Config, after: Config, called = (peer: string) => peer) =>
   Object.fromEntries(changeDetails({ before, after }, called).map((row) => [row.name, row.values]));
 
 const HOLDERS = ['attic', 'shed'];
 const rule = (form: string, ...limits: [string, string][]) => ({ form, limits });
-const allowing = (...allow: ReturnType<typeof rule>[]): Terms => terms(HOLDERS, { allow });
+const allowing = (...allow: ReturnType<typeof rule>[]): Config => config(HOLDERS, { allow });
 
 describe('the diff of a rule change', () => {
   it("reveals a limit that is hidden in another limit's value", () => {
@@ -46,7 +46,7 @@ describe('the diff of a rule change', () => {
 
   it('reveals a lookalike name', () => {
     const [before, after] = ['wiki', 'w\u0456ki'].map((aud) => allowing(rule('jws', ['aud', aud])));
-    expect(compare(before as Terms, after as Terms)['may sign']).toEqual([
+    expect(compare(before as Config, after as Config)['may sign']).toEqual([
       'added: jws:aud="w\\u0456ki"',
       'removed: jws:aud=wiki',
     ]);
@@ -60,7 +60,7 @@ describe('the diff of a rule change', () => {
   });
 
   it('distinguishes having no rules from a rule named "anything"', () => {
-    expect(compare(allowing(rule('anything')), terms(HOLDERS))['may sign']).toEqual([
+    expect(compare(allowing(rule('anything')), config(HOLDERS))['may sign']).toEqual([
       'added: ANYTHING (no rules are left)',
       'removed: anything',
     ]);
@@ -72,8 +72,8 @@ describe('the diff of a rule change', () => {
   });
 
   it('shows policy and limits with their old values', () => {
-    const before = terms(HOLDERS, { policy: 'approve', limits: { messageBytes: 64 } });
-    expect(compare(before, terms(HOLDERS, { limits: { perMinute: 5 } }))).toEqual({
+    const before = config(HOLDERS, { policy: 'approve', limits: { messageBytes: 64 } });
+    expect(compare(before, config(HOLDERS, { limits: { perMinute: 5 } }))).toEqual({
       policy: ['auto; was approve'],
       'longest message': ['no limit; was 64 bytes'],
       rate: ['5 requests a minute, each requester; was no limit'],
@@ -83,18 +83,18 @@ describe('the diff of a rule change', () => {
 
 describe('the diff of a host change', () => {
   it('lists each holder once, with its role', () => {
-    expect(compare(terms(['phone', ...HOLDERS]), terms(HOLDERS)).holders).toEqual([
+    expect(compare(config(['phone', ...HOLDERS]), config(HOLDERS)).holders).toEqual([
       '2 of attic, shed; was 2 of attic, phone as delegate, shed',
     ]);
   });
 
   it('distinguishes hosts with the same name by peer ID', () => {
-    const rows = compare(terms(['id1', 'id2']), terms(['id1', 'id3']), () => 'pi');
+    const rows = compare(config(['id1', 'id2']), config(['id1', 'id3']), () => 'pi');
     expect(rows).toMatchObject({ 'new holder': ['pi id3'], 'removed holder': ['pi id2'] });
   });
 
   it('lists a holder that becomes a requester', () => {
-    expect(compare(terms(HOLDERS, { requesters: ['attic'] }), terms(HOLDERS))).toEqual({
+    expect(compare(config(HOLDERS, { requesters: ['attic'] }), config(HOLDERS))).toEqual({
       requesters: ['the holders; was attic'],
       'new requester': ['shed'],
     });

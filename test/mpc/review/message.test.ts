@@ -23,12 +23,12 @@ import { SIGNED, signed } from '../formats/vectors/vectors.ts';
 
 const groupKey = new Uint8Array(32).fill(1);
 
-const rowsOf = (question: MessageInput): Record<string, readonly string[]> =>
+const rowsOf = (input: MessageInput): Record<string, readonly string[]> =>
   Object.fromEntries(
-    messageDetails(question, parseMessage(question)).map(({ name, values }) => [name, values]),
+    messageDetails(input, parseMessage(input)).map(({ name, values }) => [name, values]),
   );
-const rows = (message: Uint8Array | string, shown?: Uint8Array) =>
-  rowsOf({ message: Buffer.from(message), preimage: shown, groupKey });
+const rows = (message: Uint8Array | string, preimage?: Uint8Array) =>
+  rowsOf({ message: Buffer.from(message), preimage, groupKey });
 const hash = (algorithm: string, bytes: Uint8Array = new Uint8Array()): Buffer =>
   createHash(algorithm).update(bytes).digest();
 
@@ -148,16 +148,16 @@ describe('a text', () => {
   it.each(['git commit', 'file signed by minisign'])(
     'is checked against the signed hash before it is shown: %s',
     (name) => {
-      const question = signed(name);
-      const lines = Buffer.from(question.preimage ?? [])
+      const input = signed(name);
+      const lines = Buffer.from(input.preimage ?? [])
         .toString()
         .replace(/\n$/, '')
         .split('\n');
-      expect(rowsOf(question).text).toEqual(lines.map((line) => `| ${line}`));
-      const forged = rowsOf({ ...question, preimage: Buffer.from('harmless') });
+      expect(rowsOf(input).text).toEqual(lines.map((line) => `| ${line}`));
+      const forged = rowsOf({ ...input, preimage: Buffer.from('harmless') });
       expect(forged.text).toBeUndefined();
       expect(forged.warning).toEqual([expect.stringContaining('does NOT have this hash')]);
-      expect(rowsOf({ ...question, preimage: undefined }).warning).toEqual([
+      expect(rowsOf({ ...input, preimage: undefined }).warning).toEqual([
         expect.stringContaining('only the hash'),
       ]);
     },
@@ -165,18 +165,18 @@ describe('a text', () => {
 });
 
 it("minisign's second approval shows the comment and the file that it belongs to", () => {
-  const question = signed('comment of minisign');
-  const digest = hash('blake2b512', question.preimage);
+  const input = signed('comment of minisign');
+  const digest = hash('blake2b512', input.preimage);
   const known = {
     'trusted comment': ['| file:file.txt'],
     'BLAKE2b-512': [digest.toString('hex')],
   };
-  expect(rowsOf(question)).toMatchObject({
+  expect(rowsOf(input)).toMatchObject({
     ...known,
     text: expect.arrayContaining(['| Origin: lab']),
   });
-  expect(rowsOf({ ...question, preimage: digest })).toMatchObject(known);
-  expect(rowsOf({ ...question, preimage: digest }).text).toBeUndefined();
+  expect(rowsOf({ ...input, preimage: digest })).toMatchObject(known);
+  expect(rowsOf({ ...input, preimage: digest }).text).toBeUndefined();
 });
 
 it('an OpenPGP signature shows its user ID and all subpackets', () => {
@@ -185,8 +185,8 @@ it('an OpenPGP signature shows its user ID and all subpackets', () => {
     'certified key': ['this key'],
   });
   const subpackets = Uint8Array.of(5, 9, 0, 0, 0, 1, 2, 0x80 | 99, 7, 9, 1);
-  const shown = encodeOpenPgpPreimage(Buffer.from('a\r\nb'), { type: 1, subpackets });
-  expect(rows(hash('sha512', shown), shown)).toMatchObject({
+  const preimage = encodeOpenPgpPreimage(Buffer.from('a\r\nb'), { type: 1, subpackets });
+  expect(rows(hash('sha512', preimage), preimage)).toMatchObject({
     subpackets: [
       'key expires after: 1 seconds',
       'type 99 (critical): (hex 07)',

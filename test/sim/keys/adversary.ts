@@ -15,10 +15,10 @@ import {
   type Change,
   type Config,
   describeLink,
+  type KeySpec,
   Ledger,
   type Link,
   NAMES,
-  type ShortTerms,
 } from './ledger.ts';
 import type { World } from './world.ts';
 
@@ -55,7 +55,7 @@ export class Adversary {
     const ahead = configs
       .filter(({ number }) => number === newest)
       .flatMap((config) => [...world.ledger.reachable(config).values()]);
-    const isAllowed = ahead.length > 0 && ahead.every(({ terms }) => world.isViable(terms));
+    const isAllowed = ahead.length > 0 && ahead.every(({ spec }) => world.isViable(spec));
     if (isAllowed && world.honest().length >= 2) world.log(`${name} is corrupted`);
     else world.faulty.delete(name);
   }
@@ -72,9 +72,9 @@ export class Adversary {
       const [link, change] = [links.at(-1), changes.at(-1)];
       // The old release trusted session results, which it checked elsewhere, so send only
       // certificates.
-      const way = world.version.isRelease ? 'certificate' : rng.pick(WAYS);
-      if (way === 'session' && link !== undefined) await world.conclude(host, link, change);
-      else if (way === 'change' && change !== undefined) await world.announce(host, change);
+      const channel = world.version.isRelease ? 'certificate' : rng.pick(CHANNELS);
+      if (channel === 'session' && link !== undefined) await world.conclude(host, link, change);
+      else if (channel === 'change' && change !== undefined) await world.announce(host, change);
       else await world.send(host, certificate, rng.pick([...faulty]));
     }
   }
@@ -103,20 +103,20 @@ export class Adversary {
   #chooseChanges(base: View | undefined): Change[] {
     const world = this.#world;
     const { rng, ledger } = world;
-    const known = base === undefined ? [] : world.judge.changesOf(base);
+    const known = base === undefined ? [] : world.checker.changesOf(base);
     const changes = known.slice(0, rng.pick([0, 0, 1, 2, 99, 99, 99]));
     for (let more = rng.pick([0, 0, 1, 2, 3]); more > 0; more--) {
       const last = this.#endOf(changes);
-      if (last.terms === null) break;
+      if (last.spec === null) break;
       const agreed = ledger.changesFrom(last).filter((change) => ledger.isAgreed(change));
-      const loose = base?.config.terms && { ...base.config.terms, rules: LOOSE_RULES };
-      if (loose && world.isCaptured(last.terms) && rng.chance(0.7)) {
+      const loose = base?.config.spec && { ...base.config.spec, rules: LOOSE_RULES };
+      if (loose && world.isCaptured(last.spec) && rng.chance(0.7)) {
         // The faulty hosts have a quorum here, and keep that configuration until the last change.
-        changes.push(ledger.change(last, more > 1 ? last.terms : loose));
+        changes.push(ledger.change(last, more > 1 ? last.spec : loose));
       } else if (agreed.length > 0 && rng.chance(0.6)) changes.push(rng.pick(agreed));
       else
         changes.push(
-          ledger.change(last, loose && rng.chance(0.5) ? loose : world.wish(last.terms)),
+          ledger.change(last, loose && rng.chance(0.5) ? loose : world.randomSpec(last.spec)),
         );
     }
     if (rng.chance(0.1) && ledger.changes.length > 0) changes.push(rng.pick(ledger.changes));
@@ -153,17 +153,17 @@ export class Adversary {
   #takeOver(changes: Change[], links: Link[]): void {
     const { rng, ledger, faulty } = this.#world;
     const holders = NAMES.filter((name) => faulty.has(name));
-    const terms = { threshold: 2, holders, rules: LOOSE_RULES };
+    const spec = { threshold: 2, holders, rules: LOOSE_RULES };
     const previous = links.at(-1) ?? ledger.firstLink;
     const last = this.#endOf(changes);
-    if (last.terms !== null) changes.push(ledger.change(last, terms));
+    if (last.spec !== null) changes.push(ledger.change(last, spec));
     const former = holders.filter((name) => previous.holders.includes(name));
     const dealers = former.length >= previous.threshold ? former : holders;
     links.push(
       ledger.deal({
         threshold: 2,
         holders,
-        seats: holders,
+        participants: holders,
         dealers: dealers.slice(0, previous.threshold),
         previous,
         proposer: rng.pick(holders),
@@ -196,10 +196,10 @@ export class Adversary {
     const world = this.#world;
     const { rng, ledger } = world;
     const link = ledger.sessions.findLast((one) => !ledger.isComplete(one));
-    const signer = link?.seats.find((name) => ledger.hasStatement(link, name));
+    const signer = link?.participants.find((name) => ledger.hasStatement(link, name));
     if (link === undefined || signer === undefined) return;
     const gap = rng.pick(['left out', 'duplicated', 'replayed'] as const);
-    const statements = link.seats.flatMap((name) => {
+    const statements = link.participants.flatMap((name) => {
       if (ledger.hasStatement(link, name)) return ledger.statement(link, name);
       if (gap === 'duplicated') return ledger.statement(link, signer);
       const earlier = ledger.sessions.findLast(({ attested }) => attested.has(name));
@@ -214,13 +214,13 @@ export class Adversary {
   #addOtherKey(links: Uint8Array[], changes: AgreedChange[]): void {
     const world = this.#world;
     const { rng, ledger, faulty, nowMs } = world;
-    const terms = ledger.firstConfig.terms as ShortTerms;
-    const { threshold, holders } = terms;
-    this.#otherKey ??= new Ledger('other', terms, faulty);
+    const spec = ledger.firstConfig.spec as KeySpec;
+    const { threshold, holders } = spec;
+    this.#otherKey ??= new Ledger('other', spec, faulty);
     const other = this.#otherKey;
     world.log('... and a part of another key');
     if (rng.chance(0.5)) {
-      const change = other.change(other.firstConfig, { ...terms, rules: LOOSE_RULES });
+      const change = other.change(other.firstConfig, { ...spec, rules: LOOSE_RULES });
       for (const name of holders) other.consent(change, name, nowMs);
       changes.unshift(other.withConsents(change, nowMs));
       return;
@@ -228,7 +228,7 @@ export class Adversary {
     const link = other.deal({
       threshold,
       holders,
-      seats: holders,
+      participants: holders,
       dealers: holders.slice(0, threshold),
       previous: other.firstLink,
       proposer: rng.pick(holders),
@@ -244,4 +244,4 @@ export class Adversary {
 }
 
 /** The keyring's entry points, repeated to weight the choice. */
-const WAYS = ['certificate', 'certificate', 'certificate', 'session', 'change'] as const;
+const CHANNELS = ['certificate', 'certificate', 'certificate', 'session', 'change'] as const;

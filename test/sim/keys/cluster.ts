@@ -37,14 +37,14 @@ import type { SeedResult } from '../seeds.ts';
 import { Violation } from '../violation.ts';
 
 /** The messages that can carry a certificate. */
-const WAYS = [
+const CHANNELS = [
   'an unknown session',
   'a finished session',
   'a pull',
   'a state request',
   'a state response',
 ] as const;
-type Way = (typeof WAYS)[number];
+type Channel = (typeof CHANNELS)[number];
 
 export const NO_CLUSTER_STATS = { offers: 0, forks: 0, signatures: 0, refusals: 0 };
 type Stats = typeof NO_CLUSTER_STATS;
@@ -63,7 +63,10 @@ class Campaign {
   /** Every link (signed result of a key generation, refresh or reshare) so far, oldest first. */
   readonly #links: Uint8Array[] = [];
   /** The certificate that faulty hosts return to each requester. */
-  readonly #answers = new Map<PeerId, { readonly way: Way; readonly certificate: Uint8Array }>();
+  readonly #responses = new Map<
+    PeerId,
+    { readonly channel: Channel; readonly certificate: Uint8Array }
+  >();
 
   constructor(seed: number) {
     this.#rng = createRng(seed);
@@ -77,7 +80,7 @@ class Campaign {
     return this.#scene.nodes.filter(({ name }) => FAULTY.includes(name));
   }
 
-  get #terms(): KeyConfig {
+  get #config(): KeyConfig {
     return this.#agreed.at(-1) as KeyConfig;
   }
 
@@ -102,16 +105,16 @@ class Campaign {
       await this.#settle(1);
       approves = false;
       await this.#tighten();
-      for (const way of rng.shuffled(WAYS)) {
-        await this.#deliver(rng.pick(this.#honest), this.#forge(), way);
-        this.#checkTerms();
+      for (const channel of rng.shuffled(CHANNELS)) {
+        await this.#deliver(rng.pick(this.#honest), this.#forge(), channel);
+        this.#checkConfig();
       }
       await this.#askForLooseRules();
       await this.#checkSigning();
       await this.#forkAndResolve();
       await this.#refresh();
       await this.#scene.restart(rng.pick(this.#honest));
-      this.#checkTerms();
+      this.#checkConfig();
       await this.#checkSigning();
     } finally {
       await this.#scene.cluster.stop();
@@ -126,14 +129,14 @@ class Campaign {
     const { direct, tags } = deps;
     const handle: Direct['handle'] = (topic, handler) =>
       direct.handle(topic, async (from, body) => {
-        const { way, certificate } = this.#answers.get(from) ?? {};
+        const { channel, certificate } = this.#responses.get(from) ?? {};
         if (topic === TOPICS.keyState) {
           const { state } = keyStateWire.readRequest(body);
-          const isLie = way === 'a state response' && certificate !== undefined;
+          const isLie = channel === 'a state response' && certificate !== undefined;
           return keyStateWire.response(isLie ? { state, certificate } : { state });
         }
         if (topic !== TOPICS.certificates) return handler(from, body);
-        const certificates = way === 'a pull' && certificate !== undefined ? [certificate] : [];
+        const certificates = channel === 'a pull' && certificate !== undefined ? [certificate] : [];
         return wire.certsAnswer({ certificates, retirements: [], more: false });
       });
     return {
@@ -155,7 +158,7 @@ class Campaign {
     const hasShare = ({ party }: TestNode): boolean =>
       party.key(key).epoch === epoch && party.key(key).status === 'active';
     await until('all hosts have their shares', () => this.#scene.nodes.every(hasShare));
-    this.#checkTerms();
+    this.#checkConfig();
   }
 
   /** The three honest operators add a limit on the message size. */
@@ -164,7 +167,7 @@ class Campaign {
     this.lines.push(`the operators allow ${limits.messageBytes} bytes`);
     const request = { key, limits, timeoutMs: TIMEOUT_MS };
     await Promise.all(this.#honest.map(({ party }) => party.changeRules(request, forever())));
-    this.#agreed.push({ ...this.#terms, limits });
+    this.#agreed.push({ ...this.#config, limits });
     await this.#settle(1);
   }
 
@@ -198,7 +201,7 @@ class Campaign {
     const rng = this.#rng;
     const kept = rng.pick([0, 0, 1, 2]);
     const changes = entryAt(this.#scene.nodes[0]).state.changes.slice(0, kept);
-    const { limits: _limits, ...loose } = this.#terms;
+    const { limits: _limits, ...loose } = this.#config;
     let before = this.#agreed[kept] as KeyConfig;
     for (let left = rng.pick([0, 1, 3, 4]); left > 0; left--) {
       const after = left === 1 ? loose : { ...before, limits: { perMinute: 100 + left } };
@@ -210,12 +213,12 @@ class Campaign {
   }
 
   /** Has a faulty host deliver a certificate, and waits until the keyring has processed it. */
-  async #deliver(to: TestNode, certificate: Uint8Array, way: Way): Promise<void> {
+  async #deliver(to: TestNode, certificate: Uint8Array, channel: Channel): Promise<void> {
     const from = this.#rng.pick(this.#faulty);
-    this.lines.push(`${from.name} sends ${to.name} a certificate in ${way}`);
+    this.lines.push(`${from.name} sends ${to.name} a certificate in ${channel}`);
     this.stats.offers++;
     // Restart the host, because a session that is still in memory would consume the message.
-    if (way === 'a finished session') await this.#scene.restart(to);
+    if (channel === 'a finished session') await this.#scene.restart(to);
     const { keyring } = to.deps;
     const { add, addEpoch } = keyring;
     let hasArrived = false;
@@ -226,40 +229,45 @@ class Campaign {
     keyring.add = (bytes, source) => watch(bytes, add.call(keyring, bytes, source));
     keyring.addEpoch = (id, bytes, agreed) =>
       watch(bytes, addEpoch.call(keyring, id, bytes, agreed));
-    this.#answers.set(to.peerId, { way, certificate });
+    this.#responses.set(to.peerId, { channel, certificate });
     // Retry, because a host starts no pull while an earlier one from that peer is running.
     for (let tries = 0; !hasArrived; tries++) {
-      if (tries === 300) throw new Violation('LIVENESS', `no certificate arrives in ${way}`);
-      await this.#provoke(from, to, certificate, way);
+      if (tries === 300) throw new Violation('LIVENESS', `no certificate arrives in ${channel}`);
+      await this.#provoke(from, to, certificate, channel);
       if (!hasArrived) await sleep(100);
     }
-    this.#answers.delete(to.peerId);
+    this.#responses.delete(to.peerId);
     Object.assign(keyring, { add, addEpoch });
   }
 
-  async #provoke(from: TestNode, to: TestNode, certificate: Uint8Array, way: Way): Promise<void> {
+  async #provoke(
+    from: TestNode,
+    to: TestNode,
+    certificate: Uint8Array,
+    channel: Channel,
+  ): Promise<void> {
     const { keyId, sid } = entryAt(to).key;
     const request = (...message: [Parameters<Direct['request']>[1], Uint8Array]) =>
       from.deps.direct.request(to.peerId, ...message);
-    if (way === 'a state request') {
+    if (channel === 'a state request') {
       const state = { config: UNKNOWN, link: sid };
       await request(TOPICS.keyState, keyStateWire.request({ keyId, state, certificate }));
-    } else if (way === 'a state response') {
+    } else if (channel === 'a state response') {
       // `key trust` first compares with every peer, and then fails because none has this hash.
       const error = await failureOf(to.party.trustKey({ key, configHash: UNKNOWN }));
       if (error !== 'NOT_FOUND') throw new Violation('ANSWER', `key trust ended with ${error}`);
-    } else if (way === 'a pull') {
+    } else if (channel === 'a pull') {
       to.party.peerConnected(from.peerId);
     } else {
-      const session = way === 'a finished session' ? sid : UNKNOWN;
+      const session = channel === 'a finished session' ? sid : UNKNOWN;
       await request(TOPICS.message, wire.message(session, pack('certificate', certificate)));
     }
   }
 
   /** The faulty hosts propose a change with their own two consents, each sent twice. */
   async #askForLooseRules(): Promise<void> {
-    const { limits: _limits, ...loose } = this.#terms;
-    const { body, consents } = this.#change(this.#agreed.length - 1, this.#terms, loose);
+    const { limits: _limits, ...loose } = this.#config;
+    const { body, consents } = this.#change(this.#agreed.length - 1, this.#config, loose);
     const message = encodeChanges([{ body, consents: [...consents, ...consents], denials: [] }]);
     this.lines.push('the adversary asks for loose rules');
     for (const { peerId } of this.#honest) {
@@ -271,27 +279,27 @@ class Campaign {
   async #forkAndResolve(): Promise<void> {
     const rng = this.#rng;
     const [winner, loser] = rng.shuffled(this.#honest) as [TestNode, TestNode];
-    const before = this.#terms;
+    const before = this.#config;
     const number = this.#agreed.length - 1;
     const rate = (perMinute: number): KeyConfig => ({
       ...before,
       limits: { ...before.limits, perMinute },
     });
     // A host ignores the changes in a message for a session that it knows.
-    const ways = WAYS.filter((way) => way !== 'a finished session');
+    const channels = CHANNELS.filter((channel) => channel !== 'a finished session');
     // Without the partition, the others might learn the loser's change first.
     const others = this.#honest.filter((node) => node !== loser);
     const partition = (isApart: boolean): void => {
       for (const { peerId } of others) this.#scene.cluster.net.cut(loser.peerId, peerId, isApart);
     };
     partition(true);
-    for (const [node, terms] of [
+    for (const [node, config] of [
       [loser, rate(50)],
       [winner, rate(60)],
     ] as const) {
-      const changes = [this.#change(number, before, terms, node)];
-      await this.#deliver(node, encode({ v: 3, links: this.#links, changes }), rng.pick(ways));
-      if (!sameKeyConfig(entryAt(node).key, terms)) {
+      const changes = [this.#change(number, before, config, node)];
+      await this.#deliver(node, encode({ v: 3, links: this.#links, changes }), rng.pick(channels));
+      if (!sameKeyConfig(entryAt(node).key, config)) {
         throw new Violation('LIVENESS', `${node.name} ignored an agreed change`);
       }
     }
@@ -317,10 +325,10 @@ class Campaign {
     await this.#settle(1);
   }
 
-  #checkTerms(): void {
+  #checkConfig(): void {
     for (const node of this.#honest) {
       const entry = entryAt(node);
-      if (entry.changeCount === this.#agreed.length - 1 && sameKeyConfig(entry.key, this.#terms))
+      if (entry.changeCount === this.#agreed.length - 1 && sameKeyConfig(entry.key, this.#config))
         continue;
       throw new Violation(
         'ROLLBACK',

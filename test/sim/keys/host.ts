@@ -11,7 +11,7 @@ import type { StoredShare } from '../../../src/mpc/keys/keystore.ts';
 import { encodeAttestation } from '../../../src/mpc/protocols/dkg/attestation.ts';
 import { memoryKeyValue, testClock } from '../../support/world.ts';
 import { Violation } from '../violation.ts';
-import { type Config, configOf, type Ledger, type Link, peerOf, shortTerms } from './ledger.ts';
+import { type Config, configOf, type Ledger, type Link, peerOf, specOf } from './ledger.ts';
 import type { Entry, Program, Version } from './program.ts';
 
 /** The encoded parts of a certificate. */
@@ -35,7 +35,7 @@ export interface View extends Parts {
 
 interface Backup {
   readonly disk: ReadonlyMap<string, Uint8Array>;
-  readonly owed: ReadonlySet<Link>;
+  readonly storedLinks: ReadonlySet<Link>;
 }
 
 /** The prefixes of the keystore's rows. */
@@ -51,9 +51,9 @@ export class Host {
   /** The state that the checker saw last. Undefined while the host does not know the key. */
   view: View | undefined;
   /** The links whose shares the host has stored. Restoring a backup resets the set. */
-  owed = new Set<Link>();
+  storedLinks = new Set<Link>();
   /** The ids of all configurations that the host has had or passed through. */
-  readonly had = new Set<string>();
+  readonly seenConfigs = new Set<string>();
   /** Whether a threshold of faulty former holders made the host accept a forged history. */
   isMisled = false;
   isRestored = false;
@@ -68,13 +68,13 @@ export class Host {
    * The next disk fault: how many writes succeed first, and whether the failed write still
    * persists.
    */
-  #fault: { after: number; readonly lands: boolean } | undefined;
+  #fault: { after: number; readonly persists: boolean } | undefined;
 
   constructor(name: string, version: Version, ledger: Ledger) {
     this.name = name;
     this.#version = version;
     this.#ledger = ledger;
-    this.had.add(ledger.firstConfig.id);
+    this.seenConfigs.add(ledger.firstConfig.id);
   }
 
   get program(): Program {
@@ -96,8 +96,8 @@ export class Host {
     });
   }
 
-  failWrite(after: number, lands: boolean): void {
-    this.#fault = { after, lands };
+  failWrite(after: number, persists: boolean): void {
+    this.#fault = { after, persists };
   }
 
   cancelFault(): void {
@@ -105,28 +105,28 @@ export class Host {
   }
 
   takeBackup(): void {
-    this.backup = { disk: new Map(this.#disk), owed: new Set(this.owed) };
+    this.backup = { disk: new Map(this.#disk), storedLinks: new Set(this.storedLinks) };
   }
 
   /** Replaces the disk with a backup. The caller starts the host afterwards. */
-  restore({ disk, owed }: Backup): void {
+  restore({ disk, storedLinks }: Backup): void {
     this.#disk = new Map(disk);
-    this.owed = new Set(owed);
+    this.storedLinks = new Set(storedLinks);
     this.backup = undefined;
     this.isRestored = true;
   }
 
   /** Reads the process's current state. Returns {@link view} itself if the entry is unchanged. */
-  look(): View | undefined {
+  readState(): View | undefined {
     const entry = this.program.entry();
     if (entry === undefined) return undefined;
     if (entry === this.view?.entry) return this.view;
     const link = this.#ledger.linkOf(entry.key.sid);
     if (link === undefined) throw new Violation('FORGED', `${this.name} has another key's link`);
-    const terms = entry.retirement === undefined ? shortTerms(entry.key) : null;
+    const spec = entry.retirement === undefined ? specOf(entry.key) : null;
     return {
       entry,
-      config: configOf(this.program.changeCount(), terms),
+      config: configOf(this.program.changeCount(), spec),
       link,
       ...partsOf(entry.certificate),
     };
@@ -140,7 +140,7 @@ export class Host {
     const attached = encodeAttestation({ keyId, transcript, public: outcome });
     const stored = { share: { index, signingShare }, epoch: link.epoch, attached };
     await this.program.keystore.putPending(link.sid, stored, () => true);
-    this.owed.add(link);
+    this.storedLinks.add(link);
   }
 
   /** Returns the link of the share that the host would sign with. */
@@ -179,7 +179,7 @@ export class Host {
       if (fault === undefined || fault.after-- > 0) return operation();
       this.#fault = undefined;
       this.hasFailed = true;
-      if (fault.lands) await operation();
+      if (fault.persists) await operation();
       throw new BzzzError('DISK_FAILED', 'simulated write failure');
     };
     return {

@@ -46,7 +46,7 @@ function fail(invariant: Invariant, message: string): never {
   throw new Violation(invariant, message);
 }
 
-export class Judge {
+export class Checker {
   readonly #world: World;
   /** The certificates that each host has received, with their senders. */
   readonly #received = new Map<Host, Evidence[]>();
@@ -63,7 +63,7 @@ export class Judge {
     const received = this.#received.get(host) ?? [];
     received.push(evidence);
     this.#received.set(host, received);
-    const [before, after] = [host.view, host.look()];
+    const [before, after] = [host.view, host.readState()];
     if (after === before) return false;
     this.#checkStep(host, after, evidence);
     if (before !== undefined && after !== undefined) this.#checkExpiry(host, before, after);
@@ -72,7 +72,7 @@ export class Judge {
 
   /** @param hasFailed whether a write failed before the restart. It may have persisted anyway. */
   checkRestart(host: Host, hasFailed: boolean): void {
-    const [before, after] = [host.view, host.look()];
+    const [before, after] = [host.view, host.readState()];
     const isSame = after?.config.id === before?.config.id && after?.link === before?.link;
     if (!isSame && !hasFailed) fail('DURABLE', `a restart changed the state of ${host.name}`);
     if (after !== before) this.#checkStep(host, after, { from: 'its disk' });
@@ -85,29 +85,29 @@ export class Judge {
   async checkShares(host: Host, isUpdated: boolean): Promise<void> {
     const { name, view } = host;
     if (view === undefined || this.#world.version.isRelease) return;
-    for (const link of host.owed) {
+    for (const link of host.storedLinks) {
       const isKept = await host.hasShare(link);
       const isPast = link.epoch < view.link.epoch;
       if (!isKept && !isPast) fail('ERASURE', `${name} erased its share of ${describeLink(link)}`);
       // A holder without the new share keeps its stale one until `key repair` replaces it.
       const isStale =
         view.link.holders.includes(name) &&
-        !host.owed.has(view.link) &&
+        !host.storedLinks.has(view.link) &&
         (await host.activeShare()) === link;
       if (isKept && isPast && isUpdated && !isStale) {
         fail('ERASURE', `${name} still has a share of ${describeLink(link)}`);
       }
-      if (!isKept) host.owed.delete(link);
+      if (!isKept) host.storedLinks.delete(link);
     }
-    if (!isUpdated || view.config.terms === null) return;
+    if (!isUpdated || view.config.spec === null) return;
     const signs = host.program.shareStatus() === 'active';
     if (signs && (await host.activeShare()) !== view.link) {
       fail('SPLIT', `${name} would sign with a share that is not of ${describeLink(view.link)}`);
     }
-    if (!signs && host.owed.has(view.link)) {
+    if (!signs && host.storedLinks.has(view.link)) {
       fail('SPLIT', `${name} does not use its share of ${describeLink(view.link)}`);
     }
-    const unknown = [...view.link.attested.values()].find((id) => !host.had.has(id));
+    const unknown = [...view.link.attested.values()].find((id) => !host.seenConfigs.has(id));
     if (signs && unknown !== undefined) {
       fail('DEALING', `${name} uses a share dealt under ${unknown}, which it never had`);
     }
@@ -117,11 +117,11 @@ export class Judge {
   async checkCluster(): Promise<void> {
     const world = this.#world;
     const views = world.sound().map(({ view }) => view);
-    if (views.length === 0 || views.some(({ config }) => config.terms === null)) return;
+    if (views.length === 0 || views.some(({ config }) => config.spec === null)) return;
     const epoch = Math.max(...views.map(({ link }) => link.epoch));
     const newest = new Set(views.map(({ link }) => link).filter((link) => link.epoch === epoch));
     if (newest.size > 1) world.reached.add('rival links');
-    for (const link of newest) if (await this.#isWhole(link)) return;
+    for (const link of newest) if (await this.#hasAllShares(link)) return;
     fail('SPLIT', `no link of epoch ${epoch} has the shares of all its honest holders`);
   }
 
@@ -133,7 +133,7 @@ export class Judge {
     );
   }
 
-  async #isWhole(link: Link): Promise<boolean> {
+  async #hasAllShares(link: Link): Promise<boolean> {
     for (const host of this.#world.sound(link.holders)) {
       if (!host.isRestored && !(await host.hasShare(link))) return false;
     }
@@ -150,7 +150,7 @@ export class Judge {
     world.log(`${name} is back at ${view.config.id}, ${describeLink(view.link)}`);
     const forged = this.changesOf(view).find(({ consents }) => consents.size === 0);
     if (forged === undefined || host.isMisled) return;
-    if (!world.isCaptured(forged.from.terms)) {
+    if (!world.isCaptured(forged.from.spec)) {
       fail('FORGED', `${name} had stored a step that no honest host signed`);
     }
     host.isMisled = true;
@@ -167,13 +167,13 @@ export class Judge {
     host.view = after;
     world.log(`${name} learns from ${evidence.from}: ${config.id}, ${describeLink(link)}`);
     const changes = this.changesOf(after);
-    for (const { to } of changes) host.had.add(to.id);
+    for (const { to } of changes) host.seenConfigs.add(to.id);
 
     const reachable = ledger.reachable(before.config);
     const isStep = reachable.has(config.id);
     // Signatures cannot protect a host once faulty hosts have a quorum in a reachable
     // configuration.
-    const isExposed = [...reachable.values()].some(({ terms }) => world.isCaptured(terms));
+    const isExposed = [...reachable.values()].some(({ spec }) => world.isCaptured(spec));
     const isForged =
       link.attested.size === 0 || changes.some(({ consents }) => consents.size === 0);
     if (version.isRelease && (known === undefined || isExposed || host.isMisled)) {
@@ -186,7 +186,7 @@ export class Judge {
     }
     if (link.epoch < before.link.epoch) fail('EPOCH', `${name} went back to ${describeLink(link)}`);
     if (!ledger.isComplete(link)) fail('FORGED', `${name} accepted a link that lacks a statement`);
-    if (config.terms !== null && !sameHolders(config.terms, link)) {
+    if (config.spec !== null && !sameHolders(config.spec, link)) {
       fail('FORGED', `${name} accepted a link with other holders than ${config.id}`);
     }
     if (!changes.every((change) => ledger.isAgreed(change))) {
@@ -198,7 +198,7 @@ export class Judge {
       world.reached.add('misled hosts');
     }
     this.#checkGrowth(name, after, changes);
-    if (config.terms === null) world.reached.add('retirements');
+    if (config.spec === null) world.reached.add('retirements');
     if (!sameHolders(link, before.link)) world.reached.add('reshares');
     if (link !== before.link && link.epoch === before.link.epoch) {
       world.reached.add('switches to a rival link');
@@ -222,7 +222,7 @@ export class Judge {
     // So many genuine refresh links arrived that the changes no longer fit.
     const knownBytes = sizeOf(before.changes.flatMap(({ body, consents }) => [body, ...consents]));
     const isFull = sizeOf(partsOf(certificate).links) + knownBytes > this.#world.version.maxBytes;
-    const isRefreshed = known.every(({ to }) => to.terms && sameHolders(to.terms, after.link));
+    const isRefreshed = known.every(({ to }) => to.spec && sameHolders(to.spec, after.link));
     return isFull && keepsHolders && isRefreshed ? 'ROLLBACK_WHEN_FULL' : 'ROLLBACK';
   }
 
@@ -230,9 +230,7 @@ export class Judge {
   #checkGrowth(name: string, view: View, changes: readonly Change[]): void {
     const { isRelease, maxBytes } = this.#world.version;
     const { length } = view.entry.certificate;
-    const reshares = changes.filter(
-      ({ from, to }) => to.terms && !sameHolders(from.terms, to.terms),
-    );
+    const reshares = changes.filter(({ from, to }) => to.spec && !sameHolders(from.spec, to.spec));
     const hasSpareLinks = view.links.length > 2 * (reshares.length + 1);
     if (hasSpareLinks && (!isRelease || length + CHANGE_BYTES > maxBytes)) {
       fail('GROWTH', `${name} stores ${view.links.length} links in ${length} bytes`);
@@ -241,7 +239,7 @@ export class Judge {
     if (length > maxBytes) fail('GROWTH', `${name} stores ${length} bytes, more than a record`);
     for (const [i, { from }] of changes.entries()) {
       const count = view.changes[i]?.consents.length;
-      if (count !== from.terms.threshold) fail('GROWTH', `${name} stores ${count} consents`);
+      if (count !== from.spec.threshold) fail('GROWTH', `${name} stores ${count} consents`);
     }
   }
 
@@ -255,14 +253,14 @@ export class Judge {
     const { ledger } = world;
     const change = this.changesOf(after).at(-1);
     if (world.version.isRelease || after.config.id === before.config.id || !change) return;
-    const { terms } = change.from;
-    if (change.to.terms !== null && !sameHolders(change.to.terms, terms)) return;
+    const { spec } = change.from;
+    if (change.to.spec !== null && !sameHolders(change.to.spec, spec)) return;
     // Skip a change that a later agreed change builds on.
     if (ledger.changesFrom(change.to).some((next) => ledger.isAgreed(next))) return;
     const oldestMs = host.clock.wallMs() - CLOCK_TOLERANCE_MS;
     const isFresh = (name: string): boolean =>
       world.faulty.has(name) || (change.consents.get(name)?.untilMs ?? 0) >= oldestMs;
-    if (terms.holders.filter(isFresh).length >= terms.threshold) return;
+    if (spec.holders.filter(isFresh).length >= spec.threshold) return;
     world.reached.add('expired consents');
     const hasDelivered = (name: string): boolean =>
       (this.#received.get(host) ?? []).some(
@@ -271,8 +269,8 @@ export class Judge {
           certificate !== undefined &&
           partsOf(certificate).changes.some(({ body }) => ledger.changeOf(body) === change),
       );
-    const standing = terms.holders.filter((name) => isFresh(name) || hasDelivered(name));
-    if (standing.length >= terms.threshold) return;
+    const supporters = spec.holders.filter((name) => isFresh(name) || hasDelivered(name));
+    if (supporters.length >= spec.threshold) return;
     fail('EXPIRY', `${host.name} moved to ${after.config.id} on expired consents`);
   }
 }

@@ -44,7 +44,7 @@ export interface Holders {
 }
 
 /** A simplified key configuration, in which one number represents all the rules. */
-export interface ShortTerms extends Holders {
+export interface KeySpec extends Holders {
   readonly rules: number;
 }
 
@@ -52,11 +52,11 @@ export interface ShortTerms extends Holders {
 export interface Config {
   readonly id: string;
   readonly number: number;
-  readonly terms: ShortTerms | null;
+  readonly spec: KeySpec | null;
 }
 
 export interface Change {
-  readonly from: Config & { readonly terms: ShortTerms };
+  readonly from: Config & { readonly spec: KeySpec };
   readonly to: Config;
   readonly open: DecodedChange;
   /** The latest consent of each host that consented while it was honest. */
@@ -67,7 +67,7 @@ export interface Link extends Holders {
   readonly sid: SessionId;
   readonly epoch: number;
   /** The hosts that must sign: the new holders, then the departing holders that take part. */
-  readonly seats: readonly string[];
+  readonly participants: readonly string[];
   readonly previous: Link | undefined;
   /** The change that this reshare implements. */
   readonly change: Change | undefined;
@@ -81,7 +81,7 @@ export interface Link extends Holders {
 }
 
 export interface Dealing extends Holders {
-  readonly seats: readonly string[];
+  readonly participants: readonly string[];
   readonly dealers: readonly string[];
   readonly previous: Link;
   readonly proposer: string;
@@ -95,10 +95,10 @@ const holdersId = ({ threshold, holders }: Holders): string =>
 
 export const sameHolders = (a: Holders, b: Holders): boolean => holdersId(a) === holdersId(b);
 
-export const configOf = (number: number, terms: ShortTerms | null): Config => ({
-  id: terms === null ? 'retired' : `#${number} ${holdersId(terms)} rules ${terms.rules}`,
+export const configOf = (number: number, spec: KeySpec | null): Config => ({
+  id: spec === null ? 'retired' : `#${number} ${holdersId(spec)} rules ${spec.rules}`,
   number,
-  terms,
+  spec,
 });
 
 export const describeLink = (link: Link): string =>
@@ -107,15 +107,15 @@ export const describeLink = (link: Link): string =>
 const partiesOf = ({ holders }: Holders) =>
   holders.map((name, i) => ({ peerId: peerOf(name), index: i + 1, role: 'persistent' as const }));
 
-export const fullTerms = (terms: ShortTerms): KeyConfig => ({
-  threshold: terms.threshold,
-  parties: partiesOf(terms),
-  requesters: terms.holders.map(peerOf),
+export const keyConfigFor = (spec: KeySpec): KeyConfig => ({
+  threshold: spec.threshold,
+  parties: partiesOf(spec),
+  requesters: spec.holders.map(peerOf),
   policy: 'auto',
-  ...(terms.rules === 0 ? {} : { limits: { perMinute: terms.rules } }),
+  ...(spec.rules === 0 ? {} : { limits: { perMinute: spec.rules } }),
 });
 
-export const shortTerms = ({ threshold, parties, limits }: KeyConfig): ShortTerms => ({
+export const specOf = ({ threshold, parties, limits }: KeyConfig): KeySpec => ({
   threshold,
   holders: parties.map(({ peerId }) => nameOf(peerId)),
   rules: limits?.perMinute ?? 0,
@@ -153,19 +153,19 @@ export class Ledger {
    * Generates a key.
    * @param faulty the faulty hosts. The caller adds to this set over time.
    */
-  constructor(name: string, terms: ShortTerms, faulty: ReadonlySet<string>) {
+  constructor(name: string, spec: KeySpec, faulty: ReadonlySet<string>) {
     this.#faulty = faulty;
-    this.firstConfig = configOf(0, terms);
-    const { threshold, holders } = terms;
+    this.firstConfig = configOf(0, spec);
+    const { threshold, holders } = spec;
     const proposal = {
-      ...this.#proposalHead(holders[0] as string, terms),
+      ...this.#proposalHead(holders[0] as string, spec),
       kind: 'keygen',
       name,
       purpose: '',
       policy: 'auto',
     } as const;
-    const place = { epoch: 0, seats: holders, previous: undefined, change: undefined };
-    this.firstLink = this.#link(proposal, { threshold, holders, ...place });
+    const fields = { epoch: 0, participants: holders, previous: undefined, change: undefined };
+    this.firstLink = this.#link(proposal, { threshold, holders, ...fields });
     this.keyId = this.firstLink.statement.keyId;
     for (const holder of holders) this.attest(this.firstLink, holder, this.firstConfig);
     this.sessions.push(this.firstLink);
@@ -176,15 +176,15 @@ export class Ledger {
   }
 
   /** Returns the change from one configuration to `spec`. A new change has no consents yet. */
-  change(from: Config, terms: ShortTerms | null): Change {
-    if (from.terms === null) throw new Error('a retired key has no next change');
-    const to = configOf(from.number + 1, terms);
+  change(from: Config, spec: KeySpec | null): Change {
+    if (from.spec === null) throw new Error('a retired key has no next change');
+    const to = configOf(from.number + 1, spec);
     const rivals = this.changesFrom(from);
     const known = rivals.find((change) => change.to.id === to.id);
     if (known !== undefined) return known;
-    const key = { keyId: this.keyId, ...fullTerms(from.terms) } as KeyInfo;
-    const open = createChange(key, from.number, terms && fullTerms(terms));
-    const change = { from: { ...from, terms: from.terms }, to, open, consents: new Map() };
+    const key = { keyId: this.keyId, ...keyConfigFor(from.spec) } as KeyInfo;
+    const open = createChange(key, from.number, spec && keyConfigFor(spec));
+    const change = { from: { ...from, spec: from.spec }, to, open, consents: new Map() };
     this.#changesFrom.set(from.id, [...rivals, change]);
     this.#changesByBody.set(textOfBytes(open.body), change);
     return change;
@@ -217,11 +217,11 @@ export class Ledger {
 
   /** Returns the holders whose consent to a change exists or can be forged. */
   supporters({ from, consents }: Change): readonly string[] {
-    return from.terms.holders.filter((name) => consents.has(name) || this.#faulty.has(name));
+    return from.spec.holders.filter((name) => consents.has(name) || this.#faulty.has(name));
   }
 
   isAgreed(change: Change): boolean {
-    return this.supporters(change).length >= change.from.terms.threshold;
+    return this.supporters(change).length >= change.from.spec.threshold;
   }
 
   /** Returns a change with all available consents. Forged ones are dated `timeMs`. */
@@ -248,24 +248,33 @@ export class Ledger {
   }
 
   /** Deals new shares of the same secret. Nobody has attested the link yet. */
-  deal({ threshold, holders, seats, dealers, previous, proposer, change, epoch }: Dealing): Link {
-    const witnesses = seats.filter((name) => !holders.includes(name));
-    const place = { epoch: epoch ?? previous.epoch + 1, previous, change };
+  deal({
+    threshold,
+    holders,
+    participants,
+    dealers,
+    previous,
+    proposer,
+    change,
+    epoch,
+  }: Dealing): Link {
+    const witnesses = participants.filter((name) => !holders.includes(name));
+    const fields = { epoch: epoch ?? previous.epoch + 1, previous, change };
     const proposal = {
       ...this.#proposalHead(proposer, { threshold, holders }),
       kind: 'reshare',
       keyId: this.keyId,
-      keyEpoch: place.epoch - 1,
+      keyEpoch: fields.epoch - 1,
       previous: previous.hash,
       dealers: dealers.map(peerOf),
       witnesses: witnesses.map(peerOf),
-      removed: previous.holders.filter((name) => !seats.includes(name)).map(peerOf),
+      removed: previous.holders.filter((name) => !participants.includes(name)).map(peerOf),
     } as const;
     return this.#link(proposal, {
       threshold,
       holders,
-      seats: [...holders, ...witnesses],
-      ...place,
+      participants: [...holders, ...witnesses],
+      ...fields,
     });
   }
 
@@ -280,7 +289,7 @@ export class Ledger {
   }
 
   isComplete(link: Link): boolean {
-    return link.seats.every((name) => this.hasStatement(link, name));
+    return link.participants.every((name) => this.hasStatement(link, name));
   }
 
   statement(link: Link, name: string): Uint8Array {
@@ -292,7 +301,7 @@ export class Ledger {
   encode(link: Link): Uint8Array {
     const known = this.#encoded.get(link);
     if (known !== undefined) return known;
-    const statements = link.seats.map((name) => this.statement(link, name));
+    const statements = link.participants.map((name) => this.statement(link, name));
     const bytes = encodeCertificate(link.proposal, statements);
     this.#encoded.set(link, bytes);
     return bytes;
@@ -326,11 +335,11 @@ export class Ledger {
 
   #link(
     proposal: DkgProposal,
-    place: Holders & Pick<Link, 'epoch' | 'seats' | 'previous' | 'change'>,
+    fields: Holders & Pick<Link, 'epoch' | 'participants' | 'previous' | 'change'>,
   ): Link {
     const signer = signerOf(nameOf(proposal.proposer));
     const { sid, envelope } = signProposal(proposal, signer);
-    const polynomial = Array.from({ length: place.threshold }, (_, degree) =>
+    const polynomial = Array.from({ length: fields.threshold }, (_, degree) =>
       degree === 0 ? SECRET : 1 + Number.parseInt(sid.slice(10 * degree, 10 * (degree + 1)), 16),
     );
     const valueAt = (x: number): number => polynomial.reduceRight((sum, c) => sum * x + c, 0);
@@ -341,12 +350,12 @@ export class Ledger {
       keyId: proposal.kind === 'keygen' ? keyIdOf(sid, groupKey) : proposal.keyId,
       groupKey,
       commitments: polynomial.map(scalar),
-      verifyingShares: place.holders.map((_, i) => scalar(valueAt(i + 1))),
+      verifyingShares: fields.holders.map((_, i) => scalar(valueAt(i + 1))),
       transcript: new Uint8Array(32),
     };
     const hash = taggedHash('bzzz/certificate/1', Buffer.from(sid, 'hex'), encode(statement));
     const link = {
-      ...place,
+      ...fields,
       sid,
       proposal: envelope,
       statement,

@@ -25,8 +25,8 @@ const stateOf = ({ entry }: View) => (entry as KeyEntry).state;
 /**
  * Whether two hosts have the same state. All retired states are equal, whatever their last link.
  */
-const isLevel = (a: View | undefined, b: View | undefined): boolean =>
-  a?.config.id === b?.config.id && (a?.config.terms === null || a?.link === b?.link);
+const isInSync = (a: View | undefined, b: View | undefined): boolean =>
+  a?.config.id === b?.config.id && (a?.config.spec === null || a?.link === b?.link);
 
 export async function recover(world: World): Promise<void> {
   world.log('the adversary stops');
@@ -50,7 +50,7 @@ export async function recover(world: World): Promise<void> {
     if (!(await resolve(world, hosts, branches))) return;
     if (isFork) world.reached.add('resolved forks');
   }
-  if (!hosts.every(({ view }) => isLevel(view, first.view))) fail('honest hosts did not converge');
+  if (!hosts.every(({ view }) => isInSync(view, first.view))) fail('honest hosts did not converge');
   if (new Set(hosts.map(({ program }) => program.configHash())).size > 1) {
     fail('hosts with one configuration report different hashes');
   }
@@ -65,7 +65,7 @@ async function exchange(world: World, hosts: readonly Host[]): Promise<void> {
     hasMoved = false;
     for (const to of hosts) {
       const before = to.view;
-      for (const from of hosts) if (!isLevel(to.view, from.view)) await world.gossip(to, from);
+      for (const from of hosts) if (!isInSync(to.view, from.view)) await world.gossip(to, from);
       hasMoved ||= to.view !== before;
     }
   }
@@ -78,7 +78,7 @@ async function exchange(world: World, hosts: readonly Host[]): Promise<void> {
 function checkBranches(world: World, branches: readonly View[]): boolean {
   const leadsTo = (behind: View, ahead: View): boolean =>
     behind.link.epoch <= ahead.link.epoch &&
-    world.judge.changesOf(ahead).some(({ from }) => from.id === behind.config.id);
+    world.checker.changesOf(ahead).some(({ from }) => from.id === behind.config.id);
   const isExpired = (envelope: Uint8Array): boolean =>
     openConsent(envelope, clusterId, TOYS.open).untilMs + CLOCK_TOLERANCE_MS < world.nowMs;
   for (const ahead of branches) {
@@ -101,7 +101,7 @@ async function resolve(
 ): Promise<boolean> {
   const { ledger } = world;
   const newest = Math.max(...branches.map(({ link }) => link.epoch));
-  const retired = branches.find(({ config }) => config.terms === null);
+  const retired = branches.find(({ config }) => config.spec === null);
   const target = retired ?? world.rng.pick(branches.filter(({ link }) => link.epoch === newest));
   world.log(`the operators resolve towards ${target.config.id}, ${describeLink(target.link)}`);
   const plans = planResolution(stateOf(target), branches.map(stateOf));
@@ -109,10 +109,10 @@ async function resolve(
   for (const [i, { config }] of branches.entries()) {
     const changes: Change[] = [];
     for (const planned of plans[i] ?? []) {
-      const change = ledger.change(changes.at(-1)?.to ?? config, target.config.terms);
+      const change = ledger.change(changes.at(-1)?.to ?? config, target.config.spec);
       if (change.open.id !== planned.change.id) fail(`the plan for ${config.id} leads elsewhere`);
-      const voters = world.sound(change.from.terms.holders);
-      if (voters.length < change.from.terms.threshold) return false;
+      const voters = world.sound(change.from.spec.holders);
+      if (voters.length < change.from.spec.threshold) return false;
       world.consent(change, voters);
       changes.push(change);
     }
@@ -129,7 +129,7 @@ async function resolve(
 /** Changes the rules, reshares the key to the given hosts, and refreshes it. */
 async function changeAndRefresh(world: World, hosts: readonly Informed[]): Promise<void> {
   const { config, link } = (hosts[0] as Informed).view;
-  if (config.terms === null) return;
+  if (config.spec === null) return;
   const holders = world.sound(link.holders);
   const able: Informed[] = [];
   for (const host of holders) {
@@ -141,15 +141,15 @@ async function changeAndRefresh(world: World, hosts: readonly Informed[]): Promi
   if (2 * holders.length <= link.holders.length) return;
 
   world.isolateAllBut(hosts);
-  const terms = { threshold: 2, holders: hosts.map(({ name }) => name), rules: 1 };
-  await world.ask(proposer, { ...config.terms, rules: 1 }, 1);
-  await world.ask(proposer, terms, 1);
+  const spec = { threshold: 2, holders: hosts.map(({ name }) => name), rules: 1 };
+  await world.propose(proposer, { ...config.spec, rules: 1 }, 1);
+  await world.propose(proposer, spec, 1);
   const { epoch } = proposer.view.link;
   await world.deal(proposer, undefined, 1);
   for (const host of hosts) {
     const { view, name } = host;
     const isDone =
-      view.config.id === configOf(config.number + 2, terms).id &&
+      view.config.id === configOf(config.number + 2, spec).id &&
       view.link.epoch === epoch + 1 &&
       (await host.activeShare()) === view.link;
     if (!isDone) fail(`the last changes and refresh did not go through on ${name}`);

@@ -15,7 +15,7 @@ const HOUR_MS = 3_600_000;
 /**
  * Operators propose at most this many changes, so that the final recovery still fits in the record.
  */
-const MOST_CHANGES = 6;
+const MAX_CHANGES = 6;
 
 type Action = () => Promise<void> | void;
 type Stats = Record<Milestone, number>;
@@ -32,13 +32,13 @@ function chooseActions(world: World): (readonly [Action, number])[] {
   const anyHost = () => rng.pick(world.honest());
   const recentSession = () => rng.pick(ledger.sessions.slice(-3));
   const onLiveHost = (action: (host: Informed) => Promise<void>) => async () => {
-    const live = world.informed().filter(({ view }) => view.config.terms !== null);
+    const live = world.informed().filter(({ view }) => view.config.spec !== null);
     if (live.length > 0) await action(rng.pick(live));
   };
   const ask = onLiveHost(async (host) => {
-    const { terms, number } = host.view.config;
-    const wish = terms && world.wish(terms);
-    if (number < MOST_CHANGES && world.isViable(wish)) await world.ask(host, wish, p);
+    const { spec, number } = host.view.config;
+    const proposed = spec && world.randomSpec(spec);
+    if (number < MAX_CHANGES && world.isViable(proposed)) await world.propose(host, proposed, p);
   });
   const common: Action[] = [
     onLiveHost((host) => world.deal(host, undefined, p)),
@@ -50,7 +50,7 @@ function chooseActions(world: World): (readonly [Action, number])[] {
     () => adversary.offer(),
     () => adversary.offer(),
   ];
-  const accidents: Action[] = [
+  const faults: Action[] = [
     () => world.toggleOffline(anyHost()),
     () => world.restart(anyHost()),
     () => anyHost().failWrite(rng.below(3), rng.chance(0.5)),
@@ -62,7 +62,7 @@ function chooseActions(world: World): (readonly [Action, number])[] {
     [ask, rng.pick([2, 3, 6])],
     ...common.map((action) => [action, rng.pick([1, 1, 2, 6])] as const),
     // The old release's bugs need no injected faults, and it promised nothing about restored hosts.
-    ...(world.version.isRelease ? [] : accidents).map(
+    ...(world.version.isRelease ? [] : faults).map(
       (action) => [action, rng.pick([0, 0.3, 1])] as const,
     ),
   ];
@@ -85,7 +85,7 @@ export function keySimulator(
       const actions = chooseActions(world);
       for (let left = world.rng.pick(STEPS); left > 0; left--) {
         await pickWeighted(world.rng, actions)();
-        await world.judge.checkCluster();
+        await world.checker.checkCluster();
       }
       await ending?.(world);
     } catch (error) {

@@ -7,16 +7,16 @@ import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
 import { createRng, type Rng } from '../random.ts';
 import { Violation } from '../violation.ts';
 import { Host, type View } from './host.ts';
-import { type Evidence, Judge } from './judge.ts';
+import { Checker, type Evidence } from './judge.ts';
 import {
   type Change,
   describeLink,
   type Holders,
+  type KeySpec,
   Ledger,
   type Link,
   NAMES,
   peerOf,
-  type ShortTerms,
   sameHolders,
 } from './ledger.ts';
 import type { Version } from './program.ts';
@@ -57,7 +57,7 @@ export class World {
   readonly rng: Rng;
   readonly version: Version;
   readonly ledger: Ledger;
-  readonly judge = new Judge(this);
+  readonly checker = new Checker(this);
   readonly hosts: readonly Host[];
   readonly faulty = new Set<string>();
   /** Hosts that only the adversary can reach. */
@@ -78,8 +78,8 @@ export class World {
     this.version = version;
     this.#withholding = this.rng.pick([0, 0.5, 0.9]);
     const [threshold, count] = this.rng.pick(SIZES);
-    const terms = { threshold, holders: NAMES.slice(0, count), rules: 0 };
-    this.ledger = new Ledger('release', terms, this.faulty);
+    const spec = { threshold, holders: NAMES.slice(0, count), rules: 0 };
+    this.ledger = new Ledger('release', spec, this.faulty);
     this.hosts = NAMES.map((name) => new Host(name, version, this.ledger));
     this.startMs = this.host('a').clock.wallMs();
   }
@@ -132,15 +132,15 @@ export class World {
   }
 
   /** Whether the faulty holders alone reach the threshold. */
-  isCaptured(terms: Holders | null): boolean {
-    if (terms === null) return false;
-    return terms.holders.filter((name) => this.faulty.has(name)).length >= terms.threshold;
+  isCaptured(spec: Holders | null): boolean {
+    if (spec === null) return false;
+    return spec.holders.filter((name) => this.faulty.has(name)).length >= spec.threshold;
   }
 
   /** Whether the honest holders reach the threshold, and the faulty ones do not. */
-  isViable(terms: Holders | null): boolean {
-    if (terms === null) return true;
-    return !this.isCaptured(terms) && this.honest(terms.holders).length >= terms.threshold;
+  isViable(spec: Holders | null): boolean {
+    if (spec === null) return true;
+    return !this.isCaptured(spec) && this.honest(spec.holders).length >= spec.threshold;
   }
 
   /** Keeps each item with probability `p`. */
@@ -178,7 +178,7 @@ export class World {
     this.log(`${host.name} restarts`);
     const { hasFailed } = host;
     await host.start();
-    this.judge.checkRestart(host, hasFailed);
+    this.checker.checkRestart(host, hasFailed);
     await this.#updateShares(host);
   }
 
@@ -189,39 +189,39 @@ export class World {
     this.reached.add('restores');
     host.restore(host.backup);
     await host.start();
-    host.view = host.look();
-    this.judge.checkRestored(host);
+    host.view = host.readState();
+    this.checker.checkRestored(host);
     await this.#updateShares(host);
   }
 
   /** Returns a random configuration for an operator to propose. Null retires the key. */
-  wish(terms: ShortTerms): ShortTerms | null {
+  randomSpec(spec: KeySpec): KeySpec | null {
     const { rng } = this;
     if (rng.chance(0.03)) return null;
-    if (rng.chance(0.35)) return { ...terms, rules: rng.below(3) };
+    if (rng.chance(0.35)) return { ...spec, rules: rng.below(3) };
     // Sometimes return to former holders, whose old links still exist.
-    const others = this.ledger.sessions.filter((link) => !sameHolders(link, terms));
+    const others = this.ledger.sessions.filter((link) => !sameHolders(link, spec));
     if (others.length > 0 && rng.chance(0.5)) {
       const { threshold, holders } = rng.pick(others);
-      return { ...terms, threshold, holders };
+      return { ...spec, threshold, holders };
     }
-    const holders = NAMES.filter((name) => rng.chance(terms.holders.includes(name) ? 0.85 : 0.45));
-    return holders.length < 3 ? terms : { ...terms, threshold: rng.pick([2, 3]), holders };
+    const holders = NAMES.filter((name) => rng.chance(spec.holders.includes(name) ? 0.85 : 0.45));
+    return holders.length < 3 ? spec : { ...spec, threshold: rng.pick([2, 3]), holders };
   }
 
   /**
    * Proposes a change. If enough operators consent, it is applied or a reshare starts.
    * @param p the probability that each step happens.
    */
-  async ask(asker: Informed, terms: ShortTerms | null, p: number): Promise<void> {
-    const change = this.ledger.change(asker.view.config, terms);
-    const voters = this.#reach(this.informed(change.from.terms.holders), p).filter(
+  async propose(proposer: Informed, spec: KeySpec | null, p: number): Promise<void> {
+    const change = this.ledger.change(proposer.view.config, spec);
+    const voters = this.#reach(this.informed(change.from.spec.holders), p).filter(
       ({ view }) => view.config.id === change.from.id,
     );
     this.consent(change, voters);
     if (!this.ledger.isAgreed(change)) return;
-    if (terms !== null && !sameHolders(terms, change.from.terms))
-      return this.deal(asker, change, p);
+    if (spec !== null && !sameHolders(spec, change.from.spec))
+      return this.deal(proposer, change, p);
     const agreed = this.ledger.withConsents(change, this.nowMs);
     for (const host of this.#reach(this.informed(), p)) await this.announce(host, agreed);
   }
@@ -235,7 +235,7 @@ export class World {
   /** Runs the reshare for an agreed change, or a refresh if `change` is undefined. */
   async deal(proposer: Informed, change: Change | undefined, p: number): Promise<void> {
     const { link: previous, entry } = proposer.view;
-    const { threshold, holders } = change?.to.terms ?? previous;
+    const { threshold, holders } = change?.to.spec ?? previous;
     const isThere = (name: string): boolean =>
       !this.#isolated.has(name) && !this.offline.has(this.host(name));
     const present = previous.holders.filter(
@@ -249,7 +249,7 @@ export class World {
     const link = this.ledger.deal({
       threshold,
       holders,
-      seats: NAMES.filter((name) => holders.includes(name) || present.includes(name)),
+      participants: NAMES.filter((name) => holders.includes(name) || present.includes(name)),
       dealers: able.slice(0, previous.threshold),
       previous,
       proposer: proposer.name,
@@ -257,16 +257,16 @@ export class World {
     });
     this.ledger.sessions.push(link);
     this.log(`${proposer.name} proposes ${describeLink(link)}`);
-    const participants = this.honest(link.seats);
+    const participants = this.honest(link.participants);
     for (const host of this.#reach(participants, p)) {
-      const isLevel =
+      const isInSync =
         host.view?.link === previous && host.view.config.id === proposer.view.config.id;
-      if (!isLevel) await this.send(host, entry.certificate, proposer.name);
+      if (!isInSync) await this.send(host, entry.certificate, proposer.name);
     }
     for (const host of this.#reach(participants, Math.sqrt(p))) await this.attest(host, link);
     // A faulty participant can withhold its statement. Then only the adversary has the link.
     const isWithheld =
-      link.seats.some((name) => this.faulty.has(name)) && this.rng.chance(this.#withholding);
+      link.participants.some((name) => this.faulty.has(name)) && this.rng.chance(this.#withholding);
     if (isWithheld || !this.rng.chance(p)) return;
     for (const host of this.#reach(participants, p)) await this.finish(host, link);
   }
@@ -275,13 +275,13 @@ export class World {
   async attest(host: Host, link: Link): Promise<void> {
     const { name, view } = host;
     const { ledger } = this;
-    if (view === undefined || view.link !== link.previous || view.config.terms === null) return;
-    if (link.isRefused || link.attested.has(name) || !link.seats.includes(name)) return;
+    if (view === undefined || view.link !== link.previous || view.config.spec === null) return;
+    if (link.isRefused || link.attested.has(name) || !link.participants.includes(name)) return;
     const { change } = link;
     if (change !== undefined && change.from.id !== view.config.id) return;
     // Faulty participants always report the hash that this host expects.
     const hash = host.program.configHash();
-    if (this.honest(link.seats).some(({ program }) => program.configHash() !== hash)) return;
+    if (this.honest(link.participants).some(({ program }) => program.configHash() !== hash)) return;
     // Only the old release locks an epoch. The current code must be safe without the lock.
     const isOpenRival = ({ epoch, attested, isRefused }: Link): boolean =>
       epoch === link.epoch && attested.has(name) && !isRefused;
@@ -306,7 +306,7 @@ export class World {
   /** A participant that is faulty or has not attested aborts a session. */
   refuse(link: Link): void {
     const isBound = (name: string): boolean => link.attested.has(name) && !this.faulty.has(name);
-    if (link.isRefused || link.seats.every(isBound)) return;
+    if (link.isRefused || link.participants.every(isBound)) return;
     link.isRefused = true;
     this.log(`a participant refuses ${describeLink(link)}`);
   }
@@ -337,12 +337,12 @@ export class World {
   async #apply(host: Host, evidence: Evidence, call: () => Promise<unknown>): Promise<void> {
     this.events++;
     await this.#attempt(host, call, REFUSALS);
-    if (this.judge.checkEvidence(host, evidence)) await this.#updateShares(host);
+    if (this.checker.checkEvidence(host, evidence)) await this.#updateShares(host);
   }
 
   async #updateShares(host: Host): Promise<void> {
     const isDone = await this.#attempt(host, () => host.program.updateShares(), []);
-    await this.judge.checkShares(host, isDone);
+    await this.checker.checkShares(host, isDone);
   }
 
   /** @returns whether the call succeeded. It may fail only with one of `codes` or a disk fault. */

@@ -10,10 +10,10 @@ import { LIMITS } from '../../../base/limits.ts';
 import { checkMeta } from '../../api/meta-text.ts';
 import type { CreateKeyRequest, ImportKeyRequest } from '../../api/requests.ts';
 import {
-  needsForms,
-  preferring,
-  requireForms,
+  needsFormatSupport,
+  preferRuleSupport,
   requireKeyMeta,
+  requireRuleSupport,
 } from '../../changes/holder-versions.ts';
 import {
   checkLimits,
@@ -50,7 +50,7 @@ export function planKey(
   const allow = request.allow === undefined ? undefined : checkRules(request.allow, suite);
   const meta = checkMeta(request.meta);
   const prefersNew = allow !== undefined || meta !== undefined;
-  const pool = prefersNew ? preferring(deps.pool, allow ?? [], deps) : deps.pool;
+  const pool = prefersNew ? preferRuleSupport(deps.pool, allow ?? [], deps) : deps.pool;
   const purpose = checkPurpose(request.purpose ?? '');
   const policy = request.policy ?? options.signPolicy ?? 'auto';
   const limits = checkLimits(request.limits);
@@ -67,9 +67,9 @@ export function planKey(
           membership(roster),
           composition.byRole,
         );
-  const isNew = needsForms({ ...(allow && { allow }), ...(limits && { limits }) });
+  const isNew = needsFormatSupport({ ...(allow && { allow }), ...(limits && { limits }) });
   const peers = parties.map(({ peerId }) => peerId);
-  if (isNew) requireForms(peers, allow, deps);
+  if (isNew) requireRuleSupport(peers, allow, deps);
   if (meta !== undefined) requireKeyMeta(peers, deps);
   const proposal: KeygenProposal = {
     ...head,

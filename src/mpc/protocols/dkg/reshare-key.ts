@@ -9,8 +9,8 @@ import type { BzzzError } from '../../../base/errors.ts';
 import type { ChangeKeyRequest } from '../../api/requests.ts';
 import { checkReshareFits } from '../../certificate/certificate.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
-import { askTerms } from '../../changes/change-rules.ts';
-import { requireTerms } from '../../changes/holder-versions.ts';
+import { proposeAndWait } from '../../changes/change-rules.ts';
+import { requireConfigSupport } from '../../changes/holder-versions.ts';
 import { keyConfigOf, samePeers } from '../../key-config.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
 import { wipe } from '../../keys/sharefile.ts';
@@ -62,15 +62,15 @@ export async function changeKey(
     (participants === undefined ||
       samePeers(participants as readonly PeerId[], peersOf(entry.key.parties)));
   // The same command again, after its change took effect without the client.
-  if (same && participants && changes.ended.answered(entry.key, entry.key)) return entry;
+  if (same && participants && changes.ended.takeAbandoned(entry.key, entry.key)) return entry;
   if (same) return deal(request, signal, context);
   const { sealed } = await plan(wish, new Set(), new Set(), signal, context);
   const { proposal } = sealed;
   requireUnlocked(proposal, context);
   const { parties, requesters } = proposal;
   const terms: KeyConfig = { ...keyConfigOf(entry.key), threshold, parties, requesters };
-  requireTerms(dkgPeers(proposal), terms, deps);
-  return askTerms(entry, terms, untilMs, signal, context);
+  requireConfigSupport(dkgPeers(proposal), terms, deps);
+  return proposeAndWait(entry, terms, untilMs, signal, context);
 }
 
 /**

@@ -15,7 +15,7 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { pause } from '../../../base/pause.ts';
 import type { Cancel } from '../../../base/ports.ts';
-import { outdated } from '../../changes/holder-versions.ts';
+import { outdatedHolders } from '../../changes/holder-versions.ts';
 import { distances } from '../../distance.ts';
 import { refusalHint, tooFewHolders } from '../../request-errors.ts';
 import { throwIfGone } from '../../runtime/wait.ts';
@@ -192,7 +192,8 @@ export class HandOut {
     const { tags } = this.#services.deps;
     const here = this.#connected();
     const old = here.filter((peer) => !tags.supports(peer, 'forms/1'));
-    if (old.length > 0 && here.length >= this.#need) return outdated(old, 'messages above 1 MiB');
+    if (old.length > 0 && here.length >= this.#need)
+      return outdatedHolders(old, 'messages above 1 MiB');
     const shortage = this.#shortage(usable);
     return tooFewHolders(`${shortage.have} of ${shortage.need} holders connected`, shortage);
   }

@@ -12,14 +12,14 @@ import { afterAll, expect, it } from 'vitest';
 import { inProcess } from '../../../cli/harness.ts';
 import { isMissing } from '../../../support/signing-tools.ts';
 import {
-  type Answer,
   type Case,
   minisignTool,
+  type Outcome,
   openPgpTools,
   type Reference,
   signifyTool,
   sshTool,
-  Workshop,
+  ToolDir,
 } from './differential/case.ts';
 import { gnupgCases } from './differential/gnupg-cases.ts';
 import { packetCases, randomCases } from './differential/packet-cases.ts';
@@ -32,13 +32,13 @@ afterAll(() => {
   console.log(`differential test: ${total} cases in all`);
 });
 
-async function askBzzz(shop: Workshop, one: Case): Promise<{ answer: Answer; output: string }> {
-  shop.lay(one);
-  const path = (name: string): string => join(shop.dir, name);
+async function askBzzz(dir: ToolDir, one: Case): Promise<{ answer: Outcome; output: string }> {
+  dir.writeCase(one);
+  const path = (name: string): string => join(dir.dir, name);
   const args = ['verify', '--key', path('key'), '--signature-file', path('signature')];
   if (one.file !== null) args.push('--file', path('message'));
   if (one.namespace !== undefined) args.push('--namespace', one.namespace);
-  const { code, stdout, stderr } = await inProcess(args, { home: shop.dir });
+  const { code, stdout, stderr } = await inProcess(args, { home: dir.dir });
   const output = stdout + stderr;
   if (code === 0 || code === 1) {
     expect(stdout, `${one.name}: ${stderr}`).toMatch(code === 0 ? /^valid/ : /^NOT valid/);
@@ -52,21 +52,21 @@ function compare(
   title: string,
   programs: readonly string[],
   reference: Reference,
-  generate: (shop: Workshop) => readonly Case[],
+  generate: (dir: ToolDir) => readonly Case[],
 ): void {
   it.skipIf(programs.some(isMissing))(`verify agrees with ${title}`, async () => {
-    const cases = generate(new Workshop(root));
-    const shop = new Workshop(root);
+    const cases = generate(new ToolDir(root));
+    const dir = new ToolDir(root);
     const problems: string[] = [];
     const counts = { valid: 0, invalid: 0, unsupported: 0, unreadable: 0 };
     for (const one of cases) {
-      const { answer, output } = await askBzzz(shop, one);
+      const { answer, output } = await askBzzz(dir, one);
       const original = { ...one, ...one.original };
-      shop.lay(original);
-      const verdicts = reference(shop, original);
+      dir.writeCase(original);
+      const verdicts = reference(dir, original);
       const isAccepted = Object.values(verdicts).every(Boolean);
       const agrees = answer === 'unsupported' || isAccepted === (answer === 'valid');
-      const isExpected = answer === (one.expected ?? answer) && one.says?.test(output) !== false;
+      const isExpected = answer === (one.expected ?? answer) && one.output?.test(output) !== false;
       if (!agrees || !isExpected) {
         problems.push(`${one.name}: ${JSON.stringify(verdicts)}, bzzz ${answer}: ${output}`);
       }

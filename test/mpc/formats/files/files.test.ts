@@ -76,15 +76,15 @@ it('an OpenPGP signature is rejected after any change outside its unhashed area'
 it('an OpenPGP key is valid only with a self-signature on its user id', () => {
   const { publicKey, privateKey } = generateKeyPairSync('ed25519');
   const point = Buffer.from(publicKey.export({ format: 'jwk' }).x ?? '', 'base64url');
-  const { preimage: shown, text } = openPgpKey(point, userIdOf('a..b.', 'my_lab-'));
-  const digest = createHash('sha512').update(shown).digest();
+  const { preimage, text } = openPgpKey(point, userIdOf('a..b.', 'my_lab-'));
+  const digest = createHash('sha512').update(preimage).digest();
   const signature = sign(null, digest, privateKey);
   const now = Date.now() / 1_000;
   const status = () => readKeyFile(Buffer.from(text(signature)), 'F').openPgp[0]?.status(now, now);
   expect(status()).toEqual({ valid: true });
   signature[40] = (signature[40] ?? 0) ^ 1;
   expect(status()).toEqual({ valid: false, why: 'there is no valid self-signature of the key' });
-  expect(Buffer.from(shown).toString('latin1')).toContain('a..b. <a-.b-@my-lab>');
+  expect(Buffer.from(preimage).toString('latin1')).toContain('a..b. <a-.b-@my-lab>');
 });
 
 it('an OpenPGP subkey expires with its primary key', () => {

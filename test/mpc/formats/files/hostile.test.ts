@@ -13,7 +13,7 @@ const oneLine = (text: string): string => text.trim().replaceAll('\n', ' ');
 const armoured = (bytes: Buffer, headers = ''): string =>
   `-----BEGIN PGP PUBLIC KEY BLOCK-----\n${headers}\n${bytes.toString('base64')}\n-----END PGP PUBLIC KEY BLOCK-----\n`;
 
-function verdict(key: string | Buffer, signature: Buffer) {
+function verify(key: string | Buffer, signature: Buffer) {
   const check = checkFile(
     readKeyFile(Buffer.from(key), 'KEY'),
     readSignatureFile(signature, 'SIG'),
@@ -64,9 +64,9 @@ describe('a comment never adds a key', () => {
 it('a revocation that lost its line breaks is never skipped', () => {
   const revocation = armoured(ada.overKey(0x20, {}), 'Comment: revocation certificate\n');
   const key = armoured(certificate);
-  expect(verdict(key, ada.document()).valid).toBe(true);
-  expect(verdict(key + revocation, ada.document()).valid).toBe(false);
-  expect(() => verdict(key + oneLine(revocation), ada.document())).toThrow('KEY is no public key');
+  expect(verify(key, ada.document()).valid).toBe(true);
+  expect(verify(key + revocation, ada.document()).valid).toBe(false);
+  expect(() => verify(key + oneLine(revocation), ada.document())).toThrow('KEY is no public key');
 });
 
 it('armour headers are skipped only before the data', () => {
@@ -81,7 +81,7 @@ describe('packets that anyone can append to an OpenPGP key', () => {
   /** Measures CPU time, which does not depend on the machine's load. */
   function cost(appended: readonly Buffer[], signatures = ada.document()): number {
     const before = process.cpuUsage();
-    expect(verdict(concat(certificate, ...appended), signatures).valid).toBe(true);
+    expect(verify(concat(certificate, ...appended), signatures).valid).toBe(true);
     return process.cpuUsage(before).user;
   }
 

@@ -16,14 +16,14 @@ export interface Files {
 }
 
 /** In order: exit code 0, exit code 1, NOT_SUPPORTED and BAD_USAGE (both exit code 2). */
-export type Answer = 'valid' | 'invalid' | 'unsupported' | 'unreadable';
+export type Outcome = 'valid' | 'invalid' | 'unsupported' | 'unreadable';
 
 export interface Case extends Files {
   readonly name: string;
   /** Absent in random cases. */
-  readonly expected?: Answer;
+  readonly expected?: Outcome;
   /** Must match the output of bzzz. */
-  readonly says?: RegExp;
+  readonly output?: RegExp;
   /** The files to give the reference tools instead, if they cannot read the mangled ones. */
   readonly original?: Partial<Files>;
 }
@@ -34,7 +34,7 @@ export const concat = (...parts: readonly Content[]): Buffer =>
   Buffer.concat(parts.map((part) => Buffer.from(part)));
 
 /** A temporary directory that serves as the tools' working directory and home directory. */
-export class Workshop {
+export class ToolDir {
   readonly dir: string;
 
   constructor(parent: string) {
@@ -57,14 +57,14 @@ export class Workshop {
   }
 
   /** @returns the standard output. @throws if the command fails. */
-  must(command: readonly string[], input?: Content): Buffer {
+  runOrThrow(command: readonly string[], input?: Content): Buffer {
     const { status, stdout, stderr } = this.run(command, input);
     if (status !== 0) throw new Error(`${command.join(' ')} exited with ${status}: ${stderr}`);
     return stdout;
   }
 
   /** Writes the files of a case as `key`, `signature` and `message`. */
-  lay({ key, signature, file }: Files): void {
+  writeCase({ key, signature, file }: Files): void {
     this.write('key', key);
     this.write('signature', signature);
     this.write('message', file ?? MESSAGE);
@@ -72,13 +72,13 @@ export class Workshop {
 }
 
 /** Reports whether each tool accepts the files, which `writeCase` has written. */
-export type Reference = (shop: Workshop, files: Files) => Readonly<Record<string, boolean>>;
+export type Reference = (dir: ToolDir, files: Files) => Readonly<Record<string, boolean>>;
 
-export const openPgpTools: Reference = (shop, { key, file }) => {
+export const openPgpTools: Reference = (dir, { key, file }) => {
   const isArmoured = Buffer.from(key).includes('-----BEGIN');
-  const ring = shop.write('ring', isArmoured ? shop.run(['gpg', '--dearmor'], key).stdout : key);
+  const ring = dir.write('ring', isArmoured ? dir.run(['gpg', '--dearmor'], key).stdout : key);
   const paths = file === null ? ['signature'] : ['signature', 'message'];
-  const { status, stdout } = shop.run(['gpgv', '--status-fd', '1', '--keyring', ring, ...paths]);
+  const { status, stdout } = dir.run(['gpgv', '--status-fd', '1', '--keyring', ring, ...paths]);
   // gpgv exits with 2 if it lacks the key for any signature. Like apt, accept the file if another
   // signature is good.
   const said = stdout.toString();
@@ -86,27 +86,27 @@ export const openPgpTools: Reference = (shop, { key, file }) => {
   const gpgv = status === 0 || lacksOnlyKeys;
   // sqv 1.1 reads only detached signatures.
   if (file === null) return { gpgv };
-  return { gpgv, sqv: shop.run(['sqv', '--keyring', 'key', ...paths]).status === 0 };
+  return { gpgv, sqv: dir.run(['sqv', '--keyring', 'key', ...paths]).status === 0 };
 };
 
-export const minisignTool: Reference = (shop) => ({
+export const minisignTool: Reference = (dir) => ({
   minisign:
-    shop.run(['minisign', '-V', '-p', 'key', '-x', 'signature', '-m', 'message']).status === 0,
+    dir.run(['minisign', '-V', '-p', 'key', '-x', 'signature', '-m', 'message']).status === 0,
 });
 
-export const signifyTool: Reference = (shop, { file }) => {
+export const signifyTool: Reference = (dir, { file }) => {
   const args = ['-p', 'key', '-x', 'signature', '-m', 'message', ...(file === null ? ['-e'] : [])];
-  return { signify: shop.run(['signify-openbsd', '-V', ...args]).status === 0 };
+  return { signify: dir.run(['signify-openbsd', '-V', ...args]).status === 0 };
 };
 
 /** Adds the principal `ada`, which all cases use, to a key line that has none. */
-export const sshTool: Reference = (shop, { key, file, namespace = 'file' }) => {
-  shop.write(
+export const sshTool: Reference = (dir, { key, file, namespace = 'file' }) => {
+  dir.write(
     'signers',
     Buffer.from(key)
       .toString()
       .replace(/^(?=ssh-|ecdsa-)/gm, 'ada '),
   );
   const args = ['-f', 'signers', '-I', 'ada', '-n', namespace, '-s', 'signature'];
-  return { ssh: shop.run(['ssh-keygen', '-Y', 'verify', ...args], file ?? MESSAGE).status === 0 };
+  return { ssh: dir.run(['ssh-keygen', '-Y', 'verify', ...args], file ?? MESSAGE).status === 0 };
 };

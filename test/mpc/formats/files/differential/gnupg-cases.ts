@@ -1,23 +1,26 @@
 /**
  * Differential test cases whose keys and signatures are made by GnuPG, with a faked system time.
  */
-import { type Case, concat, MESSAGE, type Workshop } from './case.ts';
+import { type Case, concat, MESSAGE, type ToolDir } from './case.ts';
 import { pasted } from './pasted.ts';
 
-export function gnupgCases(shop: Workshop): readonly Case[] {
+export function gnupgCases(dir: ToolDir): readonly Case[] {
   try {
-    return cases(shop);
+    return cases(dir);
   } finally {
-    shop.run(['gpgconf', '--kill', 'gpg-agent']);
+    dir.run(['gpgconf', '--kill', 'gpg-agent']);
   }
 }
 
-function cases(shop: Workshop): readonly Case[] {
+function cases(dir: ToolDir): readonly Case[] {
   /** Runs gpg on the first day of a month in 2024. */
   const gpg = (month: number, args: string, input?: string): Buffer => {
     const time = `--faked-system-time=${Date.UTC(2024, month - 1) / 1_000}!`;
     const batch = ['--batch', '--yes', '--no-tty', '--passphrase=', '--pinentry-mode=loopback'];
-    return shop.must(['gpg', ...batch, '--trust-model=always', time, ...args.split(' ')], input);
+    return dir.runOrThrow(
+      ['gpg', ...batch, '--trust-model=always', time, ...args.split(' ')],
+      input,
+    );
   };
   const create = (name: string, how = 'ed25519 sign never'): string => {
     const said = gpg(1, `--status-fd 1 --quick-generate-key ${name}@lab ${how}`).toString();
@@ -28,7 +31,7 @@ function cases(shop: Workshop): readonly Case[] {
     gpg(month, `--local-user ${id} ${how} --detach-sign`, message);
   const edit = (month: number, id: string, answers: readonly string[]): Buffer =>
     gpg(month, `--command-fd 0 --edit-key ${id}`, `${answers.join('\n')}\nsave\n`);
-  const binary = (text: string): Buffer => shop.must(['gpg', '--dearmor'], text);
+  const binary = (text: string): Buffer => dir.runOrThrow(['gpg', '--dearmor'], text);
 
   const [ada, ben, nist] = [create('ada'), create('ben'), create('nist', 'nistp256 sign never')];
   const [key, benKey, nistKey] = [exported(ada), exported(ben), exported(nist)];
@@ -46,7 +49,7 @@ function cases(shop: Workshop): readonly Case[] {
     { ...good, name: 'good' },
     { ...good, name: 'binary', key: binary(key), signature: binary(signature) },
     { ...good, name: 'changed file', file: 'other', expected: 'invalid' },
-    { ...good, name: 'other key', key: benKey, expected: 'invalid', says: /another key/ },
+    { ...good, name: 'other key', key: benKey, expected: 'invalid', output: /another key/ },
     { ...good, name: 'last of three blocks', key: nistKey + benKey + key },
     {
       ...good,
@@ -100,7 +103,7 @@ function cases(shop: Workshop): readonly Case[] {
       key: key + nistKey,
       signature: byNist,
       expected: 'unsupported',
-      says: /ECDSA/,
+      output: /ECDSA/,
     },
     { ...good, name: 'ECDSA key alone', key: nistKey, signature: byNist, expected: 'unsupported' },
     { ...good, name: 'ECDSA key not in the ring', signature: byNist, expected: 'invalid' },
@@ -193,7 +196,7 @@ function cases(shop: Workshop): readonly Case[] {
   ];
 
   // The revocation certificate that gpg stores at key creation has a colon before its BEGIN line.
-  const stored = shop.read(`openpgp-revocs.d/${ada}.rev`);
+  const stored = dir.read(`openpgp-revocs.d/${ada}.rev`);
   const certificate = stored.slice(stored.indexOf(':-----BEGIN') + 1);
   gpg(3, '--import', certificate);
   const revoked = exported(ada);
@@ -226,28 +229,28 @@ function cases(shop: Workshop): readonly Case[] {
       name: 'binary revocation after armour',
       key: concat(key, binary(certificate)),
       expected: 'unreadable',
-      says: /mixes/,
+      output: /mixes/,
     },
     {
       ...refused,
       name: 'armoured revocation after binary',
       key: concat(binary(key), certificate),
       expected: 'unreadable',
-      says: /mixes/,
+      output: /mixes/,
     },
     {
       ...refused,
       name: 'truncated revocation',
       key: key + certificate.slice(0, -60),
       expected: 'unreadable',
-      says: /damaged/,
+      output: /damaged/,
     },
     {
       ...refused,
       name: 'revocation certificate alone',
       key: certificate,
       expected: 'unreadable',
-      says: /revocation cert/,
+      output: /revocation cert/,
     },
     {
       name: "another key's revocation",
@@ -274,14 +277,14 @@ function cases(shop: Workshop): readonly Case[] {
           key,
           signature: before,
           expected: reason < 2 ? 'invalid' : 'valid',
-          says: /revoked/,
+          output: /revoked/,
         },
         {
           name: `${name}, signed after`,
           key,
           signature: after,
           expected: 'invalid',
-          says: /revoked/,
+          output: /revoked/,
         },
       );
     }
@@ -299,7 +302,7 @@ function cases(shop: Workshop): readonly Case[] {
       key: short,
       signature: early,
       expected: 'valid',
-      says: /warning: the key expired/,
+      output: /warning: the key expired/,
     },
     { name: 'signed after the key expired', key: short, signature: late, expected: 'invalid' },
     { name: 'extended', key: long, signature: late, expected: 'valid' },
@@ -310,7 +313,7 @@ function cases(shop: Workshop): readonly Case[] {
       key: long,
       signature: early,
       expected: 'unsupported',
-      says: /earlier export/,
+      output: /earlier export/,
     },
     {
       name: 'signed before the extension, both copies',

@@ -3,7 +3,7 @@
  * histories.
  */
 import fc from 'fast-check';
-import { type Answer, type Case, concat } from './case.ts';
+import { type Case, concat, type Outcome } from './case.ts';
 import {
   created,
   expires,
@@ -22,7 +22,7 @@ const CRITICAL = 0x80;
 const UNKNOWN = subpacket(CRITICAL | 100, Buffer.of(1));
 
 /** Bodies that are well-formed for their subpacket type. */
-const SUBPACKETS: readonly (readonly [type: number, body: Buffer, critical: Answer])[] = [
+const SUBPACKETS: readonly (readonly [type: number, body: Buffer, critical: Outcome])[] = [
   [4, Buffer.of(1), 'valid'],
   [5, Buffer.of(0, 0), 'valid'],
   [7, Buffer.of(1), 'valid'],
@@ -47,17 +47,17 @@ export function packetCases(): readonly Case[] {
   const found: Case[] = [];
   const add = (
     name: string,
-    expected: Answer,
+    expected: Outcome,
     ring: readonly Buffer[],
     signature: Buffer,
   ): void => {
     found.push({ name, expected, key: concat(...ring), signature });
   };
-  const ofDocument = (name: string, expected: Answer, options: SignOptions) =>
+  const ofDocument = (name: string, expected: Outcome, options: SignOptions) =>
     add(`signature: ${name}`, expected, [plain], key.document(options));
-  const ofKey = (name: string, expected: Answer, ...ring: readonly Buffer[]) =>
+  const ofKey = (name: string, expected: Outcome, ...ring: readonly Buffer[]) =>
     add(`key: ${name}`, expected, ring, key.document());
-  const ofSubkey = (name: string, expected: Answer, ...rest: readonly Buffer[]) =>
+  const ofSubkey = (name: string, expected: Outcome, ...rest: readonly Buffer[]) =>
     add(`subkey: ${name}`, expected, [plain, packet(14, sub.body), ...rest], sub.document());
 
   ofDocument('plain', 'valid', {});

@@ -3,7 +3,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Answer, type Case, concat, MESSAGE, type Workshop } from './case.ts';
+import { type Case, concat, MESSAGE, type Outcome, type ToolDir } from './case.ts';
 import { pasted } from './pasted.ts';
 
 const lineOf = (text: string, at: number): string => text.split('\n')[at] ?? '';
@@ -17,7 +17,7 @@ function common(key: string, signature: string, other: { key: string; signature:
   return [
     { ...good, name: 'good' },
     { ...good, name: 'changed file', file: `${MESSAGE} `, expected: 'invalid' },
-    { ...good, name: 'other key', key: other.key, expected: 'invalid', says: /another key/ },
+    { ...good, name: 'other key', key: other.key, expected: 'invalid', output: /another key/ },
     { ...good, name: 'changed untrusted comment', signature: signature.replace(': ', ': x') },
     { ...good, name: 'truncated', signature: signature.slice(0, -9), expected: 'unreadable' },
     { ...good, name: 'bare key', key: bare, original },
@@ -63,14 +63,14 @@ function common(key: string, signature: string, other: { key: string; signature:
   ];
 }
 
-export function minisignCases(shop: Workshop): readonly Case[] {
+export function minisignCases(dir: ToolDir): readonly Case[] {
   const [key = '', otherKey = ''] = ['a', 'b'].map((name) => {
-    shop.must(['minisign', '-G', '-W', '-p', `${name}.pub`, '-s', name]);
-    return shop.read(`${name}.pub`);
+    dir.runOrThrow(['minisign', '-G', '-W', '-p', `${name}.pub`, '-s', name]);
+    return dir.read(`${name}.pub`);
   });
   const sign = (options = '', secret = 'a'): Buffer => {
-    shop.must(['sh', '-c', `minisign -S -s ${secret} -m file -x out ${options}`]);
-    return readFileSync(join(shop.dir, 'out'));
+    dir.runOrThrow(['sh', '-c', `minisign -S -s ${secret} -m file -x out ${options}`]);
+    return readFileSync(join(dir.dir, 'out'));
   };
   const signature = sign().toString();
   const good = { key, signature, expected: 'valid' } as const;
@@ -81,12 +81,12 @@ export function minisignCases(shop: Workshop): readonly Case[] {
   return [
     ...common(key, signature, { key: otherKey, signature: sign('', 'b').toString() }),
     { ...good, name: 'legacy', signature: legacy },
-    { ...good, name: 'UTF-8 comment', signature: sign("-t ' voilà '"), says: /voilà/ },
+    { ...good, name: 'UTF-8 comment', signature: sign("-t ' voilà '"), output: /voilà/ },
     {
       ...good,
       name: 'Latin-1 comment',
       signature: sign(`-t "$(printf 'Gr\\374n')"`),
-      says: /Grün/,
+      output: /Grün/,
     },
     {
       ...good,
@@ -121,20 +121,20 @@ export function minisignCases(shop: Workshop): readonly Case[] {
   ];
 }
 
-export function signifyCases(shop: Workshop): readonly Case[] {
+export function signifyCases(dir: ToolDir): readonly Case[] {
   const [key = '', otherKey = ''] = ['a', 'b'].map((name) => {
-    shop.must(['signify-openbsd', '-G', '-n', '-p', `${name}.pub`, '-s', `${name}.sec`]);
-    return shop.read(`${name}.pub`);
+    dir.runOrThrow(['signify-openbsd', '-G', '-n', '-p', `${name}.pub`, '-s', `${name}.sec`]);
+    return dir.read(`${name}.pub`);
   });
   const sign = (message: string | Uint8Array, secret = 'a', ...options: readonly string[]) =>
-    shop.must([
+    dir.runOrThrow([
       'signify-openbsd',
       '-S',
       ...options,
       '-s',
       `${secret}.sec`,
       '-m',
-      shop.write('in', message),
+      dir.write('in', message),
       '-x',
       '-',
     ]);
@@ -167,13 +167,13 @@ export function signifyCases(shop: Workshop): readonly Case[] {
     {
       ...embedded,
       name: 'gzip',
-      signature: sign(shop.must(['gzip', '-c', 'file']), 'a', '-z'),
+      signature: sign(dir.runOrThrow(['gzip', '-c', 'file']), 'a', '-z'),
       expected: 'unsupported',
     },
   ];
 }
 
-const SIGNER_LINES: readonly (readonly [string, Answer])[] = [
+const SIGNER_LINES: readonly (readonly [string, Outcome])[] = [
   ['ada', 'valid'],
   ['ben,ada', 'valid'],
   ['"ada"', 'valid'],
@@ -207,17 +207,17 @@ const SIGNER_LINES: readonly (readonly [string, Answer])[] = [
   ['@revoked *', 'unsupported'],
 ];
 
-export function sshCases(shop: Workshop): readonly Case[] {
+export function sshCases(dir: ToolDir): readonly Case[] {
   const [key = '', other = '', ecdsa = ''] = ['ed25519', 'ed25519', 'ecdsa'].map((type, i) => {
-    shop.must(['ssh-keygen', '-q', '-t', type, '-N', '', '-C', 'ada@lab', '-f', `k${i}`]);
-    return shop.read(`k${i}.pub`);
+    dir.runOrThrow(['ssh-keygen', '-q', '-t', type, '-N', '', '-C', 'ada@lab', '-f', `k${i}`]);
+    return dir.read(`k${i}.pub`);
   });
   const sign = (secret: string, namespace = 'file', ...options: readonly string[]): string =>
-    shop
-      .must(['ssh-keygen', '-Y', 'sign', '-f', secret, '-n', namespace, ...options], MESSAGE)
+    dir
+      .runOrThrow(['ssh-keygen', '-Y', 'sign', '-f', secret, '-n', namespace, ...options], MESSAGE)
       .toString();
   const [signature, byOther, forGit] = [sign('k0'), sign('k1'), sign('k0', 'git')];
-  shop.must(['ssh-keygen', '-q', '-s', 'k1', '-I', 'ada', '-n', 'ada', 'k0.pub']);
+  dir.runOrThrow(['ssh-keygen', '-q', '-s', 'k1', '-I', 'ada', '-n', 'ada', 'k0.pub']);
   const good = { key, signature, expected: 'valid' } as const;
   return [
     { ...good, name: 'good' },
