@@ -27,6 +27,11 @@ export class BoundedMap<K, V> {
     this.#entries.delete(key);
   }
 
+  /** Returns the values, least recently written first. */
+  values(): IterableIterator<V> {
+    return this.#entries.values();
+  }
+
   get size(): number {
     return this.#entries.size;
   }

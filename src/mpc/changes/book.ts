@@ -5,6 +5,7 @@
  */
 
 import { z } from 'zod';
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ChangeId, ClusterId, KeyId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { errorText } from '../../base/errors.ts';
@@ -55,7 +56,7 @@ export class ChangeStore {
    * Agreed changes whose consents expired before the reshare was certified. They are kept because a
    * host may still deliver the certificate for shares that were already dealt.
    */
-  readonly #late = new Map<ChangeId, PendingChange>();
+  readonly #late = new BoundedMap<ChangeId, PendingChange>(MAX_LATE_CHANGES);
 
   constructor(deps: ChangeStoreDeps) {
     this.#deps = deps;
@@ -103,8 +104,6 @@ export class ChangeStore {
   setAside(pending: PendingChange): void {
     this.#pending.delete(pending.change.id);
     this.#late.set(pending.change.id, pending);
-    const [oldest] = this.#late.keys();
-    if (this.#late.size > MAX_LATE_CHANGES && oldest !== undefined) this.#late.delete(oldest);
   }
 
   get late(): readonly PendingChange[] {

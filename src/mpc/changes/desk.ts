@@ -13,6 +13,7 @@ import type { ChangeId, ClusterId, KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError, type ErrorShape, toBzzzError } from '../../base/errors.ts';
 import { REPORT_IT } from '../../base/hints.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
+import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, Clock, Direct, KeyValue, Logger, Signer } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import type { RosterView } from '../../roster/types.ts';
@@ -99,8 +100,6 @@ export interface KeyChangeManagerDeps {
   readonly onApplied: (entry: KeyEntry, isFirst: boolean) => void;
 }
 
-type Listener = (session: ChangeSession) => void;
-
 export class KeyChangeManager {
   readonly #deps: KeyChangeManagerDeps;
   readonly #store: ChangeStore;
@@ -108,7 +107,7 @@ export class KeyChangeManager {
   readonly ended = new EndedChanges();
   /** The last reported state of each change, to suppress duplicate events. */
   readonly #reported = new Map<ChangeId, string>();
-  readonly #listeners = new Set<Listener>();
+  readonly #listeners = new Listeners<ChangeSession>();
   readonly #rotation = new DealerRotation();
   readonly #queue = new KeyQueue();
   readonly #closed = new AbortController();
@@ -276,9 +275,8 @@ export class KeyChangeManager {
   }
 
   /** Registers a listener that is called when a change's state or missing votes change. */
-  onChange(listener: Listener): Cancel {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+  onChange(listener: (session: ChangeSession) => void): Cancel {
+    return this.#listeners.add(listener);
   }
 
   // -- votes
@@ -418,8 +416,8 @@ export class KeyChangeManager {
 
   #send(peer: PeerId, pending: readonly PendingChange[]): void {
     const { direct, tags, logger } = this.#deps;
+    if (!tags.supports(peer, 'keys/2')) return;
     const changes = this.#messagesFor(pending);
-    if (changes.length === 0 || !tags.supports(peer, 'keys/2')) return;
     for (let at = 0; at < changes.length; at += CHANGES_PER_MESSAGE) {
       const part = changes.slice(at, at + CHANGES_PER_MESSAGE);
       direct
@@ -481,7 +479,7 @@ export class KeyChangeManager {
     this.#reported.set(sessionId as ChangeId, said);
     const data = { sessionId, keyId, name, state, waitingFor, answer: response };
     this.#deps.emit('key.change', { ...data, ...(reason === undefined ? {} : { reason }) });
-    for (const listener of this.#listeners) listener(session);
+    this.#listeners.emit(session);
   }
 
   #end(pending: PendingChange, { key, changeCount: changes }: KeyEntry): void {

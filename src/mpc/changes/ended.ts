@@ -3,6 +3,7 @@
  * clients, and to keep their votes in case the same change is proposed again.
  * @module
  */
+import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ChangeId } from '../../base/brands.ts';
 import { sameHolders } from '../key-config.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
@@ -19,7 +20,7 @@ export interface EndedChange {
 
 /** A bounded cache that evicts the oldest change first. */
 export class EndedChanges {
-  readonly #ended = new Map<ChangeId, EndedChange>();
+  readonly #ended = new BoundedMap<ChangeId, EndedChange>(MAX_ENDED_CHANGES);
   /** Changes whose client timed out before they completed. */
   readonly #abandoned = new Set<ChangeId>();
 
@@ -34,8 +35,6 @@ export class EndedChanges {
 
   add(id: ChangeId, ended: EndedChange): void {
     this.#ended.set(id, ended);
-    const [oldest] = this.#ended.keys();
-    if (this.#ended.size > MAX_ENDED_CHANGES && oldest !== undefined) this.#ended.delete(oldest);
   }
 
   delete(id: ChangeId): void {

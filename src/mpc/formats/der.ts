@@ -108,6 +108,21 @@ export class DerReader {
   }
 }
 
+/** One value, as {@link DerReader.any} returns it. */
+export type DerValue = ReturnType<DerReader['any']>;
+
+/**
+ * Parses the elements of a SEQUENCE.
+ * @returns undefined if it is malformed, has trailing bytes or has more than `max` elements.
+ */
+export function readSequence(encoded: Uint8Array, max: number): readonly DerValue[] | undefined {
+  const outer = new DerReader(encoded);
+  const reader = new DerReader(outer.content(TAG.sequence));
+  const values: DerValue[] = [];
+  while (reader.remaining > 0 && values.length < max) values.push(reader.any());
+  return reader.complete && outer.complete ? values : undefined;
+}
+
 /** Encodes one value whose content is the concatenation of `parts`. */
 export function der(tag: number, ...parts: readonly Uint8Array[]): Uint8Array {
   const size = parts.reduce((sum, part) => sum + part.length, 0);

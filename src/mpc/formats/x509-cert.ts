@@ -4,7 +4,15 @@
  * @module
  */
 import { equalBytes, sha256, toHex } from '../../base/bytes.ts';
-import { context, contextConstructed, DerReader, der, derInteger, TAG } from './der.ts';
+import {
+  context,
+  contextConstructed,
+  DerReader,
+  der,
+  derInteger,
+  readSequence,
+  TAG,
+} from './der.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
 import { formatValidity, listOrCount, quote, sanitizeName, timeField } from './words.ts';
 import { EXTENSION } from './x509-ids.ts';
@@ -101,14 +109,7 @@ function ip6Text(bytes: Buffer): string {
 
 function altNames(value: Uint8Array | undefined): readonly string[] | undefined {
   if (value === undefined) return [];
-  const outer = new DerReader(value);
-  const names = new DerReader(outer.content(TAG.sequence));
-  const found: string[] = [];
-  while (names.remaining > 0 && found.length < MAX_NAMES) {
-    const { tag, content } = names.any();
-    found.push(altNameText(tag, content));
-  }
-  return names.complete && outer.complete ? found : undefined;
+  return readSequence(value, MAX_NAMES)?.map(({ tag, content }) => altNameText(tag, content));
 }
 
 const NO_GROUPS: ReadonlySet<string> = new Set(['CN', 'C', 'L', 'ST']);

@@ -5,7 +5,7 @@
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
-import { DerReader, der, derOid, oidText, TAG } from './der.ts';
+import { DerReader, der, derOid, oidText, readSequence, TAG } from './der.ts';
 import { EXTENSION, PURPOSES } from './x509-ids.ts';
 
 const MAX_PURPOSES = 256;
@@ -16,16 +16,15 @@ const MAX_PURPOSES = 256;
  */
 export function readPurposes(value: Uint8Array | undefined): readonly string[] | undefined {
   if (value === undefined) return [];
-  const outer = new DerReader(value);
-  const ids = new DerReader(outer.content(TAG.sequence));
+  const ids = readSequence(value, MAX_PURPOSES);
+  if (ids === undefined) return undefined;
   const found: string[] = [];
-  while (ids.remaining > 0 && found.length < MAX_PURPOSES) {
-    const { content, encoded } = ids.any();
+  for (const { content, encoded } of ids) {
     const id = oidText(content);
     if (!equalBytes(derOid(id), encoded)) return undefined;
     found.push(PURPOSES.get(id) ?? id);
   }
-  return ids.complete && outer.complete ? found : undefined;
+  return found;
 }
 
 /** The bits of a key usage, in order (RFC 5280 §4.2.1.3). */

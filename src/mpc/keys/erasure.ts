@@ -8,8 +8,10 @@
  * was interrupted and runs again.
  * @module
  */
+
 import { toBzzzError } from '../../base/errors.ts';
 import type { KeyValue } from '../../base/ports.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 
 /** Database key of the marker, in the same namespace as the shares. */
 export const SWEEP_MARKER_ROW = 'sweep';
@@ -22,6 +24,7 @@ export class Erasure {
   readonly #sweep: (() => Promise<void>) | undefined;
   /** Number of writes in progress. A running sweep may miss them, so the marker must stay. */
   #activeWrites = 0;
+  readonly #sweeps = new SerialQueue();
   /** The most recently requested sweep. */
   #lastSweep: Promise<void> = Promise.resolve();
   /** Whether that sweep is still queued. If so, further requests share it. */
@@ -74,16 +77,12 @@ export class Erasure {
   #scheduleSweep(sweep: () => Promise<void>): void {
     if (this.#isSweepQueued) return;
     this.#isSweepQueued = true;
-    const run = async (): Promise<void> => {
+    // On failure, `sweep` logs the error, `swept` reports it, and the marker stays.
+    this.#lastSweep = this.#sweeps.run(async () => {
       this.#isSweepQueued = false;
       await sweep();
       const isLast = this.#activeWrites === 0 && !this.#isSweepQueued;
       if (isLast) await this.#kv.del(SWEEP_MARKER_ROW, { sync: true });
-    };
-    // Sweeps run one at a time, and a failure does not block the next.
-    this.#lastSweep = this.#lastSweep.then(run, run);
-    // Avoid an unhandled rejection. `sweep` logs a failure, `swept` reports it, and the marker
-    // stays.
-    this.#lastSweep.catch(() => {});
+    });
   }
 }

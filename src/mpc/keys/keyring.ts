@@ -9,11 +9,13 @@
  * share (K2).
  * @module
  */
+
 import type { ChangeId, ClusterId, KeyId, PeerId, SessionId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { KeyQueue } from '../../base/key-queue.ts';
+import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, KeyValue, Logger } from '../../base/ports.ts';
 import { claimedHistory, isPortable } from '../certificate/certificate.ts';
 import {
@@ -110,7 +112,7 @@ export class Keyring {
   readonly #damaged: ReadonlySet<string>;
   /** Cached result of {@link list}, because sorting thousands of keys is slow. */
   #sorted: readonly KeyEntry[] | undefined;
-  readonly #listeners = new Set<(entry: KeyEntry) => void>();
+  readonly #listeners = new Listeners<KeyEntry>();
   /** Serializes updates per key. */
   readonly #queue = new KeyQueue();
 
@@ -269,7 +271,7 @@ export class Keyring {
       this.#unindex(entry);
       throw error;
     }
-    this.#notify(entry);
+    this.#listeners.emit(entry);
     return { entry, added: true };
   }
 
@@ -327,7 +329,8 @@ export class Keyring {
   confirm(keyId: KeyId): Promise<void> {
     return this.#queue.run(keyId, async () => {
       const known = this.#require(keyId);
-      if (known.isRestored) this.#notify(await this.#store({ ...known, isRestored: false }));
+      if (known.isRestored)
+        this.#listeners.emit(await this.#store({ ...known, isRestored: false }));
     });
   }
 
@@ -449,8 +452,7 @@ export class Keyring {
 
   /** Registers a listener for new keys, links and configurations. */
   onChange(listener: (entry: KeyEntry) => void): Cancel {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    return this.#listeners.add(listener);
   }
 
   async #replace(state: KeyHistory, known: KeyEntry): Promise<KeyEntry> {
@@ -461,7 +463,7 @@ export class Keyring {
       isPortable: isPortable(state, this.#historyDeps),
     };
     const entry = await this.#store(createEntry(state, metadata));
-    this.#notify(entry);
+    this.#listeners.emit(entry);
     return entry;
   }
 
@@ -469,10 +471,6 @@ export class Keyring {
     await this.#deps.kv.batch(putEntry(entry), { sync: true });
     this.#index(entry);
     return entry;
-  }
-
-  #notify(entry: KeyEntry): void {
-    for (const listener of this.#listeners) listener(entry);
   }
 
   #index(entry: KeyEntry): void {

@@ -99,7 +99,7 @@ export class Keystore {
     const { kv } = this.#deps;
     const header = this.#header('pending', sid, stored.epoch);
     // Never overwrite: if the write failed, the cleanup below would delete an attested share.
-    if ((await kv.get(pendingRow(sid))) !== undefined) {
+    if (await this.hasPending(sid)) {
       throw new BzzzError('CONFLICT', `session ${sid} has made a share already`, {
         hint: `nothing to do; \`bzzz session show ${sid}\` tells how it ends`,
       });
@@ -118,6 +118,11 @@ export class Keystore {
       });
       throw toBzzzError(thrown, 'DISK_FAILED');
     }
+  }
+
+  /** Whether a session has a pending share. Does not decrypt it. */
+  async hasPending(sid: SessionId): Promise<boolean> {
+    return (await this.#deps.kv.get(pendingRow(sid))) !== undefined;
   }
 
   /**

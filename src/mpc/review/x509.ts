@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { quoted, quoteIfOdd } from '../../base/escape.ts';
-import { context, DerReader, oidText, TAG } from '../formats/der.ts';
+import { context, DerReader, type DerValue, oidText, TAG } from '../formats/der.ts';
 import type { MessageInput, ParsedMessage } from '../formats/types.ts';
 import { decode as decodeCertificate, EXTENSION, ed25519PublicKey } from '../formats/x509-cert.ts';
 import { decode as decodeRevocationList } from '../formats/x509-crl.ts';
@@ -14,23 +14,21 @@ import { type Extension, readName, readTime } from '../formats/x509-parts.ts';
 import { KEY_USAGES } from '../formats/x509-rights.ts';
 import { type Detail, hexText, listRow, row, timeText } from './detail.ts';
 
-type Value = ReturnType<DerReader['any']>;
-
 const CONSTRUCTED = 0x20;
 const MAX_DEPTH = 8;
 
 const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');
 
 /** Parses consecutive DER values. Returns undefined if the bytes are malformed. */
-function valuesOf(bytes: Uint8Array): readonly Value[] | undefined {
+function valuesOf(bytes: Uint8Array): readonly DerValue[] | undefined {
   const reader = new DerReader(bytes);
-  const values: Value[] = [];
+  const values: DerValue[] = [];
   while (reader.remaining > 0) values.push(reader.any());
   return reader.complete ? values : undefined;
 }
 
 /** Returns the elements of a SEQUENCE, or none if the bytes are not one. */
-const elementsOf = (sequence: Uint8Array | undefined): readonly Value[] =>
+const elementsOf = (sequence: Uint8Array | undefined): readonly DerValue[] =>
   (sequence && valuesOf(new DerReader(sequence).content(TAG.sequence))) ?? [];
 
 /** Formats arbitrary DER, such as `{1.3.6.1.5.5.7.48.1, [6] "http://ocsp.lab"}`. */
@@ -56,7 +54,7 @@ const TEXT_NAMES: ReadonlyMap<number, string> = new Map([
   [context(6), 'URI'],
 ]);
 
-function altNameText({ tag, content, encoded }: Value): string {
+function altNameText({ tag, content, encoded }: DerValue): string {
   const kind = TEXT_NAMES.get(tag);
   if (kind !== undefined) return `${kind} ${quoteIfOdd(latin1(content))}`;
   if (tag === context(7) && content.length === 4) return `IP ${content.join('.')}`;
@@ -111,7 +109,7 @@ function certificateRows(
   ];
 }
 
-function revokedText({ content }: Value): string {
+function revokedText({ content }: DerValue): string {
   const entry = new DerReader(content);
   const serial = toHex(entry.content(TAG.integer));
   const since = readTime(entry);

@@ -263,7 +263,9 @@ attack('partOfRoster', DKG_PROTOCOLS, (protocol, size) => {
   const proposal = signed.proposal as ReshareProposal;
   const members = new Map(participants.map((peerId) => [peerId, { peerId, role: 'persistent' }]));
   const quiet = { ...proposal, witnesses: [] };
-  expect(() => checkReshare(quiet, { key, linkHash: hash }, { members } as never, true)).toThrow();
+  expect(() =>
+    checkReshare(quiet, { key, linkHash: hash, reshareEpoch: null }, { members } as never, true),
+  ).toThrow();
 });
 
 attack('changedKey', RESHARE_PROTOCOLS, (protocol, size) => {

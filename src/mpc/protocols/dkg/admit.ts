@@ -26,7 +26,7 @@ import type {
 import type { DkgContext } from './context.ts';
 import { isNameTaken } from './keygen-session.ts';
 import type { OldEpoch } from './machine/reshare-dealing.ts';
-import { checkNotOvertaking, checkReshare, isRefresh } from './machine/reshare-rules.ts';
+import { checkReshare, isRefresh } from './machine/reshare-rules.ts';
 import { requireUnlocked } from './reshare-session.ts';
 
 const UNFINISHED_PER_PROPOSER = 64;
@@ -70,7 +70,6 @@ export async function admitReshare(
   checkCommon(proposal, policy);
   checkReshare(proposal, entry, policy.roster, await isAgreed(from, proposal, entry, context));
   checkReshareFits(entry, sealed);
-  if (isRefresh(proposal, entry.key)) checkNotOvertaking(entry);
   const seat = seatOf(context.self, seats);
   const share = await dealersShare(proposal, entry.key, context);
   try {

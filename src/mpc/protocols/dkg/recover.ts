@@ -142,7 +142,7 @@ export async function hasAttested(
 ): Promise<boolean> {
   const { keystore, sessions } = deps;
   if ((await sessions.consent(sid)) !== undefined) return true;
-  return (await keystore.pendingSessions()).includes(sid);
+  return keystore.hasPending(sid);
 }
 
 /** @throws SHARE_CORRUPT, BAD_MESSAGE. */

@@ -26,12 +26,7 @@ import type { Failure, KeyConfig, Party, ReshareProposal } from '../../types.ts'
 import { dealersShare } from './admit.ts';
 import type { DkgContext } from './context.ts';
 import { openDealt } from './dealt-session.ts';
-import {
-  changedDuringReshare,
-  checkNotOvertaking,
-  checkReshare,
-  isRefresh,
-} from './machine/reshare-rules.ts';
+import { changedDuringReshare, checkReshare, isRefresh } from './machine/reshare-rules.ts';
 import { planChange } from './plan-change.ts';
 import { ReshareSession, requireUnlocked } from './reshare-session.ts';
 
@@ -203,6 +198,5 @@ async function plan(
   // Holders check the consents themselves; here the operators may only just have been asked.
   checkReshare(proposal, entry, deps.roster(), true);
   checkReshareFits(entry, planned.sealed);
-  if (isRefresh(proposal, entry.key)) checkNotOvertaking(entry);
   return { ...planned, entry };
 }

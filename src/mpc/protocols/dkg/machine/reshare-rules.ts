@@ -54,11 +54,15 @@ export const nextRequesters = (key: KeyInfo, parties: readonly Party[]): readonl
  * Validates a refresh or reshare proposal against the key's latest epoch and its certificate hash.
  * @param isAgreed true if the holders' operators consented to these parties and requesters.
  * @throws STALE_EPOCH, NOT_FOUND, REFUSED_BY_POLICY, NOT_A_MEMBER or NOT_SUPPORTED; BAD_MESSAGE if
- * the proposal contradicts the certificate.
+ * the proposal contradicts the certificate; CONFLICT from {@link checkNotOvertaking}.
  */
 export function checkReshare(
   proposal: ReshareProposal,
-  { key, linkHash }: { readonly key: KeyInfo; readonly linkHash: Uint8Array },
+  {
+    key,
+    linkHash,
+    reshareEpoch,
+  }: { readonly key: KeyInfo; readonly linkHash: Uint8Array; readonly reshareEpoch: number | null },
   roster: Pick<RosterView, 'members'>,
   isAgreed: boolean,
 ): void {
@@ -88,6 +92,7 @@ export function checkReshare(
   }
   checkQuorum(key, removed, roster);
   for (const party of parties) checkParty(party, roster);
+  if (isRefresh(proposal, key)) checkNotOvertaking({ key, reshareEpoch });
 }
 
 /** Builds the error for a reshare whose key configuration changed while it ran. */

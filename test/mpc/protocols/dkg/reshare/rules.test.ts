@@ -56,7 +56,7 @@ function outcomeOf(
   isAgreed = true,
 ) {
   try {
-    checkReshare(wanted, { key, linkHash: hash }, roster(ids), isAgreed);
+    checkReshare(wanted, { key, linkHash: hash, reshareEpoch: null }, roster(ids), isAgreed);
     return 'allowed';
   } catch (error) {
     if (!(error instanceof BzzzError)) throw error;
