@@ -6,7 +6,7 @@
 import type { KeyId, PeerId, SessionId } from '../base/brands.ts';
 import { toHex } from '../base/bytes.ts';
 import { toBzzzError } from '../base/errors.ts';
-import type { SessionResponse } from '../mpc/api/documents.ts';
+import type { SessionResponse } from '../mpc/api/responses.ts';
 import type { Keyring } from '../mpc/keys/keyring.ts';
 import { keyNameOf, proposalType } from '../mpc/proposal.ts';
 import type { SessionStore } from '../mpc/sessions/store.ts';

@@ -8,7 +8,7 @@ import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { Logger, Random } from '../base/ports.ts';
 import { type KeySource, keyFile, passphraseFile } from '../mpc/keys/keyfile.ts';
 import { Keystore, type KeystoreDeps } from '../mpc/keys/keystore.ts';
-import { dropUnusedKek, type RotationResult, rotateKek } from '../mpc/keys/relock.ts';
+import { dropUnusedKek, type RotationResult, rotateKek } from '../mpc/keys/rotate-kek.ts';
 import { loadGenesis } from './cluster.ts';
 import { type DataDirPaths, exists, removePrivateFile } from './datadir.ts';
 import { loadIdentity, peerIdOf } from './identity.ts';

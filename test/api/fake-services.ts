@@ -16,7 +16,7 @@ import type {
   KeyView,
   SessionResponse,
   SignResponse,
-} from '../../src/mpc/api/documents.ts';
+} from '../../src/mpc/api/responses.ts';
 import type { Node } from '../../src/node/node.ts';
 import type { LinkedDocument } from '../../src/node/schemas/operation-schemas.ts';
 import type { OverviewDocument } from '../../src/node/schemas/overview-schemas.ts';

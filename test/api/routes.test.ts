@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { ROUTES } from '../../src/api/routes.ts';
 import { BzzzError, ERRORS, type ErrorCode } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
-import type { SessionResponse } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { failure } from '../../src/node/schemas/schemas.ts';
 import {
   GATHERING,

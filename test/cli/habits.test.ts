@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import type { SessionResponse } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { JOB, KEY, PEER_A, PEER_B, SESSION, SIGNED } from '../api/fake-services.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Options, type Ran } from './harness.ts';

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { keyText, statusText } from '../../src/cli/commands/texts/keys-text.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
-import type { KeyView } from '../../src/mpc/api/documents.ts';
+import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { KEY, PEER_A, PEER_B } from '../api/fake-services.ts';
 
 const context = { id: (peer: string) => peer } as Context;

@@ -6,7 +6,7 @@ import {
   sessionText,
 } from '../../src/cli/commands/texts/sessions-text.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
-import type { SessionResponse } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { PEER_A, PEER_B, SESSION } from '../api/fake-services.ts';
 
 const START = Date.UTC(2026, 0, 1);

@@ -1,7 +1,7 @@
 /** Hosts whose clocks are ten minutes apart, which is as far as they may be, and one far ahead. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { KeyView } from '../../src/mpc/api/documents.ts';
+import type { KeyView } from '../../src/mpc/api/responses.ts';
 import type { StatusDocument } from '../../src/node/schemas/schemas.ts';
 import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
 import { agreedLeader, haveVoters } from '../support/election.ts';

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { SessionResponse as Session } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse as Session } from '../../src/mpc/api/responses.ts';
 import { until } from '../support/cluster.ts';
 import { Kept } from '../support/kept.ts';
 

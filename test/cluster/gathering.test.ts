@@ -4,7 +4,7 @@ import type {
   EnrollmentView,
   JoinEnrollmentResponse,
   KeyView,
-} from '../../src/mpc/api/documents.ts';
+} from '../../src/mpc/api/responses.ts';
 import { healthOf, QUICK } from '../support/backends.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';

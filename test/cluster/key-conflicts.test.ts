@@ -1,6 +1,6 @@
 /** A real fork between daemons, and the commands of docs/key-history.md. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { KeyView } from '../../src/mpc/api/documents.ts';
+import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { consented } from '../support/consents.ts';
 import { steps } from '../support/pages.ts';

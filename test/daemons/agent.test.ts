@@ -10,7 +10,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { SessionResponse } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { bzzzPath, type Cluster, type Ran, run, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';

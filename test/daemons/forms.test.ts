@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { AuditPage } from '../../src/audit/schemas.ts';
-import type { KeyView, SessionResponse, SignResponse } from '../../src/mpc/api/documents.ts';
+import type { KeyView, SessionResponse, SignResponse } from '../../src/mpc/api/responses.ts';
 import { type Cluster, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';

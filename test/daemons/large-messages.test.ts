@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { SignResponse } from '../../src/mpc/api/documents.ts';
+import type { SignResponse } from '../../src/mpc/api/responses.ts';
 import { type Cluster, until } from '../support/cluster.ts';
 import { MIB, watchMemory, writeNoise } from '../support/large-file.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';

@@ -7,7 +7,7 @@ import { DEFAULT_REQUEST_TIMEOUT_MSEC } from '@modelcontextprotocol/sdk/shared/p
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { SIGN_WAIT_MS } from '../../src/cli/mcp/sign-requests.ts';
-import type { SessionResponse } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { bzzzPath, type Cluster, until } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 

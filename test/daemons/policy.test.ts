@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { SessionResponse } from '../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { bzzzPath, type Cluster, until } from '../support/cluster.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 import { shortSessions } from '../support/short-sessions.ts';

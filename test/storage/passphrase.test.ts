@@ -11,7 +11,7 @@ import { toHex } from '../../src/base/bytes.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
 import type { KeySource } from '../../src/mpc/keys/keyfile.ts';
 import type { Keystore } from '../../src/mpc/keys/keystore.ts';
-import { rotateKek } from '../../src/mpc/keys/relock.ts';
+import { rotateKek } from '../../src/mpc/keys/rotate-kek.ts';
 import { loadGenesis } from '../../src/storage/cluster.ts';
 import { type DataDirPaths, dataDirPaths, exists } from '../../src/storage/datadir.ts';
 import { loadIdentity, peerIdOf } from '../../src/storage/identity.ts';

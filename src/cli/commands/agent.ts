@@ -8,7 +8,7 @@ import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { offeredKeys } from '../../frontends/ssh-agent/offered.ts';
-import type { KeyView } from '../../mpc/api/documents.ts';
+import type { KeyView } from '../../mpc/api/responses.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
 import type { StatusBeforeDocument, StatusDocument } from '../../node/schemas/schemas.ts';
 import { exists } from '../../storage/datadir.ts';

@@ -4,7 +4,7 @@
  * @module
  */
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { SessionResponse } from '../../mpc/api/documents.ts';
+import type { SessionResponse } from '../../mpc/api/responses.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { confirm, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';

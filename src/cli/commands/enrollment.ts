@@ -4,7 +4,7 @@
  * @module
  */
 import { counted } from '../../base/counted.ts';
-import type { EnrollmentView, JoinEnrollmentResponse } from '../../mpc/api/documents.ts';
+import type { EnrollmentView, JoinEnrollmentResponse } from '../../mpc/api/responses.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { fields } from '../terminal/text.ts';

@@ -6,7 +6,7 @@
 import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { ForgetResponse, KeyView, ResolveResponse } from '../../mpc/api/documents.ts';
+import type { ForgetResponse, KeyView, ResolveResponse } from '../../mpc/api/responses.ts';
 import { resolveMember } from '../../net/members/reference.ts';
 import type { RosterDocument } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';

@@ -11,7 +11,7 @@ import type {
   ImportResponse,
   LentShareResponse,
   ShareResponse,
-} from '../../mpc/api/documents.ts';
+} from '../../mpc/api/responses.ts';
 import {
   createPublicFile,
   readPrivateFile,

@@ -5,7 +5,7 @@
  */
 import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
-import type { KeyView } from '../../mpc/api/documents.ts';
+import type { KeyView } from '../../mpc/api/responses.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';

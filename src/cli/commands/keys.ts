@@ -4,7 +4,7 @@
  * @module
  */
 import type { Command } from 'commander';
-import type { KeyView } from '../../mpc/api/documents.ts';
+import type { KeyView } from '../../mpc/api/responses.ts';
 import { SUITES } from '../../mpc/types.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';

@@ -4,7 +4,7 @@
  * nothing to confirm.
  * @module
  */
-import type { KeyView, SessionResponse } from '../../mpc/api/documents.ts';
+import type { KeyView, SessionResponse } from '../../mpc/api/responses.ts';
 import { resolveMember } from '../../net/members/reference.ts';
 import { hasIdentity } from '../../node/control-socket/find-socket.ts';
 import type {

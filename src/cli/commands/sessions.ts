@@ -6,7 +6,7 @@
 import { writeFile } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import type { ContentResponse, SessionResponse } from '../../mpc/api/documents.ts';
+import type { ContentResponse, SessionResponse } from '../../mpc/api/responses.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';

@@ -7,7 +7,7 @@ import { createPublicKey, verify } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { KeyView, SessionResponse, SignResponse } from '../../mpc/api/documents.ts';
+import type { KeyView, SessionResponse, SignResponse } from '../../mpc/api/responses.ts';
 import type { ResolveDocument, StatusDocument } from '../../node/schemas/schemas.ts';
 import { installationRoot } from '../../system/version.ts';
 import { DemoCluster, type DemoNode, eventually } from './cluster.ts';

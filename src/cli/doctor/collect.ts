@@ -7,7 +7,7 @@
 import { arch, cpus, freemem, loadavg, release, type as system, totalmem } from 'node:os';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { SessionResponse } from '../../mpc/api/documents.ts';
+import type { SessionResponse } from '../../mpc/api/responses.ts';
 import { hasService } from '../../node/control-socket/find-socket.ts';
 import { redactDocument, redactText } from '../../system/log/redact.ts';
 import { captureProgram, failureOf } from '../../system/program.ts';

@@ -10,7 +10,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
 import { Semaphore } from '../../base/semaphore.ts';
-import type { SessionResponse, SignResponse } from '../../mpc/api/documents.ts';
+import type { SessionResponse, SignResponse } from '../../mpc/api/responses.ts';
 import { isWaiting } from '../commands/texts/sessions-text.ts';
 import type { ControlClient } from '../terminal/client.ts';
 

@@ -3,7 +3,7 @@
  * at the prompt, so if the daemon does not respond at once, there are no completions.
  * @module
  */
-import type { KeyView, SessionResponse } from '../../mpc/api/documents.ts';
+import type { KeyView, SessionResponse } from '../../mpc/api/responses.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
 import type { BackendDocument, RosterDocument } from '../../node/schemas/schemas.ts';
 import type { SettingDocument } from '../../node/schemas/setting-schemas.ts';

@@ -12,7 +12,7 @@
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
-import { parseMessage } from '../../mpc/formats/reading.ts';
+import { parseMessage } from '../../mpc/formats/parse-message.ts';
 import { sshKeyBlob, unknownCertificateType } from '../../mpc/formats/ssh-key.ts';
 import { decode as decodeLogin } from '../../mpc/formats/ssh-login.ts';
 import type { ParsedMessage } from '../../mpc/formats/types.ts';

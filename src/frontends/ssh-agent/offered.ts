@@ -2,7 +2,7 @@
  * Which keys the agent offers, for what, and in which order. Pure. `bzzz agent` uses it too.
  * @module
  */
-import type { KeyView } from '../../mpc/api/documents.ts';
+import type { KeyView } from '../../mpc/api/responses.ts';
 import type { KeyInfo } from '../../mpc/types.ts';
 
 /** The forms of messages that SSH signs. */

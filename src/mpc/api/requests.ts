@@ -9,7 +9,7 @@ import { encoding, reference, text, timeoutMs, type ViewOf } from '../../base/ap
 import { LIMITS } from '../../base/limits.ts';
 import type { Content } from '../policy/request.ts';
 import { POLICIES } from '../types.ts';
-import { limits } from './documents.ts';
+import { limits } from './responses.ts';
 
 /** A request plus the name or id of the key, which comes from the URL path. */
 type WithKey<R> = R & { readonly key: string };

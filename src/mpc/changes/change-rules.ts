@@ -17,10 +17,10 @@ import type { PartyDeps } from '../runtime/ports.ts';
 import { connectedPeers } from '../runtime/presence.ts';
 import { throwIfGone } from '../runtime/wait.ts';
 import type { KeyConfig, KeyInfo, SigningLimits } from '../types.ts';
-import type { ChangeSession } from './document.ts';
 import { requireConfigSupport } from './holder-versions.ts';
 import { checkLimits, checkRules, requestersOf } from './rule-checks.ts';
 import type { KeyServices } from './services.ts';
+import type { ChangeSession } from './view.ts';
 
 /**
  * Changes a key's rules.

@@ -7,8 +7,8 @@ import { BoundedMap } from '../../base/bounded-map.ts';
 import type { ChangeId } from '../../base/brands.ts';
 import { sameHolders } from '../key-config.ts';
 import type { KeyConfig, KeyInfo } from '../types.ts';
-import type { ChangeSession } from './document.ts';
 import type { PendingChange } from './pending-change.ts';
+import type { ChangeSession } from './view.ts';
 
 const MAX_ENDED_CHANGES = 64;
 

@@ -6,8 +6,8 @@
  */
 import type { KeyId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { ForgetResponse } from '../api/documents.ts';
 import type { ForgetKeysRequest, TrustKeyRequest } from '../api/requests.ts';
+import type { ForgetResponse } from '../api/responses.ts';
 import { currentLink } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
 import { badRequest } from '../runtime/plan.ts';

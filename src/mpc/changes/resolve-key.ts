@@ -10,8 +10,8 @@
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { ResolveResponse } from '../api/documents.ts';
 import type { ResolveKeyRequest } from '../api/requests.ts';
+import type { ResolveResponse } from '../api/responses.ts';
 import { checkResolutionFits } from '../certificate/certificate.ts';
 import {
   type Consent,

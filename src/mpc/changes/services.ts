@@ -9,14 +9,14 @@ import { toBzzzError } from '../../base/errors.ts';
 import { REPORT_IT } from '../../base/hints.ts';
 import { certificateAddress } from '../certificate/certificate.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
-import { ShareStore } from '../keys/share-book.ts';
+import { ShareStore } from '../keys/share-store.ts';
 import { RateLimiter } from '../policy/rate.ts';
 import type { PartyDeps, PartyOptions } from '../runtime/ports.ts';
 import type { Services } from '../runtime/services.ts';
 import { CertificateExchange } from './certificates.ts';
-import type { KeyChangeManagerDeps } from './desk.ts';
-import { KeyChangeManager } from './desk.ts';
 import { KeyStates } from './key-states.ts';
+import type { KeyChangeManagerDeps } from './manager.ts';
+import { KeyChangeManager } from './manager.ts';
 import { Retirements } from './retirements.ts';
 
 export class KeyServices implements Services {

@@ -3,7 +3,7 @@
  * @module
  */
 import { isUtf8 } from 'node:buffer';
-import { sanitizeText } from './words.ts';
+import { sanitizeText } from './display-text.ts';
 
 /** Only this many bytes are searched for the end of the line. */
 const SCAN_BYTES = 1_024;

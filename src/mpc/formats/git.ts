@@ -3,8 +3,9 @@
  * the message.
  * @module
  */
+
+import { sanitizeText } from './display-text.ts';
 import { firstLine } from './first-line.ts';
-import { sanitizeText } from './words.ts';
 
 /** The fields of a commit or tag that are shown to operators. */
 export interface GitObject {

@@ -6,9 +6,15 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { equalBytes } from '../../base/bytes.ts';
+import {
+  formatName,
+  formatValidity,
+  listOrCount,
+  sanitizeName,
+  timeField,
+} from './display-text.ts';
 import { couldHoldClaims } from './lenient-jws.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
-import { formatName, formatValidity, listOrCount, sanitizeName, timeField } from './words.ts';
 
 /** Web servers do not accept longer tokens. */
 const MAX_BYTES = 65_536;

@@ -9,9 +9,9 @@ import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
 import { ed25519Suite } from '../suites/ed25519.ts';
+import { quote, sanitizeText } from './display-text.ts';
 import { firstLine } from './first-line.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
-import { quote, sanitizeText } from './words.ts';
 
 const HASH_BYTES = 64;
 /** Size of the first signature, which precedes the comment in the second message. */

@@ -6,11 +6,11 @@
  */
 import { createHash } from 'node:crypto';
 import { equalBytes } from '../../base/bytes.ts';
+import { quote, sanitizeName, timeField } from './display-text.ts';
 import { firstLine } from './first-line.ts';
 import { ED25519_LEGACY, PREFERENCES, SUBPACKET } from './openpgp-numbers.ts';
 import { SshReader, SshWriter } from './ssh-wire.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
-import { quote, sanitizeName, timeField } from './words.ts';
 
 const VERSION = 4;
 const SHA_512 = 10;

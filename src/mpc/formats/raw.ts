@@ -3,10 +3,10 @@
  * @module
  */
 import { sha256, toHex } from '../../base/bytes.ts';
+import { quote } from './display-text.ts';
 import { firstLine } from './first-line.ts';
-import { type SniffResult, sniffFormats } from './resemblance.ts';
+import { type SniffResult, sniffFormats } from './sniffing.ts';
 import type { ParsedMessage } from './types.ts';
-import { quote } from './words.ts';
 
 /** The data needed to describe a message of any size. */
 export interface RawMessage {

@@ -4,9 +4,6 @@
  * @module
  */
 import { equalBytes, toHex } from '../../base/bytes.ts';
-import { CERTIFICATE_TYPES, isSshKeyOf, sshFingerprint } from './ssh-key.ts';
-import { SshReader, SshWriter } from './ssh-wire.ts';
-import type { MessageInput, ParsedMessage } from './types.ts';
 import {
   formatValidity,
   listOrCount,
@@ -14,7 +11,10 @@ import {
   sanitizeName,
   sanitizeText,
   timeField,
-} from './words.ts';
+} from './display-text.ts';
+import { CERTIFICATE_TYPES, isSshKeyOf, sshFingerprint } from './ssh-key.ts';
+import { SshReader, SshWriter } from './ssh-wire.ts';
+import type { MessageInput, ParsedMessage } from './types.ts';
 
 const KINDS = ['user', 'host'] as const;
 /** OpenSSH rejects certificates with more. */

@@ -5,10 +5,10 @@
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
+import { formatName, sanitizeName } from './display-text.ts';
 import { isSshKeyOf, sshFingerprint } from './ssh-key.ts';
 import { SshReader, SshWriter } from './ssh-wire.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
-import { formatName, sanitizeName } from './words.ts';
 
 /** SSH_MSG_USERAUTH_REQUEST (RFC 4252 §6). */
 const USERAUTH_REQUEST = 50;

@@ -6,11 +6,11 @@
  */
 import { createHash } from 'node:crypto';
 import { equalBytes, toHex } from '../../base/bytes.ts';
+import { formatName, sanitizeName, truncate } from './display-text.ts';
 import { firstLine } from './first-line.ts';
 import { parseGitObject } from './git.ts';
 import { SshReader, SshWriter } from './ssh-wire.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
-import { formatName, sanitizeName, truncate } from './words.ts';
 
 const MAGIC = 'SSHSIG';
 const HASHES = [

@@ -13,8 +13,8 @@ import {
   readSequence,
   TAG,
 } from './der.ts';
+import { formatValidity, listOrCount, quote, sanitizeName, timeField } from './display-text.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
-import { formatValidity, listOrCount, quote, sanitizeName, timeField } from './words.ts';
 import { EXTENSION } from './x509-ids.ts';
 import {
   type Attribute,

@@ -6,8 +6,8 @@
 import { equalBytes } from '../../base/bytes.ts';
 import { counted } from '../../base/counted.ts';
 import { contextConstructed, DerReader, der, derInteger, TAG } from './der.ts';
+import { formatName, formatValidity, timeField } from './display-text.ts';
 import type { MessageInput, ParsedMessage } from './types.ts';
-import { formatName, formatValidity, timeField } from './words.ts';
 import {
   displayName,
   ED25519,

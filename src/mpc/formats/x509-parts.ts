@@ -6,7 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import { toHex } from '../../base/bytes.ts';
 import { DerReader, der, derOid, oidText, TAG } from './der.ts';
-import { sanitizeName } from './words.ts';
+import { sanitizeName } from './display-text.ts';
 
 /** The AlgorithmIdentifier of Ed25519 (RFC 8410 §3). */
 export const ED25519 = der(TAG.sequence, derOid('1.3.101.112'));

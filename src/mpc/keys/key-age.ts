@@ -6,7 +6,7 @@
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import type { KeyEntry } from './keyring.ts';
-import type { ShareStatus } from './share-book.ts';
+import type { ShareStatus } from './share-store.ts';
 
 /** The facts about a key that determine whether it needs maintenance. */
 export interface KeyAge {

@@ -21,8 +21,8 @@ import type { KeyValue, Random } from '../../base/ports.ts';
 import { ELEMENT_BYTES } from '../suite-sizes.ts';
 import type { KeyShare } from '../types.ts';
 import { Erasure } from './erasure.ts';
+import { createKek, KEK_HEADER_ROW, type Owner, unlockKek } from './kek.ts';
 import type { KeySource } from './keyfile.ts';
-import { createKek, KEK_HEADER_ROW, type Owner, unlockKek } from './lock.ts';
 import { claimedEpoch, encryptShare, openShare, type ShareHeader, wipe } from './sharefile.ts';
 
 /** A secret share, with public data from its session. */

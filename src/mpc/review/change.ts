@@ -5,7 +5,7 @@
  */
 import { counted } from '../../base/counted.ts';
 import { quoteIfOdd } from '../../base/escape.ts';
-import type { KeyChangeView } from '../api/documents.ts';
+import type { KeyChangeView } from '../api/responses.ts';
 import { ruleText } from '../policy/formats/rule-text.ts';
 import type { FormatRule, KeyConfig as KeyTerms } from '../types.ts';
 import { type Detail, listRow, row } from './detail.ts';

@@ -8,7 +8,7 @@
  */
 
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
-import type { SessionResponse } from '../api/documents.ts';
+import type { SessionResponse } from '../api/responses.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import type { SessionView } from '../sessions/fold.ts';
 import type { KeyInfo, Party, Proposal, SignedProposal } from '../types.ts';

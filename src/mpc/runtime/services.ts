@@ -4,7 +4,7 @@
  */
 
 import type { ClusterId, PeerId } from '../../base/brands.ts';
-import type { ShareStore } from '../keys/share-book.ts';
+import type { ShareStore } from '../keys/share-store.ts';
 import type { RateLimiter } from '../policy/rate.ts';
 import type { PartyDeps, PartyOptions } from './ports.ts';
 

@@ -5,9 +5,9 @@
  * @module
  */
 import { memoizeLast } from '../../base/memoize.ts';
-import type { KeyView } from '../api/documents.ts';
+import type { KeyView } from '../api/responses.ts';
 import { type KeyAge, keyAge } from '../keys/key-age.ts';
-import type { ShareStatus } from '../keys/share-book.ts';
+import type { ShareStatus } from '../keys/share-store.ts';
 import type { Services } from '../runtime/services.ts';
 
 /** A key in use, and how this node stands to it. */

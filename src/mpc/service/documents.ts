@@ -4,15 +4,15 @@
  */
 
 import { toHex } from '../../base/bytes.ts';
-import type { KeyView, PendingChangeView, SessionResponse } from '../api/documents.ts';
+import type { KeyView, PendingChangeView, SessionResponse } from '../api/responses.ts';
 import { certificateAddress } from '../certificate/certificate.ts';
 import { currentLink } from '../certificate/history.ts';
 import { epochOf } from '../certificate/link.ts';
 import type { Report } from '../changes/conflicts.ts';
-import type { ChangeSession } from '../changes/document.ts';
+import type { ChangeSession } from '../changes/view.ts';
 import type { Validity } from '../keys/key-age.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
-import type { ShareStatus } from '../keys/share-book.ts';
+import type { ShareStatus } from '../keys/share-store.ts';
 import type { StopReason } from '../keys/stopped-keys.ts';
 import { ruleText } from '../policy/formats/rule-text.ts';
 import type { ProposalKind } from '../proposal.ts';

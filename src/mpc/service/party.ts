@@ -10,15 +10,6 @@ import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type {
-  EnrollmentView,
-  ForgetResponse,
-  ImportResponse,
-  JoinEnrollmentResponse,
-  KeyView,
-  ResolveResponse,
-  SignResponse,
-} from '../api/documents.ts';
-import type {
   ChangeKeyRequest,
   CreateKeyRequest,
   ForgetKeysRequest,
@@ -29,6 +20,15 @@ import type {
   RetireKeyRequest,
   TrustKeyRequest,
 } from '../api/requests.ts';
+import type {
+  EnrollmentView,
+  ForgetResponse,
+  ImportResponse,
+  JoinEnrollmentResponse,
+  KeyView,
+  ResolveResponse,
+  SignResponse,
+} from '../api/responses.ts';
 import { changeRules } from '../changes/change-rules.ts';
 import { forgetKeys, trustKey } from '../changes/key-conflicts.ts';
 import { resolveKey } from '../changes/resolve-key.ts';

@@ -5,8 +5,8 @@
  */
 import type { ChangeId, SessionId } from '../../base/brands.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { ReviewResponse, SessionResponse } from '../api/documents.ts';
-import type { ChangeSession } from '../changes/document.ts';
+import type { ReviewResponse, SessionResponse } from '../api/responses.ts';
+import type { ChangeSession } from '../changes/view.ts';
 import { isPerRequest } from '../proposal.ts';
 import type { ProtocolContext } from '../protocols/context.ts';
 import type { Approvals, MessageContent } from '../protocols/sign/approvals.ts';

@@ -18,7 +18,7 @@ import type { Env } from '../../base/ports.ts';
 import { LONGEST_SUBMIT_MS } from '../../election/jobs/ports.ts';
 import type { Submission } from '../../election/jobs/table.ts';
 import { type LeaderTask, sleepInTask } from '../../election/leader-task.ts';
-import type { KeyView } from '../../mpc/api/documents.ts';
+import type { KeyView } from '../../mpc/api/responses.ts';
 import { dueKeys, type KeyAge } from '../../mpc/keys/key-age.ts';
 import type { Party } from '../../mpc/service/party.ts';
 

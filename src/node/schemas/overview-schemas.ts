@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { count, hex, peerId, text, time, type ViewOf } from '../../base/api-schemas.ts';
 import { backendMetrics } from '../../base/backend-metrics.ts';
 import { healthStatus } from '../../dht/health.ts';
-import { details } from '../../mpc/api/documents.ts';
+import { details } from '../../mpc/api/responses.ts';
 import { MESSAGE_FORMATS } from '../../mpc/formats/types.ts';
 
 export const overviewQuery = z.strictObject({ find: text(128).optional() });

@@ -8,7 +8,7 @@ import type { AuditRow } from '../../audit/row.ts';
 import type { BackendMetrics } from '../../base/backend-meter.ts';
 import { quoteIfOdd } from '../../base/escape.ts';
 import type { HealthStatus } from '../../dht/health.ts';
-import type { SessionResponse } from '../../mpc/api/documents.ts';
+import type { SessionResponse } from '../../mpc/api/responses.ts';
 import { changeDetails } from '../../mpc/review/change.ts';
 import type { KeyGlance } from '../../mpc/service/all-keys.ts';
 import { shortNameOf } from '../../net/members/reference.ts';

@@ -9,7 +9,7 @@ import {
   SSH_FORMS,
 } from '../../../src/frontends/ssh-agent/offered.ts';
 import { listAnswer, readRequest, signAnswer } from '../../../src/frontends/ssh-agent/protocol.ts';
-import type { KeyView } from '../../../src/mpc/api/documents.ts';
+import type { KeyView } from '../../../src/mpc/api/responses.ts';
 import { sshFingerprint } from '../../../src/mpc/formats/ssh-key.ts';
 import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';

@@ -8,7 +8,7 @@ import {
   encodeOpenPgpUserId,
   OPENPGP_TYPE,
 } from '../../../src/mpc/formats/openpgp.ts';
-import { parseMessage } from '../../../src/mpc/formats/reading.ts';
+import { parseMessage } from '../../../src/mpc/formats/parse-message.ts';
 import {
   EXTENSION,
   ed25519PublicKey,

@@ -13,7 +13,7 @@ import {
   encodeOpenPgpUserId,
   OPENPGP_TYPE,
 } from '../../../src/mpc/formats/openpgp.ts';
-import { parseMessage } from '../../../src/mpc/formats/reading.ts';
+import { parseMessage } from '../../../src/mpc/formats/parse-message.ts';
 import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import { ed25519PublicKey, encodeCertificate } from '../../../src/mpc/formats/x509-cert.ts';
 import { EXTENSION } from '../../../src/mpc/formats/x509-ids.ts';

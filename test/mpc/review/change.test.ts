@@ -3,7 +3,7 @@
  * configurations.
  */
 import { describe, expect, it } from 'vitest';
-import type { KeyChangeView } from '../../../src/mpc/api/documents.ts';
+import type { KeyChangeView } from '../../../src/mpc/api/responses.ts';
 import { changeDetails } from '../../../src/mpc/review/change.ts';
 
 type Config = KeyChangeView['before'];

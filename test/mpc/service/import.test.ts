@@ -9,7 +9,7 @@ import { fromHex, taggedHash, toHex, utf8Bytes } from '../../../src/base/bytes.t
 import { encode } from '../../../src/base/codec.ts';
 import type { ImportKeyRequest } from '../../../src/mpc/api/requests.ts';
 import { signJoinToken } from '../../../src/mpc/join-token.ts';
-import { importConfigOf } from '../../../src/mpc/keys/import-terms.ts';
+import { importConfigOf } from '../../../src/mpc/keys/import-config.ts';
 import {
   keyFromJson,
   keyToBytes,

@@ -5,7 +5,7 @@
 import { verify } from 'node:crypto';
 import { afterEach, describe, expect, it } from 'vitest';
 import { fromHex, sha256, toHex } from '../../../src/base/bytes.ts';
-import type { SignResponse } from '../../../src/mpc/api/documents.ts';
+import type { SignResponse } from '../../../src/mpc/api/responses.ts';
 import { inParts, noise } from '../../dht/blocks-support.ts';
 import {
   type ClusterOptions,

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import type { KeyEntry } from '../../../src/mpc/keys/keyring.ts';
-import { ShareStore, type ShareStoreDeps } from '../../../src/mpc/keys/share-book.ts';
+import { ShareStore, type ShareStoreDeps } from '../../../src/mpc/keys/share-store.ts';
 
 const self = 'self' as PeerId;
 const entryOf = (epoch: number) =>

@@ -8,7 +8,7 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import type { KeyValue } from '../../../src/base/ports.ts';
 import { type KeySource, keyFile, passphraseFile } from '../../../src/mpc/keys/keyfile.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
-import { rotateKek } from '../../../src/mpc/keys/relock.ts';
+import { rotateKek } from '../../../src/mpc/keys/rotate-kek.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
 import { decryptBackup, encryptBackup } from '../../../src/node/backup/file.ts';

@@ -2,7 +2,7 @@
 import type { Epoch } from '../../../src/base/brands.ts';
 import { Keyring } from '../../../src/mpc/keys/keyring.ts';
 import { Keystore } from '../../../src/mpc/keys/keystore.ts';
-import { ShareStore } from '../../../src/mpc/keys/share-book.ts';
+import { ShareStore } from '../../../src/mpc/keys/share-store.ts';
 import { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import type { Member } from '../../../src/roster/types.ts';
 import { quietLogger } from '../../support/world.ts';

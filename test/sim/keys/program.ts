@@ -7,7 +7,7 @@ import type { Clock, KeyValue, Random } from '../../../src/base/ports.ts';
 import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
 import type { CertificateDeps } from '../../../src/mpc/certificate/link.ts';
 import type { Keystore } from '../../../src/mpc/keys/keystore.ts';
-import type { ShareStatus, ShareStore } from '../../../src/mpc/keys/share-book.ts';
+import type { ShareStatus, ShareStore } from '../../../src/mpc/keys/share-store.ts';
 import type { StoppedKeys } from '../../../src/mpc/keys/stopped-keys.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { toyDkg } from '../../support/toy-dkg.ts';

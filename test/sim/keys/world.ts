@@ -6,8 +6,8 @@
 import type { AgreedChange } from '../../../src/mpc/certificate/consents.ts';
 import { createRng, type Rng } from '../random.ts';
 import { Violation } from '../violation.ts';
+import { Checker, type Evidence } from './checker.ts';
 import { Host, type View } from './host.ts';
-import { Checker, type Evidence } from './judge.ts';
 import {
   type Change,
   describeLink,

@@ -4,7 +4,7 @@
  * complete and hosts agree.
  */
 import type { PeerId, SessionId } from '../../../src/base/brands.ts';
-import type { SessionResponse } from '../../../src/mpc/api/documents.ts';
+import type { SessionResponse } from '../../../src/mpc/api/responses.ts';
 import { isReshare } from '../../../src/mpc/proposal.ts';
 import type { PartyDeps } from '../../../src/mpc/runtime/ports.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';

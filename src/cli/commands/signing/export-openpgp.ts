@@ -6,7 +6,7 @@
  */
 import { createHash } from 'node:crypto';
 import { BzzzError } from '../../../base/errors.ts';
-import type { KeyView } from '../../../mpc/api/documents.ts';
+import type { KeyView } from '../../../mpc/api/responses.ts';
 import { openPgpKey, userIdOf } from '../../../mpc/formats/files/openpgp-write.ts';
 import type { StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';

@@ -12,7 +12,7 @@ import { parseArgs } from 'node:util';
 import { toHex } from '../../../base/bytes.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import type { KeyView, SignResponse } from '../../../mpc/api/documents.ts';
+import type { KeyView, SignResponse } from '../../../mpc/api/responses.ts';
 import { toBase64 } from '../../../mpc/formats/files/armour.ts';
 import { readSshKey, sshSignatureText } from '../../../mpc/formats/files/ssh.ts';
 import { encodeSshSig } from '../../../mpc/formats/ssh-sig.ts';

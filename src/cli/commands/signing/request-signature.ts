@@ -5,7 +5,7 @@
  */
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import type { SignResponse } from '../../../mpc/api/documents.ts';
+import type { SignResponse } from '../../../mpc/api/responses.ts';
 import { toBase64 } from '../../../mpc/formats/files/armour.ts';
 import { readPrivateFile } from '../../../storage/datadir.ts';
 import type { ControlClient } from '../../terminal/client.ts';

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { systemCode, toBzzzError } from '../../../base/errors.ts';
-import type { SessionResponse } from '../../../mpc/api/documents.ts';
+import type { SessionResponse } from '../../../mpc/api/responses.ts';
 import type { PeerDocument, StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';

@@ -8,7 +8,7 @@ import { createHash, type Hash } from 'node:crypto';
 import { basename } from 'node:path';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import type { KeyView, SignResponse } from '../../../mpc/api/documents.ts';
+import type { KeyView, SignResponse } from '../../../mpc/api/responses.ts';
 import { CanonicalText, inlineSigned } from '../../../mpc/formats/files/canonical-text.ts';
 import { fileKind } from '../../../mpc/formats/files/file-kind.ts';
 import {

@@ -4,7 +4,7 @@
  * @module
  */
 import { BzzzError } from '../../../base/errors.ts';
-import type { KeyView } from '../../../mpc/api/documents.ts';
+import type { KeyView } from '../../../mpc/api/responses.ts';
 import { checkFile } from '../../../mpc/formats/files/check.ts';
 import { minisignKey } from '../../../mpc/formats/files/minisign.ts';
 import { exportedKey } from '../../../mpc/formats/files/openpgp-key.ts';

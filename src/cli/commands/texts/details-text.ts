@@ -5,7 +5,7 @@
 import { counted } from '../../../base/counted.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { escapeText } from '../../../base/escape.ts';
-import type { ReviewResponse } from '../../../mpc/api/documents.ts';
+import type { ReviewResponse } from '../../../mpc/api/responses.ts';
 import { type Detail, row } from '../../../mpc/review/detail.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import { visible, widthOf } from '../../terminal/text.ts';

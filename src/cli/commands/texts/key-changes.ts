@@ -4,7 +4,7 @@
  * shown.
  * @module
  */
-import type { KeyView, SessionResponse } from '../../../mpc/api/documents.ts';
+import type { KeyView, SessionResponse } from '../../../mpc/api/responses.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import type { StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';

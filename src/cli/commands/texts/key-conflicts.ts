@@ -3,7 +3,7 @@
  * @module
  */
 import { counted } from '../../../base/counted.ts';
-import type { KeyView } from '../../../mpc/api/documents.ts';
+import type { KeyView } from '../../../mpc/api/responses.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import { row } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';

@@ -3,7 +3,7 @@
  * @module
  */
 import { counted } from '../../../base/counted.ts';
-import type { KeyView } from '../../../mpc/api/documents.ts';
+import type { KeyView } from '../../../mpc/api/responses.ts';
 import type { RosterDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';

@@ -6,7 +6,7 @@
 import { counted } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import { escapeText } from '../../../base/escape.ts';
-import type { ApprovalView, SessionResponse } from '../../../mpc/api/documents.ts';
+import type { ApprovalView, SessionResponse } from '../../../mpc/api/responses.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
 import type { Context } from '../../terminal/context.ts';

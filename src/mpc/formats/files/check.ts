@@ -12,6 +12,7 @@ import { signerStatus } from './allowed-signers.ts';
 import { encodeMinisignComment } from './minisign.ts';
 import { checkOpenPgp } from './openpgp-check.ts';
 import { plainCheck, verifyEd25519 } from './plain-check.ts';
+import { cannotVerify, fixedResult, OTHER_KEY } from './results.ts';
 import type {
   FileCheck,
   KeyFile,
@@ -23,7 +24,6 @@ import type {
   SshSignature,
   VerifyResult,
 } from './types.ts';
-import { cannotVerify, fixedResult, OTHER_KEY } from './verdicts.ts';
 
 const CHANGED = 'the file or the signature was changed, or they do not belong together';
 

@@ -15,8 +15,8 @@ import {
   type ParsedSignature,
   timeText,
 } from './openpgp-packets.ts';
+import { fixedResult, OTHER_KEY } from './results.ts';
 import type { FileCheck, OpenPgpKey, OpenPgpSignatureFile, Outcome } from './types.ts';
-import { fixedResult, OTHER_KEY } from './verdicts.ts';
 
 interface Finding {
   readonly outcome: Outcome;

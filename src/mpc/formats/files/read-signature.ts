@@ -8,9 +8,9 @@ import { fileKind } from './file-kind.ts';
 import { readMinisignSignature, UNTRUSTED } from './minisign.ts';
 import { readArmouredOpenPgpSignature, readBinaryOpenPgpSignature } from './openpgp-read.ts';
 import { dedented, pastedText } from './pasted-text.ts';
+import { cannotVerify } from './results.ts';
 import { readSshSignature } from './ssh.ts';
 import type { SignatureFile, Unsupported } from './types.ts';
-import { cannotVerify } from './verdicts.ts';
 
 const SIGNATURE_BYTES = 64;
 

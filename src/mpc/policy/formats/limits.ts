@@ -5,8 +5,8 @@
  * @module
  */
 import { TAGS, type Tag } from '../../../base/tags.ts';
+import { formatList } from '../../formats/display-text.ts';
 import { MESSAGE_FORMATS, type MessageFormat, type ParsedMessage } from '../../formats/types.ts';
-import { formatList } from '../../formats/words.ts';
 import { DEFAULT_EXTENSIONS, DEFAULT_PURPOSES, PURPOSES } from '../../formats/x509-ids.ts';
 import type { FormatRule } from '../../types.ts';
 

@@ -4,8 +4,8 @@
  */
 import { BzzzError } from '../../../base/errors.ts';
 import { quoted } from '../../../base/escape.ts';
+import { quote, sanitizeText } from '../../formats/display-text.ts';
 import { MESSAGE_FORMATS, type MessageFormat } from '../../formats/types.ts';
-import { quote, sanitizeText } from '../../formats/words.ts';
 import type { FormatRule } from '../../types.ts';
 import { FORMAT_LIMITS, opaqueFormats } from './limits.ts';
 

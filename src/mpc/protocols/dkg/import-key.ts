@@ -5,7 +5,7 @@
 import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { ImportKeyRequest } from '../../api/requests.ts';
-import { type ImportConfig, parsePackages } from '../../keys/import-terms.ts';
+import { type ImportConfig, parsePackages } from '../../keys/import-config.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import type { DkgContext } from './context.ts';
 import { runKeygen } from './create-key.ts';

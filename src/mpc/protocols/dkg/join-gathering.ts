@@ -4,7 +4,7 @@
  */
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import type { JoinEnrollmentResponse } from '../../api/documents.ts';
+import type { JoinEnrollmentResponse } from '../../api/responses.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import type { Services } from '../../runtime/services.ts';
 import { throwIfGone } from '../../runtime/wait.ts';

@@ -22,7 +22,7 @@ import {
   requestersOf,
 } from '../../changes/rule-checks.ts';
 import { checkComposition } from '../../composition.ts';
-import type { ImportConfig, ParsedPackages } from '../../keys/import-terms.ts';
+import type { ImportConfig, ParsedPackages } from '../../keys/import-config.ts';
 import { KEY_NAME } from '../../proposal.ts';
 import { NAME_TAKEN_HINT } from '../../request-errors.ts';
 import { badRequest, membership, type Plan, proposalHead, sealPlan } from '../../runtime/plan.ts';

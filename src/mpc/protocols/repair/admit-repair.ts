@@ -7,7 +7,7 @@ import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { checkInUse } from '../../certificate/retirement.ts';
 import { checkEpoch } from '../../keys/epoch.ts';
 import type { KeyEntry } from '../../keys/keyring.ts';
-import type { ShareStore } from '../../keys/share-book.ts';
+import type { ShareStore } from '../../keys/share-store.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
 import { checkSender, learnedKey, ownShare, redeem, seatOf } from '../../runtime/admit.ts';

@@ -15,7 +15,7 @@
  */
 import { toHex } from '../../../base/bytes.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import type { ApprovalView } from '../../api/documents.ts';
+import type { ApprovalView } from '../../api/responses.ts';
 import type { SigningRequest } from '../../policy/request.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
 

@@ -5,7 +5,7 @@
 
 import type { PeerId } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
-import type { SessionResponse } from '../../api/documents.ts';
+import type { SessionResponse } from '../../api/responses.ts';
 import { requestTagOf } from '../../proposal.ts';
 import type { SessionDescription } from '../../runtime/kind.ts';
 import { describeKeySession } from '../../runtime/kind.ts';

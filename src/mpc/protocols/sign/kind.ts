@@ -9,7 +9,7 @@ import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
 import { openEnvelope } from '../../../base/envelope.ts';
 import type { Cancel } from '../../../base/ports.ts';
-import type { SignResponse } from '../../api/documents.ts';
+import type { SignResponse } from '../../api/responses.ts';
 import { checkEpoch } from '../../keys/epoch.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import { isPrivate } from '../../policy/private-results.ts';

@@ -5,8 +5,8 @@
  */
 import type { Millis, PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
-import type { ApprovalView } from '../../api/documents.ts';
-import { summaryOf } from '../../formats/reading.ts';
+import type { ApprovalView } from '../../api/responses.ts';
+import { summaryOf } from '../../formats/parse-message.ts';
 import type { ParsedMessage } from '../../formats/types.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { isPrivate } from '../../policy/private-results.ts';

@@ -3,7 +3,7 @@
  * @module
  */
 import { createHash } from 'node:crypto';
-import { HEAD_BYTES } from '../../formats/resemblance.ts';
+import { HEAD_BYTES } from '../../formats/sniffing.ts';
 import type { HashedMessage, IncrementalHash, StreamingHashes } from '../../suites/types.ts';
 
 /** Gets the parts of one message in order. */

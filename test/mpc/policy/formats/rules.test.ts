@@ -1,7 +1,7 @@
 /** Tests which messages a key's rules allow, and the syntax of rules. */
 import { describe, expect, it } from 'vitest';
 import { der, TAG } from '../../../../src/mpc/formats/der.ts';
-import { parseMessage } from '../../../../src/mpc/formats/reading.ts';
+import { parseMessage } from '../../../../src/mpc/formats/parse-message.ts';
 import type { ParsedMessage } from '../../../../src/mpc/formats/types.ts';
 import {
   EXTENSION,

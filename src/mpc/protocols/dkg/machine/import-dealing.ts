@@ -6,7 +6,7 @@
  */
 import { assert, BzzzError } from '../../../../base/errors.ts';
 import { matchesImport } from '../../../certificate/link.ts';
-import type { ImportedShare } from '../../../keys/import-terms.ts';
+import type { ImportedShare } from '../../../keys/import-config.ts';
 import type { KeygenProposal, SignedProposal } from '../../../types.ts';
 import { type Dealing, type DealingDeps, keygenDealing } from './dealing.ts';
 

@@ -35,8 +35,7 @@ import { keyConfigOf, sameHolders } from '../key-config.ts';
 import type { KeyEntry, Keyring } from '../keys/keyring.ts';
 import { validateRules } from '../policy/formats/rule-text.ts';
 import type { KeyConfig } from '../types.ts';
-import { ChangeStore, messageOf } from './book.ts';
-import { type ChangeSession, changeSession } from './document.ts';
+import { DealerRotation } from './dealer-rotation.ts';
 import { EndedChanges } from './ended.ts';
 import {
   agreedBy,
@@ -52,8 +51,9 @@ import {
   reopen,
   withVotes,
 } from './pending-change.ts';
-import { checkChangeQuota } from './room.ts';
-import { DealerRotation } from './turns.ts';
+import { checkChangeQuota } from './quota.ts';
+import { ChangeStore, messageOf } from './store.ts';
+import { type ChangeSession, changeSession } from './view.ts';
 import {
   CHANGE_TOPIC,
   CHANGES_PER_MESSAGE,

@@ -5,9 +5,9 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { der, derInteger, TAG } from '../../../src/mpc/formats/der.ts';
+import { parseMessage } from '../../../src/mpc/formats/parse-message.ts';
 import { describeRaw } from '../../../src/mpc/formats/raw.ts';
-import { parseMessage } from '../../../src/mpc/formats/reading.ts';
-import { HEAD_BYTES, sniffFormats } from '../../../src/mpc/formats/resemblance.ts';
+import { HEAD_BYTES, sniffFormats } from '../../../src/mpc/formats/sniffing.ts';
 import { encodeSshSig } from '../../../src/mpc/formats/ssh-sig.ts';
 import { SshReader, SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import { ed25519Suite } from '../../../src/mpc/suites/ed25519.ts';

@@ -1,7 +1,7 @@
 /** Tests dealer rotation: the order in which hosts try to run the reshare for an agreed change. */
 import { expect, it } from 'vitest';
 import type { ChangeId, PeerId } from '../../../src/base/brands.ts';
-import { DealerRotation } from '../../../src/mpc/changes/turns.ts';
+import { DealerRotation } from '../../../src/mpc/changes/dealer-rotation.ts';
 
 const id = 'ab' as ChangeId;
 const [a, b] = ['a', 'b'] as PeerId[] as [PeerId, PeerId];

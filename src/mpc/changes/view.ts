@@ -5,7 +5,7 @@
  */
 import type { PeerId } from '../../base/brands.ts';
 import type { ErrorShape } from '../../base/errors.ts';
-import type { KeyChangeView, SessionResponse } from '../api/documents.ts';
+import type { KeyChangeView, SessionResponse } from '../api/responses.ts';
 import { CONSENT_TTL_MS } from '../certificate/consents.ts';
 import type { PendingChange, Progress } from './pending-change.ts';
 

@@ -15,8 +15,8 @@ import type { KeyObject } from 'node:crypto';
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyValue, KeyValueOp, Random } from '../../base/ports.ts';
 import { Erasure, SWEEP_MARKER_ROW, SWEEP_MARKER_VALUE } from './erasure.ts';
+import { createKek, KEK_HEADER_ROW, kekSourceKind, type Owner, unlockKek } from './kek.ts';
 import type { KeySource } from './keyfile.ts';
-import { createKek, KEK_HEADER_ROW, kekSourceKind, type Owner, unlockKek } from './lock.ts';
 import { rewrapShare, type ShareHeader } from './sharefile.ts';
 
 export interface RotateKekDeps extends Owner {

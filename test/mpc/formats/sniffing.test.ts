@@ -6,9 +6,9 @@ import { createHash, generateKeyPairSync, sign, X509Certificate } from 'node:cry
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DerReader, der, derInteger, TAG } from '../../../src/mpc/formats/der.ts';
+import { parseMessage } from '../../../src/mpc/formats/parse-message.ts';
 import { describeRaw } from '../../../src/mpc/formats/raw.ts';
-import { parseMessage } from '../../../src/mpc/formats/reading.ts';
-import { HEAD_BYTES } from '../../../src/mpc/formats/resemblance.ts';
+import { HEAD_BYTES } from '../../../src/mpc/formats/sniffing.ts';
 import { SshReader, SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import { ED25519, encodeTime } from '../../../src/mpc/formats/x509-parts.ts';
 import { parseRules } from '../../../src/mpc/policy/formats/rule-text.ts';

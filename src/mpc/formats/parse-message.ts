@@ -7,7 +7,7 @@ import { parseJws } from './jws.ts';
 import { parseMinisign } from './minisign.ts';
 import { parseOpenPgp } from './openpgp.ts';
 import { describeRaw, rawMessage } from './raw.ts';
-import { sniffFormats } from './resemblance.ts';
+import { sniffFormats } from './sniffing.ts';
 import { parseSshCertificate } from './ssh-cert.ts';
 import { parseSshLogin } from './ssh-login.ts';
 import { parseSshSig } from './ssh-sig.ts';
