@@ -35,7 +35,7 @@ const ATTEMPTS = 3;
 
 /**
  * Gives a key new shares. To the same holders that is a refresh, which begins at once; to others it
- * waits for the consents of operators, see changes/desk.ts, and goes on without this request.
+ * waits for the consents of operators, see changes/manager.ts, and goes on without this request.
  * @returns the key in its new epoch.
  * @throws NOT_FOUND, CONFLICT for the key or while another change is open; what `planChange`,
  * `checkReshare`, `checkReshareFits` and `askTerms` throw, before anything is sent; the refusal of
