@@ -6,8 +6,8 @@
 
 import { checkOwner } from '../../auth/scope.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
-import { forgotten, key, resolution } from '../../mpc/api/documents.ts';
 import * as s from '../../mpc/api/requests.ts';
+import { forgotten, key, resolution } from '../../mpc/api/responses.ts';
 import { memberParty, resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 

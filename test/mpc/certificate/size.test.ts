@@ -33,9 +33,9 @@ const newestOf = ({ certified }: TestKey): Uint8Array => currentLink(certified.c
 function fill(
   held: TestKey,
   wishes: readonly ReshareOptions[],
-  most: number,
+  max: number,
 ): { held: TestKey; count: number } {
-  for (let count = 0; count < most; count++) {
+  for (let count = 0; count < max; count++) {
     const wish = wishes[count % wishes.length]!;
     const net = reshareNetwork(held, { ...wish, nonce: count % 256 });
     try {
