@@ -13,8 +13,8 @@ const keyAged = (keyId: string, minutes: number) =>
     keyId,
     name: keyId,
     ageMs: minutes * MINUTE_MS,
-    gone: [],
-    durable: true,
+    removedHolders: [],
+    isRefreshable: true,
   }) as unknown as KeyAge;
 
 it('a key with a rival share is refreshed after ten minutes, with backoff until that succeeds', async () => {

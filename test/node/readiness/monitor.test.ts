@@ -27,7 +27,7 @@ function host() {
   const members = new Map(['ada', 'ben', 'cyd'].map((peer) => [peer, { role: 'persistent' }]));
   const monitor = new ReadinessMonitor({
     store: { root, writeError: () => undefined, freeBytes: async () => free.bytes },
-    network: { peers, clocks: { ownErrorMs: () => 0 } },
+    network: { peers, clockSkew: { ownErrorMs: () => 0 } },
     roster: { view: { members } },
     clock,
     log: quietLogger,
@@ -35,7 +35,7 @@ function host() {
       void kinds.push(
         monitor
           .failedChecks()
-          .map((trouble) => trouble.with)
+          .map((check) => check.with)
           .join(),
       ),
   } as unknown as ReadinessDeps);
