@@ -143,7 +143,7 @@ function applyEvent(
     case 'gone':
       return active.map((session) => ({
         ...session,
-        bonds: session.leases.filter(({ coordinator }) => coordinator !== input.coordinator),
+        leases: session.leases.filter(({ coordinator }) => coordinator !== input.coordinator),
       }));
     case 'stuck':
     case 'able':
