@@ -38,8 +38,8 @@ const content = (guard: ValidatingDatastore, text: string): Promise<Uint8Array> 
 async function certificate(): Promise<Storable> {
   const cluster = await TestCluster.start(3);
   try {
-    const wish = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
-    await cluster.node(0).party.createKey(wish, forever());
+    const request = { name: 'k', suite: 'ed25519', threshold: 2, parties: 3 };
+    await cluster.node(0).party.createKey(request, forever());
     await keyEverywhere(cluster);
     const [entry] = cluster.node(0).deps.keyring.list();
     const { address } = cluster.node(0).party.key('k');

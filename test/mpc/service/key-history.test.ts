@@ -90,7 +90,7 @@ describe('K6: agreed rules stay in force', () => {
     const forged = encode({ v: 3, links: [first.linkBytes, entryAt(a).linkBytes], changes });
     for (const node of [a, d, e]) {
       await send(x, node, forged);
-      expect(entryAt(node)).toMatchObject({ changes: 1, key: SHORT });
+      expect(entryAt(node)).toMatchObject({ changeCount: 1, key: SHORT });
     }
   });
 });
@@ -163,7 +163,7 @@ describe('a holder that withholds its statement', () => {
     await fixture.cluster.kill(faulty);
     await send(messenger, a, encode({ v: 3, links: [first.linkBytes, link], changes }));
     await converged([a, b], 1);
-    expect(entryAt(b)).toMatchObject({ changes: 2, reshareEpoch: null });
+    expect(entryAt(b)).toMatchObject({ changeCount: 2, reshareEpoch: null });
     await sign(a, 'with the shares of the reshare');
   });
 

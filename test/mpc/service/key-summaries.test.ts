@@ -32,5 +32,5 @@ it('recomputes the summaries only after a key or its share has changed', async (
   await cluster.boot(cluster.node(0));
   const restarted = cluster.node(0).party;
   expect(restarted.glances()[1]?.standing).toBe('lost');
-  expect(restarted.keyAges()[1]).toMatchObject({ standing: 'lost', stored: false });
+  expect(restarted.keyAges()[1]).toMatchObject({ status: 'lost', stored: false });
 });

@@ -110,7 +110,7 @@ it('warns before and after the limit, but not before an automatic refresh is due
   expect(warningsOn(40)).toMatch(/^key release is overdue .*`bzzz key refresh release`$/);
   const keys = party(0).keyAges();
   expect(maxAgeWarnings(keys, undefined)).toEqual([]);
-  const withDelegate = keys.map((key) => ({ ...key, durable: false }));
+  const withDelegate = keys.map((key) => ({ ...key, isRefreshable: false }));
   expect(maxAgeWarnings(withDelegate, MAX_AGE_MS).join()).toContain('bzzz key reshare release');
   const many = Array.from({ length: 10 }, () => keys).flat();
   expect(maxAgeWarnings(many, MAX_AGE_MS).slice(3)).toEqual([

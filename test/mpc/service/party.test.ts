@@ -198,7 +198,7 @@ describe('party service', () => {
     'fails at once and keeps no share if a %s has no capacity for another key',
     async (_, full) => {
       const { nodes } = await start(3);
-      Object.defineProperty(nodes[full]!.deps.keyring, 'hasRoom', { value: () => false });
+      Object.defineProperty(nodes[full]!.deps.keyring, 'hasCapacity', { value: () => false });
       const startedAt = steadyClock.now();
       await expect(makeKey(nodes[0]!, 2, 3)).rejects.toMatchObject({ code: 'TOO_LARGE' });
       expect(steadyClock.now() - startedAt).toBeLessThan(5_000);

@@ -86,11 +86,11 @@ describe('stored refusals', () => {
     const asked = Array.from({ length: 300 }, () => refusals.put(newKey(ann), no));
     const ends = await Promise.allSettled(asked);
     expect(ends.filter(({ status }) => status === 'fulfilled')).toHaveLength(256);
-    for (const { hasRoom, put } of [refusals, await open()].map((one) => ({
-      hasRoom: one.hasQuota.bind(one),
+    for (const { hasQuota, put } of [refusals, await open()].map((one) => ({
+      hasQuota: one.hasQuota.bind(one),
       put: one.put.bind(one),
     }))) {
-      expect([hasRoom(ann.peerId), hasRoom(ben.peerId)]).toEqual([false, true]);
+      expect([hasQuota(ann.peerId), hasQuota(ben.peerId)]).toEqual([false, true]);
       await expect(put(newKey(ann), no)).rejects.toMatchObject({ code: 'BUSY' });
     }
     await refusals.put(newKey(ben), no);

@@ -271,14 +271,14 @@ describe('the certificate of the next epoch', () => {
   it.each([
     ['a holder is left out', (p: ReshareProposal) => ({ ...p, witnesses: [] })],
     [
-      'the number of dealers is wrong',
+      'not as many dealers',
       (p: ReshareProposal) => ({
         ...p,
         dealers: two3.certified.keyInfo.parties.map(({ peerId }) => peerId).sort(),
       }),
     ],
     ['follows another', (p: ReshareProposal) => ({ ...p, previous: new Uint8Array(32) })],
-  ])('is rejected if %s', (why, change) => {
+  ])('is rejected with the error "%s"', (why, change) => {
     const forged = reshareNetwork(two3, { threshold: 3, parties: [1, 2, 3, 4], change });
     const participants = forged.node(1).deps.dealing!.participants;
     const { payload } = openPacket(
