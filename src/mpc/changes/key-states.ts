@@ -270,9 +270,9 @@ export class KeyStates {
   }
 
   #changed(entry: KeyEntry): void {
-    const { key, changeCount: changes } = entry;
+    const { key, changeCount } = entry;
     // A newly generated key needs no comparison.
-    const holds = isHolder(key, this.#deps.signer.peerId) && (key.epoch > 0 || changes > 0);
+    const holds = isHolder(key, this.#deps.signer.peerId) && (key.epoch > 0 || changeCount > 0);
     const holders = holds ? key.parties.map(({ peerId }) => peerId) : [];
     for (const peer of [...holders, ...this.conflicts.of(entry).map((report) => report.peer)]) {
       if (this.canCompare(peer)) this.#schedule(key.keyId, peer);

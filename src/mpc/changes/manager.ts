@@ -160,8 +160,8 @@ export class KeyChangeManager {
    */
   async propose(entry: KeyEntry, config: KeyConfig | null, author?: PeerId): Promise<ChangeId> {
     const requester = author ?? this.#deps.signer.peerId;
-    const { key, changeCount: changes } = entry;
-    const change = createChange(key, changes, config);
+    const { key, changeCount } = entry;
+    const change = createChange(key, changeCount, config);
     if (!mayProposeChange(key, requester)) {
       throw new BzzzError('REFUSED_BY_POLICY', `this host may not change key ${key.name}`, {
         hint: 'ask on one of its holders or requesters; `bzzz key show` lists them',
@@ -370,8 +370,8 @@ export class KeyChangeManager {
     const entry = this.#deps.keyring.byId(change.keyId);
     if (entry === undefined) return;
     const known = this.#store.get(change.id);
-    const { key, changeCount: changes, retirement } = entry;
-    const isOpen = retirement === undefined && appliesTo(change, key.keyId, changes, key);
+    const { key, changeCount, retirement } = entry;
+    const isOpen = retirement === undefined && appliesTo(change, key.keyId, changeCount, key);
     if (known === undefined && !isOpen) return;
     const votes = this.#store.openVotes(received, known ?? { change, before: keyConfigOf(key) });
     const ended = this.ended.get(change.id)?.pending;
@@ -482,7 +482,7 @@ export class KeyChangeManager {
     this.#listeners.emit(session);
   }
 
-  #end(pending: PendingChange, { key, changeCount: changes }: KeyEntry): void {
+  #end(pending: PendingChange, { key, changeCount }: KeyEntry): void {
     const { change, sinceMs } = pending;
     const { id, keyId, terms: config } = change;
     this.ended.add(id, { session: this.#view(pending), pending });
@@ -491,7 +491,8 @@ export class KeyChangeManager {
     const isFresh = this.#deps.clock.wallMs() - sinceMs < LATE_CERTIFICATE_MS;
     const isDealt =
       config !== null && !sameHolders(config, key) && lastQuorumOf(pending) !== undefined;
-    if (isDealt && isFresh && appliesTo(change, keyId, changes, key)) this.#store.setAside(pending);
+    if (isDealt && isFresh && appliesTo(change, keyId, changeCount, key))
+      this.#store.setAside(pending);
     else this.#background('forget a change', this.#store.drop(id));
   }
 

@@ -205,12 +205,9 @@ async function consentAndApply(
  * Whether consenting to a step cannot undo a change that this host makes later. That holds if the
  * step is a no-op, or if it replaces a configuration whose number this host has already reached.
  */
-const isSafe = (
-  { change, before }: PlannedChange,
-  { changeCount: changes, state }: KeyEntry,
-): boolean =>
+const isSafe = ({ change, before }: PlannedChange, { changeCount, state }: KeyEntry): boolean =>
   state.retired !== undefined ||
-  change.number <= changes + 1 ||
+  change.number <= changeCount + 1 ||
   (change.terms !== null && sameKeyConfig(change.terms, before));
 
 /** Returns a peer's own unexpired consents. If any is malformed, all are ignored. */

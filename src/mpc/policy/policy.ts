@@ -188,14 +188,14 @@ export const sizeOf = ({ message, shown }: Sized = { message: null }): number =>
  */
 export function checkMessage(
   key: KeyInfo,
-  { message, parsed: what }: SigningRequest,
+  { message, parsed }: SigningRequest,
   wallMs: number,
   clusterName: string,
 ): void {
   const { name, allow } = key;
-  const why = allow && whyNotAllowed(allow, what(), wallMs, userIdOf(name, clusterName));
+  const why = allow && whyNotAllowed(allow, parsed(), wallMs, userIdOf(name, clusterName));
   // Put the reason in the error message, which is the only part that remote requesters receive.
-  if (why !== undefined) refuse(`key ${name} does not sign "${what().text}": ${why}`, 'form');
+  if (why !== undefined) refuse(`key ${name} does not sign "${parsed().text}": ${why}`, 'form');
   checkSize(key, message.length);
 }
 

@@ -17,8 +17,7 @@ import {
   type TestKey,
 } from '../protocols/dkg/reshare/support.ts';
 
-const proposalOf = ({ signed: sealed }: Network): SignedProposal<never> =>
-  sealed as SignedProposal<never>;
+const proposalOf = ({ signed }: Network): SignedProposal<never> => signed as SignedProposal<never>;
 
 const check = (held: TestKey, net: Network): void => {
   checkReshareFits(createEntry(held.certified.chain, {} as KeyMetadata), proposalOf(net));
@@ -32,12 +31,12 @@ const newestOf = ({ certified }: TestKey): Uint8Array => currentLink(certified.c
  */
 function fill(
   held: TestKey,
-  wishes: readonly ReshareOptions[],
+  targets: readonly ReshareOptions[],
   max: number,
 ): { held: TestKey; count: number } {
   for (let count = 0; count < max; count++) {
-    const wish = wishes[count % wishes.length]!;
-    const net = reshareNetwork(held, { ...wish, nonce: count % 256 });
+    const target = targets[count % targets.length]!;
+    const net = reshareNetwork(held, { ...target, nonce: count % 256 });
     try {
       check(held, net);
     } catch (error) {

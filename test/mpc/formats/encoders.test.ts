@@ -92,7 +92,7 @@ describe('a revocation list', () => {
 
 describe('the OpenPGP encoders', () => {
   it('reproduce the bytes that gpg hashed for a user id', () => {
-    const { preimage: preimage = new Uint8Array(0), groupKey: key } = signed('own user id');
+    const { preimage = new Uint8Array(0), groupKey: key } = signed('own user id');
     const created = Buffer.from(preimage).readUInt32BE(4);
     const content = encodeOpenPgpUserId(encodeOpenPgpKey(key, created), 'Lab <lab@lab>');
     const length = Buffer.from(preimage).readUInt16BE(content.length + 4);

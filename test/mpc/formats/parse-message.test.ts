@@ -14,8 +14,8 @@ import { ed25519Suite } from '../../../src/mpc/suites/ed25519.ts';
 import { SIGNED, signed } from './vectors/vectors.ts';
 
 const groupKey = signed('ssh login').groupKey;
-const read = (message: Uint8Array | string, shown?: Uint8Array) =>
-  parseMessage({ message: Buffer.from(message), groupKey, preimage: shown });
+const read = (message: Uint8Array | string, preimage?: Uint8Array) =>
+  parseMessage({ message: Buffer.from(message), groupKey, preimage });
 const without = (text: string): string =>
   text.replaceAll(/SHA256:[\w+/]{43}/g, 'SHA256:…').replaceAll(/until [\d: -]+UTC/g, 'until …');
 
@@ -104,11 +104,11 @@ describe('an ambiguous message', () => {
   });
 
   it('is a minisign hash if the preimage of an OpenPGP digest is missing', () => {
-    const { message, preimage: shown } = signed('file signed by gpg');
+    const { message, preimage } = signed('file signed by gpg');
     expect(read(message).text).toBe(
       `minisign or OpenPGP, file with the hash ${Buffer.from(message).toString('hex')}`,
     );
-    expect(read(message, shown).form).toBe('openpgp');
+    expect(read(message, preimage).form).toBe('openpgp');
   });
 
   it('is raw if two parsers accept it', () => {
@@ -200,22 +200,22 @@ describe('an ambiguous message', () => {
 describe('the preimage of a hash', () => {
   it('is used only if it matches the hash', () => {
     const lie = Buffer.from('tree 0\n');
-    const shown = (name: string) => parseMessage({ ...signed(name), preimage: lie });
-    expect(shown('git commit').text).toMatch(/; the text shown with it is another one$/);
-    expect(shown('git commit').fields.shown).toBe(false);
-    expect(shown('file signed by minisign').text).toMatch(
+    const withLie = (name: string) => parseMessage({ ...signed(name), preimage: lie });
+    expect(withLie('git commit').text).toMatch(/; the text shown with it is another one$/);
+    expect(withLie('git commit').fields.shown).toBe(false);
+    expect(withLie('file signed by minisign').text).toMatch(
       /; the file shown with it is another one$/,
     );
     const other = signed('text signed by gpg').preimage;
     expect(parseMessage({ ...signed('file signed by gpg'), preimage: other }).form).toBe(
       'minisign',
     );
-    expect(shown('comment of minisign').form).toBe('raw');
+    expect(withLie('comment of minisign').form).toBe('raw');
   });
 
   it("can be just the file's hash when a minisign comment is signed", () => {
-    const { preimage: shown = new Uint8Array(0), ...comment } = signed('comment of minisign');
-    const hash = createHash('blake2b512').update(shown).digest();
+    const { preimage = new Uint8Array(0), ...comment } = signed('comment of minisign');
+    const hash = createHash('blake2b512').update(preimage).digest();
     expect(parseMessage({ ...comment, preimage: hash }).form).toBe('minisign');
     expect(parseMessage(comment).form).toBe('raw');
   });

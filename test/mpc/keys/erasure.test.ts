@@ -63,9 +63,9 @@ describe('the sweep marker', () => {
     const erasure = await open();
     await erasure.destroy(nothing);
     await turn();
-    const told = expect(erasure.swept()).rejects.toMatchObject({ code: 'DISK_FAILED' });
+    const rejection = expect(erasure.swept()).rejects.toMatchObject({ code: 'DISK_FAILED' });
     await end(0, new Error('no room'));
-    await told;
+    await rejection;
     expect(isNoted()).toBe(true);
     await open();
     await turn();

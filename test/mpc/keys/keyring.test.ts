@@ -51,8 +51,8 @@ const open = (kv: KeyValue, { self = c, wallMs = (): number => 1_000 } = {}) =>
   });
 
 /** Builds a key's next change, with consents from a and b at time 1,000. */
-function agreed({ key, changeCount: changes }: KeyEntry, rules: Partial<KeyConfig>) {
-  const { id, body } = createChange(key, changes, { ...keyConfigOf(key), ...rules });
+function agreed({ key, changeCount }: KeyEntry, rules: Partial<KeyConfig>) {
+  const { id, body } = createChange(key, changeCount, { ...keyConfigOf(key), ...rules });
   return { body, consents: [a, b].map((by) => signConsent(id, 1_000, clusterId, by).envelope) };
 }
 

@@ -306,8 +306,8 @@ describe('join token', () => {
     const [one, two] = keygen.parties as [Party, Party];
     expect(openJoinToken(make(one), expected(one))).toMatchObject({ sid });
     const both = signJoinToken(clusterId, sid, [one, two], 1_000, { signer: signers[1]!, random });
-    for (const seat of [one, two])
-      expect(openJoinToken(both, expected(seat))).toMatchObject({ sid });
+    for (const participant of [one, two])
+      expect(openJoinToken(both, expected(participant))).toMatchObject({ sid });
     expect(() => openJoinToken(make(two), expected(one))).toThrow(reason('wrong-peer'));
     expect(() => openJoinToken(make({ ...one, index: 2 }), expected(one))).toThrow(
       reason('wrong-peer'),
@@ -346,13 +346,16 @@ describe('join token', () => {
   });
 
   it('can list all participants of the largest reshare', () => {
-    const seats = Array.from({ length: 2 * LIMITS.parties }, (_, i) => ({
+    const participants = Array.from({ length: 2 * LIMITS.parties }, (_, i) => ({
       peerId: peers[1]!,
       index: i + 1,
     }));
-    const token = signJoinToken(clusterId, sid, seats, 1_000, { signer: signers[1]!, random });
+    const token = signJoinToken(clusterId, sid, participants, 1_000, {
+      signer: signers[1]!,
+      random,
+    });
     expect(
-      openJoinToken(token, { ...expected(keygen.parties[0]!), party: seats.at(-1)! }),
+      openJoinToken(token, { ...expected(keygen.parties[0]!), party: participants.at(-1)! }),
     ).toMatchObject({ sid });
   });
 

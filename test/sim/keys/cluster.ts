@@ -153,8 +153,8 @@ class Campaign {
 
   async #settle(epoch: number): Promise<void> {
     await converged(this.#honest, epoch);
-    const { linkBytes: newest } = entryAt(this.#scene.nodes[0]);
-    if (!this.#links.some((link) => equalBytes(link, newest))) this.#links.push(newest);
+    const { linkBytes } = entryAt(this.#scene.nodes[0]);
+    if (!this.#links.some((link) => equalBytes(link, linkBytes))) this.#links.push(linkBytes);
     const hasShare = ({ party }: TestNode): boolean =>
       party.key(key).epoch === epoch && party.key(key).status === 'active';
     await until('all hosts have their shares', () => this.#scene.nodes.every(hasShare));
