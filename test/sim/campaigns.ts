@@ -77,7 +77,7 @@ export async function sessionsHold(seeds: Seeds): Promise<void> {
   for (const summary of await noneFails('sessions', seeds)) {
     // Guard against runs that pass because nothing happens in them.
     expect(count(summary, 'keys made')).toBeGreaterThan(half / 2);
-    expect(count(summary, 'signatures answered')).toBeGreaterThan(half);
+    expect(count(summary, 'signatures returned')).toBeGreaterThan(half);
     expect(count(summary, 'refusals')).toBeGreaterThan(half / 2);
     expect(count(summary, 'crashes')).toBeGreaterThan(half);
   }
