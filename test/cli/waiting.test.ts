@@ -58,7 +58,7 @@ describe('a command that takes longer than a second', () => {
 });
 
 describe('a request that waits for hours', () => {
-  const context = { chatter: () => {}, signal: new AbortController().signal } as unknown as Context;
+  const context = { inform: () => {}, signal: new AbortController().signal } as unknown as Context;
   const gone = (code: string) =>
     new BzzzError('DAEMON_UNREACHABLE', 'gone', { cause: Object.assign(new Error(), { code }) });
 

@@ -178,7 +178,7 @@ async function inputOf(
     }
     return (await readPlainContent(client, copy)) ?? { octets: await readContent(client, copy) };
   }
-  const { transform: recode, maxBytes } = await encryptionAt(client, address, chosen);
+  const { transform, maxBytes } = await encryptionAt(client, address, chosen);
   const tooLarge = (what: string): BzzzError =>
     new BzzzError('TOO_LARGE', `${what} is larger than ${maxBytes} bytes`, {
       why: 'encrypted, it would be larger than content may be',
@@ -186,7 +186,7 @@ async function inputOf(
     });
   const stdin =
     copy === undefined ? io.stdin : Readable.from(streamContent(client, { address: copy }));
-  return { readers: chosen, octets: await readChunks(file, stdin, maxBytes, tooLarge, recode) };
+  return { readers: chosen, octets: await readChunks(file, stdin, maxBytes, tooLarge, transform) };
 }
 
 async function readersNamed(
@@ -236,8 +236,8 @@ export async function putKeepingReaders(
   encryptedPins: ReadonlySet<string>,
 ): Promise<PutDocument & { readonly readers?: Readers }> {
   const putFor = async (readers: Readers) => {
-    const { transform: recode } = await encryptionAt(client, address, readers);
-    const octets = await collectChunks(recode(Readable.from([text])));
+    const { transform } = await encryptionAt(client, address, readers);
+    const octets = await collectChunks(transform(Readable.from([text])));
     const query = { ...call.query, readers: 'some' };
     const full = { ...call, query, octets };
     return { ...(await client.call<PutDocument>('POST', '/v1/records/put', full)), readers };

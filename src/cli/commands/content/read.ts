@@ -8,7 +8,7 @@ import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { TYPE_HEADER } from '../../../frontends/http/body.ts';
 import type { RecordDocument } from '../../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
-import type { ControlClient } from '../../terminal/client.ts';
+import type { ClientCall, ControlClient } from '../../terminal/client.ts';
 
 export interface ContentQuery {
   readonly address: string;
@@ -60,9 +60,9 @@ export async function readPlainContent(
 
 async function openContent(client: ControlClient, query: ContentQuery) {
   let type: unknown;
-  const call = {
+  const call: ClientCall = {
     query: { ...query },
-    heard: (headers: Readonly<Record<string, unknown>>) => {
+    onHeaders: (headers: Readonly<Record<string, unknown>>) => {
       type = headers[TYPE_HEADER];
     },
   };
