@@ -50,26 +50,3 @@ export interface Live {
   /** Drops the machine and everything it holds. */
   close(): void;
 }
-
-/** Those who wait for the end of a session. Callbacks are called once each. */
-export class Waiters<T> {
-  readonly #waiting = new Set<(end: T) => void>();
-  #end: T | undefined;
-
-  /** Calls back with the end, at once when it is there. */
-  add(callback: (end: T) => void): Cancel {
-    if (this.#end !== undefined) {
-      callback(this.#end);
-      return () => {};
-    }
-    this.#waiting.add(callback);
-    return () => void this.#waiting.delete(callback);
-  }
-
-  /** The first end counts for those who wait; later ones are evidence for the record. */
-  settle(end: T): void {
-    this.#end ??= end;
-    for (const callback of this.#waiting) callback(end);
-    this.#waiting.clear();
-  }
-}

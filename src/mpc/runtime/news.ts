@@ -6,7 +6,7 @@
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { errorText, isBadMessage } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Cancel } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import { openProposal } from '../proposal.ts';
 import { type OpenedEvent, openEvent } from '../sessions/events.ts';
 import type { Proposal, SignedProposal } from '../types.ts';
@@ -46,21 +46,16 @@ export interface NewsDeps
 export class SessionNewsService {
   readonly #deps: NewsDeps;
   readonly #items: Item[] = [];
-  #timer: Cancel | undefined;
+  readonly #timer: Timer;
   #flushedAt = Number.NEGATIVE_INFINITY;
-  #dropped = 0;
 
   constructor(deps: NewsDeps) {
     this.#deps = deps;
-  }
-
-  /** News lost to a full backlog. */
-  get dropped(): number {
-    return this.#dropped;
+    this.#timer = new Timer(deps.clock);
   }
 
   get timers(): number {
-    return this.#timer === undefined ? 0 : 1;
+    return Number(this.#timer.isPending);
   }
 
   start(): void {
@@ -85,21 +80,17 @@ export class SessionNewsService {
   }
 
   close(): void {
-    this.#timer?.();
-    this.#timer = undefined;
+    this.#timer.clear();
     this.#items.length = 0;
   }
 
   #add(item: Item): void {
     this.#items.push(item);
-    if (this.#items.length > BACKLOG) {
-      this.#items.shift();
-      this.#dropped++;
-    }
+    if (this.#items.length > BACKLOG) this.#items.shift();
+    if (this.#timer.isPending) return;
     const { clock } = this.#deps;
     const rest = BUSY_BATCH_MS - (clock.now() - this.#flushedAt);
-    this.#timer ??= clock.after(Math.max(BATCH_MS, rest), () => {
-      this.#timer = undefined;
+    this.#timer.set(Math.max(BATCH_MS, rest), () => {
       this.#flushedAt = clock.now();
       this.#flush();
     });

@@ -15,7 +15,6 @@ import { sizeOf } from '../policy/policy.ts';
 import type { SessionEvent } from '../sessions/events.ts';
 import type { RegisterOptions } from '../sessions/store.ts';
 import type { Proposal, SignedProposal } from '../types.ts';
-import { EndedSessions } from './ended-sessions.ts';
 import { Inbound } from './inbound.ts';
 import type { SessionKind } from './kind.ts';
 import type { Live } from './live.ts';
@@ -25,6 +24,10 @@ import { SessionReports } from './session-reports.ts';
 import { SessionTraces } from './session-traces.ts';
 import { Watch } from './watchdog.ts';
 import { TOPICS, wire } from './wire.ts';
+
+/** Limits on the ended sessions that stay in memory: their number and their total message size. */
+const MAX_ENDED_SESSIONS = 64;
+const MAX_ENDED_BYTES = 8 * 1_048_576;
 
 /** A subclass of `Session`, used to look up the sessions of one kind. */
 type SessionClass<S> = abstract new (...args: never) => S;
@@ -37,7 +40,9 @@ export class SessionRegistry {
   readonly #services: Services;
   readonly #kinds: SessionKind[] = [];
   readonly #live = new Map<SessionId, Live>();
-  readonly #ended = new EndedSessions((sid) => this.#live.delete(sid));
+  /** The ended sessions among them, oldest first. */
+  readonly #ended = new Set<Live>();
+  #endedBytes = 0;
   readonly #opening = new Map<SessionId, Promise<void>>();
   readonly #inbound: Inbound;
   readonly #watch: Watch;
@@ -178,6 +183,7 @@ export class SessionRegistry {
     for (const live of this.#live.values()) live.close();
     this.#live.clear();
     this.#ended.clear();
+    this.#endedBytes = 0;
     this.#unsubscribe?.();
     this.reports.close();
     this.#inbound.close();
@@ -238,9 +244,19 @@ export class SessionRegistry {
     this.#watch.wake();
   }
 
-  /** Makes an ended session eligible for eviction. */
+  /** Makes an ended session evictable unless it is pending, and evicts the oldest if necessary. */
   markEnded(session: Live): void {
+    if (session.pending || this.#ended.has(session)) return;
     this.#ended.add(session);
+    this.#endedBytes += sizeOf(session.body);
+    for (const oldest of this.#ended) {
+      const { size } = this.#ended;
+      if (size <= 1 || (size <= MAX_ENDED_SESSIONS && this.#endedBytes <= MAX_ENDED_BYTES)) return;
+      this.#ended.delete(oldest);
+      this.#endedBytes -= sizeOf(oldest.body);
+      oldest.close();
+      this.#live.delete(oldest.sid);
+    }
   }
 
   /** Single-flight: while `work` opens a session, other callers share its outcome. */

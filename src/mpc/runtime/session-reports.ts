@@ -13,7 +13,6 @@ import type { Cancel } from '../../base/ports.ts';
 import { summaryOf } from '../formats/parse-message.ts';
 import type { EventData, EventKind } from '../sessions/events.ts';
 import type { CommonEffect, SignedProposal } from '../types.ts';
-import { Accusations } from './accusations.ts';
 import type { Ended, Live } from './live.ts';
 import type { SessionNewsService } from './news.ts';
 import type { PartyDeps } from './ports.ts';
@@ -34,7 +33,7 @@ const toldOf = ({ what }: Told) => (what === undefined ? {} : { what: summaryOf(
 /** The reports on all sessions with a machine here. */
 export class SessionReports {
   readonly meter: SessionMeter;
-  readonly accusations: Accusations;
+  readonly #accused = new Set<SessionId>();
   readonly #deps: ReportsDeps;
   /** Sessions whose beginning is not reported yet. */
   readonly #untold = new Map<SessionId, Cancel>();
@@ -43,7 +42,14 @@ export class SessionReports {
   constructor(deps: ReportsDeps) {
     this.#deps = deps;
     this.meter = new SessionMeter(deps.clock);
-    this.accusations = new Accusations(deps);
+  }
+
+  /**
+   * The sessions in which peers proved that this host broke the protocol. The host reports itself
+   * as not ready until an operator has checked and restarted it (S4).
+   */
+  get accusedIn(): ReadonlySet<SessionId> {
+    return this.#accused;
   }
 
   get timers(): number {
@@ -93,7 +99,7 @@ export class SessionReports {
     logger.debug({ sessionId: sid, event: kind, ...data }, 'session');
     emit('session.progress', { sessionId: sid, event: kind, ...data });
     if (kind === 'culprit' && (data.peerId === self || data.party === self)) {
-      this.accusations.add(sid);
+      this.#accuse(sid);
     }
   }
 
@@ -113,7 +119,7 @@ export class SessionReports {
     const { code, message } = end.error;
     logger.warn({ sessionId: sid, code, culprits, silent }, message);
     this.add(sid, end.state, { code, message: message.slice(0, 512), culprits, silent }, live);
-    if (culprits.includes(self)) this.accusations.add(sid);
+    if (culprits.includes(self)) this.#accuse(sid);
   }
 
   /** The session did not begin after all, so nothing is reported. */
@@ -131,6 +137,16 @@ export class SessionReports {
   #withhold(sid: SessionId): boolean {
     this.#untold.get(sid)?.();
     return this.#untold.delete(sid);
+  }
+
+  #accuse(sid: SessionId): void {
+    if (this.#accused.has(sid)) return;
+    this.#accused.add(sid);
+    this.#deps.logger.error(
+      { sessionId: sid, hint: 'see whether its data directory was copied or restored' },
+      'other hosts have proof that this host broke the rules of a session',
+    );
+    this.#deps.emit('party.faulty', { sessionId: sid });
   }
 
   #propose(sealed: SignedProposal): void {

@@ -9,6 +9,7 @@ import type { ClusterId, PeerId, SessionId } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel } from '../../base/ports.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import { series } from '../../ucxl/address.ts';
 import { eventsAddress, proposalAddress } from '../../ucxl/protocol-addresses.ts';
 import { isPerRequest, openProposal } from '../proposal.ts';
@@ -51,7 +52,7 @@ export interface SessionPlaces {
 export class SessionTraces {
   readonly #deps: SessionTracesDeps;
   readonly #waiting = new Map<SessionId, Cancel>();
-  #last: Promise<void> = Promise.resolve();
+  readonly #queue = new SerialQueue();
   #unsubscribe: Cancel | undefined;
 
   constructor(deps: SessionTracesDeps) {
@@ -183,7 +184,7 @@ export class SessionTraces {
     this.#waiting.get(sid)?.();
     const cancel = this.#deps.clock.after(SOON_MS, () => {
       this.#waiting.delete(sid);
-      this.#last = this.#last.then(() => this.#publish(sid, 'author'));
+      void this.#queue.run(() => this.#publish(sid, 'author'));
     });
     this.#waiting.set(sid, cancel);
   }

@@ -11,7 +11,7 @@ import type { Cancel } from '../../base/ports.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import type { CommonEffect, Proposal, SessionInput, SignedProposal } from '../types.ts';
 import { SessionActor } from './actor.ts';
-import { type Ended, type Live, Waiters } from './live.ts';
+import type { Ended, Live } from './live.ts';
 import { bodyFor } from './plan.ts';
 import type { SessionRegistry } from './registry.ts';
 import type { Services } from './services.ts';
@@ -71,7 +71,9 @@ export abstract class Session<K extends Kind> implements Live {
   readonly body: ProposeBody | undefined;
   protected readonly host: SessionContext;
   readonly #actor: SessionActor<K['state'], Input<K>, Effect<K>>;
-  readonly #waiters = new Waiters<Ended<K['completed']>>();
+  readonly #waiters = new Set<(end: Ended<K['completed']>) => void>();
+  /** The first outcome. A machine can report another one if it receives evidence later. */
+  #end: Ended<K['completed']> | undefined;
   /** Why the proposer gave the session up; the machine knows only that it was cancelled. */
   #reason: ErrorShape | undefined;
   #lastProgress: Millis;
@@ -145,7 +147,9 @@ export abstract class Session<K extends Kind> implements Live {
   }
 
   onEnd(callback: (end: Ended<K['completed']>) => void): Cancel {
-    return this.#waiters.add(callback);
+    if (this.#end === undefined) this.#waiters.add(callback);
+    else callback(this.#end);
+    return () => void this.#waiters.delete(callback);
   }
 
   close(): void {
@@ -210,7 +214,9 @@ export abstract class Session<K extends Kind> implements Live {
     registry.reports.end(this, end);
     this.onFinished();
     registry.markEnded(this);
-    this.#waiters.settle(end);
+    this.#end ??= end;
+    for (const callback of this.#waiters) callback(end);
+    this.#waiters.clear();
   }
 
   #performCommon(effect: CommonEffect): undefined {

@@ -7,7 +7,7 @@
 import type { Millis, SessionId } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
-import type { Cancel } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import type { SignedProposal } from '../types.ts';
 import type { Live } from './live.ts';
@@ -27,17 +27,18 @@ export class Watch {
   /** Deadlines of sessions that others run, by the monotonic clock. */
   readonly #deadlines = new Map<SessionId, Millis>();
   readonly #stalled = new WeakSet<Live>();
-  #timer: Cancel | undefined;
+  readonly #timer: Timer;
   #closed = false;
 
   constructor(deps: WatchDeps, stallMs: number, live: () => readonly Live[]) {
     this.#deps = deps;
+    this.#timer = new Timer(deps.clock);
     this.#stallMs = stallMs;
     this.#live = live;
   }
 
   get timers(): number {
-    return this.#timer === undefined ? 0 : 1;
+    return Number(this.#timer.isPending);
   }
 
   /** After a start: sessions that were running before get their whole time again. */
@@ -60,17 +61,12 @@ export class Watch {
 
   /** There is something to watch. */
   wake(): void {
-    if (this.#closed || this.#timer !== undefined) return;
-    this.#timer = this.#deps.clock.after(TICK_MS, () => {
-      this.#timer = undefined;
-      this.#tick();
-    });
+    if (!this.#closed && !this.#timer.isPending) this.#timer.set(TICK_MS, () => this.#tick());
   }
 
   close(): void {
     this.#closed = true;
-    this.#timer?.();
-    this.#timer = undefined;
+    this.#timer.clear();
     this.#deadlines.clear();
   }
 

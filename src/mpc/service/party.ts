@@ -176,8 +176,8 @@ export class Party {
     const reasons: string[] = [];
     if (!this.#started) reasons.push('the party service has not started');
     if (this.#registry.draining) reasons.push('draining');
-    const { sessions } = this.#registry.reports.accusations;
-    for (const sid of sessions) reasons.push(`proven faulty in session ${sid}`);
+    for (const sid of this.#registry.reports.accusedIn)
+      reasons.push(`proven faulty in session ${sid}`);
     return reasons;
   }
 

@@ -136,10 +136,7 @@ async function passed(sid: SessionId, host: DkgContext): Promise<void> {
 }
 
 /** Whether the disk has a share or a consent of a session, so its statement may have been sent. */
-export async function hasAttested(
-  sid: SessionId,
-  { deps }: Pick<DkgContext, 'deps'>,
-): Promise<boolean> {
+export async function hasAttested(sid: SessionId, { deps }: DkgContext): Promise<boolean> {
   const { keystore, sessions } = deps;
   if ((await sessions.consent(sid)) !== undefined) return true;
   return keystore.hasPending(sid);
@@ -148,7 +145,7 @@ export async function hasAttested(
 /** @throws SHARE_CORRUPT, BAD_MESSAGE. */
 async function attested(
   { sid, proposal }: SignedProposal<DkgProposal>,
-  { deps: { keystore, sessions, suites } }: Pick<DkgContext, 'deps'>,
+  { deps: { keystore, sessions, suites } }: DkgContext,
 ): Promise<Attestation | undefined> {
   const consent = await sessions.consent(sid);
   if (consent !== undefined) return decodeAttestation(consent);

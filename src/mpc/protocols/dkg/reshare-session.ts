@@ -79,7 +79,7 @@ export class ReshareSession extends DealtSession<ReshareProposal> {
 export async function offerLink(
   link: Uint8Array,
   proposal: ReshareProposal,
-  { deps: { keyring }, changes }: Pick<DkgContext, 'deps' | 'changes'>,
+  { deps: { keyring }, changes }: DkgContext,
 ): Promise<KeyEntry> {
   const agreed = changes.agreed(keyring.get(proposal.keyId), proposal, true);
   return (await keyring.addEpoch(proposal.keyId, link, agreed)).entry;

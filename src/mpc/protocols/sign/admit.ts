@@ -29,8 +29,8 @@ import type { HashedMessage } from '../../suites/types.ts';
 import type { KeyInfo, KeyShare, SignedProposal, SignProposal } from '../../types.ts';
 import type { SignContext } from './context.ts';
 import { deniedText } from './denied-text.ts';
+import { checkLength, sourcesOf } from './large-messages.ts';
 import type { SigningStart } from './machine/types.ts';
-import { checkLength, sourcesOf } from './sources.ts';
 
 /** The start of a signing session here. Its owner wipes the share. */
 export interface AdmittedSigning extends SigningRequest {

@@ -13,6 +13,7 @@
 import type { Millis, PeerId } from '../../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
+import { Listeners } from '../../../base/listeners.ts';
 import { pause } from '../../../base/pause.ts';
 import type { Cancel } from '../../../base/ports.ts';
 import { outdatedHolders } from '../../changes/holder-versions.ts';
@@ -34,21 +35,19 @@ interface Asked {
   since: Millis;
 }
 
-type Parts = Pick<SignContext, 'deps' | 'self'>;
-
 /** One message on its way to the holders of a key. */
 export class HandOut {
   readonly #key: KeyInfo;
-  readonly #services: Parts;
+  readonly #services: SignContext;
   readonly #list: Uint8Array;
   /** This host, and the holders that have the message. */
   readonly #at: PeerId[];
   readonly #asked = new Map<PeerId, Asked>();
   readonly #failed = new Map<PeerId, BzzzError>();
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new Listeners();
 
   /** @param list of the pieces of the message, which is here. */
-  constructor(key: KeyInfo, list: Uint8Array, services: Parts) {
+  constructor(key: KeyInfo, list: Uint8Array, services: SignContext) {
     this.#key = key;
     this.#list = list;
     this.#services = services;
@@ -62,8 +61,7 @@ export class HandOut {
 
   /** Calls back when another holder has the message. */
   onMore(listener: () => void): Cancel {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    return this.#listeners.add(listener);
   }
 
   /**
@@ -160,7 +158,7 @@ export class HandOut {
   #has(peer: PeerId): void {
     if (this.#at.includes(peer)) return;
     this.#at.push(peer);
-    for (const listener of this.#listeners) listener();
+    this.#listeners.emit();
   }
 
   #fail(peer: PeerId, error: BzzzError): void {

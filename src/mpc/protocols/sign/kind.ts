@@ -26,7 +26,6 @@ import { Approvals } from './approvals.ts';
 import { AttemptLatency } from './attempt-latency.ts';
 import type { SignContext, SignDeps } from './context.ts';
 import { describeSigning } from './describe.ts';
-import { acceptFinishedResult } from './finished-result.ts';
 import { LargeMessages } from './large-messages.ts';
 import { isCoordinatorRequest } from './machine/machine.ts';
 import { openMessage, packResult, SESSION_OVER_REFUSAL, signMessage } from './machine/messages.ts';
@@ -162,7 +161,7 @@ export class SignKind implements SessionKind<SignProposal> {
     body: ProposeBody,
     message: Uint8Array,
   ): Promise<boolean> {
-    return acceptFinishedResult(sealed, body, message, this.context, this.#sessions);
+    return this.#sessions.acceptResult(sealed, body, message);
   }
 
   /** Sends a coordinator the result, or else tells it that this host does not take part. */

@@ -12,17 +12,25 @@
  * So a host that asked for a signature and died leaves nothing behind on the others.
  * @module
  */
+import { createHash } from 'node:crypto';
 import type { KeyId, PeerId } from '../../../base/brands.ts';
 import { toHex } from '../../../base/bytes.ts';
 import { contentPin } from '../../../base/codec.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import type { Cancel, Clock, Logger } from '../../../base/ports.ts';
+import { decodeMessageList } from '../../../dht/blocks/list.ts';
 import type { Spool, Spooled } from '../../../dht/blocks/spool.ts';
+import { HEAD_BYTES } from '../../formats/sniffing.ts';
+import { checkSize } from '../../policy/policy.ts';
 import { suiteOf } from '../../suites/index.ts';
-import type { HashedMessage, StreamingHashes, Suites } from '../../suites/types.ts';
+import type {
+  HashedMessage,
+  IncrementalHash,
+  StreamingHashes,
+  Suites,
+} from '../../suites/types.ts';
 import type { KeyInfo } from '../../types.ts';
-import { SpoolHashes } from './spool-hashes.ts';
 
 /** Time from the last word about a message until it is dropped, in ms. */
 const LEASE_MS = 15_000;
@@ -343,3 +351,60 @@ const goneError = (): BzzzError =>
     why: 'large messages are kept only while they are signed',
     hint: 'ask for the signature again',
   });
+
+/**
+ * Holders read a short message whole, and say what it is. In pieces it would pass for one that they
+ * cannot read.
+ * @throws REFUSED_BY_POLICY, BAD_MESSAGE.
+ */
+export function checkLength(key: KeyInfo, list: Uint8Array): void {
+  const { size } = decodeMessageList(list);
+  if (size <= LIMITS.signMessageBytes) {
+    throw new BzzzError('BAD_MESSAGE', `a message of ${size} bytes came in pieces`);
+  }
+  checkSize(key, size);
+}
+
+/** Whom this host asks for the pieces: some hosts first, then the other holders. */
+export const sourcesOf = (
+  first: readonly PeerId[],
+  { parties }: KeyInfo,
+  self: PeerId,
+): readonly PeerId[] =>
+  [...new Set([...first, ...parties.map(({ peerId }) => peerId)])].filter((peer) => peer !== self);
+
+/** Gets the parts of one message in order. */
+class SpoolHashes {
+  readonly #sha256 = createHash('sha256');
+  readonly #bound: IncrementalHash;
+  #head = new Uint8Array();
+  #length = 0;
+
+  constructor(hashing: StreamingHashes) {
+    this.#bound = hashing.bound();
+  }
+
+  get length(): number {
+    return this.#length;
+  }
+
+  update(part: Uint8Array): void {
+    this.#sha256.update(part);
+    this.#bound.update(part);
+    this.#length += part.length;
+    const missing = HEAD_BYTES - this.#head.length;
+    if (missing > 0) {
+      this.#head = new Uint8Array(Buffer.concat([this.#head, part.subarray(0, missing)]));
+    }
+  }
+
+  /** To be called once. */
+  digest(): Omit<HashedMessage, 'challenges'> {
+    return {
+      length: this.#length,
+      sha256: new Uint8Array(this.#sha256.digest()),
+      head: this.#head,
+      bound: new Uint8Array(this.#bound.digest()),
+    };
+  }
+}

@@ -12,12 +12,10 @@ import type { KeyInfo } from '../../types.ts';
 import { checkMaySign } from './admit.ts';
 import type { SignContext } from './context.ts';
 import type { Progress } from './large-messages.ts';
-import { checkLength, sourcesOf } from './sources.ts';
-
-type Parts = Pick<SignContext, 'deps' | 'options' | 'self' | 'certificates' | 'shares' | 'large'>;
+import { checkLength, sourcesOf } from './large-messages.ts';
 
 /** Answers from now on. */
-export function servePieces(services: Parts): void {
+export function servePieces(services: SignContext): void {
   services.deps.direct.handle(TOPICS.pieces, async (from, bytes) => {
     try {
       return wire.progress(await look(from, bytes, services));
@@ -31,7 +29,7 @@ export function servePieces(services: Parts): void {
 }
 
 /** @throws the refusal. */
-async function look(from: PeerId, bytes: Uint8Array, services: Parts): Promise<Progress> {
+async function look(from: PeerId, bytes: Uint8Array, services: SignContext): Promise<Progress> {
   const { keyId, list, isOver } = wire.readPieces(bytes);
   try {
     const key = await allowedKey(from, keyId, services);
@@ -48,7 +46,7 @@ async function look(from: PeerId, bytes: Uint8Array, services: Parts): Promise<P
 }
 
 /** @throws unless this host holds a share of the key, and `from` may ask for its signatures. */
-async function allowedKey(from: PeerId, keyId: KeyId, services: Parts): Promise<KeyInfo> {
+async function allowedKey(from: PeerId, keyId: KeyId, services: SignContext): Promise<KeyInfo> {
   const { deps, self } = services;
   checkMember(from, deps.roster());
   const entry = await learnedKey(from, { keyId, keyEpoch: 0 }, services);

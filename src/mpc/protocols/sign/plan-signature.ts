@@ -49,13 +49,14 @@ export interface Asking {
 export function checkSignRequest(
   { message, shown, meta: note, fresh, share, timeoutMs: asked }: SignRequest,
   key: KeyInfo,
-  { self, clusterId, options, deps }: Pick<SignContext, 'self' | 'clusterId' | 'options' | 'deps'>,
+  context: SignContext,
 ): CheckedRequest {
+  const { clusterId, options, deps } = context;
   const timeoutMs = timeoutOf(asked, options, LIMITS.signRequestMs);
   const until = millis(deps.clock.now() + timeoutMs);
   const hashed = hashRequest(key, { message, shown }, clusterId);
   const meta = checkMeta(note);
-  return withNewEpoch({ ...hashed, meta, fresh, share, timeoutMs, until }, key, { self, deps });
+  return withNewEpoch({ ...hashed, meta, fresh, share, timeoutMs, until }, key, context);
 }
 
 /**
@@ -65,7 +66,7 @@ export function checkSignRequest(
 export function withNewEpoch(
   request: CheckedRequest,
   key: KeyInfo,
-  { self, deps }: Pick<SignContext, 'self' | 'deps'>,
+  { self, deps }: SignContext,
 ): CheckedRequest {
   checkRequester(key, self);
   checkMessage(key, request, deps.clock.wallMs(), deps.roster().clusterName);

@@ -14,7 +14,8 @@
  * @module
  */
 import { errorText } from '../../../base/errors.ts';
-import type { Cancel, Clock, Logger } from '../../../base/ports.ts';
+import type { Clock, Logger } from '../../../base/ports.ts';
+import { Timer } from '../../../base/task.ts';
 import { refusalOf } from '../../../dht/rules.ts';
 import type { RecordsPort } from '../../runtime/ports.ts';
 import { replacesAll } from './machine/result.ts';
@@ -54,17 +55,19 @@ export class ResultPublisher {
   readonly #watched: Result[] = [];
   #publishing = false;
   #newest = Number.NEGATIVE_INFINITY;
-  #pause: Cancel | undefined;
-  #keepTimer: Cancel | undefined;
+  readonly #pause: Timer;
+  readonly #keepTimer: Timer;
   #closed = false;
 
   constructor(deps: PublisherDeps) {
     this.#deps = deps;
+    this.#pause = new Timer(deps.clock);
+    this.#keepTimer = new Timer(deps.clock);
   }
 
   /** Timers under way. */
   get timers(): number {
-    return [this.#pause, this.#keepTimer].filter((timer) => timer !== undefined).length;
+    return [this.#pause, this.#keepTimer].filter((timer) => timer.isPending).length;
   }
 
   /** This node sealed the record. */
@@ -81,7 +84,7 @@ export class ResultPublisher {
   /** Another node sealed it, and publishes its copies. */
   witness(result: Result): void {
     this.#watched.push(result);
-    this.#keepTimer ??= this.#deps.clock.after(WITNESS_MS, () => this.#keepDue());
+    if (!this.#keepTimer.isPending) this.#keepTimer.set(WITNESS_MS, () => void this.#keepDue());
   }
 
   /** Stores waiting results without the network: the node is stopping. */
@@ -92,18 +95,15 @@ export class ResultPublisher {
 
   close(): void {
     this.#closed = true;
-    this.#pause?.();
-    this.#keepTimer?.();
-    this.#pause = undefined;
-    this.#keepTimer = undefined;
+    this.#pause.clear();
+    this.#keepTimer.clear();
     this.#watched.length = 0;
   }
 
   #arm(ms: number): void {
-    if (this.#publishing || this.#pause !== undefined || this.#closed) return;
+    if (this.#publishing || this.#pause.isPending || this.#closed) return;
     if (this.#waiting.length === 0) return;
-    this.#pause = this.#deps.clock.after(ms, () => {
-      this.#pause = undefined;
+    this.#pause.set(ms, () => {
       const next = this.#waiting.shift();
       if (next === undefined) return;
       const { clock, busy } = this.#deps;
@@ -119,13 +119,10 @@ export class ResultPublisher {
   }
 
   /** Keeps the results whose wait is over. */
-  #keepDue(): void {
-    this.#keepTimer = undefined;
-    const due = this.#watched.splice(0);
-    const work = async (): Promise<void> => {
-      for (const result of due) if (!this.#closed) await this.#publish(result, 'keep');
-    };
-    void work();
+  async #keepDue(): Promise<void> {
+    for (const result of this.#watched.splice(0)) {
+      if (!this.#closed) await this.#publish(result, 'keep');
+    }
   }
 
   async #publish({ address, record }: Result, how: 'complete' | 'keep' | 'publish'): Promise<void> {
@@ -137,7 +134,10 @@ export class ResultPublisher {
       else await this.#keep({ address, record });
       done(address);
     } catch (error) {
-      this.#failed(error);
+      this.#deps.logger.warn(
+        { error: errorText(error) },
+        'a signature was not published yet; it is tried again',
+      );
       // The store keeps newer results only, and would refuse this one after each restart too.
       if (refusalOf(error) === 'quota') done(address);
     }
@@ -152,13 +152,6 @@ export class ResultPublisher {
     const standing = await records.keep(address, record);
     if (standing.length === 0 || !replacesAll(record, standing)) return;
     await records.publish(address, record, 'witness');
-  }
-
-  #failed(error: unknown): void {
-    this.#deps.logger.warn(
-      { error: errorText(error) },
-      'a signature was not published yet; it is tried again',
-    );
   }
 }
 

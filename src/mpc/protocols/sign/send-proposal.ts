@@ -19,8 +19,6 @@ interface Proposed extends Pick<Live, 'sid' | 'ended' | 'cancel'> {
   refused(from: PeerId, refusal: Refusal): void;
 }
 
-type Parts = Pick<SignContext, 'deps' | 'self' | 'certificates'>;
-
 /**
  * Whether a holder may be asked for a signature of this message. One above 1 MiB is at some of them
  * only. Whoever takes over asks the others too if too few of those are left.
@@ -28,7 +26,7 @@ type Parts = Pick<SignContext, 'deps' | 'self' | 'certificates'>;
 export function canHave(
   peer: PeerId,
   { body, sealed, ended }: Pick<Proposed, 'body' | 'sealed' | 'ended'>,
-  { deps, self }: Pick<Parts, 'deps' | 'self'>,
+  { deps, self }: SignContext,
 ): boolean {
   if (body.pieces === undefined) return true;
   if (ended || !deps.tags.supports(peer, 'forms/1')) return false;
@@ -46,7 +44,7 @@ export async function sendProposal(
   session: Proposed,
   peer: PeerId,
   first: Uint8Array | null,
-  parts: Parts,
+  parts: SignContext,
 ): Promise<void> {
   const { direct, logger } = parts.deps;
   const { keyId } = session.sealed.proposal;
@@ -70,7 +68,7 @@ export async function sendProposal(
 async function learnEpoch(
   session: Proposed,
   peer: PeerId,
-  { certificates, deps, self }: Parts,
+  { certificates, deps, self }: SignContext,
 ): Promise<void> {
   await certificates.pull(peer);
   const { keyId, keyEpoch, proposer } = session.sealed.proposal;

@@ -6,15 +6,21 @@
  */
 
 import type { KeyId, PeerId, RequestId, SessionId } from '../../../base/brands.ts';
+import { BzzzError } from '../../../base/errors.ts';
+import { checkRequester } from '../../policy/policy.ts';
 import { isPrivate } from '../../policy/private-results.ts';
 import type { SigningRequest } from '../../policy/request.ts';
+import { hashRequest } from '../../policy/request.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { isSameApprovalScope } from '../../sessions/approvals.ts';
+import { suiteOf } from '../../suites/index.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
 import { checkStart } from './admit.ts';
 import { Arbitration } from './arbiter.ts';
 import type { SignContext } from './context.ts';
+import { unpackResult } from './machine/messages.ts';
 import type { VerifiedResult } from './machine/result.ts';
+import { openResult, verifyResultOfAny } from './machine/result.ts';
 import type { SigningStart } from './machine/types.ts';
 import type { SigningHost } from './signing-session.ts';
 import { SigningSession } from './signing-session.ts';
@@ -101,6 +107,40 @@ export class SigningSessions {
       else if (made !== undefined && isSameApprovalScope(made.sealed.proposal, proposal))
         live.spend();
     }
+  }
+
+  /**
+   * Verifies and stores the result of a session that ran without this holder. The host that signed
+   * sends the proposal, the message and the result in one frame.
+   * @param first the session message in that frame.
+   * @returns false if it is not a result, or cannot be verified here.
+   * @throws BAD_MESSAGE if the result does not belong to the proposal.
+   */
+  async acceptResult(
+    sealed: SignedProposal<SignProposal>,
+    { message, shown }: ProposeBody,
+    first: Uint8Array,
+  ): Promise<boolean> {
+    const { deps, clusterId } = this.#context;
+    const record = unpackResult(first);
+    if (message === null || record === undefined) return false;
+    const key = deps.keyring.byId(sealed.proposal.keyId)?.key;
+    if (key === undefined) return false;
+    const { sid, proposal } = sealed;
+    checkRequester(key, proposal.proposer);
+    const opened = openResult(record, clusterId);
+    if (opened.record.requestId !== proposal.requestId || opened.record.sid !== sid) {
+      throw new BzzzError('BAD_MESSAGE', 'the signature that came is of another session');
+    }
+    const suite = suiteOf(key.suite, deps.suites);
+    const request = hashRequest(key, { message, shown }, clusterId);
+    const epochs = deps.keyring.epochsOf(key.keyId);
+    const result = verifyResultOfAny(opened, epochs, { ...request, suite });
+    this.learnResult(sealed, result, request);
+    const parties = key.parties.map(({ peerId }) => peerId);
+    const options = { participating: false, sync: false, evidence: true };
+    await deps.sessions.register(sealed, parties, key.threshold, options);
+    return true;
   }
 
   onPeer(peer: PeerId, connected: boolean): void {

@@ -23,7 +23,7 @@ export interface SignCall extends Omit<SignRequest, 'message'> {
 export async function withMessage<T>(
   request: SignCall,
   key: KeyInfo,
-  { large, self }: Pick<SignContext, 'large' | 'self'>,
+  { large, self }: SignContext,
   work: (request: SignRequest) => Promise<T>,
 ): Promise<T> {
   const { message } = request;
@@ -47,7 +47,7 @@ export async function withMessage<T>(
 export async function atHolders<T>(
   request: CheckedRequest,
   signal: AbortSignal,
-  services: Pick<SignContext, 'deps' | 'self' | 'large' | 'results'>,
+  services: SignContext,
   work: (request: CheckedRequest) => Promise<T>,
 ): Promise<T> {
   const { key, message, fresh, timeoutMs } = request;

@@ -4,8 +4,10 @@
  * @module
  */
 import type { Millis, PeerId } from '../../../base/brands.ts';
+import { openEnvelope } from '../../../base/envelope.ts';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import type { ApprovalView } from '../../api/responses.ts';
+import { slowestOfNearestMs } from '../../distance.ts';
 import { summaryOf } from '../../formats/parse-message.ts';
 import type { ParsedMessage } from '../../formats/types.ts';
 import { wipe } from '../../keys/sharefile.ts';
@@ -15,6 +17,7 @@ import { ownShare } from '../../runtime/admit.ts';
 import { bodyFor } from '../../runtime/plan.ts';
 import { type KindOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
+import { suiteOf } from '../../suites/index.ts';
 import type { KeyShare, SignProposal } from '../../types.ts';
 import { checkAllowed, wantsApproval } from './admit.ts';
 import { Approval } from './approval.ts';
@@ -27,15 +30,16 @@ import { silentParties } from './machine/finish.ts';
 import { openSigning, stepSigning } from './machine/machine.ts';
 import type { Refusal } from './machine/messages.ts';
 import type { VerifiedResult } from './machine/result.ts';
-import { SIGNING_TIMING, type SigningTiming } from './machine/timing.ts';
+import { SIGNING_TIMING, type SigningTiming, withHashTime } from './machine/timing.ts';
 import type {
+  SigningDeps,
   SigningEffect,
   SigningInput,
   SigningOutcome,
   SigningStart,
   SigningState,
 } from './machine/types.ts';
-import { machineDeps } from './machine-deps.ts';
+import type { NoncePort } from './nonces/types.ts';
 import { canHave, refusalOf, sendProposal } from './send-proposal.ts';
 
 /** What signing sessions use beside the parts of every session. */
@@ -458,4 +462,52 @@ export class SigningSession extends Session<Signing> {
     logger.info(told, `approval: ${document.state}`);
     emit('session.approval', told);
   }
+}
+
+const SLOW_BYTES_PER_MS = 10_000;
+
+/** Time of a pass over a message above 1 MiB, on a busy host, in ms. */
+const passMs = ({ message }: SigningStart): number =>
+  message instanceof Uint8Array ? 0 : message.length / SLOW_BYTES_PER_MS;
+
+/** @param body what came with the proposal. */
+function machineDeps(host: SignContext, body: ProposeBody, start: SigningStart): SigningDeps {
+  const { key, share } = start;
+  const { random, signer, suites } = host.deps;
+  return {
+    self: host.self,
+    clusterId: host.clusterId,
+    random,
+    signer,
+    open: openEnvelope,
+    suite: suiteOf(key.suite, suites),
+    timing: withHashTime(host.latency.timing(key.keyId, waitedLine(host, start)), passMs(start)),
+    epochs: () => host.deps.keyring.epochsOf(key.keyId),
+    // With policy `approve` a holder commits after its operator's approval, not ahead.
+    ...(share === undefined || key.policy === 'approve'
+      ? {}
+      : { nonces: noncesOf(host.nonces.portFor(key), body) }),
+  };
+}
+
+/** Draws commitments only of holders that have the message. */
+function noncesOf(port: NoncePort, { pieces }: ProposeBody): NoncePort {
+  if (pieces === undefined) return port;
+  const { at } = pieces;
+  return {
+    draw: (usable) => port.draw(usable.filter((peer) => at.includes(peer))),
+    take: (driver, seq) => port.take(driver, seq),
+    lost: (holder) => port.lost(holder),
+    slow: (holder) => port.slow(holder),
+  };
+}
+
+/** The round trip to the farthest host that this one waits for: another signer, or the proposer. */
+function waitedLine({ deps, self }: SignContext, { key, sealed }: SigningStart): number {
+  const { direct, reach } = deps;
+  const holders = key.parties.map(({ peerId }) => peerId);
+  const connected = direct.connected().filter((peer) => holders.includes(peer));
+  const signers = slowestOfNearestMs(connected, key.threshold - 1, reach.roundTrip);
+  const { proposer } = sealed.proposal;
+  return Math.max(signers, proposer === self ? 0 : (reach.roundTrip(proposer) ?? 0));
 }
