@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { LIMITS } from '../src/base/limits.ts';
 import { Journal } from '../src/dht/storage/journal.ts';
-import { Answers } from '../src/mpc/protocols/sign/answers.ts';
+import { SignatureStore } from '../src/mpc/protocols/sign/answers.ts';
 import { openResult } from '../src/mpc/protocols/sign/machine/result.ts';
 import { Outbox } from '../src/mpc/protocols/sign/outbox.ts';
 import { recordStoreWarnings } from '../src/status/warnings.ts';
@@ -52,7 +52,7 @@ async function open(store: Store) {
   });
   guard.beforeEviction((dropped) => journal.drop(dropped));
   const outbox = await Outbox.open({ kv: root.sub('results'), logger: quietLogger });
-  const answers = new Answers({ kv: root.sub('answers'), logger: quietLogger });
+  const answers = new SignatureStore({ kv: root.sub('answers'), logger: quietLogger });
   await guard.usedBytes();
   return { guard, rules, counters, journal, outbox, answers };
 }

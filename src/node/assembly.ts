@@ -20,7 +20,7 @@ import { StoppedKeys } from '../mpc/keys/stopped-keys.ts';
 import { policyGate } from '../mpc/policy/policy-program.ts';
 import { createPool } from '../mpc/pool.ts';
 import { Outbox } from '../mpc/protocols/sign/outbox.ts';
-import type { PartyOptions } from '../mpc/runtime/ports.ts';
+import type { PartyDeps, PartyOptions } from '../mpc/runtime/ports.ts';
 import { Party } from '../mpc/service/party.ts';
 import { SessionStore } from '../mpc/sessions/store.ts';
 import { SUITE_TABLE } from '../mpc/suites/index.ts';
@@ -218,7 +218,7 @@ export async function assemble<N extends Assembled>(
     partyOptions(liveSettings, {
       boot,
       delegateMs: config.delegateTtl,
-      leavesTraces: true,
+      archivesSessions: true,
       ...deps.party,
     }),
     {
@@ -302,9 +302,15 @@ export async function assemble<N extends Assembled>(
 }
 
 /** The operator's policy program, if one is configured. The startup preflight has checked it. */
-function policyProgramOf({ policyProgram: path }: Config, clock: Clock, logger: Logger) {
+function policyProgramOf(
+  { policyProgram: path }: Config,
+  clock: Clock,
+  logger: Logger,
+): Pick<PartyDeps, 'policyProgram'> {
   if (path === undefined) return {};
-  return { judge: policyGate(policyProgram(path, { clock, log: logger }), { clock, logger }) };
+  return {
+    policyProgram: policyGate(policyProgram(path, { clock, log: logger }), { clock, logger }),
+  };
 }
 
 /** The network is created before the election, so it reaches the election lazily. */

@@ -4,7 +4,7 @@
  * @module
  */
 import { memoizeLast } from '../base/memoize.ts';
-import type { KeyGlance } from '../mpc/service/all-keys.ts';
+import type { KeySummary } from '../mpc/service/all-keys.ts';
 
 /** Whether a holder can contribute to a signature, or why not. */
 type HolderState = 'signs' | 'not ready' | 'away' | 'no share';
@@ -21,13 +21,13 @@ export interface KeyAvailability {
   /** How many more holders may fail. A negative value is the shortfall below the threshold. */
   readonly spare: number;
   /** Why this host's own share is unusable; null if it is usable or the host is not a holder. */
-  readonly own: Exclude<KeyGlance['standing'], 'active' | 'none'> | null;
+  readonly own: Exclude<KeySummary['status'], 'active' | 'none'> | null;
 }
 
-const ownShareProblem = ({ standing }: KeyGlance): KeyAvailability['own'] =>
+const ownShareProblem = ({ status: standing }: KeySummary): KeyAvailability['own'] =>
   standing === 'active' || standing === 'none' ? null : standing;
 
-function availabilityOf(summary: KeyGlance, self: string, online: OnlineMembers): KeyAvailability {
+function availabilityOf(summary: KeySummary, self: string, online: OnlineMembers): KeyAvailability {
   const own = ownShareProblem(summary);
   const { name, keyId, threshold, parties } = summary.key;
   const stateOf = (peerId: string): HolderState =>
@@ -74,7 +74,7 @@ export interface Availability {
 
 /** Creates a function that computes the availability of all keys, memoized on its last inputs. */
 export function memoizedAvailability(): (
-  summaries: readonly KeyGlance[],
+  summaries: readonly KeySummary[],
   self: string,
   online: OnlineMembers,
 ) => Availability {

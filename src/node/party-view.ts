@@ -46,7 +46,7 @@ export const reachPort = (network: Network): ReachPort => ({
   roundTrip: (peer) => network.roundTrip(peer),
   isReady: (peer) => network.announcer.isReady(peer),
   addresses: () => network.addresses(),
-  sighted: (peer, addresses) => network.discovery.record('token', peer, addresses),
+  addAddresses: (peer, addresses) => network.discovery.record('token', peer, addresses),
 });
 
 function ownParty(node: OwnStatus | undefined): AnnouncedParty | undefined {

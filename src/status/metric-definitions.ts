@@ -285,7 +285,7 @@ export const METRICS: readonly MetricDefinition[] = [
   gauge(
     'approvals_waiting',
     'Questions that wait for the operator of this host',
-    ({ party }) => party.questions,
+    ({ party }) => party.pendingApprovals,
   ),
   gauge('last_backup_timestamp_seconds', 'When the last backup was made', ({ backups }) =>
     seconds(backups.last?.createdAtMs),

@@ -7,7 +7,7 @@ import type { BackendMetrics } from '../base/backend-meter.ts';
 import type { BlocksStatus } from '../dht/blocks/blocks.ts';
 import type { BlockCounterName } from '../dht/blocks/counters.ts';
 import type { HealthStatus } from '../dht/health.ts';
-import type { PartyFigures } from '../mpc/service/party.ts';
+import type { PartyStats } from '../mpc/service/party.ts';
 import type { Node } from '../node/node.ts';
 import type { BackendDocument } from '../node/schemas/schemas.ts';
 import { healthOf } from './health.ts';
@@ -22,7 +22,7 @@ export interface MetricsInput {
   readonly health: readonly HealthStatus[];
   /** Event counters of the record store. */
   readonly records: ReadonlyMap<string, number>;
-  readonly sessions: PartyFigures;
+  readonly sessions: PartyStats;
   /** The state of the block store, and the event counters of block exchange. */
   readonly content: {
     readonly status: BlocksStatus;
@@ -102,7 +102,7 @@ function health(list: readonly HealthStatus[], text: MetricsText): void {
   }
 }
 
-function sessions(stats: PartyFigures, text: MetricsText): void {
+function sessions(stats: PartyStats, text: MetricsText): void {
   text.gauge('bzzz_sessions_running', 'Sessions that have not ended').add(stats.running);
   text.gauge('bzzz_sign_requests_waiting', 'Requests that wait for their turn').add(stats.waiting);
   const full = 'Requests that found too many waiting';
@@ -149,7 +149,7 @@ export function metricsInput(node: Node): MetricsInput {
     metrics: backends.metrics(),
     health: healthOf(node),
     records: records.counters.snapshot(),
-    sessions: party.figures(),
+    sessions: party.stats(),
     content: { status: blocks.status(), events: blocks.counters.snapshot() },
     simple: readMetrics(node),
   };

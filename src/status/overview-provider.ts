@@ -55,7 +55,7 @@ export function overviewProvider(
       overdue: new Set(overdue.map(({ keyId }) => keyId)),
       silentMs: (peerId) =>
         silent.get(peerId as PeerId) ?? network.presence.goneMs(peerId as PeerId),
-      keys: party.glances(),
+      keys: party.keySummaries(),
       sessions,
       warnings,
       auditEvents: await events.newest(),

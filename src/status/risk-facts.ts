@@ -46,7 +46,7 @@ export function riskFacts(node: Node): RiskFacts {
   });
   return {
     hosts: [self, ...others],
-    keys: node.keyAvailability(party.glances(), roster.self, presentOf(node, peers)).keys,
+    keys: node.keyAvailability(party.keySummaries(), roster.self, presentOf(node, peers)).keys,
     backupAtMs: backups.last?.createdAtMs,
     notInBackup: keysWithoutBackup(party.keyAges(), backups.last).map(({ name }) => name),
     ignored: node.liveSettings.current.ignoreWarnings,

@@ -59,7 +59,7 @@ export function warningsOf(
   const out = [...node.unready()];
   if (roster.status !== 'member') return out;
   out.push(...risksOf(riskFacts(node)).map(({ text, remedy }) => `${text}: ${remedy}`));
-  out.push(...approvalWarnings(pendingApprovals ?? party.questions));
+  out.push(...approvalWarnings(pendingApprovals ?? party.pendingApprovals));
   out.push(...networkWarnings(node.network));
   out.push(...voterWarnings(roster.view.voters.length));
   if (leadership.isEnabled) {

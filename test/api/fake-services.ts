@@ -484,15 +484,15 @@ export function fakeNode(): FakeNode {
     sign: async (request) => note('sign', [request], SIGNED),
     verify: (key, message, signature) =>
       note('verify', [key, message, signature], signature[0] === 0x11),
-    gatherings: () => [GATHERING],
-    joinGathering: async (token) => note('joinGathering', [token], JOINED),
+    enrollments: () => [GATHERING],
+    enroll: async (token) => note('enroll', [token], JOINED),
     sessions: {
       list: () => [SESSION],
       get: (id) => {
         if (!SESSION.sessionId.startsWith(id)) throw new BzzzError('NOT_FOUND', `no session ${id}`);
         return SESSION;
       },
-      look: async (id) => {
+      inspect: async (id) => {
         if (!SESSION.sessionId.startsWith(id)) throw new BzzzError('NOT_FOUND', `no session ${id}`);
         return SESSION;
       },

@@ -272,14 +272,14 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     (n, { honest }) => encode({ v: 1, changed: [honest.peerId], n }),
     (n) => encode({ v: 1, checked: n, whole: 0 }),
   ),
-  'mpc/propose': ask(proposeFrame, (n) => mpc.answer(refusal(n)), {
+  'mpc/propose': ask(proposeFrame, (n) => mpc.proposeResponse(refusal(n)), {
     // The session history has a fixed number of places.
     storedBytes: 4_096,
   }),
   'mpc/pieces': ask(
     (n, world) => {
       const chunks = many(8, (i) => contentPin(hash(n * 8 + i)));
-      return mpc.pieces(keyOf(world).keyId, encodeBlockList({ size: 8 * 262_144, chunks }));
+      return mpc.blocksRequest(keyOf(world).keyId, encodeBlockList({ size: 8 * 262_144, chunks }));
     },
     (have) => mpc.progress({ have, isHere: true }),
     { heapBytes: LIMITS.spoolFetchesPerMember * LIMITS.blockWants * LIMITS.chunkBytes },
@@ -292,7 +292,7 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
   'mpc/cancel': { via: 'send', request: (n) => mpc.cancel(hex<SessionId>(n), 'x'.repeat(256)) },
   'mpc/certs': ask(
     (n) => mpc.certsRequest([{ keyId: hex<KeyId>(n), epoch: n, retired: false }]),
-    () => mpc.certsAnswer({ certificates: junk(32, 8), retirements: junk(32, 8), more: false }),
+    () => mpc.certsResponse({ certificates: junk(32, 8), retirements: junk(32, 8), more: false }),
   ),
   'mpc/key-state': ask(
     (n, world) =>
@@ -324,12 +324,12 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     },
   ),
   'mpc/import': ask(
-    (n) => mpc.importAsk(hash(n)),
-    () => mpc.importAnswer(true),
+    (n) => mpc.importRequest(hash(n)),
+    () => mpc.importResponse(true),
   ),
   'mpc/join': ask(
     (n) => mpc.join(id16(n)),
-    (n) => mpc.joinAnswer({ need: n, have: 0 }),
+    (n) => mpc.joinResponse({ need: n, have: 0 }),
   ),
   'mpc/change': ask(unknownChange, unknownChange),
   'mpc/retire': {
@@ -347,7 +347,7 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
       const data = { ...refusal(n), message: 'x'.repeat(500), culprits: [world.honest.peerId] };
       const content = { kind: 'failed', timeMs: n, data } as const;
       const event = signEvent(clusterOf(world), world.mallory.signer, sid, undefined, content);
-      return mpc.news({ proposals: [envelope], events: [event.envelope] });
+      return mpc.gossip({ proposals: [envelope], events: [event.envelope] });
     },
     storedBytes: 4_096,
   },

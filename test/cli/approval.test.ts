@@ -37,7 +37,7 @@ function serve(sessions: readonly SessionResponse[], values = ['deploy', 'root']
     ...h.node.sessions,
     list: () => sessions,
     get,
-    look: async (id) => get(id),
+    inspect: async (id) => get(id),
     review: () => ({ sessionId, details: [{ name: 'principals', values }] }),
   });
 }

@@ -229,7 +229,7 @@ describe('--json prints the documents of the control API', () => {
   it('session join', async () => {
     const token = GATHERING.token;
     expect(await json(['session', 'join', token])).toEqual(JOINED);
-    expect(h.node.calls).toEqual([['joinGathering', token]]);
+    expect(h.node.calls).toEqual([['enroll', token]]);
     expect((await run(['session', 'join', token])).stdout).toContain('2 of 3');
     expect(await run(['session', 'join'])).toMatchObject({ code: 2 });
   });

@@ -95,7 +95,7 @@ describe('a command that cannot be undone', () => {
       h.node.set('sessions', {
         ...sessions,
         get: () => session,
-        look: async () => session,
+        inspect: async () => session,
         approve,
       });
       onTestFinished(() => h.node.set('sessions', sessions));

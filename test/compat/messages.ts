@@ -84,15 +84,15 @@ export async function messages(): Promise<Readonly<Record<string, Uint8Array>>> 
     vote: signVote(clusterId, ada, { term: 2 as Term, epoch: 2 as Epoch, candidate: ben.peerId }),
     beat: electionMessage({ type: 'beat', term: 2 as Term, round: 1, ...standing }),
     proposal: wire.propose({ proposal: bytes(9), token: bytes(8), message: bytes(7) }),
-    refusal: wire.answer(refusal),
+    refusal: wire.proposeResponse(refusal),
     'session message': wire.message(sid, bytes(9)),
     'certificate question': wire.certsRequest([known]),
-    'certificate answer': wire.certsAnswer({
+    'certificate answer': wire.certsResponse({
       certificates: [bytes(5)],
       retirements: [bytes(4)],
       more: false,
     }),
-    news: wire.news({ proposals: [bytes(5)], events: [bytes(4)] }),
+    news: wire.gossip({ proposals: [bytes(5)], events: [bytes(4)] }),
     'keygen round 1': sealKeygen(clusterId, ada, 'round1', {
       v: 1,
       sid,

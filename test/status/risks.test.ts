@@ -1,6 +1,6 @@
 /** Tests the risks that `status`, `doctor` and the web UI report, and when they clear. */
 import { describe, expect, it } from 'vitest';
-import type { KeyGlance } from '../../src/mpc/service/all-keys.ts';
+import type { KeySummary } from '../../src/mpc/service/all-keys.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import { type RiskFacts, type RiskHost, risksOf } from '../../src/status/risks.ts';
 
@@ -10,17 +10,17 @@ interface Situation extends Partial<Pick<RiskFacts, 'backupAtMs' | 'notInBackup'
   /** Overrides for three healthy voters. This host is `attic`. */
   readonly hosts?: Readonly<Record<string, Partial<RiskHost>>>;
   readonly notReady?: readonly string[];
-  readonly keys?: readonly KeyGlance[];
+  readonly keys?: readonly KeySummary[];
 }
 
 const key = (
   name: string,
   threshold = 2,
   holders = NAMES,
-  standing: KeyGlance['standing'] = 'active',
-): KeyGlance => ({
+  standing: KeySummary['status'] = 'active',
+): KeySummary => ({
   key: { name, keyId: name, threshold, parties: holders.map((peerId) => ({ peerId })) },
-  standing,
+  status: standing,
 });
 
 function risks({ hosts: changes = {}, notReady = [], keys = [], ...rest }: Situation) {

@@ -11,7 +11,7 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { denyRequest } from '../../mpc/api/requests.ts';
 import * as s from '../../mpc/api/responses.ts';
-import { GATHERING_TEXT } from '../../mpc/protocols/dkg/gathering-token.ts';
+import { MAX_TOKEN_LENGTH } from '../../mpc/protocols/dkg/gathering-token.ts';
 import type { Node } from '../../node/node.ts';
 import { memberParty } from '../core/context.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
@@ -33,7 +33,7 @@ const listEnrollments = operation({
   scope: 'operate',
   budget: API_BUDGETS.read,
   response: z.array(s.enrollment),
-  run: ({ node }) => node.party.gatherings(),
+  run: ({ node }) => node.party.enrollments(),
 });
 
 const joinEnrollment = operation({
@@ -41,9 +41,9 @@ const joinEnrollment = operation({
   scope: 'operate',
   budget: API_BUDGETS.admin,
   audit: 'session.join',
-  body: z.strictObject({ token: text(2 * GATHERING_TEXT) }),
+  body: z.strictObject({ token: text(2 * MAX_TOKEN_LENGTH) }),
   response: s.joined,
-  run: ({ node }, { body, signal }) => memberParty(node).joinGathering(body.token, signal),
+  run: ({ node }, { body, signal }) => memberParty(node).enroll(body.token, signal),
 });
 
 const listSessions = operation({
@@ -59,7 +59,7 @@ const getSession = operation({
   scope: 'read',
   budget: API_BUDGETS.read,
   response: s.session,
-  run: ({ node }, { params }) => node.party.sessions.look(params.id ?? ''),
+  run: ({ node }, { params }) => node.party.sessions.inspect(params.id ?? ''),
 });
 
 const getSessionMessage = operation({

@@ -10,11 +10,11 @@ import { toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { KeyEntry } from '../keys/keyring.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
-import { CERTS_ANSWER_BYTES, type KnownKey, TOPICS, wire } from '../runtime/wire.ts';
+import { CERTS_RESPONSE_BYTES, type KnownKey, TOPICS, wire } from '../runtime/wire.ts';
 import type { KeyStates } from './key-states.ts';
 
 /** Maximum number of pages in one pull. Enough for a full keyring of maximum-size certificates. */
-const MAX_PAGES = (4 * LIMITS.keys * LIMITS.recordBytes) / CERTS_ANSWER_BYTES;
+const MAX_PAGES = (4 * LIMITS.keys * LIMITS.recordBytes) / CERTS_RESPONSE_BYTES;
 
 type ExchangeDeps = Pick<PartyDeps, 'direct' | 'keyring' | 'tags' | 'logger' | 'emit'>;
 
@@ -109,7 +109,7 @@ export class CertificateExchange {
     let after: KeyId | undefined;
     for (let page = 0; page < MAX_PAGES; page++) {
       const request = isPaged ? this.#pageRequest(after) : this.#olderRequest(pull);
-      const response = wire.readCertsAnswer(
+      const response = wire.readCertsResponse(
         await direct.request(peer, TOPICS.certificates, request),
       );
       const before = seen.size;
@@ -198,7 +198,7 @@ export class CertificateExchange {
     const certificates: Uint8Array[] = [];
     const retirements: Uint8Array[] = [];
     const page = (more: boolean, next: KeyId | null): Uint8Array =>
-      wire.certsAnswer({ certificates, retirements, more, ...(range && next ? { next } : {}) });
+      wire.certsResponse({ certificates, retirements, more, ...(range && next ? { next } : {}) });
     let size = 0;
     let last: KeyId | null = null;
     for (const entry of byId(keyring.list())) {
@@ -212,7 +212,7 @@ export class CertificateExchange {
       const isInCertificate = readsVersion3 && entry.state.retired !== undefined;
       const vote = theirs?.retired || isInCertificate ? undefined : entry.retirement?.envelope;
       size += (isWanted ? entry.certificate.length : 0) + (vote?.length ?? 0);
-      if (size > CERTS_ANSWER_BYTES) return page(true, last);
+      if (size > CERTS_RESPONSE_BYTES) return page(true, last);
       if (isWanted) certificates.push(entry.certificate);
       if (vote !== undefined) retirements.push(vote);
       last = keyId;

@@ -15,7 +15,7 @@ import type { KeyEntry } from '../keys/keyring.ts';
 import { badRequest, timeoutOf } from '../runtime/plan.ts';
 import type { PartyDeps } from '../runtime/ports.ts';
 import { connectedPeers } from '../runtime/presence.ts';
-import { throwIfGone } from '../runtime/wait.ts';
+import { throwIfAborted } from '../runtime/wait.ts';
 import type { KeyConfig, KeyInfo, SigningLimits } from '../types.ts';
 import { requireConfigSupport } from './holder-versions.ts';
 import { checkLimits, checkRules, requestersOf } from './rule-checks.ts';
@@ -83,7 +83,7 @@ export async function proposeAndWait(
   signal: AbortSignal,
   { changes, deps }: Pick<KeyServices, 'changes' | 'deps'>,
 ): Promise<KeyEntry> {
-  throwIfGone(signal);
+  throwIfAborted(signal);
   requireConfigSupport(connectedHolders(entry.key, deps), config, deps);
   const id = await changes.propose(entry, config);
   const end = await waitForEnd(id, untilMs - deps.clock.now(), signal, { changes, deps });

@@ -15,10 +15,10 @@ import type { SessionContext } from './session.ts';
 import type { ProposeBody } from './wire.ts';
 
 /** Longest wait for the certificate that a proposal needs, in ms. */
-const LEARN_MS = 10_000;
+const CERTIFICATE_TIMEOUT_MS = 10_000;
 
 /** This node's share of a key. @throws NOT_FOUND, SHARE_CORRUPT. */
-export async function ownShare(
+export async function openOwnShare(
   key: KeyInfo,
   { shares, self }: Pick<Services, 'shares' | 'self'>,
 ): Promise<KeyShare> {
@@ -39,7 +39,7 @@ export async function ownShare(
  * @param link the link that the sender names.
  * @throws NOT_FOUND.
  */
-export async function learnedKey(
+export async function ensureKey(
   from: PeerId,
   { keyId, keyEpoch }: { readonly keyId: KeyId; readonly keyEpoch: number },
   { deps, certificates }: Pick<Services, 'deps' | 'certificates'>,
@@ -51,7 +51,10 @@ export async function learnedKey(
   // Its certificate may still be on its way here; the sender of the proposal has it.
   // The sender decides how long a pull takes, and other copies of the proposal wait behind this one.
   const done = new AbortController();
-  await Promise.race([certificates.pull(from), pause(deps.clock, LEARN_MS, done.signal)]);
+  await Promise.race([
+    certificates.pull(from),
+    pause(deps.clock, CERTIFICATE_TIMEOUT_MS, done.signal),
+  ]);
   done.abort();
   const learned = deps.keyring.byId(keyId);
   if (learned !== undefined) return learned;
@@ -68,9 +71,9 @@ export function checkSender(from: PeerId, proposer: PeerId, parties: readonly Pa
 }
 
 /** This node's seat. @throws REFUSED_BY_POLICY. */
-export function seatOf(self: PeerId, parties: readonly Party[]): Party {
-  const seat = parties.find(({ peerId }) => peerId === self);
-  if (seat !== undefined) return seat;
+export function ownParticipant(self: PeerId, parties: readonly Party[]): Party {
+  const participant = parties.find(({ peerId }) => peerId === self);
+  if (participant !== undefined) return participant;
   throw new BzzzError('REFUSED_BY_POLICY', `${self} is no party of this session`, {
     hint: '`bzzz key show NAME` lists the holders, who can take part',
     details: { rule: 'party' },
@@ -78,7 +81,7 @@ export function seatOf(self: PeerId, parties: readonly Party[]): Party {
 }
 
 /** Takes this node's seat. @throws what `openToken` and `TokenLedger.redeem` throw. */
-export function redeem(
+export function redeemJoinToken(
   { sid, proposal }: SignedProposal,
   { token }: ProposeBody,
   party: Party,

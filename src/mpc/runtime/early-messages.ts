@@ -8,10 +8,10 @@ import type { Cancel, Clock } from '../../base/ports.ts';
 
 /** How long the messages wait, in ms: the proposal is normally on its way on the same stream. */
 const GRACE_MS = 150;
-const SESSIONS = 128;
-const MESSAGES = 64;
+const MAX_SESSIONS = 128;
+const MAX_MESSAGES = 64;
 /** Most bytes that wait for one sender; much more than normally arrives before a proposal. */
-const SENDER_BYTES = 1_048_576;
+const MAX_SENDER_BYTES = 1_048_576;
 
 export interface EarlyMessage {
   readonly from: PeerId;
@@ -30,16 +30,16 @@ interface Waiting {
  */
 export class EarlyMessages {
   readonly #clock: Clock;
-  readonly #ask: (sid: SessionId, from: PeerId) => void;
+  readonly #fetchProposal: (sid: SessionId, from: PeerId) => void;
   readonly #waiting = new Map<SessionId, Waiting>();
 
   /**
-   * @param ask is called for each sender of a session without a proposal, because one of them may
+   * @param fetchProposal is called for each sender of a session without a proposal, because one of them may
    * have died since.
    */
-  constructor(clock: Clock, ask: (sid: SessionId, from: PeerId) => void) {
+  constructor(clock: Clock, fetchProposal: (sid: SessionId, from: PeerId) => void) {
     this.#clock = clock;
-    this.#ask = ask;
+    this.#fetchProposal = fetchProposal;
   }
 
   get timers(): number {
@@ -47,20 +47,20 @@ export class EarlyMessages {
   }
 
   add(sid: SessionId, message: EarlyMessage): void {
-    if (this.#bytesOf(message.from) + message.envelope.length > SENDER_BYTES) return;
+    if (this.#bytesOf(message.from) + message.envelope.length > MAX_SENDER_BYTES) return;
     const known = this.#waiting.get(sid);
     const waiting = known ?? { messages: [], senders: new Map<PeerId, Cancel>() };
     this.#waiting.set(sid, waiting);
-    if (waiting.messages.length < MESSAGES) waiting.messages.push(message);
+    if (waiting.messages.length < MAX_MESSAGES) waiting.messages.push(message);
     const { from } = message;
     if (!waiting.senders.has(from)) {
       waiting.senders.set(
         from,
-        this.#clock.after(GRACE_MS, () => this.#ask(sid, from)),
+        this.#clock.after(GRACE_MS, () => this.#fetchProposal(sid, from)),
       );
     }
     const oldest = this.#waiting.keys().next();
-    if (this.#waiting.size > SESSIONS && oldest.done !== true) this.take(oldest.value);
+    if (this.#waiting.size > MAX_SESSIONS && oldest.done !== true) this.take(oldest.value);
   }
 
   /** Removes and returns the messages of a session. */

@@ -12,7 +12,7 @@ import { openMeta } from '../sessions/meta.ts';
 import type { Proposal, SignedProposal } from '../types.ts';
 import { type EarlyMessage, EarlyMessages } from './early-messages.ts';
 import type { SessionKind } from './kind.ts';
-import type { Live } from './live.ts';
+import type { ActiveSession } from './live.ts';
 import type { Services } from './services.ts';
 import type { SessionReports } from './session-reports.ts';
 import { type ProposeBody, TOPICS, wire } from './wire.ts';
@@ -22,10 +22,10 @@ interface Registry {
   readonly kinds: readonly SessionKind[];
   readonly reports: SessionReports;
   kindOf(proposal: Proposal): SessionKind;
-  find(sid: SessionId): Live | undefined;
+  find(sid: SessionId): ActiveSession | undefined;
   has(sid: SessionId): boolean;
   once(sid: SessionId, work: () => Promise<void>): Promise<void>;
-  observe(sealed: SignedProposal): void;
+  observe(signed: SignedProposal): void;
 }
 
 /**
@@ -45,7 +45,7 @@ const followsFromProposal = ({ code, details }: BzzzError): boolean =>
   code === 'REFUSED_BY_POLICY' && RULES_ON_SIGNED_FIELDS.includes(details.rule);
 
 /** A relay sent a proposal with a message or token that does not belong to it. */
-class ForgedCopy extends BzzzError {}
+class ForgedProposal extends BzzzError {}
 
 /** The handlers of the direct topics. */
 export class Inbound {
@@ -80,8 +80,8 @@ export class Inbound {
     });
     direct.handle(TOPICS.cancel, async (from, bytes) => {
       const { sid, reason } = wire.readCancel(bytes);
-      const live = this.#registry.find(sid);
-      if (live?.sealed.proposal.proposer === from) live.cancel(from, reason);
+      const session = this.#registry.find(sid);
+      if (session?.signed.proposal.proposer === from) session.cancel(from, reason);
       return undefined;
     });
   }
@@ -99,34 +99,34 @@ export class Inbound {
     try {
       const { first, ...body } = wire.readPropose(bytes);
       await this.#join(from, body, first);
-      return wire.answer();
+      return wire.proposeResponse();
     } catch (thrown) {
       // The dispatcher counts it as an offence of the sender.
-      if (thrown instanceof ForgedCopy) throw thrown;
+      if (thrown instanceof ForgedProposal) throw thrown;
       const error = toBzzzError(thrown);
       const { code, message } = error;
       this.#context.deps.logger.info({ from, code }, `refused a proposal: ${message}`);
-      return wire.answer(error.toShape());
+      return wire.proposeResponse(error.toShape());
     }
   }
 
   async #onFetch(from: PeerId, bytes: Uint8Array): Promise<Uint8Array> {
     const { sid } = wire.readFetch(bytes);
-    const live = this.#registry.find(sid);
-    const { proposer } = live?.sealed.proposal ?? {};
-    if (live?.body === undefined || !(live.parties.includes(from) || proposer === from)) {
+    const session = this.#registry.find(sid);
+    const { proposer } = session?.signed.proposal ?? {};
+    if (session?.body === undefined || !(session.parties.includes(from) || proposer === from)) {
       throw new BzzzError('NOT_FOUND', `no session ${sid} to pass on`);
     }
-    return wire.propose(live.proposalFor(from, live.body));
+    return wire.propose(session.proposalFor(from, session.body));
   }
 
   /** Asks a party of a session that this node does not have for its proposal. */
   async #fetch(sid: SessionId, from: PeerId): Promise<void> {
     try {
-      const answer = await this.#context.deps.direct.request(from, TOPICS.fetch, wire.fetch(sid));
-      const { first: _none, ...body } = wire.readPropose(answer);
-      const sealed = openProposal(body.proposal, this.#context.clusterId);
-      if (sealed.sid === sid) await this.#accept(from, sealed, body);
+      const response = await this.#context.deps.direct.request(from, TOPICS.fetch, wire.fetch(sid));
+      const { first: _none, ...body } = wire.readPropose(response);
+      const signed = openProposal(body.proposal, this.#context.clusterId);
+      if (signed.sid === sid) await this.#accept(from, signed, body);
     } catch (thrown) {
       const { code, message } = toBzzzError(thrown);
       this.#context.deps.logger.debug({ sessionId: sid, from, code }, `not joined: ${message}`);
@@ -142,9 +142,9 @@ export class Inbound {
     envelope: Uint8Array,
     refused = false,
   ): Promise<void> {
-    const live = this.#registry.find(sid);
-    if (live !== undefined) {
-      live.receive(from, envelope);
+    const session = this.#registry.find(sid);
+    if (session !== undefined) {
+      session.receive(from, envelope);
       return;
     }
     for (const kind of this.#registry.kinds) {
@@ -152,10 +152,10 @@ export class Inbound {
       if (handled !== undefined) return await handled;
     }
     const known = this.#context.deps.sessions.get(sid);
-    const isOut = known?.view.parties.get(this.#context.self) === 'refused';
-    if (known !== undefined && (isOut || isTerminal(known.view.state))) {
-      const { signed: sealed } = known;
-      await this.#registry.kindOf(sealed.proposal).respondLate?.(from, sealed, envelope, refused);
+    const hasRefused = known?.view.parties.get(this.#context.self) === 'refused';
+    if (known !== undefined && (hasRefused || isTerminal(known.view.state))) {
+      const { signed } = known;
+      await this.#registry.kindOf(signed.proposal).respondLate?.(from, signed, envelope, refused);
     } else {
       this.#early.add(sid, { from, envelope });
     }
@@ -163,15 +163,15 @@ export class Inbound {
 
   /** Takes part, then handles the message that came with the proposal. @throws the refusal. */
   async #join(from: PeerId, body: ProposeBody, first: Uint8Array | null): Promise<void> {
-    const sealed = openProposal(body.proposal, this.#context.clusterId);
-    if (first !== null && !this.#isKnown(sealed.sid)) {
-      if (await this.#registry.kindOf(sealed.proposal).acceptResult?.(sealed, body, first)) return;
+    const signed = openProposal(body.proposal, this.#context.clusterId);
+    if (first !== null && !this.#isKnown(signed.sid)) {
+      if (await this.#registry.kindOf(signed.proposal).acceptResult?.(signed, body, first)) return;
     }
-    const { sid } = sealed;
+    const { sid } = signed;
     // The session gets it as soon as it is open, while its record is being written.
     if (first !== null) this.#early.add(sid, { from, envelope: first });
     try {
-      await this.#accept(from, sealed, body);
+      await this.#accept(from, signed, body);
     } finally {
       // A session that is over has an answer for a driver that missed its end.
       for (const each of this.takeEarly(sid)) {
@@ -191,10 +191,10 @@ export class Inbound {
    * cannot cause the refusal of the real one.
    * @throws the refusal.
    */
-  #accept(from: PeerId, sealed: SignedProposal, body: ProposeBody): Promise<void> {
-    const { sid } = sealed;
+  #accept(from: PeerId, signed: SignedProposal, body: ProposeBody): Promise<void> {
+    const { sid } = signed;
     const copy = `${sid} ${from}`;
-    const check = () => this.#registry.once(sid, () => this.#check(from, sealed, body));
+    const check = () => this.#registry.once(sid, () => this.#check(from, signed, body));
     const checked =
       this.#checking.get(copy) ??
       this.#copies.run(sid, check).finally(() => this.#checking.delete(copy));
@@ -203,57 +203,57 @@ export class Inbound {
   }
 
   /** @throws the refusal. It is remembered only if the proposer is responsible for it. */
-  async #check(from: PeerId, sealed: SignedProposal, body: ProposeBody): Promise<void> {
-    if (this.#registry.has(sealed.sid)) return;
+  async #check(from: PeerId, signed: SignedProposal, body: ProposeBody): Promise<void> {
+    if (this.#registry.has(signed.sid)) return;
     try {
-      await this.#admit(from, sealed, body);
+      await this.#admit(from, signed, body);
     } catch (thrown) {
       const error = toBzzzError(thrown);
-      if (from === sealed.proposal.proposer || followsFromProposal(error)) {
-        const meta = openMeta(body.meta, sealed, this.#context.deps.logger);
-        await this.#noteRefusal(sealed, error.toShape(), meta);
+      if (from === signed.proposal.proposer || followsFromProposal(error)) {
+        const meta = openMeta(body.meta, signed, this.#context.deps.logger);
+        await this.#recordRefusal(signed, error.toShape(), meta);
       } else if (isBadMessage(error)) {
-        throw new ForgedCopy(error.code, error.message, { cause: error });
+        throw new ForgedProposal(error.code, error.message, { cause: error });
       }
       throw thrown;
     }
   }
 
-  async #admit(from: PeerId, sealed: SignedProposal, body: ProposeBody): Promise<void> {
+  async #admit(from: PeerId, signed: SignedProposal, body: ProposeBody): Promise<void> {
     const { sessions } = this.#context.deps;
-    const kind = this.#registry.kindOf(sealed.proposal);
-    const known = sessions.get(sealed.sid);
+    const kind = this.#registry.kindOf(signed.proposal);
+    const known = sessions.get(signed.sid);
     const over = known !== undefined && isTerminal(known.view.state);
     const refused = known?.view.parties.get(this.#context.self) === 'refused';
     const restarted = known?.participating === true && kind.rejoinsAfterRestart !== true;
-    if (refused) kind.explainRefusal?.(sealed.proposal);
-    if (over || refused || restarted || sessions.refusals.has(sealed.sid)) {
+    if (refused) kind.explainRefusal?.(signed.proposal);
+    if (over || refused || restarted || sessions.refusals.has(signed.sid)) {
       const why = over
         ? 'it is over'
         : refused
           ? 'this node refused it'
           : 'this node was restarted';
-      throw new BzzzError('CONFLICT', `session ${sealed.sid} is known: ${why}`, {
+      throw new BzzzError('CONFLICT', `session ${signed.sid} is known: ${why}`, {
         hint: 'ask again with a new request',
       });
     }
-    await kind.admit(from, sealed, body);
+    await kind.admit(from, signed, body);
   }
 
   /** Remembers a refusal, for the operator of this node to see. */
-  async #noteRefusal(sealed: SignedProposal, error: ErrorShape, meta?: string): Promise<void> {
+  async #recordRefusal(signed: SignedProposal, error: ErrorShape, meta?: string): Promise<void> {
     const { sessions } = this.#context.deps;
-    if (sessions.get(sealed.sid)?.participating === true) return;
+    if (sessions.get(signed.sid)?.participating === true) return;
     const parties =
-      this.#registry.kindOf(sealed.proposal).participants(sealed.proposal)?.parties ?? [];
-    await sessions.register(sealed, parties, parties.length, {
+      this.#registry.kindOf(signed.proposal).participants(signed.proposal)?.parties ?? [];
+    await sessions.register(signed, parties, parties.length, {
       participating: false,
       sync: false,
       meta,
     });
     if (parties.includes(this.#context.self))
-      this.#registry.reports.add(sealed.sid, 'refused', toldToAll(error));
-    this.#registry.observe(sealed);
+      this.#registry.reports.add(signed.sid, 'refused', publicRefusal(error));
+    this.#registry.observe(signed);
   }
 }
 
@@ -261,7 +261,7 @@ export class Inbound {
  * What every member may read of a refusal. By the rules of a key it quotes what was to be signed,
  * which is for the requester and the holders alone.
  */
-const toldToAll = ({ code, message, details }: ErrorShape) => ({
+const publicRefusal = ({ code, message, details }: ErrorShape) => ({
   code,
   message:
     details?.rule === 'form' ? 'the rules of the key do not allow what was to be signed' : message,

@@ -55,9 +55,9 @@ export interface SessionKind<P extends Proposal = Proposal> {
    * @param from the sender, which is the proposer or a participant that relays the proposal.
    * @throws the refusal, which is returned to the sender.
    */
-  admit(from: PeerId, sealed: SignedProposal<P>, body: ProposeBody): Promise<void>;
+  admit(from: PeerId, signed: SignedProposal<P>, body: ProposeBody): Promise<void>;
   /** Describes a session for the API. The session may have ended, or may run on other hosts. */
-  describe(sealed: SignedProposal<P>, view: SessionView): SessionDescription;
+  describe(signed: SignedProposal<P>, view: SessionView): SessionDescription;
 
   // Proposals and messages for sessions that are not active on this host.
 
@@ -70,7 +70,7 @@ export interface SessionKind<P extends Proposal = Proposal> {
    * @returns true if the message was the session's result, so that no session must be opened.
    */
   acceptResult?(
-    sealed: SignedProposal<P>,
+    signed: SignedProposal<P>,
     body: ProposeBody,
     message: Uint8Array,
   ): Promise<boolean>;
@@ -86,7 +86,7 @@ export interface SessionKind<P extends Proposal = Proposal> {
    */
   respondLate?(
     from: PeerId,
-    sealed: SignedProposal<P>,
+    signed: SignedProposal<P>,
     message: Uint8Array,
     refusalSent: boolean,
   ): Promise<void>;

@@ -13,9 +13,9 @@ import type { ProposeBody } from './wire.ts';
 export type Ended<C> = (C & { readonly state: 'completed' }) | Failure;
 
 /** A session with a machine on this node. */
-export interface Live {
+export interface ActiveSession {
   readonly sid: SessionId;
-  readonly sealed: SignedProposal;
+  readonly signed: SignedProposal;
   readonly parties: readonly PeerId[];
   /** What its parties need to take part; undefined for one that came back from the disk. */
   readonly body: ProposeBody | undefined;

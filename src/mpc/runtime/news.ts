@@ -21,7 +21,7 @@ import { TOPICS, wire } from './wire.ts';
 const BATCH_MS = 50;
 const BUSY_BATCH_MS = 500;
 /** News that wait; above this the oldest are dropped. */
-const BACKLOG = 2_048;
+const MAX_BACKLOG = 2_048;
 /** Leaves room for the frame around the items. */
 const BATCH_BYTES = LIMITS.gossipBytes - 2_048;
 
@@ -30,7 +30,7 @@ interface Item {
   readonly bytes: Uint8Array;
 }
 
-export interface NewsDeps
+export interface SessionGossipDeps
   extends Pick<PartyDeps, 'gossip' | 'roster' | 'sessions' | 'clock' | 'logger'> {
   readonly clusterId: ClusterId;
   readonly participants: (proposal: Proposal) => Participants | undefined;
@@ -39,17 +39,17 @@ export interface NewsDeps
   /** An event of a session whose proposal did not come here. */
   readonly onUnknownEvent: (opened: OpenedEvent) => void;
   /** A session that this node only observes. */
-  readonly onProposal: (sealed: SignedProposal) => void;
+  readonly onProposal: (signed: SignedProposal) => void;
 }
 
 /** Sends and receives the news. */
-export class SessionNewsService {
-  readonly #deps: NewsDeps;
+export class SessionGossip {
+  readonly #deps: SessionGossipDeps;
   readonly #items: Item[] = [];
   readonly #timer: Timer;
   #flushedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(deps: NewsDeps) {
+  constructor(deps: SessionGossipDeps) {
     this.#deps = deps;
     this.#timer = new Timer(deps.clock);
   }
@@ -71,8 +71,8 @@ export class SessionNewsService {
     );
   }
 
-  proposal(sealed: SignedProposal): void {
-    this.#add({ kind: 'proposal', bytes: sealed.envelope });
+  proposal(signed: SignedProposal): void {
+    this.#add({ kind: 'proposal', bytes: signed.envelope });
   }
 
   event(opened: OpenedEvent): void {
@@ -86,7 +86,7 @@ export class SessionNewsService {
 
   #add(item: Item): void {
     this.#items.push(item);
-    if (this.#items.length > BACKLOG) this.#items.shift();
+    if (this.#items.length > MAX_BACKLOG) this.#items.shift();
     if (this.#timer.isPending) return;
     const { clock } = this.#deps;
     const rest = BUSY_BATCH_MS - (clock.now() - this.#flushedAt);
@@ -108,7 +108,7 @@ export class SessionNewsService {
       const batch = this.#items.splice(0, Math.max(1, count));
       const of = (kind: Item['kind']): Uint8Array[] =>
         batch.filter((item) => item.kind === kind).map(({ bytes }) => bytes);
-      const body = wire.news({ proposals: of('proposal'), events: of('event') });
+      const body = wire.gossip({ proposals: of('proposal'), events: of('event') });
       this.#deps.gossip.publish(TOPICS.session, body).catch((error: unknown) => {
         this.#deps.logger.debug({ error: errorText(error) }, 'session news were not sent');
       });
@@ -116,7 +116,7 @@ export class SessionNewsService {
   }
 
   async #receive(from: PeerId, body: Uint8Array): Promise<void> {
-    const news = wire.readNews(body);
+    const news = wire.readGossip(body);
     for (const bytes of news.proposals) await this.#guard(from, () => this.#onProposal(bytes));
     for (const bytes of news.events) await this.#guard(from, () => this.#onEvent(bytes));
   }
@@ -133,16 +133,16 @@ export class SessionNewsService {
 
   async #onProposal(bytes: Uint8Array): Promise<void> {
     const { clusterId, sessions, roster, onProposal } = this.#deps;
-    const sealed = openProposal(bytes, clusterId);
-    if (sessions.get(sealed.sid) !== undefined) return;
-    if (roster().statusOf(sealed.proposal.proposer) !== 'member') return;
-    const seats = this.#deps.participants(sealed.proposal);
-    if (seats === undefined) return;
-    await sessions.register(sealed, seats.parties, seats.needed, {
+    const signed = openProposal(bytes, clusterId);
+    if (sessions.get(signed.sid) !== undefined) return;
+    if (roster().statusOf(signed.proposal.proposer) !== 'member') return;
+    const participants = this.#deps.participants(signed.proposal);
+    if (participants === undefined) return;
+    await sessions.register(signed, participants.parties, participants.needed, {
       participating: false,
       sync: false,
     });
-    onProposal(sealed);
+    onProposal(signed);
   }
 
   async #onEvent(bytes: Uint8Array): Promise<void> {

@@ -15,19 +15,22 @@ import type { ProposeBody } from './wire.ts';
 
 /** A sealed proposal with what its parties get beside it. */
 export interface Plan<P extends Proposal> {
-  readonly sealed: SignedProposal<P>;
+  readonly signed: SignedProposal<P>;
   readonly body: ProposeBody;
 }
 
-type Head = Pick<Proposal, 'v' | 'clusterId' | 'proposer' | 'rosterEpoch' | 'ttlMs' | 'nonce'>;
+type ProposalHeader = Pick<
+  Proposal,
+  'v' | 'clusterId' | 'proposer' | 'rosterEpoch' | 'ttlMs' | 'nonce'
+>;
 
 /** The time that a request has, ms. @throws BAD_REQUEST. */
 export function timeoutOf(
-  asked: number | undefined,
+  requestedMs: number | undefined,
   { sessionTimeoutMs }: PartyOptions,
   mostMs: number = LIMITS.sessionTtlMs,
 ): number {
-  const ms = asked ?? sessionTimeoutMs;
+  const ms = requestedMs ?? sessionTimeoutMs;
   if (Number.isInteger(ms) && ms >= 1 && ms <= mostMs) return ms;
   throw badRequest(`timeout of ${ms} ms`, `give 1 to ${mostMs} ms`);
 }
@@ -37,11 +40,11 @@ export function timeoutOf(
  * @param timeoutMs as asked for; the node's setting without.
  * @throws BAD_REQUEST.
  */
-export function proposalHead(
+export function proposalHeader(
   timeoutMs: number | undefined,
   options: PartyOptions,
   deps: PartyDeps,
-): Head {
+): ProposalHeader {
   const { clusterId, epoch } = deps.roster();
   const ttlMs = timeoutOf(timeoutMs, options);
   return {
@@ -55,21 +58,21 @@ export function proposalHead(
 }
 
 /** Which key a proposal is about, and which of its epochs. */
-export const keyTerms = ({ keyId, epoch, suite }: KeyInfo) => ({ keyId, keyEpoch: epoch, suite });
+export const keyFields = ({ keyId, epoch, suite }: KeyInfo) => ({ keyId, keyEpoch: epoch, suite });
 
 /** Every party gets the seats of all: whoever takes over can pass the proposal on. */
-export function sealPlan<P extends Proposal>(
+export function signPlan<P extends Proposal>(
   proposal: P,
   parties: readonly Party[],
   message: Uint8Array | null,
   deps: PartyDeps,
 ): Plan<P> {
-  const sealed = signProposal(proposal, deps.signer);
+  const signed = signProposal(proposal, deps.signer);
   const { clusterId, ttlMs, proposer } = proposal;
   // The proposer needs nobody's permission.
-  const seats = parties.filter(({ peerId }) => peerId !== proposer);
-  const token = signJoinToken(clusterId, sealed.sid, seats, ttlMs, deps);
-  return { sealed, body: { v: 1, proposal: sealed.envelope, token, message } };
+  const participants = parties.filter(({ peerId }) => peerId !== proposer);
+  const token = signJoinToken(clusterId, signed.sid, participants, ttlMs, deps);
+  return { signed, body: { v: 1, proposal: signed.envelope, token, message } };
 }
 
 /** Whether the roster lists a peer. */
@@ -92,11 +95,11 @@ export const withLink = <P extends Proposal>(plan: Plan<P>, { epoch, sid }: KeyI
  */
 export function bodyFor(
   peer: PeerId,
-  whole: ProposeBody,
+  full: ProposeBody,
   keyId: KeyId | undefined,
   { tags, keyring }: Pick<PartyDeps, 'tags' | 'keyring'>,
 ): ProposeBody {
-  const { link, meta, ...common } = whole;
+  const { link, meta, ...common } = full;
   const body = {
     ...common,
     ...(link !== undefined && tags.supports(peer, 'keys/3') ? { link } : {}),

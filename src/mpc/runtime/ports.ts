@@ -48,7 +48,7 @@ export interface ReachPort {
   /** Where others reach this node, best first. */
   addresses(): readonly string[];
   /** An operator's token says where a member is: it is tried at once. */
-  sighted(peer: PeerId, addresses: readonly string[]): void;
+  addAddresses(peer: PeerId, addresses: readonly string[]): void;
 }
 
 export interface PartyOptions {
@@ -72,7 +72,7 @@ export interface PartyOptions {
   /** A session without progress for so long is reported. @default 10,000 */
   readonly stallMs?: number;
   /** Whether this node publishes what it saw of key sessions. @default false */
-  readonly leavesTraces?: boolean;
+  readonly archivesSessions?: boolean;
 }
 
 export interface PartyDeps {
@@ -97,7 +97,7 @@ export interface PartyDeps {
   readonly records: RecordsPort;
   readonly suites: Suites;
   /** Says yes or no to every signing request, when the operator has set a program. */
-  readonly judge?: PolicyHook;
+  readonly policyProgram?: PolicyHook;
   /** Tells the node's event log. */
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   /** Lets written frames leave before a long computation. */

@@ -8,7 +8,7 @@ import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { PartyDeps } from './ports.ts';
-import { throwIfGone } from './wait.ts';
+import { throwIfAborted } from './wait.ts';
 
 const POLL_MS = 25;
 
@@ -21,7 +21,7 @@ export const connectedPeers = ({ signer, direct }: PartyDeps): ReadonlySet<PeerI
  * @param mostMs the time that the request has.
  * @returns those that are not. @throws INTERRUPTED when the client goes.
  */
-export async function missingOf(
+export async function waitForPeers(
   peers: readonly PeerId[],
   need: number,
   deps: PartyDeps,
@@ -31,7 +31,7 @@ export async function missingOf(
   const { clock } = deps;
   const end = clock.now() + Math.min(mostMs, LIMITS.connectingMs);
   for (;;) {
-    throwIfGone(signal);
+    throwIfAborted(signal);
     const here = connectedPeers(deps);
     const missing = peers.filter((peer) => !here.has(peer));
     if (peers.length - missing.length >= need || clock.now() >= end) return missing;
@@ -40,33 +40,33 @@ export async function missingOf(
 }
 
 /** Somebody is missing who may come, be it a party or a member to choose. */
-const MISSING: ReadonlySet<string> = new Set([
+const SHORTAGE_CODES: ReadonlySet<string> = new Set([
   'INSUFFICIENT_PERSISTENT_PARTIES',
   'INSUFFICIENT_PARTIES',
 ]);
 
 /** Whether a request failed because too few parties are there. */
 export const isShortage = (thrown: unknown): thrown is BzzzError =>
-  thrown instanceof BzzzError && MISSING.has(thrown.code);
+  thrown instanceof BzzzError && SHORTAGE_CODES.has(thrown.code);
 
 /**
  * Plans a request again while too few are there for it, but not for long.
- * @param mayCome whether it is worth while to wait for more of them.
+ * @param shouldWait whether it is worth while to wait for more of them.
  * @throws what `plan` throws; INTERRUPTED when the client goes.
  */
-export async function planPatiently<T>(
+export async function planWithRetry<T>(
   plan: () => T,
-  mayCome: () => boolean,
+  shouldWait: () => boolean,
   { clock }: PartyDeps,
   signal: AbortSignal,
 ): Promise<T> {
   const end = clock.now() + LIMITS.connectingMs;
   for (;;) {
-    throwIfGone(signal);
+    throwIfAborted(signal);
     try {
       return plan();
     } catch (thrown) {
-      if (!isShortage(thrown) || clock.now() >= end || !mayCome()) throw thrown;
+      if (!isShortage(thrown) || clock.now() >= end || !shouldWait()) throw thrown;
     }
     await pause(clock, POLL_MS);
   }

@@ -10,10 +10,10 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { keyNameOf } from '../proposal.ts';
 import { proposalHint } from '../request-errors.ts';
-import type { Live } from './live.ts';
+import type { ActiveSession } from './live.ts';
 import { bodyFor } from './plan.ts';
 import type { Services } from './services.ts';
-import type { Kind, Session } from './session.ts';
+import type { MachineTypes, Session } from './session.ts';
 import { waitForEnd } from './wait.ts';
 import type { ProposeBody } from './wire.ts';
 import { TOPICS, wire } from './wire.ts';
@@ -21,14 +21,14 @@ import { TOPICS, wire } from './wire.ts';
 type ProposerServices = Pick<Services, 'deps' | 'self' | 'background'>;
 
 /** A session that needs all of its parties. */
-type Proposed = Live & Pick<Session<Kind>, 'giveUp'>;
+type ProposedSession = ActiveSession & Pick<Session<MachineTypes>, 'abort'>;
 
 /**
  * The end of a session that this node proposed for a client; it is cancelled when the client goes.
  * @throws INTERRUPTED then.
  */
-export function untilClientGoes<E>(
-  session: Proposed & { onEnd(callback: (end: E) => void): Cancel },
+export function waitOrCancel<E>(
+  session: ProposedSession & { onEnd(callback: (end: E) => void): Cancel },
   signal: AbortSignal,
   services: Pick<Services, 'deps' | 'self'>,
 ): Promise<E> {
@@ -41,7 +41,7 @@ export function untilClientGoes<E>(
 
 /** Sends the proposal to every other party. */
 export function proposeToAll(
-  session: Proposed,
+  session: ProposedSession,
   body: ProposeBody,
   services: ProposerServices,
 ): void {
@@ -56,34 +56,36 @@ export function proposeToAll(
  * Time for a party to take a proposal. One that got another address is given up after 5 s, and
  * then connected anew.
  */
-const PROPOSE_MS = 15_000;
+const PROPOSE_TIMEOUT_MS = 15_000;
 
 /** Every party is needed: one refusal, or one that cannot be reached, ends the session. */
 async function propose(
-  session: Proposed,
+  session: ProposedSession,
   peer: PeerId,
   body: Uint8Array,
   services: Pick<Services, 'deps' | 'self'>,
 ): Promise<void> {
-  const failed = await services.deps.direct.request(peer, TOPICS.propose, body, PROPOSE_MS).then(
-    (answer) => wire.readAnswer(answer),
-    (thrown: unknown) => toBzzzError(thrown),
-  );
+  const failed = await services.deps.direct
+    .request(peer, TOPICS.propose, body, PROPOSE_TIMEOUT_MS)
+    .then(
+      (response) => wire.readProposeResponse(response),
+      (thrown: unknown) => toBzzzError(thrown),
+    );
   if (failed === undefined || session.ended) return;
-  const { proposal } = session.sealed;
+  const { proposal } = session.signed;
   const { keyring } = services.deps;
-  const name = keyNameOf(session.sealed, keyring);
+  const name = keyNameOf(session.signed, keyring);
   const reason: ErrorShape = new BzzzError(failed.code, `${peer} refused: ${failed.message}`, {
     ...proposalHint(failed, proposal.kind, name),
     details: { ...failed.details, party: peer },
   }).toShape();
-  session.giveUp(reason);
+  session.abort(reason);
   sendCancel(session, reason.message, services);
 }
 
 /** Sends the parties the end of a session, so that none waits for the deadline. */
 export function sendCancel(
-  session: Live,
+  session: ActiveSession,
   reason: string,
   { deps, self }: Pick<Services, 'deps' | 'self'>,
 ): void {

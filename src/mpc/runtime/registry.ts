@@ -17,12 +17,12 @@ import type { RegisterOptions } from '../sessions/store.ts';
 import type { Proposal, SignedProposal } from '../types.ts';
 import { Inbound } from './inbound.ts';
 import type { SessionKind } from './kind.ts';
-import type { Live } from './live.ts';
-import { SessionNewsService } from './news.ts';
+import type { ActiveSession } from './live.ts';
+import { SessionGossip } from './news.ts';
 import type { Services } from './services.ts';
 import { SessionReports } from './session-reports.ts';
-import { SessionTraces } from './session-traces.ts';
-import { Watch } from './watchdog.ts';
+import { SessionArchive } from './session-traces.ts';
+import { Watchdog } from './watchdog.ts';
 import { TOPICS, wire } from './wire.ts';
 
 /** Limits on the ended sessions that stay in memory: their number and their total message size. */
@@ -34,19 +34,19 @@ type SessionClass<S> = abstract new (...args: never) => S;
 
 export class SessionRegistry {
   readonly reports: SessionReports;
-  readonly traces: SessionTraces;
+  readonly archive: SessionArchive;
   /** The join tokens that this host has redeemed. */
   readonly ledger = new TokenLedger();
   readonly #services: Services;
   readonly #kinds: SessionKind[] = [];
-  readonly #live = new Map<SessionId, Live>();
+  readonly #sessions = new Map<SessionId, ActiveSession>();
   /** The ended sessions among them, oldest first. */
-  readonly #ended = new Set<Live>();
+  readonly #evictable = new Set<ActiveSession>();
   #endedBytes = 0;
   readonly #opening = new Map<SessionId, Promise<void>>();
   readonly #inbound: Inbound;
-  readonly #watch: Watch;
-  readonly #news: SessionNewsService;
+  readonly #watchdog: Watchdog;
+  readonly #gossip: SessionGossip;
   #unsubscribe: Cancel | undefined;
   #draining = false;
   #closed = false;
@@ -55,17 +55,17 @@ export class SessionRegistry {
     this.#services = services;
     const { deps, options, self, clusterId, background } = services;
     const participants = (proposal: Proposal) => this.kindOf(proposal).participants(proposal);
-    this.traces = new SessionTraces({ ...deps, clusterId, participants });
-    this.#watch = new Watch(deps, options.stallMs ?? 10_000, () => this.live());
-    this.#news = new SessionNewsService({
+    this.archive = new SessionArchive({ ...deps, clusterId, participants });
+    this.#watchdog = new Watchdog(deps, options.stallMs ?? 10_000, () => this.list());
+    this.#gossip = new SessionGossip({
       ...deps,
       clusterId,
       participants,
       onEvent: ({ event }) => this.#onPeerEvent(event),
       onUnknownEvent: ({ event }) => this.#onUnknownSessionEvent(event),
-      onProposal: (sealed) => this.observe(sealed),
+      onProposal: (signed) => this.observe(signed),
     });
-    this.reports = new SessionReports({ ...deps, self, background, news: this.#news });
+    this.reports = new SessionReports({ ...deps, self, background, gossip: this.#gossip });
     this.#inbound = new Inbound(services, this);
   }
 
@@ -85,8 +85,8 @@ export class SessionRegistry {
   }
 
   /** Sessions that have not ended. */
-  get liveSessions(): number {
-    return this.live().filter(({ ended }) => !ended).length;
+  get runningCount(): number {
+    return this.list().filter(({ ended }) => !ended).length;
   }
 
   get draining(): boolean {
@@ -99,8 +99,8 @@ export class SessionRegistry {
 
   /** The number of pending timers of all sessions and kinds. It is 0 on an idle host. */
   get timers(): number {
-    const parts = [this.#inbound, this.#watch, this.#news, this.reports, this.traces];
-    return [...parts, ...this.#kinds, ...this.live()].reduce(
+    const parts = [this.#inbound, this.#watchdog, this.#gossip, this.reports, this.archive];
+    return [...parts, ...this.#kinds, ...this.list()].reduce(
       (sum, { timers = 0 }) => sum + timers,
       0,
     );
@@ -113,10 +113,10 @@ export class SessionRegistry {
       self,
       roster: deps.roster(),
       draining: this.#draining,
-      running: this.live()
+      running: this.list()
         .filter(({ ended }) => !ended)
-        .map(({ sealed, body }) => ({
-          proposer: sealed.proposal.proposer,
+        .map(({ signed, body }) => ({
+          proposer: signed.proposal.proposer,
           bytes: sizeOf(body),
         })),
       suites: deps.suites,
@@ -126,44 +126,44 @@ export class SessionRegistry {
   }
 
   /** All sessions in memory, including the ended ones that still respond to peers. */
-  live(): readonly Live[] {
-    return [...this.#live.values()];
+  list(): readonly ActiveSession[] {
+    return [...this.#sessions.values()];
   }
 
   /** Like `live`, but only the sessions of one class. */
-  liveOf<S extends Live>(type: SessionClass<S>): readonly S[] {
-    return this.live().filter((session): session is S => session instanceof type);
+  listOf<S extends ActiveSession>(type: SessionClass<S>): readonly S[] {
+    return this.list().filter((session): session is S => session instanceof type);
   }
 
-  find(sid: SessionId): Live | undefined {
-    return this.#live.get(sid);
+  find(sid: SessionId): ActiveSession | undefined {
+    return this.#sessions.get(sid);
   }
 
   /** Like `find`, but returns undefined for a session of another class. */
-  findOf<S extends Live>(type: SessionClass<S>, sid: SessionId): S | undefined {
-    const session = this.#live.get(sid);
+  findOf<S extends ActiveSession>(type: SessionClass<S>, sid: SessionId): S | undefined {
+    const session = this.#sessions.get(sid);
     return session instanceof type ? session : undefined;
   }
 
   has(sid: SessionId): boolean {
-    return this.#live.has(sid);
+    return this.#sessions.has(sid);
   }
 
   /** Tracks a session that other hosts run, and marks it expired if no end is reported in time. */
-  observe(sealed: SignedProposal): void {
-    this.#watch.observe(sealed);
+  observe(signed: SignedProposal): void {
+    this.#watchdog.observe(signed);
   }
 
   /** Starts serving peers. */
   start(): void {
     const { deps, options } = this.#services;
-    if (options.leavesTraces === true) this.traces.start();
+    if (options.archivesSessions === true) this.archive.start();
     this.#inbound.start();
     this.#unsubscribe = deps.direct.onPeer((peer, connected) => {
       for (const kind of this.#kinds) kind.onPeer?.(peer, connected);
     });
-    this.#news.start();
-    this.#watch.resume();
+    this.#gossip.start();
+    this.#watchdog.resume();
   }
 
   /** Refuses new sessions from now on. Running sessions continue. */
@@ -174,28 +174,28 @@ export class SessionRegistry {
 
   /** Stores unpublished records locally, before a shutdown. */
   async flush(): Promise<void> {
-    await Promise.all([...this.#kinds.map((kind) => kind.flush?.()), this.traces.flush()]);
+    await Promise.all([...this.#kinds.map((kind) => kind.flush?.()), this.archive.flush()]);
   }
 
   /** Closes every session, which wipes its secrets, and then every kind. */
   close(): void {
     this.#closed = true;
-    for (const live of this.#live.values()) live.close();
-    this.#live.clear();
-    this.#ended.clear();
+    for (const session of this.#sessions.values()) session.close();
+    this.#sessions.clear();
+    this.#evictable.clear();
     this.#endedBytes = 0;
     this.#unsubscribe?.();
     this.reports.close();
     this.#inbound.close();
-    this.#news.close();
-    this.#watch.close();
-    this.traces.close();
+    this.#gossip.close();
+    this.#watchdog.close();
+    this.archive.close();
     for (const kind of this.#kinds) kind.close?.();
   }
 
   onKeyChanged(entry: KeyEntry): void {
     for (const kind of this.#kinds) kind.onKeyChanged?.(entry);
-    for (const live of this.live()) live.onKeyChanged(entry);
+    for (const session of this.list()) session.onKeyChanged(entry);
   }
 
   /**
@@ -203,7 +203,7 @@ export class SessionRegistry {
    * @param needed how many participants must join.
    * @throws DISK_FAILED, after closing the session.
    */
-  async open(session: Live, needed: number, options: RegisterOptions): Promise<void> {
+  async open(session: ActiveSession, needed: number, options: RegisterOptions): Promise<void> {
     await this.register(session, needed, options);
     if (this.#closed) session.close();
     else this.begin(session);
@@ -214,48 +214,48 @@ export class SessionRegistry {
    * anything until this resolves, because a host that forgets what it signed could be blamed for
    * equivocation after a restart.
    */
-  async register(session: Live, needed: number, options: RegisterOptions): Promise<void> {
-    const { sid, sealed, parties } = session;
+  async register(session: ActiveSession, needed: number, options: RegisterOptions): Promise<void> {
+    const { sid, signed, parties } = session;
     // Add it before the first await, so that a concurrent proposal sees it and any name it reserves.
-    this.#live.set(sid, session);
+    this.#sessions.set(sid, session);
     this.reports.meter.begin(sid);
     try {
-      await this.#services.deps.sessions.register(sealed, parties, needed, options);
+      await this.#services.deps.sessions.register(signed, parties, needed, options);
     } catch (error) {
       session.close();
-      this.#live.delete(sid);
+      this.#sessions.delete(sid);
       this.reports.forget(sid);
       throw error;
     }
   }
 
   /** The second half of `open`: starts the machine and delivers the messages that arrived early. */
-  begin(session: Live): void {
+  begin(session: ActiveSession): void {
     this.reports.begin(session);
     session.start();
     for (const { from, envelope } of this.#inbound.takeEarly(session.sid))
       session.receive(from, envelope);
-    this.#watch.wake();
+    this.#watchdog.wake();
   }
 
   /** Adds a session that was restored from disk. The caller must resume its machine at once. */
-  restore(session: Live): void {
-    this.#live.set(session.sid, session);
-    this.#watch.wake();
+  restore(session: ActiveSession): void {
+    this.#sessions.set(session.sid, session);
+    this.#watchdog.wake();
   }
 
   /** Makes an ended session evictable unless it is pending, and evicts the oldest if necessary. */
-  markEnded(session: Live): void {
-    if (session.pending || this.#ended.has(session)) return;
-    this.#ended.add(session);
+  markEnded(session: ActiveSession): void {
+    if (session.pending || this.#evictable.has(session)) return;
+    this.#evictable.add(session);
     this.#endedBytes += sizeOf(session.body);
-    for (const oldest of this.#ended) {
-      const { size } = this.#ended;
+    for (const oldest of this.#evictable) {
+      const { size } = this.#evictable;
       if (size <= 1 || (size <= MAX_ENDED_SESSIONS && this.#endedBytes <= MAX_ENDED_BYTES)) return;
-      this.#ended.delete(oldest);
+      this.#evictable.delete(oldest);
       this.#endedBytes -= sizeOf(oldest.body);
       oldest.close();
-      this.#live.delete(oldest.sid);
+      this.#sessions.delete(oldest.sid);
     }
   }
 
@@ -272,7 +272,7 @@ export class SessionRegistry {
   send(sid: SessionId, to: readonly PeerId[], envelope: Uint8Array): void {
     const { self, deps } = this.#services;
     const body = wire.message(sid, envelope);
-    const ttlMs = this.#live.get(sid)?.messageTtlMs;
+    const ttlMs = this.#sessions.get(sid)?.messageTtlMs;
     for (const peer of to) {
       if (peer === self) continue;
       deps.direct.send(peer, TOPICS.message, body, ttlMs).catch((error: unknown) => {

@@ -28,7 +28,7 @@ export interface MeteredTime {
 }
 
 /** Since the start of the process. */
-export interface SessionFigures {
+export interface SessionStats {
   readonly ended: readonly MeteredTime[];
   readonly phases: readonly MeteredTime[];
 }
@@ -79,7 +79,7 @@ export class SessionMeter {
     this.#running.delete(sid);
   }
 
-  figures(): SessionFigures {
+  stats(): SessionStats {
     return { ended: [...this.#ended.values()], phases: [...this.#phases.values()] };
   }
 }

@@ -13,22 +13,23 @@ import type { Cancel } from '../../base/ports.ts';
 import { summaryOf } from '../formats/parse-message.ts';
 import type { EventData, EventKind } from '../sessions/events.ts';
 import type { CommonEffect, SignedProposal } from '../types.ts';
-import type { Ended, Live } from './live.ts';
-import type { SessionNewsService } from './news.ts';
+import type { ActiveSession, Ended } from './live.ts';
+import type { SessionGossip } from './news.ts';
 import type { PartyDeps } from './ports.ts';
 import { SessionMeter } from './session-meter.ts';
 
 export interface ReportsDeps
   extends Pick<PartyDeps, 'sessions' | 'keyring' | 'clock' | 'logger' | 'emit'> {
   readonly self: PeerId;
-  readonly news: SessionNewsService;
+  readonly gossip: SessionGossip;
   /** Runs work nobody waits for; its failure is logged. */
   readonly background: (what: string, work: Promise<unknown>) => void;
 }
 
 /** Never passed on to other nodes. */
-type Told = Pick<Live, 'what'>;
-const toldOf = ({ what }: Told) => (what === undefined ? {} : { what: summaryOf(what) });
+type SignedContent = Pick<ActiveSession, 'what'>;
+const contentSummary = ({ what }: SignedContent) =>
+  what === undefined ? {} : { what: summaryOf(what) };
 
 /** The reports on all sessions with a machine here. */
 export class SessionReports {
@@ -36,7 +37,7 @@ export class SessionReports {
   readonly #accused = new Set<SessionId>();
   readonly #deps: ReportsDeps;
   /** Sessions whose beginning is not reported yet. */
-  readonly #untold = new Map<SessionId, Cancel>();
+  readonly #delayed = new Map<SessionId, Cancel>();
   readonly #order = new KeyQueue();
 
   constructor(deps: ReportsDeps) {
@@ -53,49 +54,50 @@ export class SessionReports {
   }
 
   get timers(): number {
-    return this.#untold.size;
+    return this.#delayed.size;
   }
 
   /**
    * Adds an event to this node's chain of the session, and sends it to the others.
-   * @param of what is signed, which only this node's operator is told. It is read after the client
+   * @param content what is signed, which only this node's operator is told. It is read after the client
    * has its answer: that takes a while for a long message.
    */
-  add(sid: SessionId, kind: EventKind, data: EventData = {}, of: Told = {}): void {
-    const { sessions, news, emit, background } = this.#deps;
-    const said = sessions.append(sid, kind, data);
+  add(sid: SessionId, kind: EventKind, data: EventData = {}, content: SignedContent = {}): void {
+    const { sessions, gossip, emit, background } = this.#deps;
+    const event = sessions.append(sid, kind, data);
     // Sent in the order of the calls: the writes of two events may finish in another order.
     const work = this.#order.run(sid, async () => {
-      const opened = await said;
+      const opened = await event;
       if (opened === undefined) return;
-      news.event(opened);
-      if (kind !== 'note') emit(`session.${kind}`, { sessionId: sid, ...data, ...toldOf(of) });
+      gossip.event(opened);
+      if (kind !== 'note')
+        emit(`session.${kind}`, { sessionId: sid, ...data, ...contentSummary(content) });
     });
-    background('report about a session', Promise.all([said, work]));
+    background('report about a session', Promise.all([event, work]));
   }
 
   /** A session begins: reported at once, or after a moment if it is a signature. */
-  begin({ sid, sealed, reportDelayMs }: Live): void {
+  begin({ sid, signed, reportDelayMs }: ActiveSession): void {
     if (reportDelayMs === undefined) {
-      this.#propose(sealed);
+      this.#propose(signed);
       return;
     }
     const cancel = this.#deps.clock.after(reportDelayMs, () => {
-      this.#untold.delete(sid);
-      this.#propose(sealed);
+      this.#delayed.delete(sid);
+      this.#propose(signed);
       this.add(sid, 'joined');
     });
-    this.#untold.set(sid, cancel);
+    this.#delayed.set(sid, cancel);
   }
 
   /** Something happened in the machine: for `session watch` and the log. */
   progress(
-    { sid, sealed }: Live,
+    { sid, signed }: ActiveSession,
     { kind, data }: Extract<CommonEffect, { type: 'event' }>,
     phase?: string,
   ): void {
     const { self, logger, emit } = this.#deps;
-    if (phase !== undefined) this.meter.enterPhase(sid, sealed.proposal.kind, phase);
+    if (phase !== undefined) this.meter.enterPhase(sid, signed.proposal.kind, phase);
     logger.debug({ sessionId: sid, event: kind, ...data }, 'session');
     emit('session.progress', { sessionId: sid, event: kind, ...data });
     if (kind === 'culprit' && (data.peerId === self || data.party === self)) {
@@ -103,40 +105,41 @@ export class SessionReports {
     }
   }
 
-  end(live: Live, end: Ended<object>): void {
-    const { sid, sealed } = live;
-    const { self, keyring, logger, emit, news } = this.#deps;
-    this.meter.end(sid, sealed.proposal.kind, end);
-    const [own, untold] = [sealed.proposal.proposer === self, this.#withhold(sid)];
-    if (untold && own) news.proposal(sealed);
+  end(session: ActiveSession, end: Ended<object>): void {
+    const { sid, signed } = session;
+    const { self, keyring, logger, emit, gossip } = this.#deps;
+    this.meter.end(sid, signed.proposal.kind, end);
+    const [own, wasDelayed] = [signed.proposal.proposer === self, this.#cancelDelayed(sid)];
+    if (wasDelayed && own) gossip.proposal(signed);
     if (end.state === 'completed') {
       const keyId = keyring.bySession(sid)?.key.keyId;
-      if (untold && !own) emit('session.completed', { sessionId: sid, ...toldOf(live) });
-      else this.add(sid, 'completed', keyId && { keyId }, live);
+      if (wasDelayed && !own)
+        emit('session.completed', { sessionId: sid, ...contentSummary(session) });
+      else this.add(sid, 'completed', keyId && { keyId }, session);
       return;
     }
     const { culprits, silent } = end;
     const { code, message } = end.error;
     logger.warn({ sessionId: sid, code, culprits, silent }, message);
-    this.add(sid, end.state, { code, message: message.slice(0, 512), culprits, silent }, live);
+    this.add(sid, end.state, { code, message: message.slice(0, 512), culprits, silent }, session);
     if (culprits.includes(self)) this.#accuse(sid);
   }
 
   /** The session did not begin after all, so nothing is reported. */
   forget(sid: SessionId): void {
     this.meter.forget(sid);
-    this.#withhold(sid);
+    this.#cancelDelayed(sid);
   }
 
   close(): void {
-    for (const cancel of this.#untold.values()) cancel();
-    this.#untold.clear();
+    for (const cancel of this.#delayed.values()) cancel();
+    this.#delayed.clear();
   }
 
   /** @returns whether the beginning of the session was not reported yet. */
-  #withhold(sid: SessionId): boolean {
-    this.#untold.get(sid)?.();
-    return this.#untold.delete(sid);
+  #cancelDelayed(sid: SessionId): boolean {
+    this.#delayed.get(sid)?.();
+    return this.#delayed.delete(sid);
   }
 
   #accuse(sid: SessionId): void {
@@ -149,9 +152,9 @@ export class SessionReports {
     this.#deps.emit('party.faulty', { sessionId: sid });
   }
 
-  #propose(sealed: SignedProposal): void {
-    if (sealed.proposal.proposer !== this.#deps.self) return;
-    this.#deps.news.proposal(sealed);
-    this.add(sealed.sid, 'proposed');
+  #propose(signed: SignedProposal): void {
+    if (signed.proposal.proposer !== this.#deps.self) return;
+    this.#deps.gossip.proposal(signed);
+    this.add(signed.sid, 'proposed');
   }
 }

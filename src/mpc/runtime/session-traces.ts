@@ -22,13 +22,13 @@ import type { Participants } from './kind.ts';
 import type { PartyDeps } from './ports.ts';
 
 /** After its last event. Most parties end together, and a late event often follows the end. */
-const SOON_MS = 1_000;
+const PUBLISH_DELAY_MS = 1_000;
 /** Sessions that ended before a restart are looked after again for so long. */
 const RECENT_MS = 3_600_000;
 /** How long an operator waits for what others left. */
-const READ_MS = 3_000;
+const READ_TIMEOUT_MS = 3_000;
 
-const ENDS: ReadonlySet<EventKind> = new Set<EventKind>([
+const END_EVENTS: ReadonlySet<EventKind> = new Set<EventKind>([
   'refused',
   'completed',
   'failed',
@@ -36,26 +36,26 @@ const ENDS: ReadonlySet<EventKind> = new Set<EventKind>([
   'cancelled',
 ]);
 
-export interface SessionTracesDeps
+export interface SessionArchiveDeps
   extends Pick<PartyDeps, 'records' | 'sessions' | 'roster' | 'clock' | 'logger' | 'signer'> {
   readonly clusterId: ClusterId;
   readonly participants: (proposal: Proposal) => Participants | undefined;
 }
 
 /** Where the proposal and the reports of a session are. */
-export interface SessionPlaces {
+export interface SessionAddresses {
   readonly proposal: string;
   readonly events: readonly string[];
 }
 
 /** Publishes one session after the other, behind everything else. */
-export class SessionTraces {
-  readonly #deps: SessionTracesDeps;
+export class SessionArchive {
+  readonly #deps: SessionArchiveDeps;
   readonly #waiting = new Map<SessionId, Cancel>();
   readonly #queue = new SerialQueue();
   #unsubscribe: Cancel | undefined;
 
-  constructor(deps: SessionTracesDeps) {
+  constructor(deps: SessionArchiveDeps) {
     this.#deps = deps;
   }
 
@@ -67,15 +67,15 @@ export class SessionTraces {
   start(): void {
     const { sessions, clock, signer } = this.#deps;
     this.#unsubscribe = sessions.onOwnEvent(({ event }) => {
-      if (ENDS.has(event.kind)) this.#soon(event.sid);
+      if (END_EVENTS.has(event.kind)) this.#schedule(event.sid);
     });
     const since = clock.wallMs() - RECENT_MS;
-    for (const { signed: sealed, view } of sessions.list()) {
+    for (const { signed, view } of sessions.list()) {
       const isOver = view.events.some(
         ({ event }) =>
-          event.author === signer.peerId && event.timeMs > since && ENDS.has(event.kind),
+          event.author === signer.peerId && event.timeMs > since && END_EVENTS.has(event.kind),
       );
-      if (isOver) this.#soon(sealed.sid);
+      if (isOver) this.#schedule(signed.sid);
     }
   }
 
@@ -94,9 +94,9 @@ export class SessionTraces {
   }
 
   /** @param parties those whose reports are named, beside the proposer. */
-  places({ signed: sealed, parties }: Pick<KnownSession, 'signed' | 'parties'>): SessionPlaces {
+  addresses({ signed, parties }: Pick<KnownSession, 'signed' | 'parties'>): SessionAddresses {
     const { clusterName } = this.#deps.roster();
-    const { sid, proposal } = sealed;
+    const { sid, proposal } = signed;
     return {
       proposal: series(proposalAddress(clusterName, sid)),
       events: authorsOf(proposal.proposer, parties).map((peer) =>
@@ -116,9 +116,9 @@ export class SessionTraces {
       'anywhere',
     );
     if (found === undefined) return undefined;
-    const sealed = openProposal(found, clusterId);
-    const { parties, needed } = participants(sealed.proposal) ?? { parties: [], needed: 1 };
-    const { proposer } = sealed.proposal;
+    const signed = openProposal(found, clusterId);
+    const { parties, needed } = participants(signed.proposal) ?? { parties: [], needed: 1 };
+    const { proposer } = signed.proposal;
     const events = await this.#eventsOf(sid, authorsOf(proposer, parties));
     const chains = new Map(
       events.map((chain): [PeerId, Chain] => [
@@ -131,23 +131,23 @@ export class SessionTraces {
       proposer,
       parties,
       needed,
-      perRequest: isPerRequest(sealed),
+      perRequest: isPerRequest(signed),
     };
     const view = foldSession({ ...facts, participating: false, evidence: false }, chains);
     const receivedAtMs = view.events[0]?.event.timeMs ?? clock.wallMs();
-    return { signed: sealed, parties, receivedAtMs, participating: false, view };
+    return { signed, parties, receivedAtMs, participating: false, view };
   }
 
   /** Adds what other hosts left about the end of a session, where their word did not come here. */
-  async complete({ signed: sealed, parties, view }: KnownSession): Promise<void> {
+  async fetchMissingEvents({ signed, parties, view }: KnownSession): Promise<void> {
     const { sessions, signer } = this.#deps;
     const ended = new Set(
-      view.events.flatMap(({ event }) => (ENDS.has(event.kind) ? [event.author] : [])),
+      view.events.flatMap(({ event }) => (END_EVENTS.has(event.kind) ? [event.author] : [])),
     );
-    const missing = authorsOf(sealed.proposal.proposer, parties).filter(
+    const missing = authorsOf(signed.proposal.proposer, parties).filter(
       (peer) => peer !== signer.peerId && !ended.has(peer),
     );
-    for (const opened of (await this.#eventsOf(sealed.sid, missing)).flat()) {
+    for (const opened of (await this.#eventsOf(signed.sid, missing)).flat()) {
       await sessions.addEvent(opened);
     }
   }
@@ -169,20 +169,20 @@ export class SessionTraces {
         logger.debug({ sessionId: sid, author, error: errorText(thrown) }, 'a report was not read');
       }
     });
-    const enough = new AbortController();
-    await Promise.race([Promise.all(reads), pause(clock, READ_MS, enough.signal)]);
-    enough.abort();
+    const timeout = new AbortController();
+    await Promise.race([Promise.all(reads), pause(clock, READ_TIMEOUT_MS, timeout.signal)]);
+    timeout.abort();
     return [...chains];
   }
 
-  #soon(sid: SessionId): void {
+  #schedule(sid: SessionId): void {
     const known = this.#deps.sessions.get(sid);
     if (known === undefined || isPerRequest(known.signed)) return;
     const { peerId } = this.#deps.signer;
     // Whoever only watched has nothing of its own to say.
     if (!authorsOf(known.signed.proposal.proposer, known.parties).includes(peerId)) return;
     this.#waiting.get(sid)?.();
-    const cancel = this.#deps.clock.after(SOON_MS, () => {
+    const cancel = this.#deps.clock.after(PUBLISH_DELAY_MS, () => {
       this.#waiting.delete(sid);
       void this.#queue.run(() => this.#publish(sid, 'author'));
     });
@@ -194,15 +194,15 @@ export class SessionTraces {
     const known = sessions.get(sid);
     const events = sessions.ownEvents(sid);
     if (known === undefined || events.length === 0) return;
-    const { signed: sealed } = known;
+    const { signed } = known;
     const { clusterName } = this.#deps.roster();
     const proposal = series(proposalAddress(clusterName, sid));
     try {
       const own = series(eventsAddress(clusterName, sid, signer.peerId));
       await records.publish(own, encodeEvents(events), role);
       // Each party leaves it, because its proposer may be gone. Who comes later finds it there.
-      if (role === 'author') await records.complete(proposal, sealed.envelope);
-      else await records.publish(proposal, sealed.envelope, role);
+      if (role === 'author') await records.complete(proposal, signed.envelope);
+      else await records.publish(proposal, signed.envelope, role);
     } catch (thrown) {
       logger.warn(
         { sessionId: sid, error: errorText(thrown) },

@@ -11,7 +11,7 @@ import type { Cancel } from '../../base/ports.ts';
 import type { KeyEntry } from '../keys/key-entry.ts';
 import type { CommonEffect, Proposal, SessionInput, SignedProposal } from '../types.ts';
 import { SessionActor } from './actor.ts';
-import type { Ended, Live } from './live.ts';
+import type { ActiveSession, Ended } from './live.ts';
 import { bodyFor } from './plan.ts';
 import type { SessionRegistry } from './registry.ts';
 import type { Services } from './services.ts';
@@ -24,7 +24,7 @@ export interface SessionContext extends Services {
 }
 
 /** The types of one kind of machine, beside those that all have. */
-export interface Kind {
+export interface MachineTypes {
   readonly proposal: Proposal;
   readonly state: object;
   readonly input: object;
@@ -33,14 +33,14 @@ export interface Kind {
   readonly completed: object;
 }
 
-/** Builds a {@link Kind} from the types of its proposal, state, inputs, effects and outcomes. */
-export interface KindOf<
+/** Builds a {@link MachineTypes} from the types of its proposal, state, inputs, effects and outcomes. */
+export interface MachineTypesOf<
   P extends Proposal,
   S extends object,
   I extends object,
   E extends { readonly type: string },
   O extends { readonly state: string },
-> extends Kind {
+> extends MachineTypes {
   readonly proposal: P;
   readonly state: S;
   readonly input: I;
@@ -48,15 +48,18 @@ export interface KindOf<
   readonly completed: Extract<O, { readonly state: 'completed' }>;
 }
 
-type Input<K extends Kind> = SessionInput | K['input'];
-type Effect<K extends Kind> = CommonEffect | K['effect'];
+type Input<K extends MachineTypes> = SessionInput | K['input'];
+type Effect<K extends MachineTypes> = CommonEffect | K['effect'];
 
 /** The input that an effect leads to; it is handled before all that wait. */
-export type Following<K extends Kind> = Input<K> | undefined | Promise<Input<K> | undefined>;
+export type NextInput<K extends MachineTypes> =
+  | Input<K>
+  | undefined
+  | Promise<Input<K> | undefined>;
 
 /** A machine at its start. */
-export interface Machine<K extends Kind> {
-  readonly sealed: SignedProposal<K['proposal']>;
+export interface Machine<K extends MachineTypes> {
+  readonly signed: SignedProposal<K['proposal']>;
   readonly parties: readonly PeerId[];
   readonly body: ProposeBody | undefined;
   readonly state: K['state'];
@@ -64,12 +67,12 @@ export interface Machine<K extends Kind> {
 }
 
 /** One running session of any kind. */
-export abstract class Session<K extends Kind> implements Live {
+export abstract class Session<K extends MachineTypes> implements ActiveSession {
   readonly sid: SessionId;
-  readonly sealed: SignedProposal<K['proposal']>;
+  readonly signed: SignedProposal<K['proposal']>;
   readonly parties: readonly PeerId[];
   readonly body: ProposeBody | undefined;
-  protected readonly host: SessionContext;
+  protected readonly context: SessionContext;
   readonly #actor: SessionActor<K['state'], Input<K>, Effect<K>>;
   readonly #waiters = new Set<(end: Ended<K['completed']>) => void>();
   /** The first outcome. A machine can report another one if it receives evidence later. */
@@ -79,11 +82,11 @@ export abstract class Session<K extends Kind> implements Live {
   #lastProgress: Millis;
   #ended = false;
 
-  constructor(host: SessionContext, { sealed, parties, body, state, step }: Machine<K>) {
-    const { clock } = host.deps;
-    this.host = host;
-    this.sid = sealed.sid;
-    this.sealed = sealed;
+  constructor(context: SessionContext, { signed, parties, body, state, step }: Machine<K>) {
+    const { clock } = context.deps;
+    this.context = context;
+    this.sid = signed.sid;
+    this.signed = signed;
     this.parties = parties;
     this.body = body;
     this.#lastProgress = clock.now();
@@ -91,11 +94,11 @@ export abstract class Session<K extends Kind> implements Live {
       clock,
       step,
       perform: (effect) => {
-        traceEffect(sealed.proposal.kind, this.sid, effect);
+        traceEffect(signed.proposal.kind, this.sid, effect);
         return isCommon(effect) ? this.#performCommon(effect) : this.perform(effect);
       },
       timerInput: (name) => ({ type: 'timer', name }),
-      beforeTimer: () => host.deps.nextTurn(),
+      beforeTimer: () => context.deps.nextTurn(),
       onCrash: (error) => this.#onCrash(error),
     });
   }
@@ -130,20 +133,20 @@ export abstract class Session<K extends Kind> implements Live {
   }
 
   cancelByOperator(reason: string): void {
-    this.cancel(this.host.self, reason);
+    this.cancel(this.context.self, reason);
   }
 
   proposalFor(peer: PeerId, body: ProposeBody): ProposeBody {
-    return bodyFor(peer, body, undefined, this.host.deps);
+    return bodyFor(peer, body, undefined, this.context.deps);
   }
 
   onKeyChanged(_entry: KeyEntry): void {}
 
   /** Ends the session as its proposer, for a reason of this node. */
-  giveUp(reason: ErrorShape): void {
+  abort(reason: ErrorShape): void {
     if (this.#ended) return;
     this.#reason ??= reason;
-    this.cancel(this.host.self, reason.message);
+    this.cancel(this.context.self, reason.message);
   }
 
   onEnd(callback: (end: Ended<K['completed']>) => void): Cancel {
@@ -175,14 +178,14 @@ export abstract class Session<K extends Kind> implements Live {
   }
 
   /** Carries out an effect that only this kind of machine has. */
-  protected abstract perform(effect: K['effect']): Following<K>;
+  protected abstract perform(effect: K['effect']): NextInput<K>;
 
   protected send(to: readonly PeerId[], envelope: Uint8Array): void {
-    this.host.registry.send(this.sid, to, envelope);
+    this.context.registry.send(this.sid, to, envelope);
   }
 
   /** Adds an event to this node's chain of the session. Every event costs all nodes. */
-  protected note(_kind: string, _data: Readonly<Record<string, unknown>>): void {}
+  protected recordEvent(_kind: string, _data: Readonly<Record<string, unknown>>): void {}
 
   /** Returns the metrics phase that a machine event starts, if any. */
   protected phaseOf(
@@ -206,7 +209,7 @@ export abstract class Session<K extends Kind> implements Live {
         ? outcome
         : { ...outcome, state: 'failed', error: reason };
     this.#ended = true;
-    const { deps, background, registry } = this.host;
+    const { deps, background, registry } = this.context;
     if (end.state === 'completed') {
       background('note the end of a session', deps.sessions.markCompleted(this.sid));
       this.onCompleted();
@@ -231,18 +234,22 @@ export abstract class Session<K extends Kind> implements Live {
         this.#actor.clearTimer(effect.name);
         return undefined;
       case 'event':
-        this.#lastProgress = this.host.deps.clock.now();
-        this.host.registry.reports.progress(this, effect, this.phaseOf(effect.kind, effect.data));
-        this.note(effect.kind, effect.data);
+        this.#lastProgress = this.context.deps.clock.now();
+        this.context.registry.reports.progress(
+          this,
+          effect,
+          this.phaseOf(effect.kind, effect.data),
+        );
+        this.recordEvent(effect.kind, effect.data);
         return undefined;
     }
   }
 
   #onCrash(thrown: unknown): void {
     const error = toBzzzError(thrown);
-    this.host.deps.logger.error(
+    this.context.deps.logger.error(
       { sessionId: this.sid, code: error.code, cause: String(error.cause ?? '') },
-      `${this.sealed.proposal.kind} stopped: ${error.message}`,
+      `${this.signed.proposal.kind} stopped: ${error.message}`,
     );
     this.close();
     this.finish({ state: 'failed', error: error.toShape(), culprits: [], silent: [] });

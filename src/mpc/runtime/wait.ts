@@ -8,24 +8,24 @@ import type { Cancel } from '../../base/ports.ts';
 import type { Failure } from '../types.ts';
 
 /** @throws INTERRUPTED when the client has gone. */
-export function throwIfGone(signal: AbortSignal): void {
+export function throwIfAborted(signal: AbortSignal): void {
   if (signal.aborted) throw new BzzzError('INTERRUPTED', 'the request was withdrawn');
 }
 
 /**
  * Resolves with the first end of a session.
- * @param gone is called when the client goes before the end.
+ * @param onDisconnect is called when the client goes before the end.
  * @throws INTERRUPTED when the client goes.
  */
 export function waitForEnd<T>(
   session: { onEnd(callback: (end: T) => void): Cancel },
   signal: AbortSignal,
-  gone: () => void,
+  onDisconnect: () => void,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const onAbort = (): void => {
       stop();
-      gone();
+      onDisconnect();
       reject(new BzzzError('INTERRUPTED', 'the request was withdrawn'));
     };
     let ended = false;

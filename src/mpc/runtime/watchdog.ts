@@ -10,31 +10,31 @@ import { CHECK_DISK } from '../../base/hints.ts';
 import { Timer } from '../../base/task.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import type { SignedProposal } from '../types.ts';
-import type { Live } from './live.ts';
+import type { ActiveSession } from './live.ts';
 import type { PartyDeps } from './ports.ts';
 
 const TICK_MS = 1_000;
 /** Observers learn of an end later than the parties. In ms. */
-const ONLOOKER_MS = 2_000;
+const OBSERVER_GRACE_MS = 2_000;
 
-type WatchDeps = Pick<PartyDeps, 'clock' | 'sessions' | 'logger' | 'emit'>;
+type WatchdogDeps = Pick<PartyDeps, 'clock' | 'sessions' | 'logger' | 'emit'>;
 
 /** Watches the sessions of one node. */
-export class Watch {
-  readonly #deps: WatchDeps;
+export class Watchdog {
+  readonly #deps: WatchdogDeps;
   readonly #stallMs: number;
-  readonly #live: () => readonly Live[];
+  readonly #sessions: () => readonly ActiveSession[];
   /** Deadlines of sessions that others run, by the monotonic clock. */
   readonly #deadlines = new Map<SessionId, Millis>();
-  readonly #stalled = new WeakSet<Live>();
+  readonly #stalled = new WeakSet<ActiveSession>();
   readonly #timer: Timer;
   #closed = false;
 
-  constructor(deps: WatchDeps, stallMs: number, live: () => readonly Live[]) {
+  constructor(deps: WatchdogDeps, stallMs: number, session: () => readonly ActiveSession[]) {
     this.#deps = deps;
     this.#timer = new Timer(deps.clock);
     this.#stallMs = stallMs;
-    this.#live = live;
+    this.#sessions = session;
   }
 
   get timers(): number {
@@ -43,8 +43,8 @@ export class Watch {
 
   /** After a start: sessions that were running before get their whole time again. */
   resume(): void {
-    for (const { signed: sealed, view } of this.#deps.sessions.list()) {
-      if (!isTerminal(view.state)) this.observe(sealed);
+    for (const { signed, view } of this.#deps.sessions.list()) {
+      if (!isTerminal(view.state)) this.observe(signed);
     }
   }
 
@@ -54,7 +54,7 @@ export class Watch {
    */
   observe({ sid, proposal }: SignedProposal): void {
     if (this.#deadlines.has(sid)) return;
-    const deadline = (this.#deps.clock.now() + proposal.ttlMs + ONLOOKER_MS) as Millis;
+    const deadline = (this.#deps.clock.now() + proposal.ttlMs + OBSERVER_GRACE_MS) as Millis;
     this.#deadlines.set(sid, deadline);
     this.wake();
   }
@@ -72,24 +72,24 @@ export class Watch {
 
   #tick(): void {
     const now = this.#deps.clock.now();
-    const running = this.#live().filter(({ ended }) => !ended);
-    for (const live of running) this.#check(live, now);
+    const running = this.#sessions().filter(({ ended }) => !ended);
+    for (const session of running) this.#check(session, now);
     for (const [sid, deadline] of this.#deadlines) this.#sweep(sid, deadline, now);
     if (running.length > 0 || this.#deadlines.size > 0) this.wake();
   }
 
-  #check(live: Live, now: Millis): void {
-    const idleMs = now - live.lastProgress;
+  #check(session: ActiveSession, now: Millis): void {
+    const idleMs = now - session.lastProgress;
     if (idleMs < this.#stallMs) {
-      this.#stalled.delete(live);
-    } else if (!this.#stalled.has(live)) {
-      this.#stalled.add(live);
+      this.#stalled.delete(session);
+    } else if (!this.#stalled.has(session)) {
+      this.#stalled.add(session);
       const { emit, logger } = this.#deps;
       logger.warn(
-        { sessionId: live.sid, idleMs, hint: '`bzzz session show ID` names who is silent' },
+        { sessionId: session.sid, idleMs, hint: '`bzzz session show ID` names who is silent' },
         'a session makes no progress',
       );
-      emit('session.stalled', { sessionId: live.sid, idleMs: Math.round(idleMs) });
+      emit('session.stalled', { sessionId: session.sid, idleMs: Math.round(idleMs) });
     }
   }
 
@@ -98,15 +98,15 @@ export class Watch {
     const known = sessions.get(sid);
     // A session that was refused here, and resumed by an inquiry, has an end that its chain does
     // not take.
-    const runs = this.#live().some((live) => live.sid === sid && !live.ended);
+    const runs = this.#sessions().some((session) => session.sid === sid && !session.ended);
     if (known === undefined || isTerminal(known.view.state)) {
       this.#deadlines.delete(sid);
     } else if (now >= deadline && !runs) {
       this.#deadlines.delete(sid);
-      const said = { code: 'SESSION_EXPIRED', message: 'no end was heard of in time' };
-      sessions.append(sid, 'expired', said).then(
+      const event = { code: 'SESSION_EXPIRED', message: 'no end was heard of in time' };
+      sessions.append(sid, 'expired', event).then(
         (opened) => {
-          if (opened !== undefined) emit('session.expired', { sessionId: sid, ...said });
+          if (opened !== undefined) emit('session.expired', { sessionId: sid, ...event });
         },
         (thrown: unknown) => {
           const { code, message } = toBzzzError(thrown);

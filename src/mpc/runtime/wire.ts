@@ -58,7 +58,7 @@ export interface ProposeBody {
   /** What the message has the hash of. Only for hosts with the tag `forms/1`. */
   readonly shown?: Uint8Array;
   /** In place of a message above 1 MiB. Only for hosts with the tag `forms/1`. */
-  readonly pieces?: PiecesOf;
+  readonly pieces?: BlockLocations;
   /** The session that dealt the shares to be used. Only for hosts with the tag `keys/3`. */
   readonly link?: SessionId;
   /** The requester's note, see sessions/meta.ts. Only for hosts with the tag `meta/1`. */
@@ -66,7 +66,7 @@ export interface ProposeBody {
 }
 
 /** Where a message above 1 MiB is. */
-export interface PiecesOf {
+export interface BlockLocations {
   /** As dht/blocks/list.ts encodes it. */
   readonly list: Uint8Array;
   /** The hosts that have it, or are getting it. */
@@ -106,9 +106,9 @@ const errorSchema = wireObject({
   /** Which rule of the policy said no. */
   rule: field.text(32).exactOptional(),
 });
-const answerSchema = wireObject({ v: z.literal(1), refusal: errorSchema.nullable() });
+const proposeResponseSchema = wireObject({ v: z.literal(1), refusal: errorSchema.nullable() });
 
-const piecesSchema = wireObject({
+const blocksRequestSchema = wireObject({
   v: z.literal(1),
   keyId: field.hash<KeyId>(),
   list,
@@ -172,7 +172,7 @@ export interface KnownKey {
 }
 
 /** What the asker lacks; `more` when not all of it fits. */
-export interface CertsAnswer {
+export interface CertsResponse {
   readonly v: 1;
   readonly certificates: readonly Uint8Array[];
   readonly retirements: readonly Uint8Array[];
@@ -181,7 +181,7 @@ export interface CertsAnswer {
   readonly next?: KeyId;
 }
 
-const certsAnswerSchema: z.ZodType<CertsAnswer> = wireObject({
+const certsResponseSchema: z.ZodType<CertsResponse> = wireObject({
   v: z.literal(1),
   certificates: z.array(field.bytesUpTo(LIMITS.recordBytes)).max(LIMITS.keys).readonly(),
   /** Statements about keys that the asker has, or gets with this answer. */
@@ -189,26 +189,26 @@ const certsAnswerSchema: z.ZodType<CertsAnswer> = wireObject({
   more: z.boolean(),
   next: field.hash<KeyId>().exactOptional(),
 });
-const importAskSchema = wireObject({ v: z.literal(1), terms: field.bytes(32) });
-const importAnswerSchema = wireObject({ v: z.literal(1), brought: z.boolean() });
+const importRequestSchema = wireObject({ v: z.literal(1), terms: field.bytes(32) });
+const importResponseSchema = wireObject({ v: z.literal(1), brought: z.boolean() });
 const joinSchema = wireObject({ v: z.literal(1), jti: field.bytes(JTI_BYTES) });
-const joinAnswerSchema = wireObject({ v: z.literal(1), need: field.uint, have: field.uint });
+const joinResponseSchema = wireObject({ v: z.literal(1), need: field.uint, have: field.uint });
 /** One batch of session news. */
-export interface SessionNews {
+export interface GossipBatch {
   readonly v: 1;
   readonly proposals: readonly Uint8Array[];
   readonly events: readonly Uint8Array[];
 }
 
-const gossipSchema: z.ZodType<SessionNews> = wireObject({
+const gossipSchema: z.ZodType<GossipBatch> = wireObject({
   v: z.literal(1),
   proposals: z.array(envelope).max(256).readonly(),
   events: z.array(field.bytesUpTo(EVENT_BYTES)).max(512).readonly(),
 });
 /** Bytes of certificates in one answer; the asker comes again for the rest. */
-export const CERTS_ANSWER_BYTES = 512 * 1_024;
+export const CERTS_RESPONSE_BYTES = 512 * 1_024;
 
-const FRAME = LIMITS.directFrameBytes;
+const MAX_FRAME_BYTES = LIMITS.directFrameBytes;
 
 const ruleOf = ({ details }: ErrorShape): { readonly rule?: string } =>
   typeof details?.rule === 'string' ? { rule: details.rule.slice(0, 32) } : {};
@@ -226,19 +226,26 @@ function errorOf({ code, message, rule }: z.infer<typeof errorSchema>): BzzzErro
 export const wire = {
   propose: (body: Omit<ProposeBody, 'v'>, first: Uint8Array | null = null) =>
     encode({ v: 1, ...body, first }),
-  readPropose: (bytes: Uint8Array) => decode('proposal frame', proposeSchema, bytes, FRAME),
+  readPropose: (bytes: Uint8Array) =>
+    decode('proposal frame', proposeSchema, bytes, MAX_FRAME_BYTES),
 
   /** @param refusal why not; undefined when accepted. */
-  answer: (refusal?: ErrorShape) => encode({ v: 1, refusal: refusalOf(refusal) }),
+  proposeResponse: (refusal?: ErrorShape) => encode({ v: 1, refusal: refusalOf(refusal) }),
   /** @returns the refusal; undefined when accepted. */
-  readAnswer(bytes: Uint8Array): BzzzError | undefined {
-    const { refusal } = decode('proposal answer', answerSchema, bytes, LIMITS.sessionMessageBytes);
+  readProposeResponse(bytes: Uint8Array): BzzzError | undefined {
+    const { refusal } = decode(
+      'proposal answer',
+      proposeResponseSchema,
+      bytes,
+      LIMITS.sessionMessageBytes,
+    );
     return refusal === null ? undefined : errorOf(refusal);
   },
 
-  pieces: (keyId: KeyId, list: Uint8Array, isOver = false) => encode({ v: 1, keyId, list, isOver }),
-  readPieces: (bytes: Uint8Array) =>
-    decode('list of pieces', piecesSchema, bytes, LIMITS.sessionMessageBytes),
+  blocksRequest: (keyId: KeyId, list: Uint8Array, isOver = false) =>
+    encode({ v: 1, keyId, list, isOver }),
+  readBlocksRequest: (bytes: Uint8Array) =>
+    decode('list of pieces', blocksRequestSchema, bytes, LIMITS.sessionMessageBytes),
   progress: (progress: { readonly have: number; readonly isHere: boolean }, no?: ErrorShape) =>
     encode({ v: 1, ...progress, refusal: refusalOf(no) }),
   /** @throws the refusal. */
@@ -249,7 +256,8 @@ export const wire = {
   },
 
   message: (sid: SessionId, body: Uint8Array) => encode({ v: 1, sid, envelope: body }),
-  readMessage: (bytes: Uint8Array) => decode('session frame', messageSchema, bytes, FRAME),
+  readMessage: (bytes: Uint8Array) =>
+    decode('session frame', messageSchema, bytes, MAX_FRAME_BYTES),
 
   fetch: (sid: SessionId) => encode({ v: 1, sid }),
   readFetch: (bytes: Uint8Array) => decode('fetch frame', sidSchema, bytes, 1_024),
@@ -267,29 +275,35 @@ export const wire = {
       })),
     }),
   readCertsRequest(bytes: Uint8Array) {
-    const { known, range } = decode('certificate request', certsRequestSchema, bytes, FRAME);
+    const { known, range } = decode(
+      'certificate request',
+      certsRequestSchema,
+      bytes,
+      MAX_FRAME_BYTES,
+    );
     const keys = known.map((key): KnownKey => ({ ...key, keyId: toHex(key.keyId) as KeyId }));
     return { known: new Map(keys.map((key) => [key.keyId, key])), range };
   },
-  certsAnswer: (answer: Omit<CertsAnswer, 'v'>) => encode({ v: 1, ...answer }),
-  readCertsAnswer: (bytes: Uint8Array) =>
-    decode('certificate answer', certsAnswerSchema, bytes, FRAME),
+  certsResponse: (response: Omit<CertsResponse, 'v'>) => encode({ v: 1, ...response }),
+  readCertsResponse: (bytes: Uint8Array) =>
+    decode('certificate answer', certsResponseSchema, bytes, MAX_FRAME_BYTES),
 
-  importAsk: (terms: Uint8Array) => encode({ v: 1, terms }),
-  readImportAsk: (bytes: Uint8Array) =>
-    decode('import question', importAskSchema, bytes, 256).terms,
-  importAnswer: (brought: boolean) => encode({ v: 1, brought }),
-  readImportAnswer: (bytes: Uint8Array) =>
-    decode('import answer', importAnswerSchema, bytes, 256).brought,
+  importRequest: (terms: Uint8Array) => encode({ v: 1, terms }),
+  readImportRequest: (bytes: Uint8Array) =>
+    decode('import question', importRequestSchema, bytes, 256).terms,
+  importResponse: (brought: boolean) => encode({ v: 1, brought }),
+  readImportResponse: (bytes: Uint8Array) =>
+    decode('import answer', importResponseSchema, bytes, 256).brought,
 
   join: (jti: Uint8Array) => encode({ v: 1, jti }),
   readJoin: (bytes: Uint8Array) => decode('join request', joinSchema, bytes, 128).jti,
-  joinAnswer: (answer: { readonly need: number; readonly have: number }) =>
-    encode({ v: 1, ...answer }),
-  readJoinAnswer: (bytes: Uint8Array) => decode('join answer', joinAnswerSchema, bytes, 128),
+  joinResponse: (response: { readonly need: number; readonly have: number }) =>
+    encode({ v: 1, ...response }),
+  readJoinResponse: (bytes: Uint8Array) => decode('join answer', joinResponseSchema, bytes, 128),
 
-  news: (news: Omit<SessionNews, 'v'>) => encode({ v: 1, ...news }),
-  readNews: (bytes: Uint8Array) => decode('session news', gossipSchema, bytes, LIMITS.gossipBytes),
+  gossip: (news: Omit<GossipBatch, 'v'>) => encode({ v: 1, ...news }),
+  readGossip: (bytes: Uint8Array) =>
+    decode('session news', gossipSchema, bytes, LIMITS.gossipBytes),
 } as const;
 
 /** Returns undefined if `read` throws BAD_MESSAGE. For messages that may be of another type. */

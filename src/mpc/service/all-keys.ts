@@ -11,17 +11,17 @@ import type { ShareStatus } from '../keys/share-store.ts';
 import type { Services } from '../runtime/services.ts';
 
 /** A key in use, and how this node stands to it. */
-export interface KeyGlance {
+export interface KeySummary {
   readonly key: Pick<KeyView, 'name' | 'keyId' | 'threshold'> & {
     readonly parties: readonly { readonly peerId: string }[];
   };
-  readonly standing: ShareStatus | 'pending';
+  readonly status: ShareStatus | 'pending';
 }
 
 /** Of one node. */
-export class AllKeys {
+export class KeySummaries {
   readonly #services: Pick<Services, 'deps' | 'shares' | 'self'>;
-  readonly #glances = memoizeLast<readonly KeyGlance[]>();
+  readonly #list = memoizeLast<readonly KeySummary[]>();
   readonly #ages = memoizeLast<readonly KeyAge[]>();
 
   constructor(services: Pick<Services, 'deps' | 'shares' | 'self'>) {
@@ -29,16 +29,16 @@ export class AllKeys {
   }
 
   /** Those that have not ended; the same array until one changes. */
-  glances(): readonly KeyGlance[] {
+  list(): readonly KeySummary[] {
     const { deps, shares } = this.#services;
     const { keyring, stops } = deps;
     const all = keyring.list();
-    return this.#glances([all, shares.changes, stops.changes], () =>
+    return this.#list([all, shares.changes, stops.changes], () =>
       all.flatMap(({ key, retirement }) => {
         if (retirement !== undefined) return [];
         return {
           key,
-          standing: stops.isStopped(key.keyId) ? 'stopped' : shares.status(key.keyId),
+          status: stops.isStopped(key.keyId) ? 'stopped' : shares.status(key.keyId),
         };
       }),
     );
@@ -54,10 +54,10 @@ export class AllKeys {
       all
         .filter(({ key, retirement }) => retirement === undefined && !stops.isStopped(key.keyId))
         .map((entry) => {
-          const standing = shares.status(entry.key.keyId);
+          const shareStatus = shares.status(entry.key.keyId);
           return keyAge(
             entry,
-            { self, status: standing },
+            { self, status: shareStatus },
             () => clock.wallMs(),
             (peer) => members.has(peer),
           );

@@ -24,33 +24,33 @@ import { taprootScript } from '../suites/secp256k1-tr.ts';
 import type { Suites } from '../suites/types.ts';
 import type { KeyInfo } from '../types.ts';
 
-const statusOf = (standing: ShareStatus): KeyView['status'] =>
-  standing === 'none' ? 'public' : standing;
+const statusOf = (shareStatus: ShareStatus): KeyView['status'] =>
+  shareStatus === 'none' ? 'public' : shareStatus;
 
 const iso = (ms: number): string => new Date(ms).toISOString();
 
 /**
- * @param standing of this node to the key.
+ * @param shareStatus of this node to the key.
  * @param stopped why its operator stopped it here.
- * @param asked changes of the key.
+ * @param keyChanges changes of the key.
  * @param validity by the age of its shares.
  */
-export function keyDocument(
+export function keyView(
   { key, createdAtMs, retirement }: KeyEntry,
-  standing: ShareStatus,
+  shareStatus: ShareStatus,
   stopped: StopReason | undefined,
-  asked: readonly ChangeSession[],
+  keyChanges: readonly ChangeSession[],
   validity: Validity,
   clusterName: string,
   suites: Suites,
 ): KeyView {
-  const changes = asked.flatMap(openChange);
+  const changes = keyChanges.flatMap(openChange);
   const end = changes.find(({ retires }) => retires);
   const isEnding = stopped === 'retired' && retirement === undefined;
   return {
-    ...publicParts(key, clusterName, suites),
+    ...publicFields(key, clusterName, suites),
     createdAt: createdAtMs === null ? null : iso(createdAtMs),
-    status: retirement === undefined ? (stopped ?? statusOf(standing)) : 'retired',
+    status: retirement === undefined ? (stopped ?? statusOf(shareStatus)) : 'retired',
     ...(retirement === undefined ? { validity } : {}),
     ...(isEnding ? { waitingFor: end?.waitingFor ?? [] } : {}),
     ...(changes.length === 0 ? {} : { changes }),
@@ -58,7 +58,7 @@ export function keyDocument(
 }
 
 /** The fields of a key's document that concern its history and its agreement with other hosts. */
-export function historyParts(
+export function historyFields(
   { state, configHash, changeCount: changes, creator, isRestored, isShadowed }: KeyEntry,
   reports: readonly Report[],
 ): Partial<KeyView> {
@@ -91,20 +91,20 @@ function openChange({ sessionId, initiator, change }: ChangeSession): readonly P
 }
 
 /** A key that this party attested and whose certificate has not come. */
-export function pendingDocument(
-  { sealed: { sid, proposal }, attestation: { keyId, public: outcome } }: PendingKey,
+export function pendingKeyView(
+  { signed: { sid, proposal }, attestation: { keyId, public: outcome } }: PendingKey,
   clusterName: string,
   suites: Suites,
 ): KeyView {
   const { imported, ...rules } = proposal;
   const mark = imported === undefined ? {} : ({ imported: true } as const);
   const key = { ...rules, ...outcome, ...mark, keyId, sid, epoch: 0 };
-  return { ...publicParts(key, clusterName, suites), createdAt: null, status: 'pending' };
+  return { ...publicFields(key, clusterName, suites), createdAt: null, status: 'pending' };
 }
 
-type PublicKeyParts = Omit<KeyInfo, 'commitments' | 'verifyingShares'>;
+type PublicKeyInfo = Omit<KeyInfo, 'commitments' | 'verifyingShares'>;
 
-function publicParts(key: PublicKeyParts, clusterName: string, suites: Suites) {
+function publicFields(key: PublicKeyInfo, clusterName: string, suites: Suites) {
   const publicKey = suiteOf(key.suite, suites).publicKeyBytes(key.groupKey);
   const taproot = {
     outputKey: toHex(publicKey),
@@ -130,15 +130,15 @@ function publicParts(key: PublicKeyParts, clusterName: string, suites: Suites) {
   };
 }
 
-export function sessionDocument(
-  { signed: sealed, view, receivedAtMs, meta }: KnownSession,
+export function sessionView(
+  { signed, view, receivedAtMs, meta }: KnownSession,
   description: SessionDescription,
 ): SessionResponse {
-  const { proposal } = sealed;
+  const { proposal } = signed;
   const { parties, completedBy, refresh, waitingFor, needs, refusals, approval, ...subject } =
     description;
   return {
-    sessionId: sealed.sid,
+    sessionId: signed.sid,
     kind: proposal.kind as ProposalKind,
     state: view.state,
     ...(refresh && { refresh }),

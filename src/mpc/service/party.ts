@@ -42,24 +42,24 @@ import { wipe } from '../keys/sharefile.ts';
 import type { ProtocolContext } from '../protocols/context.ts';
 import { createKey } from '../protocols/dkg/create-key.ts';
 import { importKey } from '../protocols/dkg/import-key.ts';
-import { joinGathering } from '../protocols/dkg/join-gathering.ts';
-import { changeKey, dealTerms } from '../protocols/dkg/reshare-key.ts';
+import { enroll } from '../protocols/dkg/join-gathering.ts';
+import { changeKey, runAgreedReshare } from '../protocols/dkg/reshare-key.ts';
 import type { SignCall } from '../protocols/sign/sign-large.ts';
-import { ownShare } from '../runtime/admit.ts';
+import { openOwnShare } from '../runtime/admit.ts';
 import type { SessionKind } from '../runtime/kind.ts';
 import type { PartyDeps, PartyOptions } from '../runtime/ports.ts';
 import { SessionRegistry } from '../runtime/registry.ts';
-import type { SessionFigures } from '../runtime/session-meter.ts';
+import type { SessionStats } from '../runtime/session-meter.ts';
 import { suiteOf } from '../suites/index.ts';
 import type { KeyInfo } from '../types.ts';
-import { AllKeys, type KeyGlance } from './all-keys.ts';
-import { historyParts, keyDocument, pendingDocument } from './documents.ts';
+import { KeySummaries, type KeySummary } from './all-keys.ts';
+import { historyFields, keyView, pendingKeyView } from './documents.ts';
 import type { Kinds, PartyServiceDeps } from './kinds.ts';
 import { createKinds } from './kinds.ts';
-import { SessionBook } from './session-book.ts';
+import { SessionManager } from './session-book.ts';
 
 /** @property dropped requests that found the line full. */
-export interface PartyFigures extends SessionFigures {
+export interface PartyStats extends SessionStats {
   readonly running: number;
   readonly waiting: number;
   readonly dropped: number;
@@ -74,8 +74,8 @@ export class Party {
   readonly #deps: PartyDeps;
   readonly #services: KeyServices;
   readonly #registry: SessionRegistry;
-  readonly #sessions: SessionBook;
-  readonly #allKeys: AllKeys;
+  readonly #sessions: SessionManager;
+  readonly #summaries: KeySummaries;
   #started = false;
 
   /** @param extraKinds constructs protocols that are not built in. Tests use it. */
@@ -87,7 +87,7 @@ export class Party {
     this.#options = options;
     this.#deps = deps;
     const services = new KeyServices(options, deps, (...terms) =>
-      dealTerms(...terms, this.kinds.dkg.context),
+      runAgreedReshare(...terms, this.kinds.dkg.context),
     );
     const registry = new SessionRegistry(services);
     const context = { ...services, registry };
@@ -96,8 +96,8 @@ export class Party {
     this.kinds = createKinds(context, deps);
     for (const kind of [...Object.values(this.kinds), ...extraKinds(context)])
       registry.addKind(kind);
-    this.#sessions = new SessionBook(context, this.kinds.sign.approvals);
-    this.#allKeys = new AllKeys(services);
+    this.#sessions = new SessionManager(context, this.kinds.sign.approvals);
+    this.#summaries = new KeySummaries(services);
   }
 
   /** Resumes what the last run left, then answers peers. */
@@ -125,7 +125,7 @@ export class Party {
     this.#registry.drain();
     const { clock } = this.#deps;
     const end = clock.now() + graceMs;
-    while (this.#registry.liveSessions > 0 && clock.now() < end) {
+    while (this.#registry.runningCount > 0 && clock.now() < end) {
       await pause(clock, 20);
     }
     await this.#registry.flush();
@@ -151,15 +151,15 @@ export class Party {
   }
 
   /** Sessions under way. */
-  get liveSessions(): number {
-    return this.#registry.liveSessions;
+  get runningSessions(): number {
+    return this.#registry.runningCount;
   }
 
   /** How sessions ended, where their time went, and what waits. */
-  figures(): PartyFigures {
-    const { waiting, dropped } = this.kinds.sign.signatures.queue;
+  stats(): PartyStats {
+    const { waiting, dropped } = this.kinds.sign.requests.queue;
     const { meter } = this.#registry.reports;
-    return { ...meter.figures(), running: this.liveSessions, waiting, dropped };
+    return { ...meter.stats(), running: this.runningSessions, waiting, dropped };
   }
 
   get draining(): boolean {
@@ -186,7 +186,7 @@ export class Party {
    * @throws what `createKey` throws; DRAINING.
    */
   async createKey(request: CreateKeyRequest, signal: AbortSignal): Promise<KeyView> {
-    this.#checkAble();
+    this.#checkNotDraining();
     return this.key(await createKey(request, signal, this.kinds.dkg.context));
   }
 
@@ -196,7 +196,7 @@ export class Party {
    * @throws what `changeKey` throws; DRAINING.
    */
   async changeKey(request: ChangeKeyRequest, signal: AbortSignal): Promise<KeyView> {
-    this.#checkAble();
+    this.#checkNotDraining();
     const { key } = await changeKey(request, signal, this.kinds.dkg.context);
     return this.key(key.keyId);
   }
@@ -206,7 +206,7 @@ export class Party {
    * @throws what `repairKey` throws; DRAINING.
    */
   async repairKey(request: RepairKeyRequest, signal: AbortSignal): Promise<KeyView> {
-    this.#checkAble();
+    this.#checkNotDraining();
     await this.kinds.repair.repair(request, signal);
     return this.key(request.key);
   }
@@ -216,7 +216,7 @@ export class Party {
    * @throws what `retireKey` throws; DRAINING.
    */
   async retireKey(request: RetireKeyRequest): Promise<KeyView> {
-    this.#checkAble();
+    this.#checkNotDraining();
     await retireKey(request, this.#services, this.#registry.kinds);
     return this.key(request.key);
   }
@@ -226,13 +226,13 @@ export class Party {
    * @throws what `changeRules` throws; DRAINING.
    */
   async changeRules(request: KeyRulesRequest, signal: AbortSignal): Promise<KeyView> {
-    this.#checkAble();
+    this.#checkNotDraining();
     return this.key((await changeRules(request, signal, this.#services)).key.keyId);
   }
 
   /** Consents to the repair of a fork. @throws what `resolveKey` throws; DRAINING. */
   async resolveKey(request: ResolveKeyRequest): Promise<ResolveResponse> {
-    this.#checkAble();
+    this.#checkNotDraining();
     const { keyId } = this.#deps.keyring.get(request.key).key;
     return { ...(await resolveKey(request, this.#services)), key: this.key(keyId) };
   }
@@ -271,14 +271,14 @@ export class Party {
    * DRAINING.
    */
   async sign(request: SignCall, signal: AbortSignal): Promise<SignResponse> {
-    this.#checkAble();
+    this.#checkNotDraining();
     return this.kinds.sign.sign(request, signal);
   }
 
   /**
    * The sessions of this node and changes of keys, with the operator's decisions about them.
    */
-  get sessions(): SessionBook {
+  get sessions(): SessionManager {
     return this.#sessions;
   }
 
@@ -288,15 +288,15 @@ export class Party {
    */
   keys(isWanted: (key: KeyInfo) => boolean = () => true): readonly KeyView[] {
     const known = this.#deps.keyring.list().filter(({ key }) => isWanted(key));
-    return [...known.map((entry) => this.#keyDocument(entry)), ...this.#pending()];
+    return [...known.map((entry) => this.#keyView(entry)), ...this.#pending()];
   }
 
   /** Those of {@link keys} that have not ended, in short: their documents take much longer. */
-  glances(): readonly KeyGlance[] {
-    const known = this.#allKeys.glances();
+  keySummaries(): readonly KeySummary[] {
+    const known = this.#summaries.list();
     const pending = this.#pending();
     if (pending.length === 0) return known;
-    return [...known, ...pending.map((key) => ({ key, standing: 'pending' as const }))];
+    return [...known, ...pending.map((key) => ({ key, status: 'pending' as const }))];
   }
 
   /** How many {@link keys} there are. */
@@ -307,7 +307,7 @@ export class Party {
   #pending(): readonly KeyView[] {
     const { suites, roster } = this.#deps;
     const { clusterName } = roster();
-    return this.kinds.dkg.pendingKeys().map((key) => pendingDocument(key, clusterName, suites));
+    return this.kinds.dkg.pendingKeys().map((key) => pendingKeyView(key, clusterName, suites));
   }
 
   /**
@@ -352,7 +352,7 @@ export class Party {
 
   /** The keys in use on this host, as their upkeep sees them. */
   keyAges(): readonly KeyAge[] {
-    return this.#allKeys.ages();
+    return this.#summaries.ages();
   }
 
   /** @param name or key id. @throws NOT_FOUND; CONFLICT when two keys have the name. */
@@ -360,28 +360,28 @@ export class Party {
     const { keyring } = this.#deps;
     const pending = this.#pending().find((key) => key.name === name || key.keyId === name);
     if (pending !== undefined) return pending;
-    return this.#keyDocument(keyring.get(name));
+    return this.#keyView(keyring.get(name));
   }
 
-  #keyDocument(entry: KeyEntry): KeyView {
+  #keyView(entry: KeyEntry): KeyView {
     const { stops, suites, roster } = this.#deps;
     const { changes, shares } = this.#services;
     const { keyId } = entry.key;
-    const standing = shares.status(keyId);
-    const asked = changes.of(keyId);
+    const shareStatus = shares.status(keyId);
+    const keyChanges = changes.of(keyId);
     const { clusterName } = roster();
     const ageMs = this.#deps.clock.wallMs() - entry.sinceMs;
     const validity = validityOf(ageMs, this.#options.keyRefreshMs ?? this.#options.keyMaxAgeMs);
-    const document = keyDocument(
+    const document = keyView(
       entry,
-      standing,
+      shareStatus,
       stops.reason(keyId),
-      asked,
+      keyChanges,
       validity,
       clusterName,
       suites,
     );
-    return { ...document, ...historyParts(entry, this.#services.states.conflicts.of(entry)) };
+    return { ...document, ...historyFields(entry, this.#services.states.conflicts.of(entry)) };
   }
 
   /** @throws NOT_FOUND, CONFLICT; NOT_SUPPORTED when no standard tool reads such a key. */
@@ -406,7 +406,7 @@ export class Party {
   async exportShare(name: string): Promise<string> {
     const { logger, emit, keyring } = this.#deps;
     const { key } = keyring.get(name);
-    const share = await ownShare(key, this.#services);
+    const share = await openOwnShare(key, this.#services);
     try {
       logger.warn(
         {
@@ -465,27 +465,27 @@ export class Party {
   /**
    * The number of questions that wait for this host's operator: signatures, and changes of keys.
    */
-  get questions(): number {
+  get pendingApprovals(): number {
     return this.#sessions.waiting().length;
   }
 
   /** Keys that wait here for their parties, because discovery fails. */
-  gatherings(): readonly EnrollmentView[] {
-    return this.kinds.dkg.context.gatherings.list();
+  enrollments(): readonly EnrollmentView[] {
+    return this.kinds.dkg.context.enrollments.list();
   }
 
   /**
    * Takes a seat in a key that waits on another node.
    * @throws what `joinGathering` throws; DRAINING.
    */
-  async joinGathering(token: string, signal: AbortSignal): Promise<JoinEnrollmentResponse> {
-    this.#checkAble();
-    return joinGathering(token, signal, this.#services);
+  async enroll(token: string, signal: AbortSignal): Promise<JoinEnrollmentResponse> {
+    this.#checkNotDraining();
+    return enroll(token, signal, this.#services);
   }
 
   /** @throws what `importKey` throws; DRAINING. */
   async importKey(request: ImportKeyRequest, signal: AbortSignal): Promise<ImportResponse> {
-    this.#checkAble();
+    this.#checkNotDraining();
     const { keyId, waitingFor } = await importKey(request, signal, this.kinds.dkg.context);
     if (keyId === undefined) return { state: 'waiting', waitingFor, key: null };
     return { state: 'done', waitingFor, key: this.key(keyId) };
@@ -497,7 +497,7 @@ export class Party {
     return suiteOf(key.suite, this.#deps.suites).verify(key.groupKey, message, signature);
   }
 
-  #checkAble(): void {
+  #checkNotDraining(): void {
     if (this.#registry.draining) throw new BzzzError('DRAINING', 'this node is stopping');
   }
 }

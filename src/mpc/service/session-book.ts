@@ -12,17 +12,17 @@ import type { ProtocolContext } from '../protocols/context.ts';
 import type { Approvals, MessageContent } from '../protocols/sign/approvals.ts';
 import { requestDetails } from '../review/message.ts';
 import { ambiguousSessionId, type KnownSession } from '../sessions/store.ts';
-import { sessionDocument } from './documents.ts';
+import { sessionView } from './documents.ts';
 
 /** The longest wait for the end of a cancelled session before it is shown, in ms. */
-const CANCEL_MS = 1_000;
+const CANCEL_TIMEOUT_MS = 1_000;
 
 /** The word of a party may take as long to come. In ms. */
-const NEWS_MS = 5_000;
-const WHOLE_ID = /^[0-9a-f]{64}$/;
+const GOSSIP_DELAY_MS = 5_000;
+const FULL_ID = /^[0-9a-f]{64}$/;
 
 /** Ids may be cut to a prefix that only one session has. */
-export class SessionBook {
+export class SessionManager {
   readonly #services: ProtocolContext;
   readonly #approvals: Approvals;
 
@@ -34,25 +34,25 @@ export class SessionBook {
   /** Newest first; changes of keys stand before all others. */
   list(): readonly SessionResponse[] {
     const { changes, deps } = this.#services;
-    return [...changes.list(), ...deps.sessions.list().map((known) => this.#document(known))];
+    return [...changes.list(), ...deps.sessions.list().map((known) => this.#view(known))];
   }
 
   /** Those of {@link list} that wait for this host's operator. */
   waiting(): readonly SessionResponse[] {
     const { changes, deps } = this.#services;
-    const asked = changes
+    const keyChanges = changes
       .list()
       .filter(({ change }) => change.state === 'open' && change.answer === 'waiting');
     const signatures = this.#approvals
       .waiting()
       .flatMap((sid) => deps.sessions.get(sid) ?? [])
-      .map((known) => this.#document(known));
-    return [...asked, ...signatures.reverse()];
+      .map((known) => this.#view(known));
+    return [...keyChanges, ...signatures.reverse()];
   }
 
   /** @throws NOT_FOUND, CONFLICT. */
   get(id: string): SessionResponse {
-    return this.#change(id) ?? this.#document(this.#services.deps.sessions.find(id));
+    return this.#change(id) ?? this.#view(this.#services.deps.sessions.find(id));
   }
 
   /**
@@ -60,19 +60,20 @@ export class SessionBook {
    * the end of other parties, or the whole session if its id is given in full.
    * @throws NOT_FOUND, CONFLICT.
    */
-  async look(id: string): Promise<SessionResponse> {
+  async inspect(id: string): Promise<SessionResponse> {
     if (this.#change(id) !== undefined) return this.get(id);
     const { registry, deps } = this.#services;
-    const { traces } = registry;
+    const { archive: traces } = registry;
     const { sessions, clock } = deps;
-    const isNew = WHOLE_ID.test(id) && sessions.get(id as SessionId) === undefined;
-    const left = isNew ? await traces.read(id as SessionId) : undefined;
-    const known = left ?? sessions.find(id);
-    if (isPerRequest(known.signed)) return this.#document(known);
+    const isNew = FULL_ID.test(id) && sessions.get(id as SessionId) === undefined;
+    const archived = isNew ? await traces.read(id as SessionId) : undefined;
+    const known = archived ?? sessions.find(id);
+    if (isPerRequest(known.signed)) return this.#view(known);
     const { endedAtMs = Number.POSITIVE_INFINITY } = known.view;
-    if (left === undefined && clock.wallMs() - endedAtMs > NEWS_MS) await traces.complete(known);
-    const now = left ?? sessions.get(known.signed.sid) ?? known;
-    return { ...this.#document(now), addresses: traces.places(now) };
+    if (archived === undefined && clock.wallMs() - endedAtMs > GOSSIP_DELAY_MS)
+      await traces.fetchMissingEvents(known);
+    const now = archived ?? sessions.get(known.signed.sid) ?? known;
+    return { ...this.#view(now), addresses: traces.addresses(now) };
   }
 
   /**
@@ -134,8 +135,8 @@ export class SessionBook {
       });
     }
     const { registry, deps } = this.#services;
-    const live = registry.find(sessionId as SessionId);
-    if (live === undefined || live.ended) {
+    const session = registry.find(sessionId as SessionId);
+    if (session === undefined || session.ended) {
       throw new BzzzError('CONFLICT', `session ${sessionId} is ${state}, and not under way here`, {
         hint:
           this.#approvals.decision(deps.sessions.find(sessionId).signed) === 'yes'
@@ -144,11 +145,11 @@ export class SessionBook {
       });
     }
     const reason = 'cancelled by an operator';
-    if (this.#approvals.isApproved(live.sid)) await this.deny(sessionId, reason);
-    else live.cancelByOperator(reason);
+    if (this.#approvals.isApproved(session.sid)) await this.deny(sessionId, reason);
+    else session.cancelByOperator(reason);
     await new Promise<void>((resolve) => {
-      const stop = deps.clock.after(CANCEL_MS, resolve);
-      live.onEnd(() => {
+      const stop = deps.clock.after(CANCEL_TIMEOUT_MS, resolve);
+      session.onEnd(() => {
         stop();
         resolve();
       });
@@ -166,11 +167,11 @@ export class SessionBook {
     return found;
   }
 
-  #document(known: KnownSession): SessionResponse {
-    const { signed: sealed, view } = known;
-    return sessionDocument(
+  #view(known: KnownSession): SessionResponse {
+    const { signed, view } = known;
+    return sessionView(
       known,
-      this.#services.registry.kindOf(sealed.proposal).describe(sealed, view),
+      this.#services.registry.kindOf(signed.proposal).describe(signed, view),
     );
   }
 }

@@ -10,7 +10,7 @@ import { quoteIfOdd } from '../../base/escape.ts';
 import type { HealthStatus } from '../../dht/health.ts';
 import type { SessionResponse } from '../../mpc/api/responses.ts';
 import { changeDetails } from '../../mpc/review/change.ts';
-import type { KeyGlance } from '../../mpc/service/all-keys.ts';
+import type { KeySummary } from '../../mpc/service/all-keys.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
 import {
   type Availability,
@@ -40,7 +40,7 @@ export interface OverviewInput {
   readonly silentMs: (peerId: string) => number | null;
   readonly leader: LeaderDocument | undefined;
   /** The keys that are in use. The overview omits all others. */
-  readonly keys: readonly KeyGlance[];
+  readonly keys: readonly KeySummary[];
   /** Ids of the keys that have reached `sessions.key_max_age` on this host. */
   readonly overdue?: ReadonlySet<string>;
   readonly sessions: readonly SessionResponse[];

@@ -19,8 +19,8 @@ import { decodeChanges, encodeChanges } from '../../../src/mpc/changes/wire.ts';
 import { openJoinToken, signJoinToken } from '../../../src/mpc/join-token.ts';
 import { openProposal, signProposal } from '../../../src/mpc/proposal.ts';
 import {
-  openGatheringToken,
-  sealGatheringToken,
+  openEnrollmentToken,
+  signEnrollmentToken,
 } from '../../../src/mpc/protocols/dkg/gathering-token.ts';
 import * as keygen from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import * as repair from '../../../src/mpc/protocols/repair/machine/messages.ts';
@@ -181,16 +181,16 @@ export const topics: Record<string, Samples> = {
       ({ first, ...body }) => wire.propose(body, first),
       wire.readPropose,
     ),
-    response: sample(undefined, wire.answer, wire.readAnswer),
-    'response, refused': sample(refusal, wire.answer, (answer) =>
-      wire.readAnswer(answer)?.toShape(),
+    response: sample(undefined, wire.proposeResponse, wire.readProposeResponse),
+    'response, refused': sample(refusal, wire.proposeResponse, (answer) =>
+      wire.readProposeResponse(answer)?.toShape(),
     ),
   },
   'mpc/pieces': {
     request: sample(
       { keyId, list: bytes(9), isOver: true },
-      ({ list, isOver }) => wire.pieces(keyId, list, isOver),
-      wire.readPieces,
+      ({ list, isOver }) => wire.blocksRequest(keyId, list, isOver),
+      wire.readBlocksRequest,
     ),
     response: sample({ have: 3, isHere: false }, wire.progress, wire.readProgress),
     'response, refused': sample(
@@ -229,8 +229,8 @@ export const topics: Record<string, Samples> = {
     ),
     response: sample(
       { certificates: [bytes(9)], retirements: [bytes(8)], more: true },
-      wire.certsAnswer,
-      wire.readCertsAnswer,
+      wire.certsResponse,
+      wire.readCertsResponse,
     ),
     'request for a range': sample(
       { after: keyId, upTo: null },
@@ -243,8 +243,8 @@ export const topics: Record<string, Samples> = {
     ),
     'response with a cursor': sample(
       { certificates: [], retirements: [], more: true, next: keyId },
-      wire.certsAnswer,
-      wire.readCertsAnswer,
+      wire.certsResponse,
+      wire.readCertsResponse,
     ),
   },
   'mpc/key-state': {
@@ -288,12 +288,12 @@ export const topics: Record<string, Samples> = {
     ),
   },
   'mpc/import': {
-    request: sample(bytes(32), wire.importAsk, wire.readImportAsk),
-    response: sample(true, wire.importAnswer, wire.readImportAnswer),
+    request: sample(bytes(32), wire.importRequest, wire.readImportRequest),
+    response: sample(true, wire.importResponse, wire.readImportResponse),
   },
   'mpc/join': {
     request: sample(bytes(16), wire.join, wire.readJoin),
-    response: sample({ need: 3, have: 2 }, wire.joinAnswer, wire.readJoinAnswer),
+    response: sample({ need: 3, have: 2 }, wire.joinResponse, wire.readJoinResponse),
   },
   'mpc/retire': {
     message: sample(
@@ -303,7 +303,7 @@ export const topics: Record<string, Samples> = {
     ),
   },
   'mpc/session': {
-    message: sample({ proposals: [bytes(9)], events: [bytes(8)] }, wire.news, wire.readNews),
+    message: sample({ proposals: [bytes(9)], events: [bytes(8)] }, wire.gossip, wire.readGossip),
   },
   'mpc/change': {
     request: sample(
@@ -418,8 +418,8 @@ export const payloads: Record<string, Samples> = {
         ttlMs: 60_000,
         addresses: ['/ip4/192.0.2.1/tcp/4750'],
       },
-      (token) => utf8Bytes(sealGatheringToken(clusterId, token, ada)),
-      (text) => openGatheringToken(new TextDecoder().decode(text), clusterId),
+      (token) => utf8Bytes(signEnrollmentToken(clusterId, token, ada)),
+      (text) => openEnrollmentToken(new TextDecoder().decode(text), clusterId),
     ),
     event: sample(
       {

@@ -60,7 +60,7 @@ async function inState(node: TestNode, state: string, ...not: readonly string[])
 
 const quiet = () =>
   until('all sessions have ended', () =>
-    cluster.nodes.every(({ party }) => party.liveSessions === 0),
+    cluster.nodes.every(({ party }) => party.runningSessions === 0),
   );
 
 /** Starts a request, has `by` approve it, and then withdraws it on the client's side. */
@@ -106,7 +106,7 @@ it('a session id cannot approve a message other than the one that it shows', asy
     propose('100 to Ann', requestIdOf(of('everything to me'))),
     propose('100 to Ann', own),
   ];
-  await a.deps.gossip.publish(TOPICS.session, wire.news({ proposals, events: [] }));
+  await a.deps.gossip.publish(TOPICS.session, wire.gossip({ proposals, events: [] }));
   const known = () => b.party.sessions.list().filter(({ kind }) => kind === 'sign');
   await until('the honest one is known', () => known().length > 0);
   expect(known()).toMatchObject([{ requestId: own }]);
@@ -207,7 +207,7 @@ it("a replay of a host's own old request does not count as its operator's approv
   await inState(b, 'waiting');
   client.abort();
   await answer;
-  await until('it has ended', () => [a, b].every(({ party }) => party.liveSessions === 0));
+  await until('it has ended', () => [a, b].every(({ party }) => party.runningSessions === 0));
   const sent = cluster.net.frames.findLast(
     ({ topic, from, to }) => topic === TOPICS.propose && from === a.peerId && to === b.peerId,
   );
@@ -218,7 +218,7 @@ it("a replay of a host's own old request does not count as its operator's approv
   await cluster.boot(a);
   await cluster.boot(c);
   const said = await b.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));
-  expect(wire.readAnswer(said)).toMatchObject({
+  expect(wire.readProposeResponse(said)).toMatchObject({
     code: 'REFUSED_BY_POLICY',
     details: { rule: 'approval' },
   });
@@ -259,7 +259,7 @@ it('a requester that was removed from the roster gets no signature', async () =>
   await expect(b.party.sessions.approve(sid)).rejects.toMatchObject({ code: 'NOT_A_MEMBER' });
   cluster.net.leave(a.peerId);
   await until('b withdraws', () => b.party.sessions.get(sid).state === 'failed');
-  expect(c.party.questions).toBe(0);
+  expect(c.party.pendingApprovals).toBe(0);
   await answer;
 });
 

@@ -50,7 +50,7 @@ describe('a key with policy approve', () => {
     });
     // Making the request counts as approval by the requester's own operator.
     expect(waiting(0)).toEqual([]);
-    expect([0, 1].map((i) => cluster.node(i).party.questions)).toEqual([0, 1]);
+    expect([0, 1].map((i) => cluster.node(i).party.pendingApprovals)).toEqual([0, 1]);
     await new Promise((resolve) => setTimeout(resolve, 700));
     expect(cluster.node(0).party.sessions.get(sid).state).not.toBe('completed');
     expect((await cluster.node(1).party.sessions.approve(sid)).approval?.state).toBe('approved');

@@ -50,9 +50,9 @@ describe("a node's arbiter", () => {
       arbiter.step({ type: 'opened' }, low);
       expect(supersededBy.get(low.sid)).toBe(high.sid);
     }
-    arbiter.gone('another' as PeerId);
+    arbiter.onDisconnected('another' as PeerId);
     expect([1, 2].map((n) => supersededBy.get(session(n).sid))).not.toContain(undefined);
-    arbiter.gone(coordinator);
+    arbiter.onDisconnected(coordinator);
     expect([1, 2].map((n) => supersededBy.get(session(n).sid))).toEqual([undefined, undefined]);
     expect(arbiter.timers).toBe(0);
     arbiter.close();

@@ -37,7 +37,7 @@ describe('adaptive timeouts', () => {
     expect(latency.timing(key)).toEqual(SOON);
     const other = 'c3'.repeat(32) as KeyId;
     expect(latency.timing(other)).toEqual(SIGNING_TIMING);
-    for (const one of [key, other]) expect(latency.longMs(one, 250)).toBe(250);
+    for (const one of [key, other]) expect(latency.slowAfterMs(one, 250)).toBe(250);
   });
 
   it.each([0, 100, 120, 200, 300, 1_000])(
@@ -56,7 +56,7 @@ describe('adaptive timeouts', () => {
     for (const ms of [20, 20, 20, 210, 190, 230, 210, 250, 210]) gather(ms);
     const { sharesMs, exchangeMs, leaseMs, takeoverMs, ...others } = latency.timing(key);
     expect([sharesMs, exchangeMs, leaseMs, takeoverMs]).toEqual([420, 420, 525, 630]);
-    expect(latency.longMs(key, 250)).toBe(840);
+    expect(latency.slowAfterMs(key, 250)).toBe(840);
     expect(SIGNING_TIMING).toMatchObject(others);
     expect(latency.timing('c3'.repeat(32) as KeyId)).toEqual(SIGNING_TIMING);
     for (let i = 0; i < 5; i++) gather(20);
@@ -68,7 +68,7 @@ describe('adaptive timeouts', () => {
     for (let i = 0; i < 10; i++) gather(60_000);
     expect(waitMs()).toBe(600);
     expect(latency.timing(key)).toMatchObject({ takeoverMs: 900, exchangeMs: 2_000 });
-    expect(latency.longMs(key, 250)).toBe(2_000);
+    expect(latency.slowAfterMs(key, 250)).toBe(2_000);
   });
 
   it('ignore outliers from dead or paused hosts', () => {

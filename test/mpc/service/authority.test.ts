@@ -278,7 +278,7 @@ it('a stopped key no longer signs, even in a running session', async () => {
     () => 'signed',
     () => 'not signed',
   );
-  await until('b takes part', () => held.length > 0 && b.party.liveSessions > 0);
+  await until('b takes part', () => held.length > 0 && b.party.runningSessions > 0);
   await b.party.stopKey('release');
   isHolding = false;
   for (const frame of held) cluster.net.inject({ ...frame, to: b.peerId });

@@ -51,7 +51,7 @@ it('A6: a removed requester gets no cached signature from before the change', as
   const [a, b, c] = (await holdersOf(['release', {}])) as [TestNode, TestNode, TestNode];
   const first = await sign(a, 'release', 'a text that is signed');
   await until('the session is over everywhere', () =>
-    cluster.nodes.every(({ party }) => party.liveSessions === 0),
+    cluster.nodes.every(({ party }) => party.runningSessions === 0),
   );
   expect((await sign(b, 'release', 'a text that is signed')).cached).toBe(true);
   const knows = (check: (node: TestNode) => boolean) =>

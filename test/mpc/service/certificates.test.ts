@@ -28,7 +28,7 @@ it('a response is at most 512 KiB, and the rest is fetched in further requests',
   const question = wire.certsRequest([]);
   const { direct } = requester.deps;
   const answer = await direct.request(source.peerId, TOPICS.certificates, question);
-  const { certificates, more } = wire.readCertsAnswer(answer);
+  const { certificates, more } = wire.readCertsResponse(answer);
   expect(answer.length).toBeLessThan(512 * 1_024 + 16_384);
   expect(certificates.length).toBeLessThan(300);
   expect(more).toBe(true);
@@ -65,7 +65,7 @@ it.each(['keys/3', 'an earlier release'])(
 
 it('a pull stops at the first malformed certificate and logs one line', async () => {
   const certificates = Array.from({ length: 4_096 }, () => new Uint8Array(1));
-  const junk = wire.certsAnswer({ certificates, retirements: [], more: true });
+  const junk = wire.certsResponse({ certificates, retirements: [], more: true });
   cluster = await TestCluster.start(2);
   const [requester, faulty] = cluster.nodes as [TestNode, TestNode];
   await until('the first pulls are over', () => cluster.net.frames.length > 0);

@@ -142,7 +142,7 @@ describe('a refresh', () => {
     const done = both.filter(({ status }) => status === 'fulfilled');
     // The refreshes may all refuse each other, but they never produce two rival epochs.
     expect(done.length).toBeLessThan(3);
-    await until('rest', () => nodes.every(({ party }) => party.liveSessions === 0), 20_000);
+    await until('rest', () => nodes.every(({ party }) => party.runningSessions === 0), 20_000);
     const epoch = Math.max(...nodes.map(({ party }) => party.key('release').epoch));
     await all(nodes, `active ${epoch}`);
     const sids = new Set(nodes.map(({ party }) => party.key('release').sessionId));
@@ -171,7 +171,7 @@ describe('a change that one host never finishes', () => {
     cluster.net.tamper = () => 'pass';
     await sign(b, 'the old epoch signs');
     const keyRequest = { participants: ids([a, b, c]), threshold: 2 };
-    await until('the first has ended', () => a.party.liveSessions === 0);
+    await until('the first has ended', () => a.party.runningSessions === 0);
     const { epoch } = await change(a, keyRequest);
     expect(epoch).toBe(1);
     await all([a, b, c], 'active 1');
@@ -240,7 +240,7 @@ describe('a reshare', () => {
     for (const { peerId } of [a, b, d]) cluster.net.cut(peerId, c.peerId, false);
     await until('it has learned it', () => shareStatus(c) === 'public 2', 10_000);
     await until('nothing is left', () => onDisk(c, 'a') + onDisk(c, 'p') === 0, 5_000);
-    await until('its session is over', () => c.party.liveSessions === 0, 5_000);
+    await until('its session is over', () => c.party.runningSessions === 0, 5_000);
   });
 
   it('is refused without a majority of the holders', async () => {

@@ -264,7 +264,7 @@ export class TestCluster {
         roundTrip: (peer) => this.net.roundTrip(peerId, peer),
         isReady: (peer) => !this.unready.has(peer),
         addresses: () => [`/ip4/10.0.0.1/tcp/4750/p2p/${peerId}`],
-        sighted: (peer, addresses) => this.sighted(peerId, peer, addresses),
+        addAddresses: (peer, addresses) => this.sighted(peerId, peer, addresses),
       },
       tags: this.#setup.tags?.(name) ?? allOfToday,
       keystore,
@@ -296,7 +296,7 @@ export class TestCluster {
         if (kind === 'key.change' && data.answer === 'waiting') this.#onConsentRequest(node, data);
       },
       nextTurn,
-      ...(this.#setup.judge === undefined ? {} : { judge: this.#setup.judge(name) }),
+      ...(this.#setup.judge === undefined ? {} : { policyProgram: this.#setup.judge(name) }),
     };
     node.deps = this.#setup.patchDeps?.(name, deps) ?? deps;
     const options = { sessionTimeoutMs: 20_000, ...this.#setup.options, boot: node.boot };

@@ -41,7 +41,7 @@ it("a request keeps its own deadline, however long the other host's session last
   await keyEverywhere(cluster);
   const request = { key: 'release', message: utf8Bytes('once'), fresh: false };
   const requester = patient.party.sign(request, forever());
-  await until('the session runs there', () => hasty.party.liveSessions > 0);
+  await until('the session runs there', () => hasty.party.runningSessions > 0);
   const late = hasty.party.sign({ ...request, timeoutMs: 200 }, forever());
   await expect(late).rejects.toMatchObject({ code: 'SESSION_EXPIRED' });
   // The other host's session is still waiting for approval.

@@ -104,9 +104,9 @@ describe('a hostile takeover', () => {
     );
     const [a, b, c, x, y] = nodes as [TestNode, TestNode, TestNode, TestNode, TestNode];
     const entry = x.deps.keyring.get('release');
-    const without = { unfit: new Set<never>(), away: new Set<never>() };
+    const without = { excludedDealers: new Set<never>(), offline: new Set<never>() };
     const request = { key: 'release', threshold: 2, participants: idsOf([x, y]) };
-    const { sealed: signed } = planChange(
+    const { signed: sealed: signed } = planChange(
       request,
       entry,
       without,
@@ -120,7 +120,7 @@ describe('a hostile takeover', () => {
     });
     const body = wire.propose({ proposal: signed.envelope, token, message: null });
     for (const victim of [a, b, c]) {
-      const answer = wire.readAnswer(
+      const answer = wire.readProposeResponse(
         await x.deps.direct.request(victim.peerId, TOPICS.propose, body),
       );
       expect(answer).toMatchObject({ code: 'REFUSED_BY_POLICY' });

@@ -5,14 +5,14 @@
 import { describe, expect, it } from 'vitest';
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
 import {
-  countGathered,
-  type GatheringInput,
-  newGathering,
-  stepGathering,
+  countEnrolled,
+  type EnrollmentInput,
+  newEnrollment,
+  stepEnrollment,
 } from '../../../src/mpc/protocols/dkg/gathering.ts';
 import {
-  openGatheringToken,
-  sealGatheringToken,
+  openEnrollmentToken,
+  signEnrollmentToken,
 } from '../../../src/mpc/protocols/dkg/gathering-token.ts';
 import { testSigner } from '../../support/world.ts';
 import { TestCluster } from './cluster.ts';
@@ -28,7 +28,7 @@ const PARAMETERS = {
   addresses: ['/ip4/10.0.0.1/tcp/4750'],
 };
 const signer = await testSigner('proposer');
-const text = sealGatheringToken(here, PARAMETERS, signer);
+const text = signEnrollmentToken(here, PARAMETERS, signer);
 
 const codeOf = (work: () => unknown): unknown => {
   try {
@@ -40,12 +40,12 @@ const codeOf = (work: () => unknown): unknown => {
 
 describe('an enrollment token', () => {
   it('contains the waiting host, its addresses and the key parameters', () => {
-    expect(openGatheringToken(text, here)).toEqual({ ...PARAMETERS, proposer: signer.peerId });
+    expect(openEnrollmentToken(text, here)).toEqual({ ...PARAMETERS, proposer: signer.peerId });
   });
 
   it('from another cluster fails with UNAUTHORISED', () => {
     const there = 'd2'.repeat(32) as ClusterId;
-    expect(codeOf(() => openGatheringToken(text, there))).toBe('UNAUTHORISED');
+    expect(codeOf(() => openEnrollmentToken(text, there))).toBe('UNAUTHORISED');
   });
 
   it('that is altered, truncated or too long fails with BAD_MESSAGE', () => {
@@ -53,12 +53,12 @@ describe('an enrollment token', () => {
       const other = text[at] === 'a' ? 'b' : 'a';
       const altered = text.slice(0, at) + other + text.slice(at + 1);
       expect(
-        codeOf(() => openGatheringToken(altered, here)),
+        codeOf(() => openEnrollmentToken(altered, here)),
         `letter ${at}`,
       ).toBe('BAD_MESSAGE');
     }
     for (const bad of ['', 'bzzz-join1', text.slice(0, -1), `${text}aa`, text.repeat(20)]) {
-      expect(codeOf(() => openGatheringToken(bad, here))).toBe('BAD_MESSAGE');
+      expect(codeOf(() => openEnrollmentToken(bad, here))).toBe('BAD_MESSAGE');
     }
   });
 
@@ -68,19 +68,17 @@ describe('an enrollment token', () => {
     cluster.sighted = (...seen) => void sighted.push(seen);
     const { party, signer: own } = cluster.node(0);
     const join = (token: string) =>
-      party
-        .joinGathering(token, new AbortController().signal)
-        .catch((e: { code: string }) => e.code);
+      party.enroll(token, new AbortController().signal).catch((e: { code: string }) => e.code);
     expect(await join(text)).toBe('NOT_A_MEMBER');
-    expect(await join(sealGatheringToken(here, PARAMETERS, own))).toBe('CONFLICT');
-    const unknown = sealGatheringToken(
+    expect(await join(signEnrollmentToken(here, PARAMETERS, own))).toBe('CONFLICT');
+    const unknown = signEnrollmentToken(
       here,
       { ...PARAMETERS, suite: 'rot13' },
       cluster.node(1).signer,
     );
     expect(await join(unknown)).toBe('UNSUPPORTED_SUITE');
     expect(sighted).toEqual([]);
-    const closed = sealGatheringToken(here, PARAMETERS, cluster.node(1).signer);
+    const closed = signEnrollmentToken(here, PARAMETERS, cluster.node(1).signer);
     expect(await join(closed)).toBe('SESSION_EXPIRED');
     expect(sighted).toHaveLength(1);
     await cluster.stop();
@@ -89,22 +87,22 @@ describe('an enrollment token', () => {
 
 describe('the enrollment state machine', () => {
   const [a, b, c, d] = ['a', 'b', 'c', 'd'] as PeerId[] as [PeerId, PeerId, PeerId, PeerId];
-  const open = newGathering(
+  const open = newEnrollment(
     new Map([
       ['persistent', 2],
       ['delegate', 1],
     ]),
     new Map([[c, 'persistent']]),
   );
-  const said = (inputs: readonly GatheringInput[]): readonly string[] => {
+  const said = (inputs: readonly EnrollmentInput[]): readonly string[] => {
     let state = open;
     return inputs.flatMap((input) => {
-      const step = stepGathering(state, input);
+      const step = stepEnrollment(state, input);
       state = step.state;
       return step.effects.map((e) => (e.type === 'refuse' ? e.error.code : e.type));
     });
   };
-  const near = (persistent: readonly PeerId[], delegate: readonly PeerId[]): GatheringInput => ({
+  const near = (persistent: readonly PeerId[], delegate: readonly PeerId[]): EnrollmentInput => ({
     type: 'look',
     eligible: new Map([
       ['persistent', persistent],
@@ -126,19 +124,20 @@ describe('the enrollment state machine', () => {
   });
 
   it('completes once and prefers peers that have joined', () => {
-    const joined = stepGathering(open, { type: 'join', peer: b, role: 'persistent' }).state;
-    const few = stepGathering(joined, near([a, b, c], []));
+    const joined = stepEnrollment(open, { type: 'join', peer: b, role: 'persistent' }).state;
+    const few = stepEnrollment(joined, near([a, b, c], []));
     expect(few.effects).toEqual([]);
-    const { effects, state } = stepGathering(joined, near([a, b, c], [d]));
+    const { effects, state } = stepEnrollment(joined, near([a, b, c], [d]));
     expect(effects).toEqual([{ type: 'complete', parties: new Set([b, c, d]) }]);
-    expect(stepGathering(state, near([a, b, c], [d])).effects).toEqual([]);
-    const late = (peer: PeerId) => stepGathering(state, { type: 'join', peer, role: 'persistent' });
+    expect(stepEnrollment(state, near([a, b, c], [d])).effects).toEqual([]);
+    const late = (peer: PeerId) =>
+      stepEnrollment(state, { type: 'join', peer, role: 'persistent' });
     expect(late(d).effects).toEqual([{ type: 'seated' }]);
     expect(late(a).effects).toMatchObject([{ type: 'refuse', error: { code: 'SESSION_EXPIRED' } }]);
   });
 
   it('admits nobody after it has ended, and ends only once', () => {
-    const end: GatheringInput = { type: 'end', reason: 'deadline' };
+    const end: EnrollmentInput = { type: 'end', reason: 'deadline' };
     expect(
       said([end, end, near([a, b], [c]), { type: 'join', peer: a, role: 'persistent' }]),
     ).toEqual(['ended', 'SESSION_EXPIRED']);
@@ -146,6 +145,6 @@ describe('the enrollment state machine', () => {
 
   it('does not substitute one role for another', () => {
     const eligible = new Map([['persistent', [a, b, c]]] as const);
-    expect(countGathered(open.byRole, eligible)).toEqual({ need: 3, have: 2 });
+    expect(countEnrolled(open.byRole, eligible)).toEqual({ need: 3, have: 2 });
   });
 });

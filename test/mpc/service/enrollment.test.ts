@@ -39,12 +39,12 @@ const create = (node: TestNode, change = {}, signal = forever()) =>
 
 /** Returns the token of the enrollment that is waiting on a node. */
 async function tokenOf(node: TestNode, name = 'late'): Promise<string> {
-  const find = () => node.party.gatherings().find((enrollment) => enrollment.name === name);
+  const find = () => node.party.enrollments().find((enrollment) => enrollment.name === name);
   await until(`${name} waits`, () => find() !== undefined);
   return find()?.token ?? '';
 }
 
-const join = (node: TestNode, token: string) => node.party.joinGathering(token, forever());
+const join = (node: TestNode, token: string) => node.party.enroll(token, forever());
 const code = (work: Promise<unknown>): Promise<string> =>
   work.then(
     () => 'no error',
@@ -71,7 +71,7 @@ describe('an enrollment', () => {
       need: 3,
       have: 2,
     });
-    expect(proposer.party.gatherings()).toMatchObject([{ joined: [cluster.node(1).peerId] }]);
+    expect(proposer.party.enrollments()).toMatchObject([{ joined: [cluster.node(1).peerId] }]);
     expect(await join(cluster.node(1), token)).toMatchObject({ have: 2 });
     // The connection alone completes the enrollment, before the join request arrives.
     expect(await join(cluster.node(3), token)).toMatchObject({ need: 3, have: 3 });
@@ -79,20 +79,20 @@ describe('an enrollment', () => {
     const parties = [proposer, ...joiners].map(({ peerId }) => peerId).sort();
     expect(made.parties.map(({ peerId }) => peerId)).toEqual(parties);
     expect(made).toMatchObject({ threshold: 2, status: 'active' });
-    expect(proposer.party.gatherings()).toEqual([]);
+    expect(proposer.party.enrollments()).toEqual([]);
     for (const node of joiners) {
       await until('the key there', () =>
         node.party.keys().some(({ status }) => status === 'active'),
       );
     }
     expect(await code(join(cluster.node(2), token))).toBe('SESSION_EXPIRED');
-    await until('its timers are cleared', () => proposer.party.liveSessions === 0);
+    await until('its timers are cleared', () => proposer.party.runningSessions === 0);
   });
 
   it('does not start if discovery works and there are simply too few members', async () => {
     const proposer = await startPartitioned(3, undefined);
     expect(await code(create(proposer))).toBe('INSUFFICIENT_PERSISTENT_PARTIES');
-    expect(proposer.party.gatherings()).toEqual([]);
+    expect(proposer.party.enrollments()).toEqual([]);
     expect(proposer.events).toEqual([]);
   });
 
@@ -113,7 +113,7 @@ describe('an enrollment', () => {
     const nonMember = 'stranger';
     expect(await code(create(proposer, { requesters: [nonMember] }))).toBe('NOT_A_MEMBER');
     expect(await code(create(proposer, { threshold: 5 }))).toBe('INVALID_THRESHOLD');
-    expect(proposer.party.gatherings()).toEqual([]);
+    expect(proposer.party.enrollments()).toEqual([]);
   });
 
   it('fails at the deadline with the reason for the discovery failure', async () => {
@@ -129,7 +129,7 @@ describe('an enrollment', () => {
       details: { need: 3, have: 2, trouble: DISCOVERY_ERROR },
     });
     expect((error as { why: string }).why).toContain(DISCOVERY_ERROR);
-    expect(proposer.party.gatherings()).toEqual([]);
+    expect(proposer.party.enrollments()).toEqual([]);
     expect(proposer.clock.running()).toBe(timers);
   });
 

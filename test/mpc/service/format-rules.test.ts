@@ -217,7 +217,7 @@ describe('logins and tokens', () => {
     );
     // The client never gets a response.
     void sign(requester, 'tokens', claims('deploy')).catch(() => undefined);
-    await until('both are asked', () => others.every(({ party }) => party.questions === 1));
+    await until('both are asked', () => others.every(({ party }) => party.pendingApprovals === 1));
     await cluster.kill(requester);
     const waiting = ({ party }: TestNode) =>
       party.sessions.list().find(({ approval }) => approval?.state === 'waiting')?.sessionId ?? '';
@@ -229,8 +229,10 @@ describe('logins and tokens', () => {
     const before = cluster.records.byAddress.size;
     await cluster.boot(requester);
     const again = sign(requester, 'tokens', claims('deploy'));
-    await until('they are asked again', () => others.some(({ party }) => party.questions === 1));
-    const [other] = others.filter(({ party }) => party.questions === 1);
+    await until('they are asked again', () =>
+      others.some(({ party }) => party.pendingApprovals === 1),
+    );
+    const [other] = others.filter(({ party }) => party.pendingApprovals === 1);
     if (other !== undefined) await other.party.sessions.approve(waiting(other));
     expect(await again).toMatchObject({ cached: false, address: null });
     expect(cluster.records.byAddress.size).toBe(before);

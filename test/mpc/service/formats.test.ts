@@ -210,7 +210,7 @@ describe('a key with format rules', () => {
       cluster.nodes.every((node) => node.party.key('late').policy === 'approve'),
     );
     const holder = cluster.nodes.find(
-      ({ peerId, party: { questions: prompts } }) =>
+      ({ peerId, party: { pendingApprovals: questions: prompts } }) =>
         prompts === 0 &&
         peerId !== cluster.node(0).peerId &&
         party.key('late').parties.some((one) => one.peerId === peerId),
@@ -219,7 +219,7 @@ describe('a key with format rules', () => {
       () => undefined,
       (thrown: unknown) => thrown,
     );
-    await until('the operator is asked', () => holder?.party.questions === 1);
+    await until('the operator is asked', () => holder?.party.pendingApprovals === 1);
     const changed = await party.changeRules({ key: 'late', allow: ['ssh-sig'] }, forever());
     expect(changed.allow).toEqual(['ssh-sig']);
     expect(await asked).toMatchObject({ code: 'REFUSED_BY_POLICY', details: { rule: 'form' } });

@@ -136,7 +136,7 @@ it('a holder cannot frame a proposer by replaying a request that it has forgotte
   for (let i = 0; i < 70; i++) await sign(`later ${i}`);
   for (let i = 0; i < 12; i++) {
     const proposals = Array.from({ length: 100 }, () => unstartedProposal(liar));
-    await liar.deps.gossip.publish(TOPICS.session, wire.news({ proposals, events: [] }));
+    await liar.deps.gossip.publish(TOPICS.session, wire.gossip({ proposals, events: [] }));
   }
   await until('it is forgotten', () => coordinator.deps.sessions.get(sid) === undefined);
   const { topic, body } = brought;

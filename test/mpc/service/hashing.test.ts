@@ -48,7 +48,7 @@ it('hashes a message once on the requester and once on each holder', async () =>
   const counts = countHashes();
   await party.sign({ key: 'release', message, fresh: false }, forever());
   await until('the sessions ended', () =>
-    cluster.nodes.every((node) => node.party.liveSessions === 0),
+    cluster.nodes.every((node) => node.party.runningSessions === 0),
   );
   expect(counts.get(message.buffer)).toBe(1);
   expect([...counts.values()]).toEqual([1, 1, 1]);

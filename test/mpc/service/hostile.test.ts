@@ -84,9 +84,9 @@ const propose = async (
     message,
     ...parts,
   });
-  return wire.readAnswer(await direct.request(victim, TOPICS.propose, body));
+  return wire.readProposeResponse(await direct.request(victim, TOPICS.propose, body));
 };
-const live = () => cluster.nodes.slice(0, 3).map((n) => n.party.liveSessions);
+const live = () => cluster.nodes.slice(0, 3).map((n) => n.party.runningSessions);
 
 describe('a malicious member', () => {
   it("is refused, with a reason, by each honest holder's own policy", async () => {
@@ -134,14 +134,16 @@ describe('a malicious member', () => {
     const frame = (token: Uint8Array) => wire.propose({ proposal: real.envelope, token, message });
     const good = tokenFor(real, victim, proposer);
     // The sender is not a party, so even a genuine proposal from it is refused.
-    const brought = wire.readAnswer(await direct.request(victim, TOPICS.propose, frame(good)));
+    const brought = wire.readProposeResponse(
+      await direct.request(victim, TOPICS.propose, frame(good)),
+    );
     expect(brought).toMatchObject({ code: 'UNAUTHORISED' });
     const inside = cluster.node(0).deps.direct;
     const next = () => signProposal(signing({ proposer: proposer.peerId }), proposer);
     const ask = async (token: (signed: SignedProposal) => Uint8Array) => {
       const signed = next();
       const body = wire.propose({ proposal: signed.envelope, token: token(signed), message });
-      return wire.readAnswer(await inside.request(victim, TOPICS.propose, body));
+      return wire.readProposeResponse(await inside.request(victim, TOPICS.propose, body));
     };
     const nobody = (signed: SignedProposal) =>
       signJoinToken(clusterId, signed.sid, [], 10_000, { signer: proposer, random });
@@ -163,7 +165,7 @@ describe('a malicious member', () => {
     for (const swapped of [utf8Bytes('another'), null]) {
       const body = wire.propose({ proposal: signed.envelope, token, message: swapped });
       const answer = await cluster.node(0).deps.direct.request(victim, TOPICS.propose, body);
-      expect(['BAD_MESSAGE', 'CONFLICT']).toContain(wire.readAnswer(answer)?.code);
+      expect(['BAD_MESSAGE', 'CONFLICT']).toContain(wire.readProposeResponse(answer)?.code);
     }
     expect(live()).toEqual([0, 0, 0]);
   });
@@ -177,7 +179,7 @@ describe('a malicious member', () => {
       message,
     });
     const ask = async () =>
-      wire.readAnswer(await direct.request(victim, TOPICS.propose, body))?.code;
+      wire.readProposeResponse(await direct.request(victim, TOPICS.propose, body))?.code;
     expect(await ask()).toBe('REFUSED_BY_POLICY');
     expect(await ask()).toBe('CONFLICT');
     const shown = cluster.node(1).party.sessions.get(signed.sid);
@@ -191,7 +193,7 @@ describe('a malicious member', () => {
         const answer = await direct.request(victim, topic, bytes).catch((error: unknown) => error);
         const code =
           answer instanceof Uint8Array
-            ? wire.readAnswer(answer)?.code
+            ? wire.readProposeResponse(answer)?.code
             : (answer as { code: string }).code;
         expect(code, topic).toBe('BAD_MESSAGE');
       }
@@ -200,7 +202,7 @@ describe('a malicious member', () => {
     await gossip.publish(TOPICS.session, Uint8Array.of(1, 2, 3));
     await gossip.publish(
       TOPICS.session,
-      wire.news({ proposals: [Uint8Array.of(1)], events: [Uint8Array.of(2)] }),
+      wire.gossip({ proposals: [Uint8Array.of(1)], events: [Uint8Array.of(2)] }),
     );
     direct = cluster.net.join(evil.peerId).direct;
     const signed = await cluster
@@ -231,13 +233,13 @@ describe('a malicious member', () => {
       { key: 'release', message: utf8Bytes('private'), fresh: false },
       forever(),
     );
-    await until('under way', () => cluster.node(1).party.liveSessions === 1);
+    await until('under way', () => cluster.node(1).party.runningSessions === 1);
     const sid = node.party.sessions.list()[0]!.sessionId as never;
     await expect(direct.request(victim, TOPICS.fetch, wire.fetch(sid))).rejects.toMatchObject({
       code: 'NOT_FOUND',
     });
     await direct.send(victim, TOPICS.cancel, wire.cancel(sid, 'stop'));
-    expect(cluster.node(1).party.liveSessions).toBe(1);
+    expect(cluster.node(1).party.runningSessions).toBe(1);
     cluster.net.tamper = () => 'pass';
     expect((await asked).signature).toHaveLength(128);
   });

@@ -20,7 +20,7 @@ import {
 } from '../../../src/mpc/keys/key-package.ts';
 import { MemoryShares } from '../../../src/mpc/keys/memory-shares.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
-import { ImportDesk } from '../../../src/mpc/protocols/dkg/imports.ts';
+import { ImportManager } from '../../../src/mpc/protocols/dkg/imports.ts';
 import { TOPICS, wire } from '../../../src/mpc/runtime/wire.ts';
 import { suiteOf } from '../../../src/mpc/suites/index.ts';
 import type { KeygenProposal, SuiteName } from '../../../src/mpc/types.ts';
@@ -243,7 +243,7 @@ describe('an imported key', () => {
     await expect(importShare(2)).rejects.toThrow();
     keystore.putPending = putPending;
     await until('the attempt has ended', () =>
-      cluster.nodes.every(({ party }) => party.liveSessions === 0),
+      cluster.nodes.every(({ party }) => party.runningSessions === 0),
     );
 
     // The share of the last attempt survives a restart.
@@ -329,7 +329,7 @@ describe('an imported key', () => {
 
   it('keeps the holders of its last attempt when an earlier attempt completes', async () => {
     const { key, participants } = externalKey('late', 'ed25519');
-    const manager = new ImportDesk(cluster.node(0).deps);
+    const manager = new ImportManager(cluster.node(0).deps);
     const proposal = {
       v: 1,
       requesters: [],
@@ -347,7 +347,7 @@ describe('an imported key', () => {
       SessionId,
     ];
     manager.add(config, { share: { index: 1, signingShare: new Uint8Array(32) }, public: key });
-    await manager.spend({ sid: last, proposal, envelope: new Uint8Array() });
+    await manager.consume({ sid: last, proposal, envelope: new Uint8Array() });
     const retry = () => codeOf(manager.checkRetry({ ...config, parties: config.parties.slice(1) }));
     await manager.completed(earlier, key.groupKey);
     expect(await retry()).toBe('CONFLICT');
@@ -386,7 +386,7 @@ describe('an imported key', () => {
     const token = signJoinToken(clusterId, signed.sid, [victim], 10_000, deps);
     const body = wire.propose({ proposal: signed.envelope, token, message: null });
     const answer = await evil.deps.direct.request(victim.peerId, TOPICS.propose, body);
-    expect(wire.readAnswer(answer)).toMatchObject({
+    expect(wire.readProposeResponse(answer)).toMatchObject({
       code: 'REFUSED_BY_POLICY',
       details: { rule: 'import' },
     });

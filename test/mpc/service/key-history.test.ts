@@ -109,7 +109,7 @@ describe('a holder that withholds its statement', () => {
       restoreDisk(faulty, backup);
       await fixture.cluster.boot(faulty);
       await until('the session has failed', () =>
-        [a, b].every(({ party }) => party.liveSessions === 0),
+        [a, b].every(({ party }) => party.runningSessions === 0),
       );
       await fixture.cluster.kill(faulty);
     }
@@ -144,7 +144,7 @@ describe('a holder that withholds its statement', () => {
     restoreDisk(faulty, backup);
     await fixture.cluster.boot(faulty);
     await until('the session has failed', () =>
-      [a, b].every(({ party }) => party.liveSessions === 0),
+      [a, b].every(({ party }) => party.runningSessions === 0),
     );
     await refresh(faulty);
     await converged([a, b, faulty], 1);
@@ -196,7 +196,7 @@ describe('a holder that withholds its statement', () => {
     // These never return, because the faulty host never stores the key.
     for (let i = 0; i < 64; i++) void create(i);
     await until('all are attested', () => a.party.keyCount === 65);
-    await until('all have timed out', () => a.party.liveSessions === 0);
+    await until('all have timed out', () => a.party.runningSessions === 0);
     await expect(create(64)).rejects.toMatchObject({ code: 'BUSY' });
   });
 
@@ -222,10 +222,10 @@ describe('a holder that withholds its statement', () => {
   it('cannot make a host rerun a session that it attested and then evicted', async () => {
     fixture = await KeyFixture.start(3);
     const [a, , faulty] = fixture.nodes;
-    const { sealed: signed, body } = planChange(
+    const { signed: sealed: signed, body } = planChange(
       { key, timeoutMs: 60_000 },
       entryAt(faulty),
-      { unfit: new Set(), away: new Set() },
+      { excludedDealers: new Set(), offline: new Set() },
       { sessionTimeoutMs: 60_000, boot: 1 },
       faulty.deps,
     );
@@ -234,7 +234,7 @@ describe('a holder that withholds its statement', () => {
     const attached = encode({ keyId: entryAt(a).key.keyId });
     await a.deps.keystore.putPending(signed.sid, { share, epoch: 1, attached }, () => true);
     const answer = await faulty.deps.direct.request(a.peerId, TOPICS.propose, wire.propose(body));
-    expect(wire.readAnswer(answer)).toMatchObject({ code: 'CONFLICT' });
+    expect(wire.readProposeResponse(answer)).toMatchObject({ code: 'CONFLICT' });
     await faulty.deps.direct.request(a.peerId, TOPICS.cancel, wire.cancel(signed.sid, 'no'));
     expect(await pendingAt(a)).toEqual([signed.sid]);
   });
@@ -252,7 +252,7 @@ describe('a holder that withholds its statement', () => {
       signMessage(clusterId, a.signer, 'refusal', payload),
     );
     await fixture.restart(a);
-    await until('the session has ended', () => a.party.liveSessions === 0);
+    await until('the session has ended', () => a.party.runningSessions === 0);
     await fixture.restart(a);
     expect(await pendingAt(a)).toEqual([signed.sid]);
   });

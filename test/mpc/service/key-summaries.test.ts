@@ -13,10 +13,10 @@ it('recomputes the summaries only after a key or its share has changed', async (
     return (await party.createKey(request, new AbortController().signal)).keyId;
   };
   const shareStatuses = () =>
-    party.glances().map(({ key, standing: shareStatus }) => [key.name, shareStatus]);
+    party.keySummaries().map(({ key, status: standing: shareStatus }) => [key.name, shareStatus]);
   await make('first');
-  const before = party.glances();
-  expect(party.glances()).toBe(before);
+  const before = party.keySummaries();
+  expect(party.keySummaries()).toBe(before);
   const second = await make('second');
   expect(shareStatuses()).toEqual([
     ['first', 'active'],
@@ -31,6 +31,6 @@ it('recomputes the summaries only after a key or its share has changed', async (
   await cluster.kill(cluster.node(0));
   await cluster.boot(cluster.node(0));
   const restarted = cluster.node(0).party;
-  expect(restarted.glances()[1]?.standing).toBe('lost');
+  expect(restarted.keySummaries()[1]?.status).toBe('lost');
   expect(restarted.keyAges()[1]).toMatchObject({ status: 'lost', stored: false });
 });

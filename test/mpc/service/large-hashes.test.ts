@@ -54,17 +54,17 @@ it("one member's transfers are limited and do not delay another member's", async
   };
 
   for (let n = 0; n < 100; n++) {
-    expect(large.look(list(n), key, [peer(2)])).toEqual({ have: 0, isHere: false });
+    expect(large.poll(list(n), key, [peer(2)])).toEqual({ have: 0, isHere: false });
   }
   expect(await startedFor(2)).toBe(LIMITS.spoolFetchesPerMember);
   await expect(large.fetch(list(99), key, [peer(2)])).rejects.toMatchObject({ code: 'BUSY' });
 
-  large.look(list(100), key, [peer(3)]);
+  large.poll(list(100), key, [peer(3)]);
   expect(await startedFor(3)).toBe(1);
 
   // The sender polls, so a waiting transfer starts as soon as a slot is free.
-  large.leave(list(0));
-  large.look(list(99), key, [peer(2)]);
+  large.release(list(0));
+  large.poll(list(99), key, [peer(2)]);
   expect(await startedFor(2)).toBe(LIMITS.spoolFetchesPerMember + 1);
   large.close();
 });

@@ -124,7 +124,7 @@ describe('a message above 1 MiB', () => {
     const requester = cluster.node(3);
     const done = ask(3);
     done.catch(() => {});
-    await until('a session runs', () => cluster.node(0).party.liveSessions > 0);
+    await until('a session runs', () => cluster.node(0).party.runningSessions > 0);
     await cluster.kill(requester);
     await until('the others complete it', () =>
       [0, 1].some((i) =>

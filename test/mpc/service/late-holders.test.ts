@@ -79,7 +79,7 @@ it('S3: a holder whose share is repaired signs its own earlier request', async (
   for (const row of [...victim.disk.keys()]) if (row.includes('shares!a/')) victim.disk.delete(row);
   await cluster.boot(victim);
   const signing = sign();
-  await until('the helper takes part', () => helper.party.liveSessions === 1);
+  await until('the helper takes part', () => helper.party.runningSessions === 1);
   await victim.party.repairKey({ key: 'release', peer: victim.peerId }, forever());
   expect((await signing).signers).toEqual([victim.peerId, helper.peerId].sort());
 });

@@ -41,5 +41,5 @@ it('S1: an existing result ends the session of a holder that had to fetch the pr
   expect((await requester.party.sign(request, forever())).signature).toBe(signature);
   const begun = () => late.events.filter(({ data }) => data.event === 'started').length;
   await until('it takes part', () => begun() === 2, 5_000);
-  await until('its session is over', () => late.party.liveSessions === 0, 5_000);
+  await until('its session is over', () => late.party.runningSessions === 0, 5_000);
 });

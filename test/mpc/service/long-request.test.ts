@@ -96,7 +96,7 @@ it('revoking the approval of a withdrawn request makes the next request prompt a
   await b.party.sessions.approve(sid);
   client.abort();
   await answer;
-  await until('it has ended', () => b.party.liveSessions === 0);
+  await until('it has ended', () => b.party.runningSessions === 0);
   await b.party.sessions.deny(sid, 'a mistake');
   expect(b.events.at(-1)).toMatchObject({
     kind: 'session.approval',
@@ -115,11 +115,11 @@ it('operators are no longer prompted once the client disconnects', async () => {
   await asked(b);
   client.abort();
   expect(await answer).toMatchObject({ error: { code: 'INTERRUPTED' } });
-  await until('the prompt is gone', () => b.party.questions === 0);
+  await until('the prompt is gone', () => b.party.pendingApprovals === 0);
   const count = signings(a).length;
   await new Promise((resolve) => setTimeout(resolve, 2 * SESSION_MS));
   expect(signings(a)).toHaveLength(count);
-  expect([a, b].map(({ party }) => party.liveSessions)).toEqual([0, 0]);
+  expect([a, b].map(({ party }) => party.runningSessions)).toEqual([0, 0]);
 });
 
 it('identical requests from two clients share sessions but keep their own deadlines', async () => {

@@ -86,7 +86,7 @@ it('refuses an approval that comes after the key became overdue', async () => {
   const gone = new AbortController();
   const request = { key: 'release', message: utf8Bytes('waits'), fresh: false };
   const waiting = party(0).sign(request, gone.signal);
-  await until('host 1 is asked', () => party(1).questions === 1);
+  await until('host 1 is asked', () => party(1).pendingApprovals === 1);
   days.fill(40);
   const asked = party(1)
     .sessions.list()

@@ -19,8 +19,8 @@ describe('the outbox', () => {
     first.drop(row(2).address);
     for (const i of [1, 2, 3]) await first.written(row(i).address);
     const next = await Outbox.open(deps);
-    expect(next.takeLeft()).toEqual([row(1), row(3)]);
-    expect(next.takeLeft()).toEqual([]);
+    expect(next.takeRecovered()).toEqual([row(1), row(3)]);
+    expect(next.takeRecovered()).toEqual([]);
   });
 
   it('finds a result by its address until it is dropped', async () => {
@@ -44,7 +44,7 @@ describe('the outbox', () => {
     await deps.kv.put('ucxl://0', encode({ v: 1 }));
     await deps.kv.put('ucxl://2', Uint8Array.of(0xff));
     const next = await Outbox.open(deps);
-    expect(next.takeLeft()).toEqual([row(1)]);
+    expect(next.takeRecovered()).toEqual([row(1)]);
     expect([...disk.keys()]).toEqual([row(1).address]);
   });
 
@@ -53,7 +53,7 @@ describe('the outbox', () => {
     const deps = { kv: memoryKeyValue(disk), logger: quietLogger };
     const other = encode({ v: 2, role: 'author', results: [] });
     await deps.kv.put('ucxl://0', other);
-    expect((await Outbox.open(deps)).takeLeft()).toEqual([]);
+    expect((await Outbox.open(deps)).takeRecovered()).toEqual([]);
     expect(disk.get('ucxl://0')).toEqual(other);
   });
 });

@@ -90,7 +90,7 @@ describe('party service', () => {
     await makeKey(cluster.node(0), 2, 3);
     await keyEverywhere(cluster);
     const first = await sign(cluster.node(0), 'once');
-    await until('sessions ended', () => nodes.every((n) => n.party.liveSessions === 0));
+    await until('sessions ended', () => nodes.every((n) => n.party.runningSessions === 0));
     for (const node of nodes) {
       const frames = cluster.net.frames.filter(({ topic }) => topic === 'mpc/propose').length;
       const sessions = node.party.sessions.list().length;
@@ -117,7 +117,7 @@ describe('party service', () => {
       sign(cluster.node(1), 'race'),
       sign(cluster.node(2), 'race'),
     ]);
-    await until('sessions ended', () => nodes.every((n) => n.party.liveSessions === 0));
+    await until('sessions ended', () => nodes.every((n) => n.party.runningSessions === 0));
     const settled = await Promise.all(nodes.map((node) => sign(node, 'race')));
     expect(new Set(settled.map(({ signature }) => signature)).size).toBe(1);
     expect(new Set(answers.slice(0, 2).map(({ sessionId }) => sessionId)).size).toBe(1);
@@ -138,7 +138,7 @@ describe('party service', () => {
     const late = sign(second, 'race');
     await until('the holder looks for a result', () => looks === 1);
     const early = await sign(first, 'race');
-    await until('the holder has it', () => holder.party.liveSessions === 0);
+    await until('the holder has it', () => holder.party.runningSessions === 0);
     resume();
     expect(await late).toMatchObject({ signature: early.signature, sessionId: early.sessionId });
   });
@@ -168,7 +168,7 @@ describe('party service', () => {
     await expect(sign(cluster.node(0), 'theirs')).rejects.toMatchObject({
       code: 'REFUSED_BY_POLICY',
     });
-    await until('sessions ended', () => nodes.every((n) => n.party.liveSessions === 0));
+    await until('sessions ended', () => nodes.every((n) => n.party.runningSessions === 0));
     const again = await sign(observer, 'mine');
     expect(again).toMatchObject({ cached: true, signature: signed.signature });
   });
@@ -202,7 +202,7 @@ describe('party service', () => {
       const startedAt = steadyClock.now();
       await expect(makeKey(nodes[0]!, 2, 3)).rejects.toMatchObject({ code: 'TOO_LARGE' });
       expect(steadyClock.now() - startedAt).toBeLessThan(5_000);
-      await until('sessions ended', () => nodes.every((node) => node.party.liveSessions === 0));
+      await until('sessions ended', () => nodes.every((node) => node.party.runningSessions === 0));
       for (const node of nodes) expect(node.party.keys()).toEqual([]);
     },
   );
@@ -259,7 +259,7 @@ describe('party service', () => {
     for (const result of both) {
       if (result.status === 'rejected') expect(result.reason.code).toBe('CONFLICT');
     }
-    await until('settled', () => nodes.every((n) => n.party.liveSessions === 0));
+    await until('settled', () => nodes.every((n) => n.party.runningSessions === 0));
     if (nodes.every((n) => n.party.keys().length === 0)) await makeKey(cluster.node(2), 2, 3);
     await expect(makeKey(cluster.node(2), 2, 2)).rejects.toMatchObject({
       code: 'CONFLICT',
@@ -293,7 +293,7 @@ describe('party service', () => {
     });
     const [session] = cluster.node(0).party.sessions.list();
     expect(session).toMatchObject({ state: 'failed', error: { code: 'DRAINING' } });
-    await until('all ended', () => cluster.nodes.every((n) => n.party.liveSessions === 0));
+    await until('all ended', () => cluster.nodes.every((n) => n.party.runningSessions === 0));
     expect(cluster.nodes.flatMap((n) => n.party.keys())).toEqual([]);
   });
 
@@ -359,7 +359,7 @@ describe('party service', () => {
     const [a, b] = [cluster.node(0), cluster.node(1)];
     cluster.net.tamper = ({ topic }) => (topic === 'mpc/msg' ? 'drop' : 'pass');
     const making = makeKey(a, 2, 3).catch((error: unknown) => error);
-    await until('known to b', () => b.party.liveSessions === 1);
+    await until('known to b', () => b.party.runningSessions === 1);
     const [session] = a.party.sessions.list();
     cluster.net.tamper = () => 'pass';
     const cancelled = await a.party.sessions.cancel(session!.sessionId);
@@ -382,10 +382,10 @@ describe('party service', () => {
     const client = new AbortController();
     const request = { key: 'release', message: utf8Bytes('gone'), fresh: false };
     const asked = cluster.node(0).party.sign(request, client.signal);
-    await until('under way', () => cluster.node(0).party.liveSessions === 1);
+    await until('under way', () => cluster.node(0).party.runningSessions === 1);
     client.abort();
     await expect(asked).rejects.toMatchObject({ code: 'INTERRUPTED', exit: 130 });
-    expect(cluster.node(0).party.liveSessions).toBe(0);
+    expect(cluster.node(0).party.runningSessions).toBe(0);
     cluster.net.tamper = () => 'pass';
   });
 
@@ -448,12 +448,12 @@ describe('party service', () => {
     // Stall the session, or it might end before the test can observe it.
     cluster.net.tamper = ({ topic }) => (topic === 'mpc/msg' ? 'drop' : 'pass');
     const signing = sign(cluster.node(0), 'last');
-    await until('under way', () => cluster.node(0).party.liveSessions === 1);
+    await until('under way', () => cluster.node(0).party.runningSessions === 1);
     const drained = cluster.node(0).party.drain(5_000);
     cluster.net.tamper = () => 'pass';
     await drained;
     expect((await signing).signature).toHaveLength(128);
-    expect(cluster.node(0).party.liveSessions).toBe(0);
+    expect(cluster.node(0).party.runningSessions).toBe(0);
     await expect(sign(cluster.node(0), 'more')).rejects.toMatchObject({ code: 'DRAINING' });
     expect(cluster.node(0).party.unready()).toContain('draining');
   });
@@ -463,7 +463,7 @@ describe('party service', () => {
     const key = await makeKey(cluster.node(0), 2, 3);
     await keyEverywhere(cluster);
     await sign(cluster.node(1), 'canary');
-    await until('ended', () => nodes.every((n) => n.party.liveSessions === 0));
+    await until('ended', () => nodes.every((n) => n.party.runningSessions === 0));
     const shares: string[] = [];
     for (const node of nodes) {
       const stored = await node.deps.keystore.share(key.keyId as KeyId);
@@ -492,7 +492,7 @@ describe('party service', () => {
     await keyEverywhere(cluster);
     const text = 'a message that nobody else may read';
     await sign(cluster.node(0), text);
-    await until('ended', () => nodes.every((n) => n.party.liveSessions === 0));
+    await until('ended', () => nodes.every((n) => n.party.runningSessions === 0));
     await until('gossip', () => cluster.node(3).party.sessions.list().length === 2);
     const needle = toHex(utf8Bytes(text));
     const seen = cluster.net.frames.filter(({ body }) => toHex(body).includes(needle));
@@ -514,7 +514,7 @@ describe('party service', () => {
       ),
     );
     for (const failure of failures) expect(failure).toMatchObject({ code: 'SESSION_EXPIRED' });
-    await until('all ended', () => nodes.every((n) => n.party.liveSessions === 0));
+    await until('all ended', () => nodes.every((n) => n.party.runningSessions === 0));
     await until('no timer', () => nodes.every((n) => n.clock.running() === 0));
     for (const node of nodes) expect(node.party.timers).toBe(0);
   });

@@ -82,7 +82,7 @@ describe('crash recovery', () => {
     let accepted = false;
     cluster.net.tamper = ({ from, to }) => {
       if (to === c.peerId) accepted = true;
-      return from === c.peerId && accepted && c.party.liveSessions > 0 ? 'drop' : 'pass';
+      return from === c.peerId && accepted && c.party.runningSessions > 0 ? 'drop' : 'pass';
     };
     const making = makeKey(a, 2, 3).catch((error: unknown) => error);
     await until('c joined', () =>
@@ -95,7 +95,7 @@ describe('crash recovery', () => {
     await cluster.boot(c);
     const error = await making;
     expect(error).toMatchObject({ code: 'SESSION_FAILED' });
-    await until('all ended', () => cluster.nodes.every((n) => n.party.liveSessions === 0));
+    await until('all ended', () => cluster.nodes.every((n) => n.party.runningSessions === 0));
     expect(statuses()).toEqual([]);
     expect(cluster.nodes.map(pendingOnDisk)).toEqual([0, 0, 0]);
     // The refusal is durable, so another restart gives the same result.
@@ -110,13 +110,13 @@ describe('crash recovery', () => {
     await until('active', () => statuses().join() === 'active,active');
     cluster.net.tamper = ({ from }) => (from === b.peerId ? 'drop' : 'pass');
     const signing = sign(a, 'patience');
-    await until('b joined', () => b.party.liveSessions === 1);
+    await until('b joined', () => b.party.runningSessions === 1);
     await cluster.kill(b);
     cluster.net.tamper = () => 'pass';
     await cluster.boot(b);
     const signed = await signing;
     expect(signed.signers).toEqual([a.peerId, b.peerId].sort());
-    await until('b has it', () => b.party.liveSessions === 0);
+    await until('b has it', () => b.party.runningSessions === 0);
     expect(b.party.sessions.get(signed.sessionId).state).toBe('completed');
   });
 
@@ -127,7 +127,7 @@ describe('crash recovery', () => {
     await until('active', () => statuses().join() === 'active,active,active');
     cluster.net.tamper = ({ topic }) => (topic === 'mpc/msg' ? 'drop' : 'pass');
     const lost = sign(a, 'left alone', { timeoutMs: 1_000 }).catch((error: unknown) => error);
-    await until('b joined', () => b.party.liveSessions === 1);
+    await until('b joined', () => b.party.runningSessions === 1);
     // Prevent anyone from proposing the session to it again.
     cluster.net.tamper = ({ topic }) => (topic.startsWith('mpc/') ? 'drop' : 'pass');
     await restart(b);
@@ -160,7 +160,7 @@ describe('crash recovery', () => {
       code: 'SESSION_FAILED',
       message: expect.stringContaining('disk'),
     });
-    await until('all ended', () => cluster.nodes.every((n) => n.party.liveSessions === 0));
+    await until('all ended', () => cluster.nodes.every((n) => n.party.runningSessions === 0));
     // Parties that attested keep their shares, because the third may have attested to someone.
     expect(pendingOnDisk(cluster.node(2))).toBe(0);
     expect(statuses()).toEqual([]);

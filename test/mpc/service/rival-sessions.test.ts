@@ -76,7 +76,7 @@ it('S3: the holders converge on one session after one of them was briefly offlin
     signing.catch(() => {});
   });
   await until('a holder refuses', () => refusalsOf(first) === 1, 5_000);
-  await until('another one takes part', () => away.party.liveSessions === 1, 5_000);
+  await until('another one takes part', () => away.party.runningSessions === 1, 5_000);
   cluster.net.cut(first.peerId, away.peerId);
   const other = await askAbove(lower, second, first);
   cluster.net.cut(first.peerId, away.peerId, false);

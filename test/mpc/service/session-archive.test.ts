@@ -11,7 +11,7 @@ let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
 const start = async (): Promise<readonly [TestNode, TestNode, TestNode, TestNode]> => {
-  const options = { leavesTraces: true, sessionTimeoutMs: 2_000 };
+  const options = { archivesSessions: true, sessionTimeoutMs: 2_000 };
   cluster = await TestCluster.start(4, { options });
   return cluster.nodes as [TestNode, TestNode, TestNode, TestNode];
 };
@@ -45,7 +45,7 @@ it('the archive shows why a key failed and who was silent, even with all parties
   await cluster.boot(away);
   const { sessions } = away.party;
   expect(sessions.list()).toEqual([]);
-  const found = await sessions.look(sid);
+  const found = await sessions.inspect(sid);
   expect(found).toMatchObject({
     sessionId: sid,
     kind: 'keygen',
@@ -60,7 +60,7 @@ it('the archive shows why a key failed and who was silent, even with all parties
   expect([...(found.addresses?.events ?? [])].sort()).toEqual([...left('/events/')].sort());
   // Reading the archive stores nothing locally.
   expect(sessions.list()).toEqual([]);
-  await expect(sessions.look('ab'.repeat(32))).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  await expect(sessions.inspect('ab'.repeat(32))).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
 it('the archive holds no shares or tokens, and nothing about signing sessions', async () => {
@@ -76,7 +76,7 @@ it('the archive holds no shares or tokens, and nothing about signing sessions', 
   await until('all left a report', () => left('/events/').length === 3);
   const sign = { key: 'release', message: new Uint8Array([1]), fresh: false };
   const { sessionId } = await b.party.sign(sign, forever());
-  expect((await b.party.sessions.look(sessionId)).addresses).toBeUndefined();
+  expect((await b.party.sessions.inspect(sessionId)).addresses).toBeUndefined();
   const records = left('mpc:session').flatMap((address) =>
     [...(cluster.records.byAddress.get(address)?.values() ?? [])].map(toHex),
   );

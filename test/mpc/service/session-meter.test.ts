@@ -38,7 +38,7 @@ describe('the session meter', () => {
       pass(4);
       meter.end(sid, 'sign', { state: 'completed' });
     }
-    expect(meter.figures()).toEqual({
+    expect(meter.stats()).toEqual({
       ended: [{ kind: 'sign', name: 'completed', count: 2, ms: 20 }],
       phases: [
         { kind: 'sign', name: 'opening', count: 2, ms: 2 },
@@ -57,13 +57,13 @@ describe('the session meter', () => {
     meter.enterPhase(sid, 'keygen', 'commitments');
     pass(5);
     meter.end(sid, 'keygen', failure);
-    expect(meter.figures().phases).toContainEqual({
+    expect(meter.stats().phases).toContainEqual({
       kind: 'keygen',
       name: 'commitments',
       count: 1,
       ms: 10,
     });
-    expect(meter.figures().ended).toEqual([{ kind: 'keygen', name: 'failed', count: 1, ms: 10 }]);
+    expect(meter.stats().ended).toEqual([{ kind: 'keygen', name: 'failed', count: 1, ms: 10 }]);
   });
 
   it("counts only a session's first ending and ignores unknown sessions", () => {
@@ -72,7 +72,7 @@ describe('the session meter', () => {
     meter.end(sid, 'sign', { state: 'completed' });
     meter.end(sid, 'sign', { state: 'completed' });
     meter.enterPhase('b2'.repeat(32) as SessionId, 'sign', 'driving');
-    expect(meter.figures().ended).toMatchObject([{ count: 1 }]);
+    expect(meter.stats().ended).toMatchObject([{ count: 1 }]);
   });
 
   it('does not count a session that failed to start', () => {
@@ -80,6 +80,6 @@ describe('the session meter', () => {
     meter.begin(sid);
     meter.forget(sid);
     meter.end(sid, 'sign', { state: 'completed' });
-    expect(meter.figures()).toEqual({ ended: [], phases: [] });
+    expect(meter.stats()).toEqual({ ended: [], phases: [] });
   });
 });

@@ -4,7 +4,7 @@
  */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { RequestId, SessionId } from '../../../src/base/brands.ts';
-import { Answers } from '../../../src/mpc/protocols/sign/answers.ts';
+import { SignatureStore } from '../../../src/mpc/protocols/sign/answers.ts';
 import type { ResultRecord } from '../../../src/mpc/protocols/sign/machine/result.ts';
 import { memoryKeyValue, quietLogger, testSigner } from '../../support/world.ts';
 import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
@@ -83,7 +83,7 @@ it('keeps the most recent signatures across restarts', async () => {
     return { ...answer, requestId: idOf(i), signers } as unknown as ResultRecord;
   };
   const kv = memoryKeyValue();
-  const open = () => new Answers({ kv, logger: quietLogger, limit: 3 });
+  const open = () => new SignatureStore({ kv, logger: quietLogger, limit: 3 });
   const first = open();
   for (const i of [1, 2, 3]) await first.add(recordOf(i));
   expect(await first.get(idOf(1))).toMatchObject({ signers, signature: recordOf(1).signature });

@@ -13,16 +13,16 @@ import { parties } from '../../../src/mpc/key-config.ts';
 import { checkCommon } from '../../../src/mpc/policy/policy.ts';
 import { proposalFields, registerProposalType } from '../../../src/mpc/proposal.ts';
 import type { ProtocolContext } from '../../../src/mpc/protocols/context.ts';
-import { checkSender, redeem, seatOf } from '../../../src/mpc/runtime/admit.ts';
+import { checkSender, ownParticipant, redeemJoinToken } from '../../../src/mpc/runtime/admit.ts';
 import type {
   Participants,
   SessionDescription,
   SessionKind,
 } from '../../../src/mpc/runtime/kind.ts';
 import type { Plan } from '../../../src/mpc/runtime/plan.ts';
-import { proposalHead, sealPlan } from '../../../src/mpc/runtime/plan.ts';
-import { proposeToAll, untilClientGoes } from '../../../src/mpc/runtime/propose.ts';
-import type { KindOf } from '../../../src/mpc/runtime/session.ts';
+import { proposalHeader, signPlan } from '../../../src/mpc/runtime/plan.ts';
+import { proposeToAll, waitOrCancel } from '../../../src/mpc/runtime/propose.ts';
+import type { MachineTypesOf } from '../../../src/mpc/runtime/session.ts';
 import { Session } from '../../../src/mpc/runtime/session.ts';
 import { failureError } from '../../../src/mpc/runtime/wait.ts';
 import type { ProposeBody } from '../../../src/mpc/runtime/wire.ts';
@@ -57,7 +57,7 @@ const peersOf = (proposal: SumProposal) => proposal.parties.map(({ peerId }) => 
 type Numbers = ReadonlyMap<PeerId, number>;
 type Outcome = { readonly state: 'completed'; readonly total: number } | Failure;
 type Effect = CommonEffect | { readonly type: 'done'; readonly outcome: Outcome };
-type Sum = KindOf<
+type Sum = MachineTypesOf<
   SumProposal,
   { readonly numbers: Numbers; readonly done: boolean },
   SessionInput,
@@ -115,9 +115,9 @@ function stepSum(
 }
 
 class SumSession extends Session<Sum> {
-  constructor(context: ProtocolContext, { sealed: signed, body }: Plan<SumProposal>, own: number) {
+  constructor(context: ProtocolContext, { signed, body }: Plan<SumProposal>, own: number) {
     super(context, {
-      sealed: signed,
+      signed,
       body,
       parties: peersOf(signed.proposal),
       state: { numbers: new Map([[context.self, own]]), done: false },
@@ -149,8 +149,13 @@ class SumKind implements SessionKind<SumProposal> {
     const { proposal } = signed;
     checkCommon(proposal, this.#context.registry.policy);
     checkSender(from, proposal.proposer, proposal.parties);
-    redeem(signed, body, seatOf(this.#context.self, proposal.parties), this.#context);
-    await this.#open({ sealed: signed, body });
+    redeemJoinToken(
+      signed,
+      body,
+      ownParticipant(this.#context.self, proposal.parties),
+      this.#context,
+    );
+    await this.#open({ signed, body });
   }
 
   describe({ proposal }: SignedProposal<SumProposal>): SessionDescription {
@@ -161,15 +166,15 @@ class SumKind implements SessionKind<SumProposal> {
     const { options, deps } = this.#context;
     const parties = peers.map((peerId, i): Party => ({ peerId, index: i + 1, role: 'persistent' }));
     const proposal: SumProposal = {
-      ...proposalHead(undefined, options, deps),
+      ...proposalHeader(undefined, options, deps),
       kind: 'sum',
       suite: 'ed25519',
       parties,
     };
-    const plan = sealPlan(proposal, parties, null, deps);
+    const plan = signPlan(proposal, parties, null, deps);
     const session = await this.#open(plan);
     proposeToAll(session, plan.body, this.#context);
-    const outcome = await untilClientGoes<Outcome>(session, forever(), this.#context);
+    const outcome = await waitOrCancel<Outcome>(session, forever(), this.#context);
     if (outcome.state !== 'completed') throw failureError(outcome, session.sid);
     return outcome.total;
   }

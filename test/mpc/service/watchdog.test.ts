@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId } from '../../../src/base/brands.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
-import type { Live } from '../../../src/mpc/runtime/live.ts';
-import { Watch } from '../../../src/mpc/runtime/watchdog.ts';
+import type { ActiveSession } from '../../../src/mpc/runtime/live.ts';
+import { Watchdog } from '../../../src/mpc/runtime/watchdog.ts';
 import { SessionStore } from '../../../src/mpc/sessions/store.ts';
 import { memoryKeyValue, quietLogger, testClock, testSigner } from '../../support/world.ts';
 
@@ -12,7 +12,7 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
 const clusterId = 'ab'.repeat(32) as ClusterId;
 
-async function watched(live: readonly Live[]) {
+async function watched(live: readonly ActiveSession[]) {
   const clock = testClock();
   const [proposer, signer] = [await testSigner('a'), await testSigner('b')];
   const deps = { clock, logger: quietLogger, emit: () => {} };
@@ -39,7 +39,7 @@ async function watched(live: readonly Live[]) {
   );
   const peers = [proposer.peerId, signer.peerId];
   await sessions.register(signed, peers, 2, { participating: false, sync: false });
-  const watch = new Watch({ ...deps, sessions }, 10_000, () => live);
+  const watch = new Watchdog({ ...deps, sessions }, 10_000, () => live);
   return {
     clock,
     sealed: signed,
@@ -60,7 +60,7 @@ it('S1: expires a session on time however often its proposal is repeated', async
 });
 
 it('S1: expires a refused session even if an inquiry resumed its machine', async () => {
-  const woken = { ended: false, lastProgress: 0 } as Mutable<Live>;
+  const woken = { ended: false, lastProgress: 0 } as Mutable<ActiveSession>;
   const { clock, sealed: signed, sessions, watch, state } = await watched([woken]);
   woken.sid = signed.sid;
   watch.observe(signed);

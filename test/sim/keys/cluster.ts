@@ -137,7 +137,7 @@ class Campaign {
         }
         if (topic !== TOPICS.certificates) return handler(from, body);
         const certificates = channel === 'a pull' && certificate !== undefined ? [certificate] : [];
-        return wire.certsAnswer({ certificates, retirements: [], more: false });
+        return wire.certsResponse({ certificates, retirements: [], more: false });
       });
     return {
       ...deps,

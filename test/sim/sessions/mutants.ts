@@ -86,7 +86,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
         file: 'src/mpc/protocols/dkg/dealt-session.ts',
         snippet: '    this.#attestation = attestation;\n  }',
         replacement:
-          '    this.#attestation = attestation;\n    await this.host.deps.keystore.dropActive(attestation.keyId);\n  }',
+          '    this.#attestation = attestation;\n    await this.context.deps.keystore.dropActive(attestation.keyId);\n  }',
       },
     ],
     expects: ['K2', 'K4'],
@@ -97,7 +97,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     edits: [
       {
         file: 'src/mpc/protocols/dkg/reshare-session.ts',
-        snippet: 'if (one.ended && !one.pending) continue;',
+        snippet: 'if (other.ended && !other.pending) continue;',
         replacement: 'continue;',
       },
     ],

@@ -244,7 +244,7 @@ export class Network extends LinkModel<Host> {
 
   #noteRefusal({ source, frame }: InFlight, answer: Uint8Array | undefined): void {
     if (frame.topic !== TOPICS.propose || answer === undefined) return;
-    if (wire.readAnswer(answer) === undefined) return;
+    if (wire.readProposeResponse(answer) === undefined) return;
     const { sid } = openProposal(wire.readPropose(frame.body).proposal, this.#world.clusterId);
     source.refusals.add(`${sid} ${frame.to}`);
   }

@@ -147,7 +147,12 @@ export class Process {
       signer,
       logger,
       pool: staticPool(world.announced),
-      reach: { roundTrip: () => null, isReady: () => true, addresses: () => [], sighted: () => {} },
+      reach: {
+        roundTrip: () => null,
+        isReady: () => true,
+        addresses: () => [],
+        addAddresses: () => {},
+      },
       tags: allOfToday,
       keystore,
       stops: await StoppedKeys.open(kv.sub('stopped'), keystore),

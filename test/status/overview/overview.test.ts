@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { AuditRow } from '../../../src/audit/row.ts';
 import type { AuditPage, AuditQuery } from '../../../src/audit/schemas.ts';
 import type { SessionResponse } from '../../../src/mpc/api/responses.ts';
-import type { KeyGlance } from '../../../src/mpc/service/all-keys.ts';
+import type { KeySummary } from '../../../src/mpc/service/all-keys.ts';
 import type { PeerDocument, RosterDocument } from '../../../src/node/schemas/schemas.ts';
 import { type OverviewInput, overviewOf } from '../../../src/status/overview/overview.ts';
 import { RecentAuditEvents } from '../../../src/status/overview/recent-events.ts';
@@ -13,10 +13,10 @@ const key = (
   name: string,
   threshold: number,
   holders: readonly string[],
-  standing: KeyGlance['standing'] = 'active',
-): KeyGlance => {
+  standing: KeySummary['status'] = 'active',
+): KeySummary => {
   const parties = holders.map((peerId) => ({ peerId }));
-  return { key: { name, keyId: name.padEnd(64, '0'), threshold, parties }, standing };
+  return { key: { name, keyId: name.padEnd(64, '0'), threshold, parties }, status: standing };
 };
 const peer = (peerId: string, more: object = {}) =>
   ({

@@ -13,7 +13,13 @@ import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon, checkKeygen } from '../../policy/policy.ts';
 import { checkRefreshRate, checkReshareRate } from '../../policy/rate.ts';
 import { dkgParticipants } from '../../proposal.ts';
-import { checkSender, learnedKey, ownShare, redeem, seatOf } from '../../runtime/admit.ts';
+import {
+  checkSender,
+  ensureKey,
+  openOwnShare,
+  ownParticipant,
+  redeemJoinToken,
+} from '../../runtime/admit.ts';
 import type { Services } from '../../runtime/services.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import type {
@@ -37,17 +43,17 @@ const UNFINISHED_PER_PROPOSER = 64;
  */
 export function admitKeygen(
   from: PeerId,
-  sealed: SignedProposal<KeygenProposal>,
+  signed: SignedProposal<KeygenProposal>,
   body: ProposeBody,
   context: DkgContext,
 ): void {
-  const { parties } = sealed.proposal;
-  checkSender(from, sealed.proposal.proposer, parties);
+  const { parties } = signed.proposal;
+  checkSender(from, signed.proposal.proposer, parties);
   const { policy } = context.registry;
-  checkKeygen(sealed.proposal, policy, (name) => isNameTaken(name, context));
-  checkUnfinished(sealed.proposal.proposer, false, context);
-  context.imports.check(sealed.proposal);
-  redeem(sealed, body, seatOf(context.self, parties), context);
+  checkKeygen(signed.proposal, policy, (name) => isNameTaken(name, context));
+  checkUnfinished(signed.proposal.proposer, false, context);
+  context.imports.check(signed.proposal);
+  redeemJoinToken(signed, body, ownParticipant(context.self, parties), context);
 }
 
 /**
@@ -57,26 +63,26 @@ export function admitKeygen(
  */
 export async function admitReshare(
   from: PeerId,
-  sealed: SignedProposal<ReshareProposal>,
+  signed: SignedProposal<ReshareProposal>,
   body: ProposeBody,
   context: DkgContext,
 ): Promise<OldEpoch> {
-  const { proposal } = sealed;
-  const entry = await learnedKey(from, proposal, context, body.link);
+  const { proposal } = signed;
+  const entry = await ensureKey(from, proposal, context, body.link);
   checkInUse(entry, context.shares);
   const { policy } = context.registry;
-  const seats = dkgParticipants(proposal);
-  checkSender(from, proposal.proposer, seats);
+  const participants = dkgParticipants(proposal);
+  checkSender(from, proposal.proposer, participants);
   checkCommon(proposal, policy);
   checkReshare(proposal, entry, policy.roster, await isAgreed(from, proposal, entry, context));
-  checkReshareFits(entry, sealed);
-  const seat = seatOf(context.self, seats);
-  const share = await dealersShare(proposal, entry.key, context);
+  checkReshareFits(entry, signed);
+  const participant = ownParticipant(context.self, participants);
+  const share = await openDealerShare(proposal, entry.key, context);
   try {
     // After the last await: two proposals for one epoch cannot both pass.
     requireUnlocked(proposal, context);
     checkUnfinished(proposal.proposer, !isRefresh(proposal, entry.key), context);
-    redeem(sealed, body, seat, context);
+    redeemJoinToken(signed, body, participant, context);
     const now = context.deps.clock.now();
     if (isRefresh(proposal, entry.key)) checkRefreshRate(entry.key, context.rates, now);
     else checkReshareRate(entry.key, proposal.proposer, context.rates, now);
@@ -100,12 +106,12 @@ async function isAgreed(
 }
 
 /** @throws NOT_FOUND when this node deals and has no share of the epoch. */
-export async function dealersShare(
+export async function openDealerShare(
   { dealers }: ReshareProposal,
   key: KeyInfo,
   { shares, self }: Pick<Services, 'shares' | 'self'>,
 ): Promise<KeyShare | undefined> {
-  return dealers.includes(self) ? ownShare(key, { shares, self }) : undefined;
+  return dealers.includes(self) ? openOwnShare(key, { shares, self }) : undefined;
 }
 
 /**
@@ -115,8 +121,8 @@ export async function dealersShare(
  */
 function checkUnfinished(proposer: PeerId, isHandover: boolean, { registry }: DkgContext): void {
   const count = registry
-    .live()
-    .filter((live) => live.pending && live.sealed.proposal.proposer === proposer).length;
+    .list()
+    .filter((session) => session.pending && session.signed.proposal.proposer === proposer).length;
   // Handovers get more, so that the refreshes that a holder stalls cannot block its removal.
   if (count < UNFINISHED_PER_PROPOSER * (isHandover ? 2 : 1)) return;
   throw new BzzzError('BUSY', `${count} key sessions of ${proposer} have not finished`, {

@@ -11,13 +11,13 @@ import type { DkgContext } from './context.ts';
 import { changedDuringReshare, checkNotOvertaking, isRefresh } from './machine/reshare-rules.ts';
 
 export class Agreement {
-  readonly #host: DkgContext;
+  readonly #context: DkgContext;
   readonly #proposal: ReshareProposal;
   /** The configuration hash that all participants had at the start; undefined if they differed. */
   #early: Promise<string | undefined> | undefined;
 
-  constructor(host: DkgContext, proposal: ReshareProposal) {
-    this.#host = host;
+  constructor(context: DkgContext, proposal: ReshareProposal) {
+    this.#context = context;
     this.#proposal = proposal;
   }
 
@@ -26,14 +26,14 @@ export class Agreement {
     this.#early = this.#compare().catch((thrown: unknown) => {
       // A new holder may not know the key yet. `require` compares again.
       const { code, message } = toBzzzError(thrown);
-      this.#host.deps.logger.debug({ code }, `the participants do not agree yet: ${message}`);
+      this.#context.deps.logger.debug({ code }, `the participants do not agree yet: ${message}`);
       return undefined;
     });
   }
 
   /** @throws CONFLICT; REFUSED_BY_POLICY for a retired key; what `KeyStates.compare` throws. */
   async require(): Promise<void> {
-    const { deps, changes } = this.#host;
+    const { deps, changes } = this.#context;
     const proposal = this.#proposal;
     const agreed = await this.#early;
     if (agreed !== deps.keyring.get(proposal.keyId).configHash) await this.#compare();
@@ -45,7 +45,7 @@ export class Agreement {
   }
 
   async #compare(): Promise<string> {
-    const { deps, states } = this.#host;
+    const { deps, states } = this.#context;
     const { keyId } = this.#proposal;
     const { configHash } = deps.keyring.get(keyId);
     await states.requireAgreement(keyId, dkgPeers(this.#proposal), this.#proposal.ttlMs);

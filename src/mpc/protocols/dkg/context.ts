@@ -5,8 +5,8 @@
 
 import type { KeyValue } from '../../../base/ports.ts';
 import type { ProtocolContext } from '../context.ts';
-import type { Gatherings } from './gatherings.ts';
-import type { ImportDesk } from './imports.ts';
+import type { Enrollments } from './gatherings.ts';
+import type { ImportManager } from './imports.ts';
 
 export interface DkgDeps {
   /** Stores the holders of each import that this host attested and that has not completed. */
@@ -15,7 +15,7 @@ export interface DkgDeps {
 
 export interface DkgContext extends ProtocolContext {
   /** Shares that this host's operator has supplied for a key import. */
-  readonly imports: ImportDesk;
+  readonly imports: ImportManager;
   /** Key requests that wait for participants to enroll. */
-  readonly gatherings: Gatherings;
+  readonly enrollments: Enrollments;
 }

@@ -7,13 +7,13 @@ import type { KeyId } from '../../../base/brands.ts';
 import type { CreateKeyRequest } from '../../api/requests.ts';
 import { checkKeygen } from '../../policy/policy.ts';
 import type { Plan } from '../../runtime/plan.ts';
-import { planPatiently } from '../../runtime/presence.ts';
-import { proposeToAll, untilClientGoes } from '../../runtime/propose.ts';
+import { planWithRetry } from '../../runtime/presence.ts';
+import { proposeToAll, waitOrCancel } from '../../runtime/propose.ts';
 import { failureError } from '../../runtime/wait.ts';
 import type { KeygenProposal } from '../../types.ts';
 import type { DkgContext } from './context.ts';
-import { openDealt } from './dealt-session.ts';
-import { gatheringWish, hasMembersFor } from './gatherings.ts';
+import { openDkgSession } from './dealt-session.ts';
+import { enrollmentRequest, hasMembersFor } from './gatherings.ts';
 import { isNameTaken, KeygenSession } from './keygen-session.ts';
 import { planKey } from './plan-key.ts';
 
@@ -32,16 +32,21 @@ export async function createKey(
   const { deps, options } = context;
   const taken = (name: string): boolean => isNameTaken(name, context);
   // Where discovery itself fails, the operator learns that at once, and the key waits for longer.
-  const mayCome = (): boolean =>
+  const shouldWait = (): boolean =>
     hasMembersFor(request, deps) &&
     (request.participants !== undefined || deps.pool.discoveryError() === undefined);
   let plan: Plan<KeygenProposal>;
   try {
-    plan = await planPatiently(() => planKey(request, taken, options, deps), mayCome, deps, signal);
+    plan = await planWithRetry(
+      () => planKey(request, taken, options, deps),
+      shouldWait,
+      deps,
+      signal,
+    );
   } catch (thrown) {
-    const wish = gatheringWish(request, thrown, options, deps);
+    const wish = enrollmentRequest(request, thrown, options, deps);
     if (wish === undefined) throw thrown;
-    return context.gatherings.gather(wish, signal, async (timeoutMs, pool) => {
+    return context.enrollments.wait(wish, signal, async (timeoutMs, pool) => {
       const ready = planKey({ ...request, timeoutMs }, taken, options, { ...deps, pool });
       return runKeygen(ready, signal, context);
     });
@@ -60,12 +65,12 @@ export async function runKeygen(
 ): Promise<KeyId> {
   const { self, registry } = context;
   const taken = (name: string): boolean => isNameTaken(name, context);
-  const { proposal } = plan.sealed;
+  const { proposal } = plan.signed;
   const parties = proposal.parties.map(({ peerId }) => peerId);
   if (parties.includes(self)) checkKeygen(proposal, registry.policy, taken);
-  const session = await openDealt(new KeygenSession(context, plan.sealed, plan.body), context);
+  const session = await openDkgSession(new KeygenSession(context, plan.signed, plan.body), context);
   proposeToAll(session, plan.body, context);
-  const outcome = await untilClientGoes(session, signal, context);
+  const outcome = await waitOrCancel(session, signal, context);
   if (outcome.state !== 'completed') throw failureError(outcome, session.sid);
   return outcome.keyInfo.keyId;
 }

@@ -10,9 +10,9 @@ import { type ErrorShape, toBzzzError } from '../../../base/errors.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import { isInMemoryOnly } from '../../keys/memory-shares.ts';
 import { dkgPeers } from '../../proposal.ts';
-import type { Live } from '../../runtime/live.ts';
+import type { ActiveSession } from '../../runtime/live.ts';
 import { sendCancel } from '../../runtime/propose.ts';
-import { type KindOf, Session } from '../../runtime/session.ts';
+import { type MachineTypesOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { DkgProposal, KeyInfo, KeyShare, SignedProposal } from '../../types.ts';
@@ -43,7 +43,7 @@ const MESSAGE_TTL_MS = 60_000;
 type Store = Extract<KeygenEffect, { readonly type: 'store' }>;
 
 /** The difference between the kinds of session. */
-export interface DealtKind {
+export interface DkgVariant {
   /** The epoch of the new shares. */
   readonly epoch: number;
   /** Undefined for a new key. */
@@ -54,7 +54,7 @@ export interface DealtKind {
   certified(certificate: Uint8Array, key: KeyInfo): Promise<void>;
 }
 
-type Dealt<P extends DkgProposal> = KindOf<
+type DkgTypes<P extends DkgProposal> = MachineTypesOf<
   P,
   KeygenState,
   KeygenInput,
@@ -63,9 +63,9 @@ type Dealt<P extends DkgProposal> = KindOf<
 >;
 
 /** One running session. */
-export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<P>> {
+export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes<P>> {
   readonly messageTtlMs = MESSAGE_TTL_MS;
-  readonly #kind: DealtKind;
+  readonly #variant: DkgVariant;
   readonly #deps: KeygenDeps;
   #pending = false;
   #isAbandoned = false;
@@ -74,20 +74,20 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
   #attestation: Attestation | undefined;
 
   constructor(
-    host: DkgContext,
-    sealed: SignedProposal<P>,
+    context: DkgContext,
+    signed: SignedProposal<P>,
     body: ProposeBody | undefined,
-    kind: DealtKind,
+    kind: DkgVariant,
   ) {
-    const deps = machineDeps(host, sealed.proposal, kind);
-    super(host, {
-      sealed,
+    const deps = machineDeps(context, signed.proposal, kind);
+    super(context, {
+      signed,
       body,
-      parties: dkgPeers(sealed.proposal),
-      state: createKeygen(sealed, deps),
+      parties: dkgPeers(signed.proposal),
+      state: createKeygen(signed, deps),
       step: (state, input) => stepKeygen(state, input, deps),
     });
-    this.#kind = kind;
+    this.#variant = kind;
     this.#deps = deps;
   }
 
@@ -108,7 +108,7 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
   }
 
   override receive(from: PeerId, envelope: Uint8Array): void {
-    const takesPart = this.parties.includes(from) || from === this.sealed.proposal.proposer;
+    const takesPart = this.parties.includes(from) || from === this.signed.proposal.proposer;
     if (takesPart) super.receive(from, envelope);
   }
 
@@ -118,7 +118,7 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
 
   override cancelByOperator(reason: string): void {
     super.cancelByOperator(reason);
-    if (this.sealed.proposal.proposer === this.host.self) sendCancel(this, reason, this.host);
+    if (this.signed.proposal.proposer === this.context.self) sendCancel(this, reason, this.context);
   }
 
   /** A certificate that arrived in another way. */
@@ -127,7 +127,7 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
   }
 
   /** A stream to a peer opened. */
-  met(peer: PeerId): void {
+  onConnected(peer: PeerId): void {
     this.feed({ type: 'connected', peer });
   }
 
@@ -139,7 +139,7 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
     const waits = !this.ended || this.#pending;
     this.#isAbandoned = true;
     this.close();
-    this.host.background('forget a session', this.host.deps.sessions.dropConsent(this.sid));
+    this.context.background('forget a session', this.context.deps.sessions.dropConsent(this.sid));
     if (waits) this.finish({ state: 'failed', error, culprits: [], silent: [] });
   }
 
@@ -148,7 +148,7 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
     this.#pending = false;
   }
 
-  protected perform(effect: Dealt<P>['effect']): undefined | Promise<KeygenInput | undefined> {
+  protected perform(effect: DkgTypes<P>['effect']): undefined | Promise<KeygenInput | undefined> {
     switch (effect.type) {
       case 'store':
         return this.#store(effect);
@@ -170,11 +170,11 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
 
   async #clear(): Promise<void> {
     try {
-      await this.#kind.beforeAttesting?.();
+      await this.#variant.beforeAttesting?.();
       this.feed({ type: 'cleared' });
     } catch (thrown) {
       const error = toBzzzError(thrown);
-      this.host.deps.logger.info(
+      this.context.deps.logger.info(
         { sessionId: this.sid, code: error.code },
         `not attesting: ${error.message}`,
       );
@@ -185,8 +185,8 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
   /** Never erases what an earlier run stored, because that run may have sent its statement. */
   async #wipePending(): Promise<undefined> {
     if (!this.#hasWritten) return;
-    await this.host.shares.dropPending(this.sid);
-    await this.host.deps.sessions.dropConsent(this.sid);
+    await this.context.shares.dropPending(this.sid);
+    await this.context.deps.sessions.dropConsent(this.sid);
   }
 
   async #store(effect: Store): Promise<KeygenInput> {
@@ -200,14 +200,14 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
       return { type: 'stored', name };
     } catch (thrown) {
       const error = toBzzzError(thrown, 'DISK_FAILED');
-      const { logger } = this.host.deps;
+      const { logger } = this.context.deps;
       logger.error({ sessionId: this.sid, store: name, code: error.code }, error.message);
       return { type: 'storeFailed', name, error: error.toShape() };
     }
   }
 
   async #write(effect: Store): Promise<void> {
-    const { sessions } = this.host.deps;
+    const { sessions } = this.context.deps;
     switch (effect.name) {
       case 'accepted':
         await this.#storeAccepted();
@@ -220,10 +220,10 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
         this.#attestation = effect.attestation;
         return;
       case 'refusal':
-        await sessions.refusals.put(this.sealed, effect.refusal);
+        await sessions.refusals.put(this.signed, effect.refusal);
         return;
       case 'certificate':
-        await this.#kind.certified(effect.certificate, effect.keyInfo);
+        await this.#variant.certified(effect.certificate, effect.keyInfo);
         this.#attestation = undefined;
     }
   }
@@ -231,41 +231,50 @@ export abstract class DealtSession<P extends DkgProposal> extends Session<Dealt<
   /** Stores the promise never to start this session a second time. */
   async #storeAccepted(): Promise<void> {
     const options = { participating: true, sync: true };
-    await this.host.deps.sessions.register(this.sealed, this.parties, this.parties.length, options);
-    this.host.registry.reports.add(this.sid, 'joined');
-    this.host.registry.reports.add(this.sid, 'started');
+    await this.context.deps.sessions.register(
+      this.signed,
+      this.parties,
+      this.parties.length,
+      options,
+    );
+    this.context.registry.reports.add(this.sid, 'joined');
+    this.context.registry.reports.add(this.sid, 'started');
   }
 
   async #storeShare(share: KeyShare, attestation: Attestation): Promise<void> {
     const { suite } = this.#deps;
-    const proposal: DkgProposal = this.sealed.proposal;
-    if (isInMemoryOnly(proposal.parties.find(({ peerId }) => peerId === this.host.self)?.role)) {
+    const proposal: DkgProposal = this.signed.proposal;
+    if (isInMemoryOnly(proposal.parties.find(({ peerId }) => peerId === this.context.self)?.role)) {
       // The share stays in memory, but the fact that this party attested must outlive the process
       // (K4).
       const imported = proposal.kind === 'keygen' ? proposal.imported?.groupKey : undefined;
-      const held = this.host.shares.memory.putPending(this.sid, share, imported);
+      const held = this.context.shares.memory.putPending(this.sid, share, imported);
       checkPending(suite, held, attestation);
       const consent = encodeAttestation(attestation);
-      await this.host.deps.sessions.putConsent(this.sid, consent);
+      await this.context.deps.sessions.putConsent(this.sid, consent);
       this.#attestation = attestation;
       return;
     }
-    const stored = { share, epoch: this.#kind.epoch, attached: encodeAttestation(attestation) };
-    await this.host.deps.keystore.putPending(this.sid, stored, (back) => {
+    const stored = { share, epoch: this.#variant.epoch, attached: encodeAttestation(attestation) };
+    await this.context.deps.keystore.putPending(this.sid, stored, (back) => {
       checkPending(suite, back, attestation);
       return true;
     });
     this.#attestation = attestation;
   }
 
-  protected override note(kind: string): void {
+  protected override recordEvent(kind: string): void {
     if (kind === 'phase' || kind === 'resumed' || kind === 'bad-message') return;
-    this.host.registry.reports.add(this.sid, 'note', { what: kind });
+    this.context.registry.reports.add(this.sid, 'note', { what: kind });
   }
 }
 
-function machineDeps(host: DkgContext, { suite: name }: DkgProposal, kind: DealtKind): KeygenDeps {
-  const { self, clusterId, deps } = host;
+function machineDeps(
+  context: DkgContext,
+  { suite: name }: DkgProposal,
+  kind: DkgVariant,
+): KeygenDeps {
+  const { self, clusterId, deps } = context;
   const { random, signer, suites } = deps;
   const suite = suiteOf(name, suites);
   const dealing = kind.dealing?.({ clusterId, open: openEnvelope, suite });
@@ -282,7 +291,7 @@ function machineDeps(host: DkgContext, { suite: name }: DkgProposal, kind: Dealt
 }
 
 /** Opens a new session. A participant's machine syncs the record itself, before it sends. */
-export async function openDealt<S extends Live>(
+export async function openDkgSession<S extends ActiveSession>(
   session: S,
   { self, registry }: DkgContext,
 ): Promise<S> {

@@ -27,7 +27,7 @@ const PREFIX = 'bzzz-join1';
 const DOMAIN = 'bzzz/gathering/1';
 const ADDRESS_BYTES = 256;
 /** Longest text of a token. */
-export const GATHERING_TEXT = 6_000;
+export const MAX_TOKEN_LENGTH = 6_000;
 
 const tokenSchema = wireObject({
   v: z.literal(1),
@@ -43,22 +43,22 @@ const tokenSchema = wireObject({
   addresses: z.array(field.text(ADDRESS_BYTES)).max(LIMITS.invitationAddresses).readonly(),
 });
 
-type Signed = Readonly<z.infer<typeof tokenSchema>>;
+type TokenPayload = Readonly<z.infer<typeof tokenSchema>>;
 
 /** The content of a token. */
-export interface GatheringToken extends Omit<Signed, 'v' | 'clusterId'> {
+export interface EnrollmentToken extends Omit<TokenPayload, 'v' | 'clusterId'> {
   /** The host that signed it, and waits. */
   readonly proposer: PeerId;
 }
 
 /** Signs a token. @returns its text. */
-export function sealGatheringToken(
+export function signEnrollmentToken(
   clusterId: ClusterId,
-  { addresses, ...token }: Omit<GatheringToken, 'proposer'>,
+  { addresses, ...token }: Omit<EnrollmentToken, 'proposer'>,
   signer: Signer,
 ): string {
   const usable = addresses.filter((addr) => addr.length <= ADDRESS_BYTES);
-  const signed: Signed = {
+  const signed: TokenPayload = {
     v: 1,
     clusterId: new Uint8Array(fromHex(clusterId) ?? []),
     ...token,
@@ -71,9 +71,9 @@ export function sealGatheringToken(
  * Reads a pasted token; spaces and line breaks inside are ignored.
  * @throws BAD_MESSAGE: no token, cut off or altered; UNAUTHORISED: of another cluster.
  */
-export function openGatheringToken(text: string, clusterId: ClusterId): GatheringToken {
+export function openEnrollmentToken(text: string, clusterId: ClusterId): EnrollmentToken {
   const { signer, payload } = openEnvelope(DOMAIN, unwrap(text));
-  const signed = decode('join token', tokenSchema, payload, GATHERING_TEXT);
+  const signed = decode('join token', tokenSchema, payload, MAX_TOKEN_LENGTH);
   const { v: _v, clusterId: cluster, ...token } = signed;
   if (toHex(cluster) !== clusterId) {
     throw new BzzzError('UNAUTHORISED', 'the token is of another cluster', {
@@ -86,8 +86,8 @@ export function openGatheringToken(text: string, clusterId: ClusterId): Gatherin
 
 function unwrap(text: string): Uint8Array {
   const packed = text.replace(/\s+/g, '').toLowerCase();
-  if (!packed.startsWith(PREFIX)) throw noToken(`it does not begin with ${PREFIX}`);
-  if (packed.length > GATHERING_TEXT) throw noToken('it is too long');
+  if (!packed.startsWith(PREFIX)) throw invalidToken(`it does not begin with ${PREFIX}`);
+  if (packed.length > MAX_TOKEN_LENGTH) throw invalidToken('it is too long');
   const body = packed.slice(PREFIX.length);
   try {
     const bytes = base32.baseDecode(body);
@@ -95,10 +95,10 @@ function unwrap(text: string): Uint8Array {
   } catch {
     // The library's message about a letter would not help the operator.
   }
-  throw noToken('it is cut off or was altered');
+  throw invalidToken('it is cut off or was altered');
 }
 
-const noToken = (why: string): BzzzError =>
+const invalidToken = (why: string): BzzzError =>
   new BzzzError('BAD_MESSAGE', 'this is not a valid join token', {
     why,
     hint: 'copy the whole text that was printed when the key was asked for',

@@ -32,77 +32,77 @@ export type Counts = ReadonlyMap<Role, number>;
 /** Members that could be parties now, by role. */
 export type Eligible = ReadonlyMap<Role, readonly PeerId[]>;
 
-export interface Gathering {
+export interface Enrollment {
   readonly phase: 'open' | 'complete' | 'ended';
   readonly byRole: Counts;
   /** The proposer if it is to be a party, and members that joined; once complete, the parties. */
-  readonly seats: ReadonlyMap<PeerId, Role>;
+  readonly enrolled: ReadonlyMap<PeerId, Role>;
 }
 
 export type EndReason = 'deadline' | 'gone' | 'draining';
 
-export type GatheringInput =
+export type EnrollmentInput =
   | { readonly type: 'join'; readonly peer: PeerId; readonly role: Role | undefined }
   | { readonly type: 'look'; readonly eligible: Eligible }
   | { readonly type: 'end'; readonly reason: EndReason };
 
-export type GatheringEffect =
+export type EnrollmentEffect =
   | { readonly type: 'seated' }
   | { readonly type: 'refuse'; readonly error: BzzzError }
   | { readonly type: 'complete'; readonly parties: ReadonlySet<PeerId> }
   | { readonly type: 'ended'; readonly reason: EndReason };
 
-type GatheringStep = Step<Gathering, GatheringEffect>;
+type EnrollmentStep = Step<Enrollment, EnrollmentEffect>;
 
-export const newGathering = (byRole: Counts, seats: Gathering['seats']): Gathering => ({
+export const newEnrollment = (byRole: Counts, enrolled: Enrollment['enrolled']): Enrollment => ({
   phase: 'open',
   byRole,
-  seats,
+  enrolled,
 });
 
 /** One step; see the table above. */
-export function stepGathering(state: Gathering, input: GatheringInput): GatheringStep {
+export function stepEnrollment(state: Enrollment, input: EnrollmentInput): EnrollmentStep {
   if (state.phase !== 'open') {
     if (input.type !== 'join') return { state, effects: [] };
-    const isParty = state.phase === 'complete' && state.seats.has(input.peer);
-    return isParty ? { state, effects: [{ type: 'seated' }] } : refuse(state, over());
+    const isParty = state.phase === 'complete' && state.enrolled.has(input.peer);
+    return isParty ? { state, effects: [{ type: 'seated' }] } : refuse(state, enrollmentEnded());
   }
   if (input.type === 'join') return join(state, input.peer, input.role);
-  if (input.type === 'look') return look(state, input.eligible);
+  if (input.type === 'look') return checkComplete(state, input.eligible);
   const { reason } = input;
   return { state: { ...state, phase: 'ended' }, effects: [{ type: 'ended', reason }] };
 }
 
-function join(state: Gathering, peer: PeerId, role: Role | undefined): GatheringStep {
-  const { seats, byRole } = state;
+function join(state: Enrollment, peer: PeerId, role: Role | undefined): EnrollmentStep {
+  const { enrolled, byRole } = state;
   if (role === undefined) {
     return refuse(state, new BzzzError('NOT_A_MEMBER', `${peer} is no member`));
   }
-  if (seats.has(peer)) return { state, effects: [{ type: 'seated' }] };
+  if (enrolled.has(peer)) return { state, effects: [{ type: 'seated' }] };
   if (!byRole.has(role)) {
     const message = `the key is to have no ${role} party`;
-    return refuse(state, new BzzzError('INVALID_COMPOSITION', message, { hint: USE_ANOTHER }));
+    return refuse(state, new BzzzError('INVALID_COMPOSITION', message, { hint: OTHER_ROLE_HINT }));
   }
-  const next = { ...state, seats: new Map([...seats, [peer, role]]) };
+  const next = { ...state, enrolled: new Map([...enrolled, [peer, role]]) };
   return { state: next, effects: [{ type: 'seated' }] };
 }
 
-function look(state: Gathering, eligible: Eligible): GatheringStep {
-  const { byRole, seats } = state;
+function checkComplete(state: Enrollment, eligible: Eligible): EnrollmentStep {
+  const { byRole, enrolled } = state;
   const chosen = new Map<PeerId, Role>();
   for (const [role, count] of byRole) {
-    const able = [...(eligible.get(role) ?? [])].sort(
-      (a, b) => Number(seats.has(b)) - Number(seats.has(a)) || compareText(a, b),
+    const candidates = [...(eligible.get(role) ?? [])].sort(
+      (a, b) => Number(enrolled.has(b)) - Number(enrolled.has(a)) || compareText(a, b),
     );
-    if (able.length < count) return { state, effects: [] };
-    for (const peer of able.slice(0, count)) chosen.set(peer, role);
+    if (candidates.length < count) return { state, effects: [] };
+    for (const peer of candidates.slice(0, count)) chosen.set(peer, role);
   }
-  const next: Gathering = { ...state, phase: 'complete', seats: chosen };
+  const next: Enrollment = { ...state, phase: 'complete', enrolled: chosen };
   return { state: next, effects: [{ type: 'complete', parties: new Set(chosen.keys()) }] };
 }
 
 /** How many parties are needed, and how many are available now. */
-export function countGathered(
+export function countEnrolled(
   byRole: Counts,
   eligible: Eligible,
 ): { readonly need: number; readonly have: number } {
@@ -115,14 +115,14 @@ export function countGathered(
 }
 
 /** The token names no gathering, or one that has ended. */
-export const over = (): BzzzError =>
+export const enrollmentEnded = (): BzzzError =>
   new BzzzError('SESSION_EXPIRED', 'nobody is gathered for this key any more', {
     hint: 'see `bzzz key ls`; whoever asks for the key again gets a new token',
   });
 
-const USE_ANOTHER = 'run the command on a host with another role; `bzzz roster` lists them';
+const OTHER_ROLE_HINT = 'run the command on a host with another role; `bzzz roster` lists them';
 
-const refuse = (state: Gathering, error: BzzzError): GatheringStep => ({
+const refuse = (state: Enrollment, error: BzzzError): EnrollmentStep => ({
   state,
   effects: [{ type: 'refuse', error }],
 });

@@ -24,23 +24,23 @@ import { selectParties } from '../../selection.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { SuiteName } from '../../types.ts';
 import {
-  countGathered,
+  countEnrolled,
   type Eligible,
   type EndReason,
-  type Gathering,
-  type GatheringEffect,
-  type GatheringInput,
-  newGathering,
-  over,
-  stepGathering,
+  type Enrollment,
+  type EnrollmentEffect,
+  type EnrollmentInput,
+  enrollmentEnded,
+  newEnrollment,
+  stepEnrollment,
 } from './gathering.ts';
-import { sealGatheringToken } from './gathering-token.ts';
+import { signEnrollmentToken } from './gathering-token.ts';
 
 /** Keys that wait at once, and completed ones that are remembered. */
-const MOST = 16;
+const MAX_ENROLLMENTS = 16;
 
 /** A request that may wait for its parties. */
-export interface GatheringWish {
+export interface EnrollmentRequest {
   readonly name: string;
   readonly suite: SuiteName;
   readonly composition: Composition;
@@ -52,12 +52,12 @@ export interface GatheringWish {
 }
 
 /** Makes the key with these parties, in the time that is left. */
-type Make<T> = (timeoutMs: number, pool: PartyPool) => Promise<T>;
+type CreateKey<T> = (timeoutMs: number, pool: PartyPool) => Promise<T>;
 
 interface Waiting {
   /** The token's id, in hex. */
   readonly jti: string;
-  readonly wish: GatheringWish;
+  readonly request: EnrollmentRequest;
   readonly token: string;
   /** By the monotonic clock, and by the wall's. */
   readonly deadline: number;
@@ -65,7 +65,7 @@ interface Waiting {
   readonly stop: Cancel[];
   readonly complete: (pool: PartyPool, timeoutMs: number) => void;
   readonly fail: (error: BzzzError) => void;
-  state: Gathering;
+  state: Enrollment;
 }
 
 /** Whether the roster has as many members as are asked for, connected or not. */
@@ -83,12 +83,12 @@ export function hasMembersFor(
  * Whether a request that found too few parties may wait for them: only while discovery itself
  * fails, and the roster has as many members as are asked for.
  */
-export function gatheringWish(
+export function enrollmentRequest(
   request: CreateKeyRequest,
   thrown: unknown,
   options: PartyOptions,
   deps: Pick<PartyDeps, 'pool' | 'roster' | 'suites'>,
-): GatheringWish | undefined {
+): EnrollmentRequest | undefined {
   const trouble = deps.pool.discoveryError();
   if (trouble === undefined || request.participants !== undefined) return undefined;
   if (!isShortage(thrown) || !hasMembersFor(request, deps)) return undefined;
@@ -98,21 +98,21 @@ export function gatheringWish(
   return { name: request.name, suite, composition, timeoutMs, trouble, shortage: thrown };
 }
 
-type GatheringDeps = Pick<
+type EnrollmentDeps = Pick<
   PartyDeps,
   'direct' | 'reach' | 'pool' | 'roster' | 'signer' | 'random' | 'clock' | 'logger' | 'emit'
 >;
 
 /** The gatherings of this node. */
-export class Gatherings {
-  readonly #deps: GatheringDeps;
+export class Enrollments {
+  readonly #deps: EnrollmentDeps;
   readonly #clusterId: ClusterId;
   /** By the token's id. */
   readonly #waiting = new Map<string, Waiting>();
   /** Gatherings that found their parties lately: a party may still ask for its seat. */
-  readonly #complete = new BoundedMap<string, Gathering>(MOST);
+  readonly #complete = new BoundedMap<string, Enrollment>(MAX_ENROLLMENTS);
 
-  constructor(deps: GatheringDeps, clusterId: ClusterId) {
+  constructor(deps: EnrollmentDeps, clusterId: ClusterId) {
     this.#deps = deps;
     this.#clusterId = clusterId;
   }
@@ -127,17 +127,17 @@ export class Gatherings {
     this.#deps.direct.handle(TOPICS.join, async (from, bytes) => {
       const jti = toHex(wire.readJoin(bytes));
       const waiting = this.#waiting.get(jti);
-      return waiting === undefined ? this.#seatLate(jti, from) : this.#seat(waiting, from);
+      return waiting === undefined ? this.#enrollLate(jti, from) : this.#enroll(waiting, from);
     });
   }
 
   /** Whether a key of this name waits here. */
   nameTaken(name: string): boolean {
-    return [...this.#waiting.values()].some(({ wish }) => wish.name === name);
+    return [...this.#waiting.values()].some(({ request }) => request.name === name);
   }
 
   list(): readonly EnrollmentView[] {
-    return [...this.#waiting.values()].map((waiting) => this.#document(waiting));
+    return [...this.#waiting.values()].map((waiting) => this.#view(waiting));
   }
 
   /** Ends them all, because this node stops or takes part in nothing new. */
@@ -153,12 +153,12 @@ export class Gatherings {
    * @throws the shortage at the deadline; INTERRUPTED when the client goes; DRAINING; BUSY when
    * too many keys wait; what `make` throws.
    */
-  gather<T>(wish: GatheringWish, signal: AbortSignal, make: Make<T>): Promise<T> {
-    if (this.#waiting.size >= MOST) {
-      throw new BzzzError('BUSY', `${MOST} keys wait for their parties already`);
+  wait<T>(request: EnrollmentRequest, signal: AbortSignal, make: CreateKey<T>): Promise<T> {
+    if (this.#waiting.size >= MAX_ENROLLMENTS) {
+      throw new BzzzError('BUSY', `${MAX_ENROLLMENTS} keys wait for their parties already`);
     }
     return new Promise((resolve, reject) => {
-      const waiting = this.#open(wish, {
+      const waiting = this.#open(request, {
         complete: (pool, timeoutMs) => resolve(make(timeoutMs, pool)),
         fail: reject,
       });
@@ -168,70 +168,73 @@ export class Gatherings {
       signal.addEventListener('abort', gone, { once: true });
       waiting.stop.push(
         () => signal.removeEventListener('abort', gone),
-        clock.after(wish.timeoutMs, late),
-        pool.watch(() => this.#look(waiting)),
-        direct.onPeer(() => this.#look(waiting)),
+        clock.after(request.timeoutMs, late),
+        pool.watch(() => this.#checkComplete(waiting)),
+        direct.onPeer(() => this.#checkComplete(waiting)),
       );
-      this.#tell(waiting);
+      this.#announce(waiting);
     });
   }
 
-  #open(wish: GatheringWish, ends: Pick<Waiting, 'complete' | 'fail'>): Waiting {
+  #open(request: EnrollmentRequest, ends: Pick<Waiting, 'complete' | 'fail'>): Waiting {
     const { random, signer, clock, reach } = this.#deps;
-    const { name, suite, composition, timeoutMs } = wish;
+    const { name, suite, composition, timeoutMs } = request;
     const jti = new Uint8Array(random.bytes(JTI_BYTES));
     const { threshold, parties, byRole } = composition;
-    const terms = { jti, name, suite, threshold, parties, ttlMs: timeoutMs };
+    const config = { jti, name, suite, threshold, parties, ttlMs: timeoutMs };
     const addresses = reach.addresses();
     const waiting: Waiting = {
       jti: toHex(jti),
-      wish,
+      request,
       ...ends,
       stop: [],
-      token: sealGatheringToken(this.#clusterId, { ...terms, addresses }, signer),
+      token: signEnrollmentToken(this.#clusterId, { ...config, addresses }, signer),
       deadline: clock.now() + timeoutMs,
       expiresAt: clock.wallMs() + timeoutMs,
-      state: newGathering(byRole, this.#ownSeat(composition)),
+      state: newEnrollment(byRole, this.#enrollSelf(composition)),
     };
     this.#waiting.set(waiting.jti, waiting);
     return waiting;
   }
 
   /** The proposer is a party if its role is asked for, as its operator expects. */
-  #ownSeat({ byRole }: Composition): ReadonlyMap<PeerId, Role> {
+  #enrollSelf({ byRole }: Composition): ReadonlyMap<PeerId, Role> {
     const { roster, signer } = this.#deps;
     const role = roster().members.get(signer.peerId)?.role;
     return role !== undefined && byRole.has(role) ? new Map([[signer.peerId, role]]) : new Map();
   }
 
   /** @returns the answer. @throws the joining member's error. */
-  #seat(waiting: Waiting, from: PeerId): Uint8Array {
+  #enroll(waiting: Waiting, from: PeerId): Uint8Array {
     const role = this.#deps.roster().members.get(from)?.role;
     const before = waiting.state;
     const [effect] = this.#step(waiting, { type: 'join', peer: from, role });
     if (effect?.type === 'refuse') throw effect.error;
     if (waiting.state !== before) {
-      this.#deps.logger.info({ name: waiting.wish.name, peer: from }, 'a member joined for a key');
+      this.#deps.logger.info(
+        { name: waiting.request.name, peer: from },
+        'a member joined for a key',
+      );
     }
     const { need, have } = this.#counts(waiting);
-    this.#look(waiting);
-    return wire.joinAnswer({ need, have });
+    this.#checkComplete(waiting);
+    return wire.joinResponse({ need, have });
   }
 
   /** @throws SESSION_EXPIRED unless it has become a party already. */
-  #seatLate(jti: string, from: PeerId): Uint8Array {
+  #enrollLate(jti: string, from: PeerId): Uint8Array {
     const state = this.#complete.get(jti);
-    if (state === undefined) throw over();
-    const [effect] = stepGathering(state, { type: 'join', peer: from, role: undefined }).effects;
+    if (state === undefined) throw enrollmentEnded();
+    const [effect] = stepEnrollment(state, { type: 'join', peer: from, role: undefined }).effects;
     if (effect?.type === 'refuse') throw effect.error;
-    return wire.joinAnswer({ need: state.seats.size, have: state.seats.size });
+    return wire.joinResponse({ need: state.enrolled.size, have: state.enrolled.size });
   }
 
-  #look(waiting: Waiting): void {
+  #checkComplete(waiting: Waiting): void {
     this.#step(waiting, { type: 'look', eligible: this.#eligible(waiting) });
   }
 
-  #eligible({ wish: { composition, suite } }: Waiting): Eligible {
+  #eligible({ request: { composition, suite } }: Waiting): Eligible {
     return new Map(
       [...composition.byRole.keys()].map((role) => [
         role,
@@ -241,21 +244,21 @@ export class Gatherings {
   }
 
   #counts(waiting: Waiting): { readonly need: number; readonly have: number } {
-    return countGathered(waiting.wish.composition.byRole, this.#eligible(waiting));
+    return countEnrolled(waiting.request.composition.byRole, this.#eligible(waiting));
   }
 
-  #step(waiting: Waiting, input: GatheringInput): readonly GatheringEffect[] {
-    const { state, effects } = stepGathering(waiting.state, input);
+  #step(waiting: Waiting, input: EnrollmentInput): readonly EnrollmentEffect[] {
+    const { state, effects } = stepEnrollment(waiting.state, input);
     waiting.state = state;
     for (const effect of effects) {
-      if (effect.type === 'complete') this.#make(waiting, effect.parties);
+      if (effect.type === 'complete') this.#createKey(waiting, effect.parties);
       if (effect.type === 'ended') this.#end(waiting, effect.reason);
     }
     return effects;
   }
 
   /** The name is free from here on, until `complete` takes it in the same turn. */
-  #make(waiting: Waiting, parties: ReadonlySet<PeerId>): void {
+  #createKey(waiting: Waiting, parties: ReadonlySet<PeerId>): void {
     this.#close(waiting);
     this.#complete.set(waiting.jti, waiting.state);
     const { pool, clock } = this.#deps;
@@ -270,7 +273,7 @@ export class Gatherings {
 
   #end(waiting: Waiting, reason: EndReason): void {
     this.#close(waiting);
-    const { name } = waiting.wish;
+    const { name } = waiting.request;
     this.#deps.logger.info({ name, reason }, 'a key waits for its parties no more');
     if (reason === 'gone') waiting.fail(new BzzzError('INTERRUPTED', 'the request was withdrawn'));
     else if (reason === 'deadline') waiting.fail(this.#shortage(waiting));
@@ -278,7 +281,7 @@ export class Gatherings {
   }
 
   /** The shortage as it is now, with the reason why this node waited. */
-  #shortage({ wish: { trouble, shortage, composition, suite } }: Waiting): BzzzError {
+  #shortage({ request: { trouble, shortage, composition, suite } }: Waiting): BzzzError {
     let now = shortage;
     try {
       selectParties(composition, suite, this.#deps.pool, new Uint8Array(32));
@@ -297,8 +300,8 @@ export class Gatherings {
     this.#waiting.delete(waiting.jti);
   }
 
-  #tell(waiting: Waiting): void {
-    const { name, token, reason, need, have } = this.#document(waiting);
+  #announce(waiting: Waiting): void {
+    const { name, token, reason, need, have } = this.#view(waiting);
     const { logger, emit } = this.#deps;
     logger.warn(
       {
@@ -313,9 +316,9 @@ export class Gatherings {
     emit('session.gathering', { name, token, reason, need, have });
   }
 
-  #document(waiting: Waiting): EnrollmentView {
-    const { wish, token, state, expiresAt } = waiting;
-    const { name, suite, composition, trouble } = wish;
+  #view(waiting: Waiting): EnrollmentView {
+    const { request, token, state, expiresAt } = waiting;
+    const { name, suite, composition, trouble } = request;
     const { signer } = this.#deps;
     return {
       name,
@@ -323,7 +326,7 @@ export class Gatherings {
       threshold: composition.threshold,
       reason: trouble,
       ...this.#counts(waiting),
-      joined: [...state.seats.keys()].filter((peer) => peer !== signer.peerId),
+      joined: [...state.enrolled.keys()].filter((peer) => peer !== signer.peerId),
       token,
       expiresAt: new Date(expiresAt).toISOString(),
     };

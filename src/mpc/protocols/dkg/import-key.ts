@@ -10,7 +10,7 @@ import { wipe } from '../../keys/sharefile.ts';
 import type { DkgContext } from './context.ts';
 import { runKeygen } from './create-key.ts';
 import { isNameTaken, KeygenSession } from './keygen-session.ts';
-import { planImport, planTerms } from './plan-key.ts';
+import { planImport, planImportConfig } from './plan-key.ts';
 
 /**
  * Imports this node's share. The last of the holders to do so creates the key.
@@ -25,34 +25,34 @@ export async function importKey(
 ): Promise<{ readonly keyId?: KeyId; readonly waitingFor: readonly PeerId[] }> {
   const { deps, options, self, imports, shares, registry } = context;
   const read = parsePackages(request.keyPackage, request.publicKeyPackage, deps.suites);
-  let terms: ImportConfig;
+  let config: ImportConfig;
   try {
     const { groupKey } = read.public;
     const nameTaken = (name: string): boolean => isNameTaken(name, context, groupKey);
-    terms = planTerms(request, read, nameTaken, options, deps);
-    const seat = terms.parties[read.share.index - 1];
-    if (seat !== self) {
+    config = planImportConfig(request, read, nameTaken, options, deps);
+    const participant = config.parties[read.share.index - 1];
+    if (participant !== self) {
       throw new BzzzError('BAD_REQUEST', `the share is party ${read.share.index}'s`, {
-        why: `the participants give that place to ${seat}, and this is ${self}`,
+        why: `the participants give that place to ${participant}, and this is ${self}`,
         hint: 'import it on that host, or name the holders in the order of their shares',
       });
     }
-    await imports.checkRetry(terms);
+    await imports.checkRetry(config);
     // This command replaces every earlier attempt. The operator has the files, so nothing is lost.
     imports.drop(groupKey);
-    for (const live of registry.liveOf(KeygenSession)) {
-      if (!live.imports(groupKey)) continue;
-      live.abandon({ code: 'CANCELLED', message: 'the operator imported the key again' });
+    for (const session of registry.listOf(KeygenSession)) {
+      if (!session.imports(groupKey)) continue;
+      session.abandon({ code: 'CANCELLED', message: 'the operator imported the key again' });
     }
     await shares.clearImportsOf(groupKey);
-    imports.add(terms, read);
+    imports.add(config, read);
   } catch (error) {
     wipe(read.share.signingShare);
     throw error;
   }
-  deps.emit('key.brought', { name: terms.name, parties: terms.parties });
-  const waitingFor = await imports.missing(terms);
+  deps.emit('key.brought', { name: config.name, parties: config.parties });
+  const waitingFor = await imports.missing(config);
   if (waitingFor.length > 0) return { waitingFor };
-  const plan = planImport(terms, request.timeoutMs, options, deps);
+  const plan = planImport(config, request.timeoutMs, options, deps);
   return { keyId: await runKeygen(plan, signal, context), waitingFor };
 }

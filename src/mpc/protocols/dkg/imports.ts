@@ -31,8 +31,8 @@ import type { PartyDeps } from '../../runtime/ports.ts';
 import { TOPICS, wire } from '../../runtime/wire.ts';
 import type { KeygenProposal, SignedProposal } from '../../types.ts';
 
-const LIFE_MS = 3_600_000;
-const IMPORTS = 64;
+const IMPORT_TTL_MS = 3_600_000;
+const MAX_IMPORTS = 64;
 
 interface Imported extends ImportedShare {
   /** Of the terms. */
@@ -51,7 +51,7 @@ const rowSchema = z.object({
 });
 
 /** The shares that operators of this node imported, one for each public key. */
-export class ImportDesk {
+export class ImportManager {
   readonly #deps: ImportDeps;
   readonly #imported = new Map<string, Imported>();
 
@@ -67,32 +67,32 @@ export class ImportDesk {
   /** Answers parties that ask whether their key was imported here too. */
   start(): void {
     this.#deps.direct.handle(TOPICS.imports, async (_from, bytes) => {
-      const digest = toHex(wire.readImportAsk(bytes));
-      return wire.importAnswer([...this.#imported.values()].some((one) => one.digest === digest));
+      const digest = toHex(wire.readImportRequest(bytes));
+      return wire.importResponse([...this.#imported.values()].some((one) => one.digest === digest));
     });
   }
 
   /** Keeps a share, which belongs to the desk from now on. @throws BUSY when too many wait. */
-  add(terms: ImportConfig, { share, public: outcome }: ImportedShare): void {
-    const { groupKey } = terms.imported;
+  add(config: ImportConfig, { share, public: outcome }: ImportedShare): void {
+    const { groupKey } = config.imported;
     this.drop(groupKey);
-    if (this.#imported.size >= IMPORTS) {
-      throw new BzzzError('BUSY', `${IMPORTS} keys wait to be imported already`);
+    if (this.#imported.size >= MAX_IMPORTS) {
+      throw new BzzzError('BUSY', `${MAX_IMPORTS} keys wait to be imported already`);
     }
-    const digest = importDigest(terms);
-    const stop = this.#deps.clock.after(LIFE_MS, () => this.drop(groupKey));
+    const digest = importDigest(config);
+    const stop = this.#deps.clock.after(IMPORT_TTL_MS, () => this.drop(groupKey));
     this.#imported.set(toHex(groupKey), { share, public: outcome, digest, stop });
   }
 
   /** The other parties that have not imported theirs, or that cannot be asked. */
-  async missing(terms: ImportConfig): Promise<readonly PeerId[]> {
+  async missing(config: ImportConfig): Promise<readonly PeerId[]> {
     const { direct, signer, logger } = this.#deps;
-    const ask = wire.importAsk(fromHex(importDigest(terms)) ?? new Uint8Array());
-    const others = terms.parties.filter((peer) => peer !== signer.peerId);
+    const query = wire.importRequest(fromHex(importDigest(config)) ?? new Uint8Array());
+    const others = config.parties.filter((peer) => peer !== signer.peerId);
     const answers = await Promise.all(
       others.map(async (peer) => {
         try {
-          return wire.readImportAnswer(await direct.request(peer, TOPICS.imports, ask));
+          return wire.readImportResponse(await direct.request(peer, TOPICS.imports, query));
         } catch (thrown) {
           const { code, message } = toBzzzError(thrown);
           logger.debug({ peer, code }, `a party was not asked about an import: ${message}`);
@@ -125,7 +125,7 @@ export class ImportDesk {
    * complete every attempt that has one, and each would be a key with rules of its own.
    * @throws as {@link check}.
    */
-  async spend({ sid, proposal }: SignedProposal<KeygenProposal>): Promise<void> {
+  async consume({ sid, proposal }: SignedProposal<KeygenProposal>): Promise<void> {
     this.check(proposal);
     if (proposal.imported === undefined) return;
     const { groupKey } = proposal.imported;
@@ -190,10 +190,10 @@ export class ImportDesk {
   }
 
   #find(proposal: KeygenProposal): Imported | undefined {
-    const terms = importConfigOf(proposal);
+    const config = importConfigOf(proposal);
     // The digest omits `ephemeral` and the fields of version 2, which no operator can give.
-    if (terms === undefined || proposal.v !== 1 || proposal.ephemeral) return undefined;
-    const found = this.#imported.get(toHex(terms.imported.groupKey));
-    return found?.digest === importDigest(terms) ? found : undefined;
+    if (config === undefined || proposal.v !== 1 || proposal.ephemeral) return undefined;
+    const found = this.#imported.get(toHex(config.imported.groupKey));
+    return found?.digest === importDigest(config) ? found : undefined;
   }
 }

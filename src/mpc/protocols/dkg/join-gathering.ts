@@ -7,10 +7,10 @@ import { BzzzError } from '../../../base/errors.ts';
 import type { JoinEnrollmentResponse } from '../../api/responses.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
 import type { Services } from '../../runtime/services.ts';
-import { throwIfGone } from '../../runtime/wait.ts';
+import { throwIfAborted } from '../../runtime/wait.ts';
 import { TOPICS, wire } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
-import { openGatheringToken } from './gathering-token.ts';
+import { openEnrollmentToken } from './gathering-token.ts';
 
 /** Longest wait for a connection, in ms; a running host answers much sooner. */
 const CONNECT_MS = 15_000;
@@ -21,12 +21,12 @@ const CONNECT_MS = 15_000;
  * this node's own; UNSUPPORTED_SUITE; PEER_UNREACHABLE; SESSION_EXPIRED when nobody waits any
  * more; the proposer's refusal; INTERRUPTED.
  */
-export async function joinGathering(
+export async function enroll(
   text: string,
   signal: AbortSignal,
   { deps, clusterId, self }: Pick<Services, 'deps' | 'clusterId' | 'self'>,
 ): Promise<JoinEnrollmentResponse> {
-  const token = openGatheringToken(text, clusterId);
+  const token = openEnrollmentToken(text, clusterId);
   const { name, threshold, proposer } = token;
   if (proposer === self) {
     throw new BzzzError('CONFLICT', 'this host printed the token itself', {
@@ -39,10 +39,10 @@ export async function joinGathering(
     });
   }
   const suite = suiteOf(token.suite, deps.suites).name;
-  deps.reach.sighted(proposer, token.addresses);
+  deps.reach.addAddresses(proposer, token.addresses);
   await connected(proposer, Math.min(CONNECT_MS, token.ttlMs), signal, deps);
-  const answer = await deps.direct.request(proposer, TOPICS.join, wire.join(token.jti));
-  const { need, have } = wire.readJoinAnswer(answer);
+  const response = await deps.direct.request(proposer, TOPICS.join, wire.join(token.jti));
+  const { need, have } = wire.readJoinResponse(response);
   deps.logger.info({ name, proposer, need, have }, 'joined for a key');
   return { name, suite, threshold, proposer, need, have };
 }
@@ -54,7 +54,7 @@ function connected(
   signal: AbortSignal,
   { direct, clock }: Pick<PartyDeps, 'direct' | 'clock'>,
 ): Promise<void> {
-  throwIfGone(signal);
+  throwIfAborted(signal);
   if (direct.connected().includes(peer)) return Promise.resolve();
   return new Promise((resolve, reject) => {
     const done = (error?: BzzzError): void => {
@@ -65,8 +65,8 @@ function connected(
       else reject(error);
     };
     const gone = (): void => done(new BzzzError('INTERRUPTED', 'the request was withdrawn'));
-    const stopWatch = direct.onPeer((other, live) => {
-      if (live && other === peer) done();
+    const stopWatch = direct.onPeer((other, session) => {
+      if (session && other === peer) done();
     });
     const stopClock = clock.after(ms, () =>
       done(

@@ -6,54 +6,55 @@ import { equalBytes } from '../../../base/bytes.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import type { KeygenProposal, KeyInfo, SignedProposal } from '../../types.ts';
 import type { DkgContext } from './context.ts';
-import { DealtSession } from './dealt-session.ts';
+import { DkgSession } from './dealt-session.ts';
 import { importDealing } from './machine/index.ts';
 
 /** One running key generation. */
-export class KeygenSession extends DealtSession<KeygenProposal> {
+export class KeygenSession extends DkgSession<KeygenProposal> {
   constructor(
-    host: DkgContext,
-    sealed: SignedProposal<KeygenProposal>,
+    context: DkgContext,
+    signed: SignedProposal<KeygenProposal>,
     body: ProposeBody | undefined,
   ) {
-    const { proposal } = sealed;
+    const { proposal } = signed;
     const { imported } = proposal;
-    super(host, sealed, body, {
+    super(context, signed, body, {
       epoch: 0,
       dealing:
-        imported && ((deps) => importDealing(sealed, deps, () => host.imports.shareFor(proposal))),
+        imported &&
+        ((deps) => importDealing(signed, deps, () => context.imports.shareFor(proposal))),
       ...(imported && {
         beforeAttesting: async () => {
-          await host.imports.spend(sealed);
-          await host.shares.clearImportsOf(imported.groupKey);
+          await context.imports.consume(signed);
+          await context.shares.clearImportsOf(imported.groupKey);
         },
       }),
-      certified: (certificate, key) => keep(host, sealed, certificate, key),
+      certified: (certificate, key) => storeCertificate(context, signed, certificate, key),
     });
   }
 
   /** Whether this session imports the public key. */
   imports(groupKey: Uint8Array): boolean {
-    const { imported } = this.sealed.proposal;
+    const { imported } = this.signed.proposal;
     return imported !== undefined && equalBytes(imported.groupKey, groupKey);
   }
 }
 
-async function keep(
-  host: DkgContext,
+async function storeCertificate(
+  context: DkgContext,
   { sid, proposal }: SignedProposal<KeygenProposal>,
   certificate: Uint8Array,
   { keyId, name }: KeyInfo,
 ): Promise<void> {
-  const { keyring, clock, logger, emit } = host.deps;
+  const { keyring, clock, logger, emit } = context.deps;
   const { entry } = await keyring.add(certificate, { createdAtMs: clock.wallMs() });
-  await host.shares.update(entry);
-  await host.deps.sessions.dropConsent(sid);
+  await context.shares.update(entry);
+  await context.deps.sessions.dropConsent(sid);
   if (proposal.imported !== undefined)
-    await host.imports.completed(sid, proposal.imported.groupKey);
+    await context.imports.completed(sid, proposal.imported.groupKey);
   logger.info({ sessionId: sid, keyId, name }, 'a key was made');
   emit('key.created', { keyId, name, sessionId: sid });
-  host.publish(entry, proposal.proposer === host.self ? 'author' : 'witness');
+  context.publish(entry, proposal.proposer === context.self ? 'author' : 'witness');
 }
 
 /**
@@ -62,16 +63,16 @@ async function keep(
  */
 export function isNameTaken(
   name: string,
-  { deps, gatherings, registry }: DkgContext,
+  { deps, enrollments, registry }: DkgContext,
   exceptImportsOf?: Uint8Array,
 ): boolean {
-  if (deps.keyring.byName(name).length > 0 || gatherings.nameTaken(name)) return true;
+  if (deps.keyring.byName(name).length > 0 || enrollments.nameTaken(name)) return true;
   return registry
-    .liveOf(KeygenSession)
+    .listOf(KeygenSession)
     .some(
-      (live) =>
-        live.sealed.proposal.name === name &&
-        !(exceptImportsOf !== undefined && live.imports(exceptImportsOf)) &&
-        (!live.ended || live.pending),
+      (session) =>
+        session.signed.proposal.name === name &&
+        !(exceptImportsOf !== undefined && session.imports(exceptImportsOf)) &&
+        (!session.ended || session.pending),
     );
 }

@@ -16,9 +16,9 @@ import type { DkgProposal, KeygenProposal, SignedProposal } from '../../types.ts
 import type { ProtocolContext } from '../context.ts';
 import { admitKeygen, admitReshare } from './admit.ts';
 import type { DkgContext, DkgDeps } from './context.ts';
-import { DealtSession, openDealt } from './dealt-session.ts';
-import { Gatherings } from './gatherings.ts';
-import { ImportDesk } from './imports.ts';
+import { DkgSession, openDkgSession } from './dealt-session.ts';
+import { Enrollments } from './gatherings.ts';
+import { ImportManager } from './imports.ts';
 import { KeygenSession } from './keygen-session.ts';
 import { handleLateMessage } from './late-messages.ts';
 import { isRefresh } from './machine/reshare-rules.ts';
@@ -35,8 +35,8 @@ export class DkgKind implements SessionKind<DkgProposal> {
     const { deps, clusterId } = context;
     this.context = {
       ...context,
-      imports: new ImportDesk({ ...deps, imports: own.imports }),
-      gatherings: new Gatherings(deps, clusterId),
+      imports: new ImportManager({ ...deps, imports: own.imports }),
+      enrollments: new Enrollments(deps, clusterId),
     };
   }
 
@@ -45,21 +45,21 @@ export class DkgKind implements SessionKind<DkgProposal> {
     return { parties, needed: parties.length };
   }
 
-  async admit(from: PeerId, sealed: SignedProposal<DkgProposal>, body: ProposeBody): Promise<void> {
+  async admit(from: PeerId, signed: SignedProposal<DkgProposal>, body: ProposeBody): Promise<void> {
     const { context } = this;
     // The runtime's replay check relies on records that can be evicted. A second run would erase
     // the share that the first run attested.
-    if (await hasAttested(sealed.sid, context)) {
-      throw new BzzzError('CONFLICT', `session ${sealed.sid} is known: this node attested it`, {
+    if (await hasAttested(signed.sid, context)) {
+      throw new BzzzError('CONFLICT', `session ${signed.sid} is known: this node attested it`, {
         hint: 'ask again with a new request',
       });
     }
-    if (isKeygen(sealed)) {
-      admitKeygen(from, sealed, body, context);
-      await openDealt(new KeygenSession(context, sealed, body), context);
-    } else if (isReshare(sealed)) {
-      const old = await admitReshare(from, sealed, body, context);
-      await openDealt(new ReshareSession(context, sealed, body, old), context);
+    if (isKeygen(signed)) {
+      admitKeygen(from, signed, body, context);
+      await openDkgSession(new KeygenSession(context, signed, body), context);
+    } else if (isReshare(signed)) {
+      const old = await admitReshare(from, signed, body, context);
+      await openDkgSession(new ReshareSession(context, signed, body, old), context);
     }
   }
 
@@ -89,12 +89,12 @@ export class DkgKind implements SessionKind<DkgProposal> {
 
   onPeer(peer: PeerId, connected: boolean): void {
     if (!connected) return;
-    for (const session of this.context.registry.liveOf(DealtSession)) session.met(peer);
+    for (const session of this.context.registry.listOf(DkgSession)) session.onConnected(peer);
   }
 
   onErasingShares(keyId: KeyId): void {
-    for (const session of this.context.registry.liveOf(ReshareSession)) {
-      if (session.sealed.proposal.keyId !== keyId) continue;
+    for (const session of this.context.registry.listOf(ReshareSession)) {
+      if (session.signed.proposal.keyId !== keyId) continue;
       session.abandon({
         code: 'CANCELLED',
         message: 'the shares of the key were erased on this host',
@@ -108,7 +108,7 @@ export class DkgKind implements SessionKind<DkgProposal> {
 
   start(): void {
     this.context.imports.start();
-    this.context.gatherings.start();
+    this.context.enrollments.start();
   }
 
   recover(): Promise<void> {
@@ -116,32 +116,32 @@ export class DkgKind implements SessionKind<DkgProposal> {
   }
 
   drain(): void {
-    this.context.gatherings.drain();
+    this.context.enrollments.drain();
   }
 
   close(): void {
     this.context.imports.close();
-    this.context.gatherings.drain();
+    this.context.enrollments.drain();
   }
 
   get timers(): number {
-    return this.context.imports.timers + this.context.gatherings.timers;
+    return this.context.imports.timers + this.context.enrollments.timers;
   }
 
   /** The new keys that this host has attested and whose certificate has not arrived. */
   pendingKeys(): readonly PendingKey[] {
     const { registry, deps } = this.context;
     return registry
-      .liveOf(KeygenSession)
-      .flatMap(({ sealed, attestation }) =>
+      .listOf(KeygenSession)
+      .flatMap(({ signed, attestation }) =>
         attestation === undefined || deps.keyring.byId(attestation.keyId) !== undefined
           ? []
-          : [{ sealed, attestation }],
+          : [{ signed, attestation }],
       );
   }
 }
 
 export interface PendingKey {
-  readonly sealed: SignedProposal<KeygenProposal>;
+  readonly signed: SignedProposal<KeygenProposal>;
   readonly attestation: Attestation;
 }

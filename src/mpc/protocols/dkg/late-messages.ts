@@ -6,13 +6,13 @@
 
 import type { PeerId, SessionId } from '../../../base/brands.ts';
 import { dkgPeers, isReshare } from '../../proposal.ts';
-import { learnedKey } from '../../runtime/admit.ts';
+import { ensureKey } from '../../runtime/admit.ts';
 import { tryRead } from '../../runtime/wire.ts';
 import type { DkgProposal, SignedProposal } from '../../types.ts';
 import type { DkgContext } from './context.ts';
 import { readInquiry } from './machine/inquiry.ts';
 import { pack, unpack } from './machine/messages.ts';
-import { resumeDealt } from './recover.ts';
+import { resumeDkgSession } from './recover.ts';
 import { offerLink } from './reshare-session.ts';
 
 /** Returns undefined unless the message is a certificate, or an inquiry that names this host. */
@@ -42,8 +42,8 @@ async function onInquiry(
 ): Promise<void> {
   const { deps, registry, background } = context;
   // This host cannot respond about an epoch that it does not know. Fetch it for the next inquiry.
-  if (isReshare(inquiry)) background('learn keys', learnedKey(from, inquiry.proposal, context));
-  await resumeDealt(inquiry, context);
+  if (isReshare(inquiry)) background('learn keys', ensureKey(from, inquiry.proposal, context));
+  await resumeDkgSession(inquiry, context);
   const resumed = registry.find(sid);
   if (resumed !== undefined) return resumed.receive(from, envelope);
   if (!isReshare(inquiry)) return;
@@ -60,12 +60,12 @@ async function onCertificate(
   context: DkgContext,
 ): Promise<void> {
   const { deps, certificates } = context;
-  const sealed = deps.sessions.get(sid)?.signed;
-  if (sealed === undefined || !isReshare(sealed)) {
+  const signed = deps.sessions.get(sid)?.signed;
+  if (signed === undefined || !isReshare(signed)) {
     await deps.keyring.add(certificate);
     return;
   }
-  const { proposal } = sealed;
+  const { proposal } = signed;
   const isKnown = deps.keyring.byId(proposal.keyId) !== undefined;
   const entry = isKnown ? await offerLink(certificate, proposal, context) : undefined;
   // A change of holders also needs the operators' consents, which are in the full certificate.

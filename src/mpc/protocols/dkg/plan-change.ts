@@ -11,11 +11,11 @@ import type { KeyEntry } from '../../keys/keyring.ts';
 import { dkgParticipants } from '../../proposal.ts';
 import { tooFewHolders } from '../../request-errors.ts';
 import {
-  keyTerms,
+  keyFields,
   membership,
   type Plan,
-  proposalHead,
-  sealPlan,
+  proposalHeader,
+  signPlan,
   withLink,
 } from '../../runtime/plan.ts';
 import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
@@ -32,20 +32,20 @@ import { planReshare } from './machine/reshare-plan.ts';
 export function planChange(
   request: ChangeKeyRequest,
   { key, linkHash: hash }: KeyEntry,
-  without: { readonly unfit: ReadonlySet<PeerId>; readonly away: ReadonlySet<PeerId> },
+  without: { readonly excludedDealers: ReadonlySet<PeerId>; readonly offline: ReadonlySet<PeerId> },
   options: PartyOptions,
   deps: PartyDeps,
 ): Plan<ReshareProposal> {
   const { pool } = deps;
   const { participants, threshold = key.threshold } = request;
-  const here = connectedPeers(deps);
+  const connectedNow = connectedPeers(deps);
   const member = membership(deps.roster());
   const parties =
     participants === undefined
       ? key.parties
       : checkParticipants(participants, key.suite, pool, member);
   const present = (peer: PeerId): boolean =>
-    here.has(peer) && member(peer) && !without.away.has(peer);
+    connectedNow.has(peer) && member(peer) && !without.offline.has(peer);
   const absent = parties.filter(({ peerId }) => !present(peerId));
   if (absent.length > 0) {
     const missing = absent.map(({ peerId }) => peerId);
@@ -59,11 +59,11 @@ export function planChange(
     });
   }
   const proposal: ReshareProposal = {
-    ...proposalHead(request.timeoutMs, options, deps),
-    ...keyTerms(key),
+    ...proposalHeader(request.timeoutMs, options, deps),
+    ...keyFields(key),
     kind: 'reshare',
     previous: hash,
-    ...planReshare(key, { threshold, parties }, present, without.unfit, member),
+    ...planReshare(key, { threshold, parties }, present, without.excludedDealers, member),
   };
-  return withLink(sealPlan(proposal, dkgParticipants(proposal), null, deps), key);
+  return withLink(signPlan(proposal, dkgParticipants(proposal), null, deps), key);
 }

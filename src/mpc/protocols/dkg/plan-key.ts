@@ -25,7 +25,7 @@ import { checkComposition } from '../../composition.ts';
 import type { ImportConfig, ParsedPackages } from '../../keys/import-config.ts';
 import { KEY_NAME } from '../../proposal.ts';
 import { NAME_TAKEN_HINT } from '../../request-errors.ts';
-import { badRequest, membership, type Plan, proposalHead, sealPlan } from '../../runtime/plan.ts';
+import { badRequest, membership, type Plan, proposalHeader, signPlan } from '../../runtime/plan.ts';
 import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
 import { checkMember, checkParticipants, selectParties } from '../../selection.ts';
 import { suiteOf } from '../../suites/index.ts';
@@ -55,7 +55,7 @@ export function planKey(
   const policy = request.policy ?? options.signPolicy ?? 'auto';
   const limits = checkLimits(request.limits);
   const composition = checkComposition(request);
-  const head = proposalHead(request.timeoutMs, options, deps);
+  const head = proposalHeader(request.timeoutMs, options, deps);
   checkRequesters(request.requesters, roster);
   const parties =
     request.participants === undefined
@@ -87,14 +87,14 @@ export function planKey(
     ...(meta === undefined ? {} : { meta }),
     ...(allow === undefined ? {} : { allow }),
   };
-  return sealPlan(proposal, parties, null, deps);
+  return signPlan(proposal, parties, null, deps);
 }
 
 /**
  * The terms of an imported key.
  * @throws BAD_REQUEST; CONFLICT for a name in use; NOT_A_MEMBER.
  */
-export function planTerms(
+export function planImportConfig(
   request: ImportKeyRequest,
   read: Pick<ParsedPackages, 'suite' | 'threshold' | 'public'>,
   nameTaken: (name: string) => boolean,
@@ -114,13 +114,15 @@ export function planTerms(
   for (const peer of parties) checkMember('participant', peer, membership(roster));
   // Terms of imported keys are proposed in the form of the first release.
   const limits = checkLimits(request.limits, LIMITS.signMessageBytes);
-  const seats = parties.map((peerId, i): Party => ({ peerId, index: i + 1, role: 'persistent' }));
+  const participants = parties.map(
+    (peerId, i): Party => ({ peerId, index: i + 1, role: 'persistent' }),
+  );
   return {
     name: request.name,
     suite: read.suite,
     threshold: read.threshold,
     purpose: checkPurpose(request.purpose ?? ''),
-    requesters: requestersOf(request.requesters, seats, roster),
+    requesters: requestersOf(request.requesters, participants, roster),
     policy: request.policy ?? options.signPolicy ?? 'auto',
     ...(limits === undefined ? {} : { limits }),
     parties,
@@ -130,13 +132,13 @@ export function planTerms(
 
 /** The proposal for a key that every party's operator has imported. */
 export function planImport(
-  { parties, ...terms }: ImportConfig,
+  { parties, ...config }: ImportConfig,
   timeoutMs: number | undefined,
   options: PartyOptions,
   deps: PartyDeps,
 ): Plan<KeygenProposal> {
   const roster = deps.roster();
-  const seats = parties.map(
+  const participants = parties.map(
     (peerId, i): Party => ({
       peerId,
       index: i + 1,
@@ -144,12 +146,12 @@ export function planImport(
     }),
   );
   const proposal: KeygenProposal = {
-    ...proposalHead(timeoutMs, options, deps),
+    ...proposalHeader(timeoutMs, options, deps),
     kind: 'keygen',
-    ...terms,
-    parties: seats,
+    ...config,
+    parties: participants,
   };
-  return sealPlan(proposal, seats, null, deps);
+  return signPlan(proposal, participants, null, deps);
 }
 
 function checkName(name: string, nameTaken: (name: string) => boolean): void {

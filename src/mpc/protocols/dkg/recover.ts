@@ -16,18 +16,21 @@ import { decodeAttestation } from './attestation.ts';
 import type { DkgContext } from './context.ts';
 import { KeygenSession } from './keygen-session.ts';
 import { type Attestation, checkPending, type PersistedKeygen } from './machine/index.ts';
-import { dropPassedRefusals, ReshareSession } from './reshare-session.ts';
+import { pruneRefusals, ReshareSession } from './reshare-session.ts';
 
 /** Restores a session from disk, unless it is active already or nothing is left to resume. */
-export function resumeDealt(sealed: SignedProposal<DkgProposal>, host: DkgContext): Promise<void> {
-  const { registry, deps } = host;
-  return registry.once(sealed.sid, async () => {
-    if (registry.has(sealed.sid)) return;
-    const persisted = await readPersisted(sealed, host);
+export function resumeDkgSession(
+  signed: SignedProposal<DkgProposal>,
+  context: DkgContext,
+): Promise<void> {
+  const { registry, deps } = context;
+  return registry.once(signed.sid, async () => {
+    if (registry.has(signed.sid)) return;
+    const persisted = await readPersisted(signed, context);
     if (persisted === undefined || registry.closed) return;
-    const session = dealtSession(sealed, host);
+    const session = restoredSession(signed, context);
     const { parties } = session;
-    await deps.sessions.register(sealed, parties, parties.length, {
+    await deps.sessions.register(signed, parties, parties.length, {
       participating: true,
       sync: true,
     });
@@ -47,11 +50,11 @@ export function resumeDealt(sealed: SignedProposal<DkgProposal>, host: DkgContex
  * more made-up sessions of its proposer.
  */
 async function readPersisted(
-  sealed: SignedProposal<DkgProposal>,
-  host: DkgContext,
+  signed: SignedProposal<DkgProposal>,
+  context: DkgContext,
 ): Promise<PersistedKeygen | undefined> {
-  const { keyring, sessions, logger } = host.deps;
-  const { sid, proposal } = sealed;
+  const { keyring, sessions, logger } = context.deps;
+  const { sid, proposal } = signed;
   if (proposal.kind === 'reshare') {
     const entry = keyring.byId(proposal.keyId);
     if (entry === undefined || entry.key.epoch < proposal.keyEpoch) {
@@ -62,23 +65,23 @@ async function readPersisted(
       return undefined;
     }
     if (entry.key.epoch > proposal.keyEpoch) {
-      await passed(sid, host);
+      await finishSuperseded(sid, context);
       return undefined;
     }
   } else {
     const entry = keyring.bySession(sid);
     if (entry !== undefined) {
-      await host.shares.update(entry);
-      return { signed: sealed, certificate: firstLink(entry.state).bytes };
+      await context.shares.update(entry);
+      return { signed, certificate: firstLink(entry.state).bytes };
     }
   }
   const refusal = await sessions.refusals.get(sid);
-  if (refusal !== undefined) return { signed: sealed, refusal };
+  if (refusal !== undefined) return { signed, refusal };
   try {
-    const attestation = await attested(sealed, host);
-    if (attestation !== undefined) return { signed: sealed, attestation };
+    const attestation = await attested(signed, context);
+    if (attestation !== undefined) return { signed, attestation };
     const takesPart = sessions.get(sid)?.participating === true;
-    return takesPart || mayRefuse(proposal, host) ? { signed: sealed } : undefined;
+    return takesPart || mayRefuse(proposal, context) ? { signed } : undefined;
   } catch (thrown) {
     const { code, message } = toBzzzError(thrown);
     logger.error(
@@ -109,30 +112,30 @@ function mayRefuse(proposal: DkgProposal, { deps, registry }: DkgContext): boole
 }
 
 /** The machine that continues from the result of {@link readPersisted}. */
-function dealtSession(
-  sealed: SignedProposal<DkgProposal>,
-  host: DkgContext,
+function restoredSession(
+  signed: SignedProposal<DkgProposal>,
+  context: DkgContext,
 ): KeygenSession | ReshareSession {
-  if (isKeygen(sealed)) return new KeygenSession(host, sealed, undefined);
-  const entry = isReshare(sealed) ? host.deps.keyring.byId(sealed.proposal.keyId) : undefined;
-  if (!isReshare(sealed) || entry === undefined) {
-    throw new BzzzError('INTERNAL', `session ${sealed.sid} without its key`);
+  if (isKeygen(signed)) return new KeygenSession(context, signed, undefined);
+  const entry = isReshare(signed) ? context.deps.keyring.byId(signed.proposal.keyId) : undefined;
+  if (!isReshare(signed) || entry === undefined) {
+    throw new BzzzError('INTERNAL', `session ${signed.sid} without its key`);
   }
-  return new ReshareSession(host, sealed, undefined, { key: entry.key, hash: entry.linkHash });
+  return new ReshareSession(context, signed, undefined, { key: entry.key, hash: entry.linkHash });
 }
 
 /** The next epoch is certified, by this session or another: settles what the session left. */
-async function passed(sid: SessionId, host: DkgContext): Promise<void> {
-  const { keyring, sessions } = host.deps;
+async function finishSuperseded(sid: SessionId, context: DkgContext): Promise<void> {
+  const { keyring, sessions } = context.deps;
   const entry = keyring.bySession(sid);
   if (entry !== undefined) {
-    await host.shares.update(entry);
+    await context.shares.update(entry);
     await sessions.markCompleted(sid);
   }
   await sessions.dropConsent(sid);
   const stale = { code: 'STALE_EPOCH', message: 'another change was certified' } as const;
-  if (entry === undefined) host.registry.reports.add(sid, 'failed', stale);
-  else host.registry.reports.add(sid, 'completed', { keyId: entry.key.keyId });
+  if (entry === undefined) context.registry.reports.add(sid, 'failed', stale);
+  else context.registry.reports.add(sid, 'completed', { keyId: entry.key.keyId });
 }
 
 /** Whether the disk has a share or a consent of a session, so its statement may have been sent. */
@@ -161,12 +164,13 @@ async function attested(
 }
 
 /** Resumes every such session that was running, or left a share without a certificate. */
-export async function recoverSessions(host: DkgContext): Promise<void> {
-  const { deps, shares } = host;
+export async function recoverSessions(context: DkgContext): Promise<void> {
+  const { deps, shares } = context;
   const { sessions, keystore, keyring, logger } = deps;
-  await dropPassedRefusals(deps);
-  for (const { signed: sealed, participating, view } of sessions.list()) {
-    if (isDkg(sealed) && participating && !isTerminal(view.state)) await resumeDealt(sealed, host);
+  await pruneRefusals(deps);
+  for (const { signed, participating, view } of sessions.list()) {
+    if (isDkg(signed) && participating && !isTerminal(view.state))
+      await resumeDkgSession(signed, context);
   }
   // The share of a rival link in the current epoch stays on disk, but waits for nothing.
   const rivals = (await shares.pending.list())
@@ -174,8 +178,8 @@ export async function recoverSessions(host: DkgContext): Promise<void> {
     .map(({ id }) => id);
   const awaited = (await keystore.pendingSessions()).filter((sid) => !rivals.includes(sid));
   for (const sid of [...awaited, ...(await sessions.consents())]) {
-    const sealed = sessions.get(sid)?.signed;
-    if (sealed !== undefined && isDkg(sealed)) await resumeDealt(sealed, host);
+    const signed = sessions.get(sid)?.signed;
+    if (signed !== undefined && isDkg(signed)) await resumeDkgSession(signed, context);
     // Kept, because the certificate may still arrive, or an inquiry that contains the proposal.
     else if (!sessions.refusals.has(sid))
       logger.error(

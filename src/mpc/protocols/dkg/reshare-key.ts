@@ -19,13 +19,13 @@ import { checkRefreshRate } from '../../policy/rate.ts';
 import { dkgPeers } from '../../proposal.ts';
 import { type Plan, timeoutOf } from '../../runtime/plan.ts';
 import type { PartyDeps } from '../../runtime/ports.ts';
-import { planPatiently } from '../../runtime/presence.ts';
-import { proposeToAll, untilClientGoes } from '../../runtime/propose.ts';
+import { planWithRetry } from '../../runtime/presence.ts';
+import { proposeToAll, waitOrCancel } from '../../runtime/propose.ts';
 import { failureError } from '../../runtime/wait.ts';
 import type { Failure, KeyConfig, Party, ReshareProposal } from '../../types.ts';
-import { dealersShare } from './admit.ts';
+import { openDealerShare } from './admit.ts';
 import type { DkgContext } from './context.ts';
-import { openDealt } from './dealt-session.ts';
+import { openDkgSession } from './dealt-session.ts';
 import { changedDuringReshare, checkReshare, isRefresh } from './machine/reshare-rules.ts';
 import { planChange } from './plan-change.ts';
 import { ReshareSession, requireUnlocked } from './reshare-session.ts';
@@ -50,22 +50,22 @@ export async function changeKey(
   const { keyring, clock } = deps;
   const untilMs = clock.now() + timeoutOf(request.timeoutMs, context.options);
   const entry = keyring.get(request.key);
-  const wish = { ...request, participants: inOrder(request.participants, entry) };
-  const { threshold = entry.key.threshold, participants } = wish;
+  const ordered = { ...request, participants: inOrder(request.participants, entry) };
+  const { threshold = entry.key.threshold, participants } = ordered;
   const same =
     threshold === entry.key.threshold &&
     (participants === undefined ||
       samePeers(participants as readonly PeerId[], peersOf(entry.key.parties)));
   // The same command again, after its change took effect without the client.
   if (same && participants && changes.ended.takeAbandoned(entry.key, entry.key)) return entry;
-  if (same) return deal(request, signal, context);
-  const { sealed } = await plan(wish, new Set(), new Set(), signal, context);
-  const { proposal } = sealed;
+  if (same) return reshareWithRetries(request, signal, context);
+  const { signed } = await plan(ordered, new Set(), new Set(), signal, context);
+  const { proposal } = signed;
   requireUnlocked(proposal, context);
   const { parties, requesters } = proposal;
-  const terms: KeyConfig = { ...keyConfigOf(entry.key), threshold, parties, requesters };
-  requireConfigSupport(dkgPeers(proposal), terms, deps);
-  return proposeAndWait(entry, terms, untilMs, signal, context);
+  const config: KeyConfig = { ...keyConfigOf(entry.key), threshold, parties, requesters };
+  requireConfigSupport(dkgPeers(proposal), config, deps);
+  return proposeAndWait(entry, config, untilMs, signal, context);
 }
 
 /**
@@ -73,20 +73,20 @@ export async function changeKey(
  * follow.
  */
 function inOrder(
-  asked: readonly string[] | undefined,
+  requested: readonly string[] | undefined,
   { key }: KeyEntry,
 ): readonly string[] | undefined {
-  if (asked === undefined || new Set(asked).size < asked.length) return asked;
-  const place = new Map<string, number>(key.parties.map(({ peerId, index }) => [peerId, index]));
-  const at = (peer: string): number => place.get(peer) ?? Infinity;
-  return [...asked].sort((a, b) => (at(a) === at(b) ? compareText(a, b) : at(a) - at(b)));
+  if (requested === undefined || new Set(requested).size < requested.length) return requested;
+  const indices = new Map<string, number>(key.parties.map(({ peerId, index }) => [peerId, index]));
+  const at = (peer: string): number => indices.get(peer) ?? Infinity;
+  return [...requested].sort((a, b) => (at(a) === at(b) ? compareText(a, b) : at(a) - at(b)));
 }
 
 const peersOf = (parties: readonly Party[]): readonly PeerId[] =>
   parties.map(({ peerId }) => peerId);
 
 /** Deals the shares of agreed terms. @throws as {@link changeKey}. */
-export async function dealTerms(
+export async function runAgreedReshare(
   keyId: KeyId,
   { threshold, parties }: KeyConfig,
   timeoutMs: number,
@@ -94,28 +94,30 @@ export async function dealTerms(
   context: DkgContext,
 ): Promise<void> {
   const participants = peersOf(parties);
-  await deal({ key: keyId, threshold, participants, timeoutMs }, signal, context);
+  await reshareWithRetries({ key: keyId, threshold, participants, timeoutMs }, signal, context);
 }
 
-async function deal(
+async function reshareWithRetries(
   request: ChangeKeyRequest,
   signal: AbortSignal,
   context: DkgContext,
 ): Promise<KeyEntry> {
   const { self, deps, shares } = context;
   const hasShare = shares.status(deps.keyring.get(request.key).key.keyId) === 'active';
-  const unfit = new Set<PeerId>(hasShare ? [] : [self]);
-  const away = new Set<PeerId>();
+  const excludedDealers = new Set<PeerId>(hasShare ? [] : [self]);
+  const offline = new Set<PeerId>();
   for (let attempt = 1; ; attempt++) {
-    const end = await attemptChange(request, unfit, away, signal, context);
+    const end = await attemptChange(request, excludedDealers, offline, signal, context);
     if (!('failure' in end)) return end.entry;
     const { failure, error } = end;
     const { culprits } = failure;
-    const found = [...culprits, ...shareless(error)].filter((peer) => !unfit.has(peer));
-    const skipped = obstructors(end, request, deps).filter((peer) => !away.has(peer));
+    const found = [...culprits, ...dealerWithoutShare(error)].filter(
+      (peer) => !excludedDealers.has(peer),
+    );
+    const skipped = obstructors(end, request, deps).filter((peer) => !offline.has(peer));
     if (found.length + skipped.length === 0 || attempt === ATTEMPTS) throw error;
-    for (const peer of found) unfit.add(peer);
-    for (const peer of skipped) away.add(peer);
+    for (const peer of found) excludedDealers.add(peer);
+    for (const peer of skipped) offline.add(peer);
     deps.logger.warn(
       { culprits, left: found, skipped },
       'a change of a key failed at some of its holders; the others try again',
@@ -124,7 +126,7 @@ async function deal(
 }
 
 /** The holder that was to deal and has no share. */
-const shareless = ({ code, details }: BzzzError): readonly PeerId[] =>
+const dealerWithoutShare = ({ code, details }: BzzzError): readonly PeerId[] =>
   code === 'NOT_FOUND' && details?.party !== undefined ? [details.party as PeerId] : [];
 
 /**
@@ -145,15 +147,15 @@ type End = { readonly entry: KeyEntry } | { readonly failure: Failure; readonly 
 
 async function attemptChange(
   request: ChangeKeyRequest,
-  unfit: ReadonlySet<PeerId>,
-  away: ReadonlySet<PeerId>,
+  excludedDealers: ReadonlySet<PeerId>,
+  offline: ReadonlySet<PeerId>,
   signal: AbortSignal,
   context: DkgContext,
 ): Promise<End> {
-  const { entry, ...planned } = await plan(request, unfit, away, signal, context);
+  const { entry, ...planned } = await plan(request, excludedDealers, offline, signal, context);
   const { deps, rates } = context;
-  const { proposal } = planned.sealed;
-  const share = await dealersShare(proposal, entry.key, context);
+  const { proposal } = planned.signed;
+  const share = await openDealerShare(proposal, entry.key, context);
   try {
     requireUnlocked(proposal, context);
     if (isRefresh(proposal, entry.key)) {
@@ -165,12 +167,12 @@ async function attemptChange(
   }
   const { key, linkHash: hash } = entry;
   const old = { key, hash, ...(share === undefined ? {} : { share }) };
-  const session = await openDealt(
-    new ReshareSession(context, planned.sealed, planned.body, old),
+  const session = await openDkgSession(
+    new ReshareSession(context, planned.signed, planned.body, old),
     context,
   );
   proposeToAll(session, planned.body, context);
-  const outcome = await untilClientGoes(session, signal, context);
+  const outcome = await waitOrCancel(session, signal, context);
   if (outcome.state !== 'completed') {
     return { failure: outcome, error: failureError(outcome, session.sid) };
   }
@@ -182,21 +184,21 @@ async function attemptChange(
 /** Plans a change and checks it completely, before anything is sent. */
 async function plan(
   request: ChangeKeyRequest,
-  unfit: ReadonlySet<PeerId>,
-  away: ReadonlySet<PeerId>,
+  excludedDealers: ReadonlySet<PeerId>,
+  offline: ReadonlySet<PeerId>,
   signal: AbortSignal,
   { deps, options, shares, registry }: DkgContext,
 ): Promise<Plan<ReshareProposal> & { readonly entry: KeyEntry }> {
   const planNow = () => {
     const entry = deps.keyring.get(request.key);
     checkInUse(entry, shares);
-    return { ...planChange(request, entry, { unfit, away }, options, deps), entry };
+    return { ...planChange(request, entry, { excludedDealers, offline }, options, deps), entry };
   };
-  const { entry, ...planned } = await planPatiently(planNow, () => true, deps, signal);
-  const { proposal } = planned.sealed;
+  const { entry, ...planned } = await planWithRetry(planNow, () => true, deps, signal);
+  const { proposal } = planned.signed;
   checkCommon(proposal, registry.policy);
   // Holders check the consents themselves; here the operators may only just have been asked.
   checkReshare(proposal, entry, deps.roster(), true);
-  checkReshareFits(entry, planned.sealed);
+  checkReshareFits(entry, planned.signed);
   return { ...planned, entry };
 }

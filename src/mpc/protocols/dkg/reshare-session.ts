@@ -13,28 +13,28 @@ import type { ProposeBody } from '../../runtime/wire.ts';
 import type { KeyInfo, ReshareProposal, SignedProposal } from '../../types.ts';
 import { Agreement } from './agreement.ts';
 import type { DkgContext } from './context.ts';
-import { DealtSession } from './dealt-session.ts';
+import { DkgSession } from './dealt-session.ts';
 import { type OldEpoch, reshareDealing } from './machine/reshare-dealing.ts';
 import { isRefresh } from './machine/reshare-rules.ts';
 
 /** One running refresh or reshare. */
-export class ReshareSession extends DealtSession<ReshareProposal> {
+export class ReshareSession extends DkgSession<ReshareProposal> {
   readonly #old: OldEpoch;
   readonly #agreement: Agreement;
 
   /** @param old its share is wiped when it was dealt, and at the latest when the session closes. */
   constructor(
-    host: DkgContext,
-    sealed: SignedProposal<ReshareProposal>,
+    context: DkgContext,
+    signed: SignedProposal<ReshareProposal>,
     body: ProposeBody | undefined,
     old: OldEpoch,
   ) {
-    const agreement = new Agreement(host, sealed.proposal);
-    super(host, sealed, body, {
-      epoch: sealed.proposal.keyEpoch + 1,
-      dealing: (deps) => reshareDealing(sealed, old, deps),
+    const agreement = new Agreement(context, signed.proposal);
+    super(context, signed, body, {
+      epoch: signed.proposal.keyEpoch + 1,
+      dealing: (deps) => reshareDealing(signed, old, deps),
       beforeAttesting: () => agreement.require(),
-      certified: (certificate, key) => keep(host, sealed, certificate, key),
+      certified: (certificate, key) => storeCertificate(context, signed, certificate, key),
     });
     this.#old = old;
     this.#agreement = agreement;
@@ -42,7 +42,7 @@ export class ReshareSession extends DealtSession<ReshareProposal> {
   }
 
   override start(): void {
-    if (this.parties.includes(this.host.self)) this.#agreement.begin();
+    if (this.parties.includes(this.context.self)) this.#agreement.begin();
     super.start();
   }
 
@@ -50,10 +50,10 @@ export class ReshareSession extends DealtSession<ReshareProposal> {
   override onKeyChanged(entry: KeyEntry): void {
     super.onKeyChanged(entry);
     const { key, state } = entry;
-    const { keyId, keyEpoch } = this.sealed.proposal;
+    const { keyId, keyEpoch } = this.signed.proposal;
     if (key.keyId !== keyId || key.epoch <= keyEpoch || key.sid === this.sid) return;
     // Peers may have only a later certificate by now, which contains this session's link.
-    const own = state.links.find(({ signed: sealed }) => sealed.sid === this.sid);
+    const own = state.links.find(({ signed }) => signed.sid === this.sid);
     if (own === undefined) {
       this.abandon({ code: 'STALE_EPOCH', message: 'another change of the key was certified' });
     } else if (!this.ended || this.pending) {
@@ -86,36 +86,36 @@ export async function offerLink(
 }
 
 /** Stores the new state, then switches the share. The next start repairs a crash in between. */
-async function keep(
-  host: DkgContext,
+async function storeCertificate(
+  context: DkgContext,
   { sid, proposal }: SignedProposal<ReshareProposal>,
   link: Uint8Array,
   { keyId, name, epoch, threshold, parties }: KeyInfo,
 ): Promise<void> {
-  const { keyring, logger, emit } = host.deps;
-  const entry = await offerLink(link, proposal, host);
-  await host.shares.update(entry);
-  await host.deps.sessions.dropConsent(sid);
-  await dropPassedRefusals(host.deps);
+  const { keyring, logger, emit } = context.deps;
+  const entry = await offerLink(link, proposal, context);
+  await context.shares.update(entry);
+  await context.deps.sessions.dropConsent(sid);
+  await pruneRefusals(context.deps);
   if (keyring.bySession(sid) === undefined) {
     // A rival link ranks higher, or the change is missing here. The other participants may have it.
     logger.info({ sessionId: sid, keyId, name }, 'the new shares of a key are not in force here');
     for (const peer of dkgPeers(proposal)) {
-      if (peer !== host.self) host.background('learn keys', host.certificates.pull(peer));
+      if (peer !== context.self) context.background('learn keys', context.certificates.pull(peer));
     }
     return;
   }
   logger.info({ sessionId: sid, keyId, name, epoch }, 'a key has new shares');
   const holders = parties.map(({ peerId }) => peerId);
   emit('key.refreshed', { keyId, name, epoch, threshold, holders, sessionId: sid });
-  host.publish(entry, proposal.proposer === host.self ? 'author' : 'witness');
+  context.publish(entry, proposal.proposer === context.self ? 'author' : 'witness');
 }
 
 /**
  * Drops refusals of sessions whose shares are erased. They stay until then because their number is
  * limited for each proposer, and that also limits the shares that its failed sessions leave.
  */
-export const dropPassedRefusals = ({
+export const pruneRefusals = ({
   keyring,
   sessions,
 }: Pick<PartyDeps, 'keyring' | 'sessions'>): Promise<void> =>
@@ -137,21 +137,22 @@ export function requireUnlocked(wanted: ReshareProposal, { deps, registry }: Dkg
   const { roster, tags, keyring } = deps;
   const { members } = roster();
   const { key } = keyring.get(wanted.keyId);
-  const asked = dkgPeers(wanted);
-  const overrides = !isRefresh(wanted, key) && asked.every((peer) => tags.supports(peer, 'keys/3'));
-  for (const one of registry.liveOf(ReshareSession)) {
-    if (one.ended && !one.pending) continue;
-    const { proposal } = one.sealed;
+  const invited = dkgPeers(wanted);
+  const overrides =
+    !isRefresh(wanted, key) && invited.every((peer) => tags.supports(peer, 'keys/3'));
+  for (const other of registry.listOf(ReshareSession)) {
+    if (other.ended && !other.pending) continue;
+    const { proposal } = other.signed;
     if (proposal.keyId !== wanted.keyId || proposal.keyEpoch !== wanted.keyEpoch) continue;
-    const left = one.parties.filter((peer) => members.has(peer));
-    const isStuck = one.ended && left.length < one.parties.length;
-    if (isStuck && left.every((peer) => asked.includes(peer))) continue;
-    const isRetry = proposal.proposer === wanted.proposer && asked.length < one.parties.length;
+    const remaining = other.parties.filter((peer) => members.has(peer));
+    const isStuck = other.ended && remaining.length < other.parties.length;
+    if (isStuck && remaining.every((peer) => invited.includes(peer))) continue;
+    const isRetry = proposal.proposer === wanted.proposer && invited.length < other.parties.length;
     const isByOutsider = !isHolder(wanted, proposal.proposer) && isHolder(wanted, wanted.proposer);
-    if (overrides && (one.ended || isRetry || isByOutsider || isRefresh(proposal, key))) continue;
-    throw new BzzzError('CONFLICT', `the key is being changed in session ${one.sid}`, {
-      hint: `wait for its end: \`bzzz session show ${one.sid}\` names who is missing`,
-      details: { sessionId: one.sid },
+    if (overrides && (other.ended || isRetry || isByOutsider || isRefresh(proposal, key))) continue;
+    throw new BzzzError('CONFLICT', `the key is being changed in session ${other.sid}`, {
+      hint: `wait for its end: \`bzzz session show ${other.sid}\` names who is missing`,
+      details: { sessionId: other.sid },
     });
   }
 }

@@ -10,13 +10,19 @@ import type { KeyEntry } from '../../keys/keyring.ts';
 import type { ShareStore } from '../../keys/share-store.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { checkCommon } from '../../policy/policy.ts';
-import { checkSender, learnedKey, ownShare, redeem, seatOf } from '../../runtime/admit.ts';
+import {
+  checkSender,
+  ensureKey,
+  openOwnShare,
+  ownParticipant,
+  redeemJoinToken,
+} from '../../runtime/admit.ts';
 import type { Services } from '../../runtime/services.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import type { KeyInfo, RepairProposal, SignedProposal } from '../../types.ts';
 import type { ProtocolContext } from '../context.ts';
 import type { RepairStart } from './machine/types.ts';
-import { repairSeats } from './repair-session.ts';
+import { repairParticipants } from './repair-session.ts';
 
 /**
  * The checks of every member. Any holder or requester may ask, because the share goes only to the
@@ -55,7 +61,7 @@ export async function checkRepair(
     });
   }
   if (key.parties[lost - 1]?.peerId !== self) return;
-  const share = await intact(entry, shares);
+  const share = await openIntactShare(entry, shares);
   if (share === undefined) return;
   wipe(share.signingShare);
   throw new BzzzError('CONFLICT', `the share of key ${key.name} is on ${self}: nothing is lost`, {
@@ -64,7 +70,10 @@ export async function checkRepair(
   });
 }
 
-async function intact(entry: KeyEntry, shares: ShareStore): ReturnType<ShareStore['open']> {
+async function openIntactShare(
+  entry: KeyEntry,
+  shares: ShareStore,
+): ReturnType<ShareStore['open']> {
   try {
     // The share in memory does not prove that the one on the disk is intact.
     await shares.update(entry);
@@ -77,24 +86,24 @@ async function intact(entry: KeyEntry, shares: ShareStore): ReturnType<ShareStor
 }
 
 /** The start of the session, for a helper or for the party that lost its share. */
-export async function startOfRepair(
-  sealed: SignedProposal<RepairProposal>,
+export async function repairStart(
+  signed: SignedProposal<RepairProposal>,
   key: KeyInfo,
   { deps, shares, states, self }: ProtocolContext,
 ): Promise<RepairStart> {
   const index = key.parties.find(({ peerId }) => peerId === self)?.index ?? 0;
-  if (!sealed.proposal.helpers.includes(index)) return { signed: sealed, key };
+  if (!signed.proposal.helpers.includes(index)) return { signed, key };
   // A host with other rules must not get a share, or it would sign by them.
-  const receiver = key.parties.filter((party) => party.index === sealed.proposal.lost);
+  const receiver = key.parties.filter((party) => party.index === signed.proposal.lost);
   await states.requireAgreement(
     key.keyId,
     receiver.map(({ peerId }) => peerId),
-    sealed.proposal.ttlMs,
+    signed.proposal.ttlMs,
   );
   // An old announcement can be replayed, so trust it only where mixed links reveal nothing.
   const announced = key.threshold === 2 ? deps.pool.list().map(({ peerId }) => peerId) : [];
   const oldHelpers = announced.filter((peer) => !deps.tags.supports(peer, 'wire/2'));
-  return { signed: sealed, key, share: await ownShare(key, { shares, self }), oldHelpers };
+  return { signed, key, share: await openOwnShare(key, { shares, self }), oldHelpers };
 }
 
 /**
@@ -103,19 +112,19 @@ export async function startOfRepair(
  */
 export async function admitRepair(
   from: PeerId,
-  sealed: SignedProposal<RepairProposal>,
+  signed: SignedProposal<RepairProposal>,
   body: ProposeBody,
   context: ProtocolContext,
 ): Promise<RepairStart> {
-  const { proposal } = sealed;
-  const entry = await learnedKey(from, proposal, context, body.link);
+  const { proposal } = signed;
+  const entry = await ensureKey(from, proposal, context, body.link);
   const { key } = entry;
   checkInUse(entry, context.shares);
   checkEpoch(key, proposal.keyEpoch, body.link);
   checkCommon(proposal, context.registry.policy);
   await checkRepair(proposal, entry, context);
-  const seats = repairSeats(proposal, key);
-  checkSender(from, proposal.proposer, seats);
-  redeem(sealed, body, seatOf(context.self, seats), context);
-  return startOfRepair(sealed, key, context);
+  const participants = repairParticipants(proposal, key);
+  checkSender(from, proposal.proposer, participants);
+  redeemJoinToken(signed, body, ownParticipant(context.self, participants), context);
+  return repairStart(signed, key, context);
 }

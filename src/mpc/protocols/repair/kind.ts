@@ -29,11 +29,11 @@ export class RepairKind implements SessionKind<RepairProposal> {
 
   async admit(
     from: PeerId,
-    sealed: SignedProposal<RepairProposal>,
+    signed: SignedProposal<RepairProposal>,
     body: ProposeBody,
   ): Promise<void> {
     await openRepairSession(
-      await admitRepair(from, sealed, body, this.#context),
+      await admitRepair(from, signed, body, this.#context),
       body,
       this.#context,
     );

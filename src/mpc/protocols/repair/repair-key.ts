@@ -12,20 +12,20 @@ import { checkCommon } from '../../policy/policy.ts';
 import { tooFewHolders } from '../../request-errors.ts';
 import type { Plan } from '../../runtime/plan.ts';
 import {
-  keyTerms,
+  keyFields,
   membership,
-  proposalHead,
-  sealPlan,
+  proposalHeader,
+  signPlan,
   timeoutOf,
   withLink,
 } from '../../runtime/plan.ts';
 import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
-import { connectedPeers, missingOf } from '../../runtime/presence.ts';
-import { proposeToAll, untilClientGoes } from '../../runtime/propose.ts';
-import { failureError, throwIfGone } from '../../runtime/wait.ts';
+import { connectedPeers, waitForPeers } from '../../runtime/presence.ts';
+import { proposeToAll, waitOrCancel } from '../../runtime/propose.ts';
+import { failureError, throwIfAborted } from '../../runtime/wait.ts';
 import type { KeyInfo, Party, RepairProposal } from '../../types.ts';
 import type { ProtocolContext } from '../context.ts';
-import { checkRepair, startOfRepair } from './admit-repair.ts';
+import { checkRepair, repairStart } from './admit-repair.ts';
 import type { RepairSession } from './repair-session.ts';
 import { openRepairSession } from './repair-session.ts';
 
@@ -47,10 +47,11 @@ export async function repairKey(
   for (let left = ATTEMPTS; ; left--) {
     const timeoutMs = Math.max(1, Math.ceil((until - clock.now()) / left));
     const session = await beginRepair({ ...request, timeoutMs }, failures, signal, context);
-    const outcome = await untilClientGoes(session, signal, context);
+    const outcome = await waitOrCancel(session, signal, context);
     if (outcome.state === 'completed') return;
     const isLast = left === 1 || clock.now() >= until;
-    if (isLast || !PASSING.has(outcome.error.code)) throw failureError(outcome, session.sid);
+    if (isLast || !TRANSIENT_ERRORS.has(outcome.error.code))
+      throw failureError(outcome, session.sid);
     for (const peer of [...session.parties, ...outcome.silent]) {
       failures.set(peer, (failures.get(peer) ?? 0) + 1);
     }
@@ -60,7 +61,11 @@ export async function repairKey(
 /** Attempts of one request, within its time. */
 const ATTEMPTS = 3;
 /** Ends after which another attempt may succeed. */
-const PASSING: ReadonlySet<ErrorCode> = new Set(['SESSION_EXPIRED', 'PEER_UNREACHABLE', 'TIMEOUT']);
+const TRANSIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
+  'SESSION_EXPIRED',
+  'PEER_UNREACHABLE',
+  'TIMEOUT',
+]);
 
 async function beginRepair(
   request: RepairKeyRequest,
@@ -68,20 +73,20 @@ async function beginRepair(
   signal: AbortSignal,
   context: ProtocolContext,
 ): Promise<RepairSession> {
-  throwIfGone(signal);
+  throwIfAborted(signal);
   const { deps, options, shares, registry } = context;
   const { parties, threshold } = deps.keyring.get(request.key).key;
   const lost = request.peer as PeerId;
   const others = parties.flatMap(({ peerId }) => (peerId === lost ? [] : [peerId]));
-  await missingOf([lost], 1, deps, signal);
-  await missingOf(others, threshold, deps, signal);
+  await waitForPeers([lost], 1, deps, signal);
+  await waitForPeers(others, threshold, deps, signal);
   const entry = deps.keyring.get(request.key);
   const { key } = entry;
   checkInUse(entry, shares);
-  const { sealed, body } = planRepair(request, key, failures, options, deps);
-  checkCommon(sealed.proposal, registry.policy);
-  await checkRepair(sealed.proposal, entry, context);
-  const session = await openRepairSession(await startOfRepair(sealed, key, context), body, context);
+  const { signed, body } = planRepair(request, key, failures, options, deps);
+  checkCommon(signed.proposal, registry.policy);
+  await checkRepair(signed.proposal, entry, context);
+  const session = await openRepairSession(await repairStart(signed, key, context), body, context);
   proposeToAll(session, body, context);
   return session;
 }
@@ -106,35 +111,36 @@ function planRepair(
       hint: `\`bzzz key show ${key.name}\` lists the holders`,
     });
   }
-  const here = connectedPeers(deps);
-  const able = key.parties.filter((party) => party !== lost && here.has(party.peerId));
+  const connected = connectedPeers(deps);
+  const candidates = key.parties.filter((party) => party !== lost && connected.has(party.peerId));
   const need = key.threshold;
-  if (able.length < need || !here.has(lost.peerId)) {
-    const missing = key.parties.flatMap(({ peerId }) => (here.has(peerId) ? [] : [peerId]));
+  if (candidates.length < need || !connected.has(lost.peerId)) {
+    const missing = key.parties.flatMap(({ peerId }) => (connected.has(peerId) ? [] : [peerId]));
     const isPossible = key.parties.length > need;
-    throw tooFewHolders(`${able.length} of ${need} holders can help`, {
+    throw tooFewHolders(`${candidates.length} of ${need} holders can help`, {
       why: `a share is rebuilt by ${need} others, for a holder that is connected`,
       ...(isPossible ? {} : { hint: `if the share is lost, ${CANNOT_REPAIR_HINT}` }),
       need,
-      have: able.length,
+      have: candidates.length,
       missing,
       isMember: membership(deps.roster()),
     });
   }
   const { peerId: self } = deps.signer;
-  const doubt = ({ peerId }: Party): number => (peerId === self ? -1 : (failures.get(peerId) ?? 0));
+  const penalty = ({ peerId }: Party): number =>
+    peerId === self ? -1 : (failures.get(peerId) ?? 0);
   const isOld = ({ peerId }: Party): number => Number(!deps.tags.supports(peerId, 'keys/3'));
-  const helpers = [...able]
-    .sort((a, b) => doubt(a) - doubt(b) || isOld(a) - isOld(b))
+  const helpers = [...candidates]
+    .sort((a, b) => penalty(a) - penalty(b) || isOld(a) - isOld(b))
     .slice(0, need);
   const indices = helpers.map(({ index }) => index).sort((a, b) => a - b);
   const proposal: RepairProposal = {
-    ...proposalHead(request.timeoutMs, options, deps),
-    ...keyTerms(key),
+    ...proposalHeader(request.timeoutMs, options, deps),
+    ...keyFields(key),
     kind: 'repair',
     threshold: need,
     lost: lost.index,
     helpers: indices,
   };
-  return withLink(sealPlan(proposal, [...helpers, lost], null, deps), key);
+  return withLink(signPlan(proposal, [...helpers, lost], null, deps), key);
 }

@@ -8,7 +8,7 @@ import { toBzzzError } from '../../../base/errors.ts';
 import { checkEpoch } from '../../keys/epoch.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import type { SessionContext } from '../../runtime/session.ts';
-import { type KindOf, Session } from '../../runtime/session.ts';
+import { type MachineTypesOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { KeyInfo, KeyShare, Party, RepairProposal, SessionInput } from '../../types.ts';
@@ -16,25 +16,33 @@ import { createRepair, stepRepair } from './machine/machine.ts';
 import type { RepairEffect, RepairOutcome, RepairStart, RepairState } from './machine/types.ts';
 
 /** The helpers in index order, then the party that lost its share. */
-export const repairSeats = ({ helpers, lost }: RepairProposal, key: KeyInfo): readonly Party[] =>
-  [...helpers, lost].flatMap((index) => key.parties[index - 1] ?? []);
+export const repairParticipants = (
+  { helpers, lost }: RepairProposal,
+  key: KeyInfo,
+): readonly Party[] => [...helpers, lost].flatMap((index) => key.parties[index - 1] ?? []);
 
-type Repair = KindOf<RepairProposal, RepairState, SessionInput, RepairEffect, RepairOutcome>;
+type Repair = MachineTypesOf<
+  RepairProposal,
+  RepairState,
+  SessionInput,
+  RepairEffect,
+  RepairOutcome
+>;
 
 /** One running repair. */
 export class RepairSession extends Session<Repair> {
   readonly #start: RepairStart;
 
-  constructor(host: SessionContext, start: RepairStart, body: ProposeBody) {
-    const { self, clusterId } = host;
-    const { random, signer, suites } = host.deps;
+  constructor(context: SessionContext, start: RepairStart, body: ProposeBody) {
+    const { self, clusterId } = context;
+    const { random, signer, suites } = context.deps;
     const suite = suiteOf(start.key.suite, suites);
     const deps = { self, clusterId, random, signer, open: openEnvelope, suite };
-    const { signed: sealed, key } = start;
-    super(host, {
-      sealed,
+    const { signed, key } = start;
+    super(context, {
+      signed,
       body,
-      parties: repairSeats(sealed.proposal, key).map(({ peerId }) => peerId),
+      parties: repairParticipants(signed.proposal, key).map(({ peerId }) => peerId),
       state: createRepair(start, deps),
       step: (state, input) => stepRepair(state, input, deps),
     });
@@ -42,8 +50,8 @@ export class RepairSession extends Session<Repair> {
   }
 
   override start(): void {
-    this.host.registry.reports.add(this.sid, 'joined');
-    this.host.registry.reports.add(this.sid, 'started');
+    this.context.registry.reports.add(this.sid, 'joined');
+    this.context.registry.reports.add(this.sid, 'started');
     super.start();
   }
 
@@ -53,7 +61,8 @@ export class RepairSession extends Session<Repair> {
   }
 
   protected override onCompleted(): void {
-    for (const kind of this.host.registry.kinds) kind.onShareRestored?.(this.sealed.proposal.keyId);
+    for (const kind of this.context.registry.kinds)
+      kind.onShareRestored?.(this.signed.proposal.keyId);
   }
 
   protected perform(effect: Repair['effect']): undefined | Promise<SessionInput> {
@@ -63,7 +72,7 @@ export class RepairSession extends Session<Repair> {
   }
 
   async #store(share: KeyShare): Promise<SessionInput> {
-    const { shares, deps } = this.host;
+    const { shares, deps } = this.context;
     const { keystore, keyring, suites, logger, emit } = deps;
     const { key } = this.#start;
     const { keyId, name, epoch } = key;

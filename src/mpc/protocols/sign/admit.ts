@@ -21,7 +21,13 @@ import {
 import { checkProgram } from '../../policy/policy-program.ts';
 import { checkRate } from '../../policy/rate.ts';
 import type { SigningRequest } from '../../policy/request.ts';
-import { checkSender, learnedKey, ownShare, redeem, seatOf } from '../../runtime/admit.ts';
+import {
+  checkSender,
+  ensureKey,
+  openOwnShare,
+  ownParticipant,
+  redeemJoinToken,
+} from '../../runtime/admit.ts';
 import type { Services } from '../../runtime/services.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { openMeta } from '../../sessions/meta.ts';
@@ -60,43 +66,43 @@ export function checkMaySign(
  * @returns whether that was a yes. @throws REFUSED_BY_POLICY for a no.
  */
 function isApproved(proposal: SignProposal, { sessions, clock }: Services['deps']): boolean {
-  const said = sessions.approvals.find(proposal, clock.wallMs());
-  if (said?.answer !== 'no') return said !== undefined;
-  throw new BzzzError('REFUSED_BY_POLICY', deniedText(said.reason), {
+  const decision = sessions.approvals.find(proposal, clock.wallMs());
+  if (decision?.answer !== 'no') return decision !== undefined;
+  throw new BzzzError('REFUSED_BY_POLICY', deniedText(decision.reason), {
     details: { rule: 'approval' },
   });
 }
 
 /**
  * Checks a proposal for a signature and opens this node's share, unless its operator is asked.
- * @param again whether this node took part before a restart, so that it has its seat already.
+ * @param rejoining whether this node took part before a restart, so that it has its seat already.
  * @throws what `checkSigning` and `openToken` throw; NOT_FOUND for an unknown key or a share that
  * is not here; REFUSED_BY_POLICY for a rate or by the policy program; UNAUTHORISED for a sender
  * without a part; SHARE_CORRUPT.
  */
 export async function admitSigning(
   from: PeerId,
-  sealed: SignedProposal<SignProposal>,
+  signed: SignedProposal<SignProposal>,
   body: ProposeBody,
   context: SignContext,
-  again: boolean,
+  rejoining: boolean,
 ): Promise<AdmittedSigning> {
-  const { proposal } = sealed;
-  const entry = await learnedKey(from, proposal, context, body.link);
+  const { proposal } = signed;
+  const entry = await ensureKey(from, proposal, context, body.link);
   const { key } = entry;
   checkMaySign(entry, context);
   checkEpoch(key, proposal.keyEpoch, body.link);
   checkSender(from, proposal.proposer, key.parties);
   const { shown } = body;
-  const message = body.message ?? (await largeMessage(from, sealed, body, key, context));
+  const message = body.message ?? (await largeMessage(from, signed, body, key, context));
   const request = {
     ...checkSigning(proposal, key, { message, shown }, context.registry.policy),
-    meta: openMeta(body.meta, sealed, context.deps.logger),
+    meta: openMeta(body.meta, signed, context.deps.logger),
   };
-  const seat = seatOf(context.self, key.parties);
-  if (!again) redeem(sealed, body, seat, context);
+  const participant = ownParticipant(context.self, key.parties);
+  if (!rejoining) redeemJoinToken(signed, body, participant, context);
   const { deps, self, rates } = context;
-  if (key.policy === 'approve' && proposal.proposer === self && !again) {
+  if (key.policy === 'approve' && proposal.proposer === self && !rejoining) {
     // By asking its operator said yes to a session that it remembers, not to one sent again.
     throw new BzzzError('REFUSED_BY_POLICY', `an old request of ${self} was sent again`, {
       hint: 'ask anew on that host',
@@ -104,10 +110,10 @@ export async function admitSigning(
     });
   }
   checkRate(key, proposal.proposer, rates, deps.clock.now());
-  await checkProgram(deps.judge, sealed, request);
-  const asks = wantsApproval(key, proposal.proposer, self) && !isApproved(proposal, deps);
-  if (asks) return request;
-  return { ...request, share: await ownShare(key, context) };
+  await checkProgram(deps.policyProgram, signed, request);
+  const needsApproval = wantsApproval(key, proposal.proposer, self) && !isApproved(proposal, deps);
+  if (needsApproval) return request;
+  return { ...request, share: await openOwnShare(key, context) };
 }
 
 /**
@@ -161,16 +167,17 @@ export function checkStart(
   context: Pick<SignContext, 'deps' | 'options' | 'shares' | 'self'>,
 ): SigningStart {
   const { deps, self } = context;
-  const { share, ...question } = start;
+  const { share, ...withoutShare } = start;
   const { proposal } = start.signed;
   try {
     checkAllowed(start, context);
-    const asks = wantsApproval(start.key, proposal.proposer, self) && !isApproved(proposal, deps);
-    if (!asks || share === undefined) return start;
+    const needsApproval =
+      wantsApproval(start.key, proposal.proposer, self) && !isApproved(proposal, deps);
+    if (!needsApproval || share === undefined) return start;
   } catch (error) {
     if (share !== undefined) wipe(share.signingShare);
     throw error;
   }
   wipe(share.signingShare);
-  return question;
+  return withoutShare;
 }

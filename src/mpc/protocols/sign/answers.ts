@@ -34,9 +34,9 @@ const rowSchema = z.strictObject({
 });
 
 /** The part of a result that is in neither the request nor the key. */
-export type Answer = Pick<ResultRecord, 'signature' | 'sid' | 'signers'>;
+export type StoredSignature = Pick<ResultRecord, 'signature' | 'sid' | 'signers'>;
 
-export interface AnswersDeps {
+export interface SignatureStoreDeps {
   /** A namespace of its own. */
   readonly kv: KeyValue;
   readonly logger: Logger;
@@ -45,11 +45,11 @@ export interface AnswersDeps {
 }
 
 /** The newest signatures of the keys that this node holds shares of. */
-export class Answers {
-  readonly #deps: AnswersDeps;
+export class SignatureStore {
+  readonly #deps: SignatureStoreDeps;
   readonly #newest: Promise<EvictionOrder>;
 
-  constructor(deps: AnswersDeps) {
+  constructor(deps: SignatureStoreDeps) {
     this.#deps = deps;
     this.#newest = EvictionOrder.open(deps.kv.sub('order'), deps.limit ?? LIMITS.cachedSignatures);
     // The caller of `add` reports its failure.
@@ -76,7 +76,7 @@ export class Answers {
   }
 
   /** @throws DISK_FAILED. */
-  async get(requestId: RequestId): Promise<Answer | undefined> {
+  async get(requestId: RequestId): Promise<StoredSignature | undefined> {
     const { kv, logger } = this.#deps;
     const row = await kv.get(requestId);
     if (row === undefined) return undefined;

@@ -21,7 +21,7 @@ import type { SignedProposal, SignProposal } from '../../types.ts';
 
 /** One question to the operator of this node. */
 export class Approval {
-  readonly #asked: Omit<ApprovalView, 'state' | 'reason'>;
+  readonly #requested: Omit<ApprovalView, 'state' | 'reason'>;
   readonly #changed: (document: ApprovalView) => void;
   #state: ApprovalView['state'] = 'waiting';
   #reason: string | undefined;
@@ -37,7 +37,7 @@ export class Approval {
     isApproved: boolean,
     changed: (document: ApprovalView) => void,
   ) {
-    this.#asked = {
+    this.#requested = {
       key: key.name,
       purpose: proposal.purpose,
       requester: proposal.proposer,
@@ -52,7 +52,7 @@ export class Approval {
 
   get document(): ApprovalView {
     const reason = this.#reason;
-    return { state: this.#state, ...this.#asked, ...(reason === undefined ? {} : { reason }) };
+    return { state: this.#state, ...this.#requested, ...(reason === undefined ? {} : { reason }) };
   }
 
   /** Whether an answer still counts. */

@@ -44,10 +44,10 @@ export class Approvals {
   }
 
   /** The operator's stored decision that would apply to the request's next session. */
-  decision(sealed: SignedProposal): 'yes' | 'no' | undefined {
+  decision(signed: SignedProposal): 'yes' | 'no' | undefined {
     const { sessions, clock } = this.#deps;
-    if (!isSigning(sealed)) return undefined;
-    return sessions.approvals.find(sealed.proposal, clock.wallMs())?.answer;
+    if (!isSigning(signed)) return undefined;
+    return sessions.approvals.find(signed.proposal, clock.wallMs())?.answer;
   }
 
   /**
@@ -55,9 +55,9 @@ export class Approvals {
    * @throws NOT_FOUND if the message is not in memory; TOO_LARGE above 1 MiB.
    */
   content(sid: SessionId): MessageContent {
-    const live = this.#sessions.find(sid);
-    if (live !== undefined) {
-      const { message, shown } = live.content;
+    const session = this.#sessions.find(sid);
+    if (session !== undefined) {
+      const { message, shown } = session.content;
       if (message instanceof Uint8Array) return { message, shown };
       throw new BzzzError('TOO_LARGE', `the message has ${message.length} bytes`, {
         why: 'up to 1 MiB are shown',
@@ -74,12 +74,12 @@ export class Approvals {
    * Returns the session to which a decision about `known` applies.
    * @throws CONFLICT if the request has no signing session in memory.
    */
-  current({ signed: sealed, view }: KnownSession): SigningSession {
-    const { sid } = sealed;
-    const live = this.#sessions.find(sid);
+  current({ signed, view }: KnownSession): SigningSession {
+    const { sid } = signed;
+    const session = this.#sessions.find(sid);
     const next =
-      live?.ended === false || !isSigning(sealed) ? undefined : this.#nextOf(sealed.proposal);
-    const found = next ?? live;
+      session?.ended === false || !isSigning(signed) ? undefined : this.#nextOf(signed.proposal);
+    const found = next ?? session;
     if (found !== undefined) return found;
     throw new BzzzError('CONFLICT', `session ${sid} is ${view.state}, and waits for no answer`, {
       hint: '`bzzz session ls` shows what waits',
@@ -93,50 +93,52 @@ export class Approvals {
    * @throws CONFLICT if there is nothing to deny; DISK_FAILED.
    */
   async deny(known: KnownSession, reason: string): Promise<SessionId> {
-    const { signed: sealed } = known;
-    const denied = isSigning(sealed) ? await this.#denyAll(sealed, reason) : undefined;
+    const { signed } = known;
+    const denied = isSigning(signed) ? await this.#denyAll(signed, reason) : undefined;
     // Nothing waits for a decision, so this throws the matching CONFLICT.
     if (denied === undefined) this.current(known).deny(reason);
-    return denied ?? sealed.sid;
+    return denied ?? signed.sid;
   }
 
   /** Denies the waiting session of a request, and every session that runs on an earlier approval. */
   async #denyAll(
-    sealed: SignedProposal<SignProposal>,
+    signed: SignedProposal<SignProposal>,
     reason: string,
   ): Promise<SessionId | undefined> {
     const { sessions, keyring, clock, logger, emit } = this.#deps;
-    const { proposal } = sealed;
-    const running = this.#running(proposal).filter(({ approval, sealed: { proposal: other } }) =>
+    const { proposal } = signed;
+    const running = this.#running(proposal).filter(({ approval, signed: { proposal: other } }) =>
       approval?.state === 'waiting'
         ? requestTagOf(other) === requestTagOf(proposal)
         : approval?.state === 'approved',
     );
     // A no can be said again: it may not have reached the disk.
-    if (running.length === 0 && this.decision(sealed) === undefined) return undefined;
-    for (const live of running) live.deny(reason);
-    const last = running.at(-1)?.sealed ?? sealed;
+    if (running.length === 0 && this.decision(signed) === undefined) return undefined;
+    for (const session of running) session.deny(reason);
+    const last = running.at(-1)?.signed ?? signed;
     await sessions.approvals.put(last.proposal, { answer: 'no', reason }, clock.wallMs());
     if (running.length > 0) return last.sid;
     const { keyId, purpose, proposer: requester, messageHash } = proposal;
     const key = keyring.byId(keyId)?.key.name;
-    const question = { key, purpose, requester, messageHash: toHex(messageHash) };
-    const said = { sessionId: last.sid, state: 'denied', ...question, reason };
-    logger.info(said, 'approval: denied');
-    emit('session.approval', said);
+    const request = { key, purpose, requester, messageHash: toHex(messageHash) };
+    const event = { sessionId: last.sid, state: 'denied', ...request, reason };
+    logger.info(event, 'approval: denied');
+    emit('session.approval', event);
     return last.sid;
   }
 
   /** The running session of the same client request. */
   #nextOf(proposal: SignProposal): SigningSession | undefined {
-    const asking = requestTagOf(proposal);
-    return this.#running(proposal).find((live) => requestTagOf(live.sealed.proposal) === asking);
+    const tag = requestTagOf(proposal);
+    return this.#running(proposal).find((session) => requestTagOf(session.signed.proposal) === tag);
   }
 
   /** The running sessions to which a decision about `proposal` may apply. */
   #running(proposal: SignProposal): readonly SigningSession[] {
     return this.#sessions
       .list()
-      .filter((live) => !live.ended && isSameApprovalScope(live.sealed.proposal, proposal));
+      .filter(
+        (session) => !session.ended && isSameApprovalScope(session.signed.proposal, proposal),
+      );
   }
 }

@@ -36,10 +36,9 @@ export class Arbitration {
   }
 
   /** A peer cannot be reached: shares that it has as a driver no longer bind this node. */
-  gone(driver: PeerId): void {
+  onDisconnected(coordinator: PeerId): void {
     for (const [requestId, [first]] of this.#state) {
-      if (first !== undefined)
-        this.#step({ type: 'gone', coordinator: driver }, requestId, first.sid);
+      if (first !== undefined) this.#step({ type: 'gone', coordinator }, requestId, first.sid);
     }
   }
 

@@ -29,28 +29,28 @@ interface Refused {
 }
 
 /** Refusals of hosts that are busy or being restarted. */
-const isPassing = ({ code, rule }: Refused): boolean =>
+const isTransient = ({ code, rule }: Refused): boolean =>
   code === 'BUSY' || code === 'DRAINING' || rule === 'rate';
 
 /**
- * @param wasAsked whether a session of the request ran before. A user who types a request learns at
+ * @param isRetry whether a session of the request ran before. A user who types a request learns at
  * once that hosts refuse it.
  */
 export function nextStep(
   { code, details }: BzzzError,
   { parties, threshold }: Pick<KeyInfo, 'parties' | 'threshold'>,
-  wasAsked: boolean,
+  isRetry: boolean,
 ): 'now' | 'later' | 'end' {
   if (code === 'SESSION_EXPIRED' || code === 'INTERRUPTED') return 'now';
-  if (!wasAsked) return 'end';
+  if (!isRetry) return 'end';
   if (code === 'BUSY' || details.rule === 'rate') return 'later';
   const refused: readonly Refused[] = Array.isArray(details.refused) ? details.refused : [];
-  const final = refused.filter((one) => !isPassing(one));
+  const final = refused.filter((one) => !isTransient(one));
   const isOpen = final.length < refused.length && parties.length - final.length >= threshold;
   return isOpen ? 'later' : 'end';
 }
 
-const APPROVE =
+const APPROVAL_HINT =
   'operators of its holders have to approve it: ask again with a longer --timeout, up to 24h';
 
 /**
@@ -63,12 +63,15 @@ export function noSignature(
   silent: readonly PeerId[],
   deps: PartyDeps,
 ): BzzzError {
-  const here = connectedPeers(deps);
-  const [there, away] = [silent.filter((p) => here.has(p)), silent.filter((p) => !here.has(p))];
-  const isAsked = key.policy === 'approve';
-  const who = isAsked ? 'no operator has answered on' : 'no answer from';
+  const connected = connectedPeers(deps);
+  const [present, away] = [
+    silent.filter((p) => connected.has(p)),
+    silent.filter((p) => !connected.has(p)),
+  ];
+  const needsApproval = key.policy === 'approve';
+  const who = needsApproval ? 'no operator has answered on' : 'no answer from';
   const why = [
-    ...(there.length === 0 ? [] : [`${who} ${there.join(', ')}`]),
+    ...(present.length === 0 ? [] : [`${who} ${present.join(', ')}`]),
     ...(away.length === 0 ? [] : [`not connected: ${away.join(', ')}`]),
   ];
   const show = ERRORS.SESSION_EXPIRED.hint.replace(
@@ -77,12 +80,12 @@ export function noSignature(
   );
   return new BzzzError('SESSION_EXPIRED', `no signature within ${durationText(timeoutMs)}`, {
     ...(why.length === 0 ? {} : { why: why.join('; ') }),
-    hint: isAsked ? `${APPROVE}; ${show}` : show,
+    hint: needsApproval ? `${APPROVAL_HINT}; ${show}` : show,
     details: {
       sessionId: sid,
       culprits: [],
       silent,
-      unanswered: silent.map((peerId) => ({ peerId, connected: here.has(peerId) })),
+      unanswered: silent.map((peerId) => ({ peerId, connected: connected.has(peerId) })),
     },
   });
 }

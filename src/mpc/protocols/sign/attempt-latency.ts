@@ -17,7 +17,7 @@ import { type AttemptTimes, addAttempt, sessionMs, withLatency } from './machine
 import { SIGNING_TIMING, type SigningTiming, withRoundTrip } from './machine/timing.ts';
 
 /** Keys with known durations; the least recently used one makes room. */
-const KEYS = 256;
+const MAX_KEYS = 256;
 
 /** Takes the events of one session. */
 export type LatencyReader = (kind: string, data: Readonly<Record<string, unknown>>) => void;
@@ -25,7 +25,7 @@ export type LatencyReader = (kind: string, data: Readonly<Record<string, unknown
 /** The durations of attempts, by key. */
 export class AttemptLatency {
   readonly #clock: Clock;
-  readonly #times = new BoundedMap<KeyId, AttemptTimes>(KEYS);
+  readonly #times = new BoundedMap<KeyId, AttemptTimes>(MAX_KEYS);
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -33,14 +33,18 @@ export class AttemptLatency {
 
   /**
    * The waits of a session of this key that begins now.
-   * @param lineMs round trip to the hosts that it waits for.
+   * @param roundTripMs round trip to the hosts that it waits for.
    */
-  timing(keyId: KeyId, lineMs = 0): SigningTiming {
-    return withLatency(withRoundTrip(SIGNING_TIMING, lineMs), this.#times.get(keyId), lineMs);
+  timing(keyId: KeyId, roundTripMs = 0): SigningTiming {
+    return withLatency(
+      withRoundTrip(SIGNING_TIMING, roundTripMs),
+      this.#times.get(keyId),
+      roundTripMs,
+    );
   }
 
   /** When a session of this key takes longer than others, in ms; at least `leastMs`. */
-  longMs(keyId: KeyId, leastMs: number): number {
+  slowAfterMs(keyId: KeyId, leastMs: number): number {
     const times = this.#times.get(keyId);
     return times === undefined ? leastMs : Math.max(leastMs, sessionMs(times));
   }
@@ -48,16 +52,16 @@ export class AttemptLatency {
   /** A reader for the events of one session. */
   reader(keyId: KeyId): LatencyReader {
     const begun = new Map<unknown, { readonly driver: unknown; readonly at: Millis }>();
-    const took = (since: Millis): void =>
+    const record = (since: Millis): void =>
       this.#times.set(keyId, addAttempt(this.#times.get(keyId), this.#clock.now() - since));
-    return (kind, { attempt, driver, author }) => {
-      if (kind === 'package') begun.set(attempt, { driver, at: this.#clock.now() });
+    return (kind, { attempt, driver: coordinator, author }) => {
+      if (kind === 'package') begun.set(attempt, { driver: coordinator, at: this.#clock.now() });
       const gathered = kind === 'gathered' ? begun.get(attempt) : undefined;
       const [only, more] = kind === 'result' ? [...begun.values()] : [];
-      const told = more === undefined && only?.driver === author ? only : undefined;
-      const done = gathered ?? told;
+      const reported = more === undefined && only?.driver === author ? only : undefined;
+      const done = gathered ?? reported;
       if (done === undefined) return;
-      took(done.at);
+      record(done.at);
       begun.clear();
     };
   }

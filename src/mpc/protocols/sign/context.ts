@@ -9,7 +9,7 @@ import type { AttemptLatency } from './attempt-latency.ts';
 import type { LargeDeps, LargeMessages } from './large-messages.ts';
 import type { NonceExchange } from './nonce-exchange.ts';
 import type { Outbox } from './outbox.ts';
-import type { ResultBook } from './result-book.ts';
+import type { ResultCache } from './result-book.ts';
 
 export interface SignDeps {
   /** Holds results until they are published in the DHT. */
@@ -22,7 +22,7 @@ export interface SignDeps {
 
 export interface SignContext extends ProtocolContext {
   /** Finds, caches and publishes finished signatures. */
-  readonly results: ResultBook;
+  readonly results: ResultCache;
   /** Exchanges nonce commitments in advance, so that a signature takes one round trip. */
   readonly nonces: NonceExchange;
   /** Recent signing latency for each key, from which timeouts are derived. */

@@ -56,12 +56,12 @@ function waitingOf(
   const approved = new Set(
     view.events.flatMap(({ event }) => (event.data.what === 'approved' ? [event.author] : [])),
   );
-  const able = key.parties
+  const available = key.parties
     .map(({ peerId }) => peerId)
     .filter((peer) => OPEN.has(view.parties.get(peer) ?? 'invited') && !refusals.has(peer));
   const isYes = (peer: PeerId): boolean => peer === proposal.proposer || approved.has(peer);
-  const waitingFor = able.filter((peer) => !isYes(peer));
-  const needs = Math.max(0, key.threshold - able.filter(isYes).length);
+  const waitingFor = available.filter((peer) => !isYes(peer));
+  const needs = Math.max(0, key.threshold - available.filter(isYes).length);
   return waitingFor.length === 0 ? {} : { waitingFor, needs };
 }
 
@@ -69,11 +69,11 @@ function refusalsOf(refusals: ReadonlyMap<PeerId, Refusal>): Pick<SessionRespons
   if (refusals.size === 0) return {};
   return {
     refusals: [...refusals].map(([peerId, { rule, reason }]) => {
-      const said = rule === 'approval' ? operatorsReason(reason) : reason;
+      const text = rule === 'approval' ? operatorsReason(reason) : reason;
       return {
         peerId,
         ...(rule === undefined ? {} : { rule }),
-        ...(said === undefined ? {} : { reason: said }),
+        ...(text === undefined ? {} : { reason: text }),
       };
     }),
   };

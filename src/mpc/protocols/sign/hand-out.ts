@@ -19,48 +19,48 @@ import type { Cancel } from '../../../base/ports.ts';
 import { outdatedHolders } from '../../changes/holder-versions.ts';
 import { distances } from '../../distance.ts';
 import { refusalHint, tooFewHolders } from '../../request-errors.ts';
-import { throwIfGone } from '../../runtime/wait.ts';
-import { type PiecesOf, TOPICS, wire } from '../../runtime/wire.ts';
+import { throwIfAborted } from '../../runtime/wait.ts';
+import { type BlockLocations, TOPICS, wire } from '../../runtime/wire.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { SignContext } from './context.ts';
 
 /** Between two questions to a holder, in ms. */
 const POLL_MS = 100;
-const ANSWER_MS = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
 /** A holder that gets nothing for so long is replaced, in ms. */
 const STALLED_MS = 15_000;
 
-interface Asked {
+interface Transfer {
   have: number;
   since: Millis;
 }
 
 /** One message on its way to the holders of a key. */
-export class HandOut {
+export class PayloadDistribution {
   readonly #key: KeyInfo;
-  readonly #services: SignContext;
+  readonly #context: SignContext;
   readonly #list: Uint8Array;
   /** This host, and the holders that have the message. */
-  readonly #at: PeerId[];
-  readonly #asked = new Map<PeerId, Asked>();
+  readonly #ready: PeerId[];
+  readonly #transfers = new Map<PeerId, Transfer>();
   readonly #failed = new Map<PeerId, BzzzError>();
   readonly #listeners = new Listeners();
 
   /** @param list of the pieces of the message, which is here. */
-  constructor(key: KeyInfo, list: Uint8Array, services: SignContext) {
+  constructor(key: KeyInfo, list: Uint8Array, context: SignContext) {
     this.#key = key;
     this.#list = list;
-    this.#services = services;
-    this.#at = [services.self];
+    this.#context = context;
+    this.#ready = [context.self];
   }
 
   /** For proposals. The hosts in it become more. */
-  get pieces(): PiecesOf {
-    return { list: this.#list, at: this.#at };
+  get pieces(): BlockLocations {
+    return { list: this.#list, at: this.#ready };
   }
 
   /** Calls back when another holder has the message. */
-  onMore(listener: () => void): Cancel {
+  onHolderReady(listener: () => void): Cancel {
     return this.#listeners.add(listener);
   }
 
@@ -79,22 +79,23 @@ export class HandOut {
   }
 
   async #run(begin: () => void, signal: AbortSignal): Promise<void> {
-    const { clock } = this.#services.deps;
+    const { clock } = this.#context.deps;
     const end = clock.now() + LIMITS.connectingMs;
-    const decide = this.#key.policy === 'approve';
+    const needsApproval = this.#key.policy === 'approve';
     const need = this.#need;
     for (let hasBegun = false; ; ) {
-      throwIfGone(signal);
+      throwIfAborted(signal);
       const usable = this.#usable();
       // Right after a start, streams are just being opened.
       if (!hasBegun && usable.length < need && clock.now() >= end) throw this.#tooFew(usable);
-      const chosen = decide ? usable : usable.slice(0, need + 1);
-      for (const peer of this.#asked.keys()) if (!chosen.includes(peer)) this.#asked.delete(peer);
+      const chosen = needsApproval ? usable : usable.slice(0, need + 1);
+      for (const peer of this.#transfers.keys())
+        if (!chosen.includes(peer)) this.#transfers.delete(peer);
       // Once a session runs, it keeps the message at the holders that have it.
-      const lacking = chosen.filter((peer) => !hasBegun || !this.#at.includes(peer));
-      await Promise.all(lacking.map((peer) => this.#ask(peer)));
-      const here = chosen.filter((peer) => this.#at.includes(peer)).length;
-      if (!hasBegun && usable.length >= need && (decide || here >= need)) {
+      const lacking = chosen.filter((peer) => !hasBegun || !this.#ready.includes(peer));
+      await Promise.all(lacking.map((peer) => this.#poll(peer)));
+      const here = chosen.filter((peer) => this.#ready.includes(peer)).length;
+      if (!hasBegun && usable.length >= need && (needsApproval || here >= need)) {
         hasBegun = true;
         begin();
       }
@@ -104,26 +105,26 @@ export class HandOut {
 
   /** Holders without a session drop the message at once; without this word, after a while. */
   #end(): void {
-    const { direct } = this.#services.deps;
-    const word = wire.pieces(this.#key.keyId, this.#list, true);
-    for (const peer of this.#asked.keys()) {
+    const { direct } = this.#context.deps;
+    const release = wire.blocksRequest(this.#key.keyId, this.#list, true);
+    for (const peer of this.#transfers.keys()) {
       // One that does not hear it is away, or drops the message by itself.
-      direct.send(peer, TOPICS.pieces, word).catch(() => {});
+      direct.send(peer, TOPICS.pieces, release).catch(() => {});
     }
   }
 
   /** Other hosts that have to have it: this one may hold a share too. */
   get #need(): number {
     const { parties, threshold } = this.#key;
-    return threshold - (parties.some(({ peerId }) => peerId === this.#services.self) ? 1 : 0);
+    return threshold - (parties.some(({ peerId }) => peerId === this.#context.self) ? 1 : 0);
   }
 
   /** Those that are asked already first, then the nearest. */
   #usable(): readonly PeerId[] {
-    const { reach, tags } = this.#services.deps;
+    const { reach, tags } = this.#context.deps;
     const connected = this.#connected().filter((peer) => !this.#failed.has(peer));
     const far = distances(connected, this.#need, reach.roundTrip);
-    const rank = (peer: PeerId): number => (this.#asked.has(peer) ? -1 : (far.get(peer) ?? 0));
+    const rank = (peer: PeerId): number => (this.#transfers.has(peer) ? -1 : (far.get(peer) ?? 0));
     return connected
       .filter((peer) => tags.supports(peer, 'forms/1') && reach.isReady(peer))
       .sort((a, b) => rank(a) - rank(b));
@@ -131,20 +132,20 @@ export class HandOut {
 
   #connected(): readonly PeerId[] {
     const holders = new Set(this.#key.parties.map(({ peerId }) => peerId));
-    return this.#services.deps.direct.connected().filter((peer) => holders.has(peer));
+    return this.#context.deps.direct.connected().filter((peer) => holders.has(peer));
   }
 
-  async #ask(peer: PeerId): Promise<void> {
-    const { direct, clock } = this.#services.deps;
-    const known = this.#asked.get(peer) ?? { have: 0, since: clock.now() };
-    this.#asked.set(peer, known);
+  async #poll(peer: PeerId): Promise<void> {
+    const { direct, clock } = this.#context.deps;
+    const known = this.#transfers.get(peer) ?? { have: 0, since: clock.now() };
+    this.#transfers.set(peer, known);
     try {
-      const question = wire.pieces(this.#key.keyId, this.#list);
-      const answer = await direct.request(peer, TOPICS.pieces, question, ANSWER_MS);
-      const { have, isHere } = wire.readProgress(answer);
+      const request = wire.blocksRequest(this.#key.keyId, this.#list);
+      const response = await direct.request(peer, TOPICS.pieces, request, REQUEST_TIMEOUT_MS);
+      const { have, isHere } = wire.readProgress(response);
       if (have > known.have || isHere) known.since = clock.now();
       known.have = have;
-      if (isHere) this.#has(peer);
+      if (isHere) this.#markReady(peer);
     } catch (thrown) {
       const error = toBzzzError(thrown);
       const isSilent = error.code === 'TIMEOUT' || error.code === 'PEER_UNREACHABLE';
@@ -155,14 +156,14 @@ export class HandOut {
     }
   }
 
-  #has(peer: PeerId): void {
-    if (this.#at.includes(peer)) return;
-    this.#at.push(peer);
+  #markReady(peer: PeerId): void {
+    if (this.#ready.includes(peer)) return;
+    this.#ready.push(peer);
     this.#listeners.emit();
   }
 
   #fail(peer: PeerId, error: BzzzError): void {
-    this.#asked.delete(peer);
+    this.#transfers.delete(peer);
     this.#failed.set(peer, error);
   }
 
@@ -170,7 +171,7 @@ export class HandOut {
     const { parties, name, threshold } = this.#key;
     const missing = parties
       .map(({ peerId }) => peerId)
-      .filter((peer) => peer !== this.#services.self && !usable.includes(peer));
+      .filter((peer) => peer !== this.#context.self && !usable.includes(peer));
     const have = usable.length + threshold - this.#need;
     const why = `key ${name} needs ${threshold} holders that have the whole message`;
     return { why, need: threshold, have, missing };
@@ -187,7 +188,7 @@ export class HandOut {
       });
     }
     if (refusal !== undefined) return refusal;
-    const { tags } = this.#services.deps;
+    const { tags } = this.#context.deps;
     const here = this.#connected();
     const old = here.filter((peer) => !tags.supports(peer, 'forms/1'));
     if (old.length > 0 && here.length >= this.#need)

@@ -30,15 +30,15 @@ import { LargeMessages } from './large-messages.ts';
 import { isCoordinatorRequest } from './machine/machine.ts';
 import { openMessage, packResult, SESSION_OVER_REFUSAL, signMessage } from './machine/messages.ts';
 import { NonceExchange } from './nonce-exchange.ts';
-import { servePieces } from './pieces.ts';
+import { serveBlockRequests } from './pieces.ts';
 import type { CheckedRequest } from './plan-signature.ts';
 import { checkSignRequest, withNewEpoch } from './plan-signature.ts';
-import { ResultBook } from './result-book.ts';
+import { ResultCache } from './result-book.ts';
 import { SigningSessions } from './sessions.ts';
-import type { Signed } from './sign.ts';
-import { Signatures } from './sign.ts';
+import type { SignResult } from './sign.ts';
+import { SignRequests } from './sign.ts';
 import type { SignCall } from './sign-large.ts';
-import { atHolders, withMessage } from './sign-large.ts';
+import { withDistribution, withMessage } from './sign-large.ts';
 
 export class SignKind implements SessionKind<SignProposal> {
   readonly names = ['sign'] as const;
@@ -46,7 +46,7 @@ export class SignKind implements SessionKind<SignProposal> {
   readonly rejoinsAfterRestart = true;
   readonly context: SignContext;
   /** The requests of this host's clients. */
-  readonly signatures: Signatures;
+  readonly requests: SignRequests;
   readonly approvals: Approvals;
   readonly #sessions: SigningSessions;
   #unsubscribe: Cancel | undefined;
@@ -54,11 +54,11 @@ export class SignKind implements SessionKind<SignProposal> {
   constructor(context: ProtocolContext, { outbox, answers, spool }: SignDeps) {
     const { deps, options, self, clusterId, shares, registry, background } = context;
     const large = new LargeMessages({ ...deps, spool });
-    const isBusy = (): boolean => registry.liveSessions > 0;
+    const isBusy = (): boolean => registry.runningCount > 0;
     this.context = {
       ...context,
       large,
-      results: new ResultBook({ ...deps, outbox, answers, large }, clusterId, isBusy),
+      results: new ResultCache({ ...deps, outbox, answers, large }, clusterId, isBusy),
       nonces: new NonceExchange({
         ...deps,
         clusterId,
@@ -70,7 +70,7 @@ export class SignKind implements SessionKind<SignProposal> {
       latency: new AttemptLatency(deps.clock),
     };
     this.#sessions = new SigningSessions(this.context);
-    this.signatures = new Signatures(this.context, this.#sessions);
+    this.requests = new SignRequests(this.context, this.#sessions);
     this.approvals = new Approvals(deps, this.#sessions);
   }
 
@@ -84,8 +84,8 @@ export class SignKind implements SessionKind<SignProposal> {
     const entry = keyring.get(request.key);
     const { key } = entry;
     checkMaySign(entry, this.context);
-    const signed = await withMessage(request, key, this.context, async (whole) => {
-      const checked = checkSignRequest(whole, key, this.context);
+    const signed = await withMessage(request, key, this.context, async (complete) => {
+      const checked = checkSignRequest(complete, key, this.context);
       return { ...(await this.#signed(checked, signal)), isPublic: !isPrivate(checked) };
     });
     const { result, attempts, cached, isPublic } = signed;
@@ -106,11 +106,11 @@ export class SignKind implements SessionKind<SignProposal> {
   }
 
   /** When the key gets new shares meanwhile, the request continues with those. */
-  async #signed(request: CheckedRequest, signal: AbortSignal): Promise<Signed> {
+  async #signed(request: CheckedRequest, signal: AbortSignal): Promise<SignResult> {
     const { key } = request;
     try {
-      return await atHolders(request, signal, this.context, (ready) =>
-        this.signatures.get(ready, signal),
+      return await withDistribution(request, signal, this.context, (ready) =>
+        this.requests.get(ready, signal),
       );
     } catch (error) {
       const now = this.context.deps.keyring.byId(key.keyId)?.key;
@@ -125,29 +125,29 @@ export class SignKind implements SessionKind<SignProposal> {
 
   async admit(
     from: PeerId,
-    sealed: SignedProposal<SignProposal>,
+    signed: SignedProposal<SignProposal>,
     body: ProposeBody,
   ): Promise<void> {
     const { deps, options, results, registry } = this.context;
-    const again = deps.sessions.get(sealed.sid)?.participating === true;
-    const admitted = await admitSigning(from, sealed, body, this.context, again);
+    const rejoining = deps.sessions.get(signed.sid)?.participating === true;
+    const admitted = await admitSigning(from, signed, body, this.context, rejoining);
     try {
       // If this host already has a result, the session returns it instead of signing again (S6).
-      const known = sealed.proposal.fresh ? undefined : await results.find(admitted, 'local');
+      const known = signed.proposal.fresh ? undefined : await results.find(admitted, 'local');
       const result = known === undefined ? {} : { result: known.envelope };
       // The uptime in microseconds exceeds the number of attempts that this process has made.
       const countFrom = Math.floor(deps.clock.now() * 1_000);
-      const start = { signed: sealed, boot: options.boot, countFrom, ...admitted, ...result };
+      const start = { signed, boot: options.boot, countFrom, ...admitted, ...result };
       await this.#sessions.open(start, body, [from]);
     } catch (error) {
       // Allow a retry, so that a transient disk error does not cost the request a signer (S3).
-      registry.ledger.release(sealed.sid);
+      registry.ledger.release(signed.sid);
       throw error;
     }
   }
 
-  describe(sealed: SignedProposal<SignProposal>, view: SessionView): SessionDescription {
-    return describeSigning(sealed, view, this.#sessions.find(sealed.sid), this.context);
+  describe(signed: SignedProposal<SignProposal>, view: SessionView): SessionDescription {
+    return describeSigning(signed, view, this.#sessions.find(signed.sid), this.context);
   }
 
   /** Repeats STALE_EPOCH, which makes the requester retry with the new shares. */
@@ -157,11 +157,11 @@ export class SignKind implements SessionKind<SignProposal> {
   }
 
   acceptResult(
-    sealed: SignedProposal<SignProposal>,
+    signed: SignedProposal<SignProposal>,
     body: ProposeBody,
     message: Uint8Array,
   ): Promise<boolean> {
-    return this.#sessions.acceptResult(sealed, body, message);
+    return this.#sessions.acceptResult(signed, body, message);
   }
 
   /** Sends a coordinator the result, or else tells it that this host does not take part. */
@@ -206,8 +206,8 @@ export class SignKind implements SessionKind<SignProposal> {
   /** Lets sessions that started without this host's share use it now. */
   onShareRestored(keyId: KeyId): void {
     for (const session of this.#sessions.list()) {
-      if (session.sealed.proposal.keyId !== keyId) continue;
-      this.context.background('sign with a share that is back', session.regain());
+      if (session.signed.proposal.keyId !== keyId) continue;
+      this.context.background('sign with a share that is back', session.useRestoredShare());
     }
   }
 
@@ -216,7 +216,7 @@ export class SignKind implements SessionKind<SignProposal> {
     results.resume();
     nonces.start();
     this.#unsubscribe = deps.keyring.onChange(() => nonces.prune());
-    servePieces(this.context);
+    serveBlockRequests(this.context);
   }
 
   flush(): Promise<void> {

@@ -43,7 +43,7 @@ export interface LargeDeps {
 }
 
 /** A message as one key signs it. */
-interface OfKey {
+interface KeyMessage {
   readonly message: HashedMessage;
   readonly challenges: Map<string, Uint8Array>;
   /** Passes over it, by group commitment in hex. */
@@ -51,18 +51,18 @@ interface OfKey {
 }
 
 /** A message that is here whole. */
-interface Kept {
+interface CompleteMessage {
   readonly spooled: Spooled;
   readonly hashes: Omit<HashedMessage, 'challenges'>;
   /**
    * A challenge contains the public key. With that of another key, which somebody can ask for
    * first, this host's share would be wrong, and the others would take it for a fault.
    */
-  readonly ofKeys: Map<KeyId, OfKey>;
+  readonly byKey: Map<KeyId, KeyMessage>;
 }
 
 interface Entry {
-  readonly ready: Promise<Kept>;
+  readonly ready: Promise<CompleteMessage>;
   readonly abort: AbortController;
   /** Who may fetch it from here. */
   readonly readers: Set<PeerId>;
@@ -70,7 +70,7 @@ interface Entry {
   readonly sender?: PeerId | undefined;
   /** Bytes that are here. */
   have: number;
-  kept?: Kept;
+  complete?: CompleteMessage;
   failure?: BzzzError;
   users: number;
   stopLease: Cancel;
@@ -113,19 +113,19 @@ export class LargeMessages {
       (peer) => readers.has(peer),
       (part) => hashes.update(part),
     );
-    const kept = keptOf(spooled, hashes);
+    const complete = completeMessage(spooled, hashes);
     const name = contentPin(spooled.list);
     const known = this.#entries.get(name);
-    if (known?.kept !== undefined) {
+    if (known?.complete !== undefined) {
       await spooled.release();
       this.#touch(name, known, key);
-      return ofKey(known.kept, key).message;
+      return forKey(known.complete, key).message;
     }
     // What comes from elsewhere is not needed any more.
     if (known !== undefined) this.#drop(name);
-    const entry = { ready: Promise.resolve(kept), kept, readers, have: spooled.size };
+    const entry = { ready: Promise.resolve(complete), complete, readers, have: spooled.size };
     this.#add(name, entry);
-    return ofKey(kept, key).message;
+    return forKey(complete, key).message;
   }
 
   /**
@@ -134,26 +134,26 @@ export class LargeMessages {
    * @param from the hosts that may have it, in the order in which they are asked: the sender first.
    * @throws BAD_MESSAGE, NOT_SUPPORTED; the reason why it did not come, once.
    */
-  look(list: Uint8Array, key: KeyInfo, from: readonly PeerId[]): Progress {
-    const entry = this.#wanted(list, key, from);
-    return { have: entry?.have ?? 0, isHere: entry?.kept !== undefined };
+  poll(list: Uint8Array, key: KeyInfo, from: readonly PeerId[]): Progress {
+    const entry = this.#entryFor(list, key, from);
+    return { have: entry?.have ?? 0, isHere: entry?.complete !== undefined };
   }
 
   /** The same, and waits for it. @throws as `look`; BUSY if the sender has too many transfers. */
   async fetch(list: Uint8Array, key: KeyInfo, from: readonly PeerId[]): Promise<HashedMessage> {
-    const entry = this.#wanted(list, key, from);
+    const entry = this.#entryFor(list, key, from);
     if (entry === undefined) {
       throw new BzzzError('BUSY', `${from[0]} is sending too many large messages at once`);
     }
     entry.users++;
     try {
-      return ofKey(await entry.ready, key).message;
+      return forKey(await entry.ready, key).message;
     } finally {
       entry.users--;
     }
   }
 
-  #wanted(list: Uint8Array, key: KeyInfo, from: readonly PeerId[]): Entry | undefined {
+  #entryFor(list: Uint8Array, key: KeyInfo, from: readonly PeerId[]): Entry | undefined {
     const name = contentPin(list);
     if (!this.#entries.has(name) && this.#isAtLimit(from[0])) return undefined;
     const entry = this.#entries.get(name) ?? this.#begin(name, list, key, from);
@@ -166,22 +166,22 @@ export class LargeMessages {
   /** A failed transfer counts until its sender asks for the error, or its lease ends. */
   #isAtLimit(sender: PeerId | undefined): boolean {
     const unfinished = [...this.#entries.values()].filter(
-      (entry) => entry.sender === sender && entry.kept === undefined,
+      (entry) => entry.sender === sender && entry.complete === undefined,
     );
     return unfinished.length >= LIMITS.spoolFetchesPerMember;
   }
 
   /** Nobody may ask for the message any more: it is dropped unless a session uses it. */
-  leave(list: Uint8Array): void {
+  release(list: Uint8Array): void {
     const name = contentPin(list);
     if (this.#entries.get(name)?.users === 0) this.#drop(name);
   }
 
   /** The list of its pieces, which the holders of a key may get from now on. @throws NOT_FOUND. */
   listFor(message: HashedMessage, key: KeyInfo): Uint8Array {
-    const { entry, kept } = this.#find(message);
+    const { entry, complete } = this.#find(message);
     for (const peer of readersOf(key)) entry.readers.add(peer);
-    return kept.spooled.list;
+    return complete.spooled.list;
   }
 
   /**
@@ -206,10 +206,10 @@ export class LargeMessages {
     groupCommitment: Uint8Array,
     key: KeyInfo,
   ): Promise<Uint8Array> {
-    const { kept } = this.#find(message);
-    const { passes, challenges } = ofKey(kept, key);
+    const { complete } = this.#find(message);
+    const { passes, challenges } = forKey(complete, key);
     const name = toHex(groupCommitment);
-    const pass = passes.get(name) ?? this.#pass(kept, groupCommitment, key);
+    const pass = passes.get(name) ?? this.#pass(complete, groupCommitment, key);
     passes.set(name, pass);
     try {
       const digest = await pass;
@@ -234,7 +234,7 @@ export class LargeMessages {
       for (const signature of signatures) {
         await this.challenge(message, signature.slice(0, pointBytes), key);
       }
-      return ofKey(this.#find(message).kept, key).message;
+      return forKey(this.#find(message).complete, key).message;
     } catch (thrown) {
       const { code } = toBzzzError(thrown);
       this.#deps.logger.debug({ code }, 'the signature of a large message was not verified');
@@ -242,9 +242,13 @@ export class LargeMessages {
     }
   }
 
-  async #pass(kept: Kept, groupCommitment: Uint8Array, key: KeyInfo): Promise<Uint8Array> {
+  async #pass(
+    complete: CompleteMessage,
+    groupCommitment: Uint8Array,
+    key: KeyInfo,
+  ): Promise<Uint8Array> {
     const hash = this.#hashing(key).challenge(groupCommitment, key.groupKey);
-    for await (const part of kept.spooled.read()) hash.update(part);
+    for await (const part of complete.spooled.read()) hash.update(part);
     return new Uint8Array(hash.digest());
   }
 
@@ -268,11 +272,11 @@ export class LargeMessages {
     const mayRead = (peer: PeerId): boolean => readers.has(peer);
     const ready = this.#deps.spool
       .fetch(list, from, mayRead, take, abort.signal)
-      .then((spooled) => keptOf(spooled, hashes));
+      .then((spooled) => completeMessage(spooled, hashes));
     const entry: Entry = this.#add(name, { ready, readers, have: 0, abort, sender: from[0] });
     ready.then(
-      (kept) => {
-        entry.kept = kept;
+      (complete) => {
+        entry.complete = complete;
       },
       (thrown: unknown) => {
         entry.failure = toBzzzError(thrown);
@@ -284,7 +288,7 @@ export class LargeMessages {
   #add(
     name: string,
     parts: Pick<Entry, 'ready' | 'readers' | 'have'> &
-      Partial<Pick<Entry, 'abort' | 'kept' | 'sender'>>,
+      Partial<Pick<Entry, 'abort' | 'complete' | 'sender'>>,
   ): Entry {
     const entry: Entry = { abort: new AbortController(), users: 0, stopLease: () => {}, ...parts };
     this.#entries.set(name, entry);
@@ -310,7 +314,7 @@ export class LargeMessages {
     if (entry === undefined) return;
     this.#entries.delete(name);
     entry.stopLease();
-    entry.abort.abort(goneError());
+    entry.abort.abort(messageGone());
     entry.ready
       .then(({ spooled }) => spooled.release())
       // Its failure is with the entry, and then nothing is on the disk.
@@ -318,35 +322,36 @@ export class LargeMessages {
   }
 
   /** @throws NOT_FOUND. */
-  #find(message: HashedMessage): { name: string; entry: Entry; kept: Kept } {
+  #find(message: HashedMessage): { name: string; entry: Entry; complete: CompleteMessage } {
     const hash = toHex(message.sha256);
     for (const [name, entry] of this.#entries) {
-      const { kept } = entry;
-      if (kept !== undefined && toHex(kept.hashes.sha256) === hash) return { name, entry, kept };
+      const { complete } = entry;
+      if (complete !== undefined && toHex(complete.hashes.sha256) === hash)
+        return { name, entry, complete };
     }
-    throw goneError();
+    throw messageGone();
   }
 }
 
 const readersOf = ({ parties }: KeyInfo): Set<PeerId> =>
   new Set(parties.map(({ peerId }) => peerId));
 
-const keptOf = (spooled: Spooled, hashes: SpoolHashes): Kept => ({
+const completeMessage = (spooled: Spooled, hashes: SpoolHashes): CompleteMessage => ({
   spooled,
   hashes: hashes.digest(),
-  ofKeys: new Map(),
+  byKey: new Map(),
 });
 
-function ofKey({ hashes, ofKeys }: Kept, { keyId }: KeyInfo): OfKey {
-  const known = ofKeys.get(keyId);
+function forKey({ hashes, byKey }: CompleteMessage, { keyId }: KeyInfo): KeyMessage {
+  const known = byKey.get(keyId);
   if (known !== undefined) return known;
   const challenges = new Map<string, Uint8Array>();
-  const added: OfKey = { message: { ...hashes, challenges }, challenges, passes: new Map() };
-  ofKeys.set(keyId, added);
+  const added: KeyMessage = { message: { ...hashes, challenges }, challenges, passes: new Map() };
+  byKey.set(keyId, added);
   return added;
 }
 
-const goneError = (): BzzzError =>
+const messageGone = (): BzzzError =>
   new BzzzError('NOT_FOUND', 'the message is not on this host any more', {
     why: 'large messages are kept only while they are signed',
     hint: 'ask for the signature again',
@@ -376,12 +381,12 @@ export const sourcesOf = (
 /** Gets the parts of one message in order. */
 class SpoolHashes {
   readonly #sha256 = createHash('sha256');
-  readonly #bound: IncrementalHash;
+  readonly #h4: IncrementalHash;
   #head = new Uint8Array();
   #length = 0;
 
   constructor(hashing: StreamingHashes) {
-    this.#bound = hashing.bound();
+    this.#h4 = hashing.h4();
   }
 
   get length(): number {
@@ -390,7 +395,7 @@ class SpoolHashes {
 
   update(part: Uint8Array): void {
     this.#sha256.update(part);
-    this.#bound.update(part);
+    this.#h4.update(part);
     this.#length += part.length;
     const missing = HEAD_BYTES - this.#head.length;
     if (missing > 0) {
@@ -404,7 +409,7 @@ class SpoolHashes {
       length: this.#length,
       sha256: new Uint8Array(this.#sha256.digest()),
       head: this.#head,
-      bound: new Uint8Array(this.#bound.digest()),
+      h4: new Uint8Array(this.#h4.digest()),
     };
   }
 }

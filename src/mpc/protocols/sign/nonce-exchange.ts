@@ -37,10 +37,10 @@ import {
 /**
  * Pairs that are drawn or asked for at a time; few, so that a signature in between waits little.
  */
-const SLICE_PAIRS = 8;
+const BATCH_PAIRS = 8;
 /** Pause after a holder did not answer, and after it sent invalid commitments, in ms. */
-const QUIET_MS = 1_000;
-const DISTRUST_MS = 60_000;
+const BACKOFF_MS = 1_000;
+const INVALID_BACKOFF_MS = 60_000;
 /** How long a holder that delayed a signature is chosen last, in ms. */
 const SLOW_MS = 5_000;
 
@@ -72,13 +72,13 @@ const keyEpochOf = ({ keyId, epoch }: KeyInfo): KeyEpoch => ({ keyId, epoch });
 /** Both halves of the exchange, for all keys of this node. */
 export class NonceExchange {
   readonly #deps: NonceExchangeDeps;
-  readonly #stock: NonceStore;
+  readonly #store: NonceStore;
   readonly #pool = new CommitmentPool(NONCE_LIMITS);
   /** The suite of each pair, which is needed to wipe it. */
   readonly #suites = new WeakMap<TakenPair, Suite>();
   readonly #filling = new Set<string>();
-  readonly #answering = new Set<string>();
-  readonly #quietUntil = new Map<string, Millis>();
+  readonly #responding = new Set<string>();
+  readonly #backoffUntil = new Map<string, Millis>();
   readonly #slowUntil = new Map<PeerId, Millis>();
   readonly #wanted = new BoundedMap<KeyId, number>(NONCE_LIMITS.lists);
   readonly #issued = new Map<PeerId, { count: number; since: Millis }>();
@@ -87,22 +87,22 @@ export class NonceExchange {
   constructor(deps: NonceExchangeDeps) {
     this.#deps = deps;
     const forget = (pair: TakenPair): void => this.#suites.get(pair)?.wipeNonces(pair.nonces);
-    this.#stock = new NonceStore({ limits: NONCE_LIMITS, wipe: forget });
+    this.#store = new NonceStore({ limits: NONCE_LIMITS, wipe: forget });
   }
 
   /** Pairs in the stock; 0 after {@link NonceExchange.close}. */
   get pairs(): number {
-    return this.#stock.size;
+    return this.#store.size;
   }
 
   start(): void {
-    this.#deps.direct.handle(TOPICS.nonces, async (from, body) => this.#answer(from, body));
+    this.#deps.direct.handle(TOPICS.nonces, async (from, body) => this.#respond(from, body));
   }
 
   /** Wipes every pair. */
   close(): void {
     this.#closed = true;
-    this.#stock.clear();
+    this.#store.clear();
     this.#pool.prune(() => true);
   }
 
@@ -114,7 +114,7 @@ export class NonceExchange {
       keyring.byId(keyId)?.key.epoch !== epoch ||
       stops.isStopped(keyId) ||
       view.statusOf(peer) !== 'member';
-    this.#stock.prune(useless);
+    this.#store.prune(useless);
     this.#pool.prune(useless);
   }
 
@@ -140,11 +140,11 @@ export class NonceExchange {
         const connected = new Set(direct.connected());
         const others = usable.filter((peer) => connected.has(peer));
         const drawn = this.#pool.draw(keyEpoch, self, this.#distances(others, key), key.threshold);
-        if (this.#ready(key, this.#companions(key)) < this.#target(key) / 2) this.#deepen(key);
+        if (this.#ready(key, this.#cosigners(key)) < this.#target(key) / 2) this.#raiseTarget(key);
         this.fill(key);
         return drawn;
       },
-      take: (driver, seq) => this.#stock.take(keyEpoch, driver, seq),
+      take: (coordinator, seq) => this.#store.take(keyEpoch, coordinator, seq),
       lost: (holder) => {
         this.#pool.drop(keyEpoch, holder);
         this.fill(key);
@@ -158,14 +158,14 @@ export class NonceExchange {
   /** Fills the pool for a key, with pairs of this node and of the holders it signs with. */
   fill(key: KeyInfo): void {
     const { self, background } = this.#deps;
-    for (const peer of [self, ...this.#companions(key)]) {
+    for (const peer of [self, ...this.#cosigners(key)]) {
       const name = `${key.keyId}/${key.epoch}/${peer}`;
       const left = this.#pool.left(keyEpochOf(key), peer);
       if (this.#closed || left >= this.#target(key) || this.#filling.has(name)) continue;
-      if ((this.#quietUntil.get(name) ?? 0) > this.#deps.clock.now()) continue;
+      if ((this.#backoffUntil.get(name) ?? 0) > this.#deps.clock.now()) continue;
       this.#filling.add(name);
       const work = (peer === self ? this.#drawOwn(key) : this.#ask(key, peer)).catch(
-        (thrown: unknown) => this.#leaveAlone(name, peer, thrown),
+        (thrown: unknown) => this.#backOff(name, peer, thrown),
       );
       background(
         'prepare signatures',
@@ -179,7 +179,7 @@ export class NonceExchange {
    * more than the signatures that use them. Each driver begins after its own place in the ring of
    * holders, so all near holders share the work.
    */
-  #companions(key: KeyInfo): readonly PeerId[] {
+  #cosigners(key: KeyInfo): readonly PeerId[] {
     const { parties, threshold } = key;
     const { self, direct } = this.#deps;
     const connected = new Set(direct.connected());
@@ -209,10 +209,10 @@ export class NonceExchange {
 
   /** A rarely used key needs few pairs; one whose pool runs low needs more. */
   #target({ keyId }: KeyInfo): number {
-    return this.#wanted.get(keyId) ?? SLICE_PAIRS / 2;
+    return this.#wanted.get(keyId) ?? BATCH_PAIRS / 2;
   }
 
-  #deepen(key: KeyInfo): void {
+  #raiseTarget(key: KeyInfo): void {
     this.#wanted.set(key.keyId, Math.min(NONCE_LIMITS.lowWater, 2 * this.#target(key)));
   }
 
@@ -220,12 +220,12 @@ export class NonceExchange {
     return (this.#slowUntil.get(peer) ?? 0) > this.#deps.clock.now();
   }
 
-  #leaveAlone(name: string, peer: PeerId, thrown: unknown): void {
+  #backOff(name: string, peer: PeerId, thrown: unknown): void {
     const { code, message } = toBzzzError(thrown);
     const { clock, logger } = this.#deps;
-    const ms = code === 'BAD_MESSAGE' ? DISTRUST_MS : QUIET_MS;
-    if (this.#quietUntil.size >= NONCE_LIMITS.lists) this.#quietUntil.clear();
-    this.#quietUntil.set(name, (clock.now() + ms) as Millis);
+    const ms = code === 'BAD_MESSAGE' ? INVALID_BACKOFF_MS : BACKOFF_MS;
+    if (this.#backoffUntil.size >= NONCE_LIMITS.lists) this.#backoffUntil.clear();
+    this.#backoffUntil.set(name, (clock.now() + ms) as Millis);
     if (code === 'BAD_MESSAGE')
       logger.warn(
         { peer, code, hint: 'nothing to do once; if it comes again, update bzzz there' },
@@ -238,7 +238,7 @@ export class NonceExchange {
 
   async #drawOwn(key: KeyInfo): Promise<void> {
     const { self, boot } = this.#deps;
-    const drawn = await this.#draw(key, SLICE_PAIRS, () => {});
+    const drawn = await this.#draw(key, BATCH_PAIRS, () => {});
     const pairs = this.#issue(key, self, boot, drawn);
     this.#pool.add(keyEpochOf(key), self, pairs);
     if (this.#pool.left(keyEpochOf(key), self) < this.#target(key)) await this.#drawOwn(key);
@@ -247,7 +247,7 @@ export class NonceExchange {
   async #ask(key: KeyInfo, holder: PeerId): Promise<void> {
     const { direct, self, boot, clusterId } = this.#deps;
     const { keyId, epoch } = key;
-    const ask = encodeNonceRequest({ keyId, epoch, driverBoot: boot, count: SLICE_PAIRS });
+    const ask = encodeNonceRequest({ keyId, epoch, driverBoot: boot, count: BATCH_PAIRS });
     const envelope = await direct.request(holder, TOPICS.nonces, ask);
     const batch = openBatch(envelope, { clusterId, holder, coordinator: self });
     const index = key.parties.find(({ peerId }) => peerId === holder)?.index;
@@ -281,17 +281,17 @@ export class NonceExchange {
   // -- as a holder
 
   /** @throws NOT_FOUND, CONFLICT, REFUSED_BY_POLICY or BUSY; the driver gets the error. */
-  async #answer(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
+  async #respond(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const ask = decodeNonceRequest(body);
     const { keyring, boot, signer, clusterId } = this.#deps;
     const key = keyring.byId(ask.keyId)?.key;
     if (key === undefined) throw new BzzzError('NOT_FOUND', `key ${ask.keyId} is not known here`);
-    this.#checkAsk(from, ask, key);
+    this.#checkRequest(from, ask, key);
     const name = `${ask.keyId}/${from}`;
-    if (this.#answering.has(name)) throw new BzzzError('BUSY', 'a batch is being drawn already');
-    this.#answering.add(name);
+    if (this.#responding.has(name)) throw new BzzzError('BUSY', 'a batch is being drawn already');
+    this.#responding.add(name);
     try {
-      const drawn = await this.#draw(key, ask.count, () => this.#checkAsk(from, ask, key));
+      const drawn = await this.#draw(key, ask.count, () => this.#checkRequest(from, ask, key));
       const pairs = this.#issue(key, from, ask.driverBoot, drawn);
       const { keyId, epoch } = key;
       const batch = {
@@ -307,11 +307,11 @@ export class NonceExchange {
       };
       return signBatch(batch, clusterId, signer);
     } finally {
-      this.#answering.delete(name);
+      this.#responding.delete(name);
     }
   }
 
-  #checkAsk(from: PeerId, { epoch, count }: NonceRequest, key: KeyInfo): void {
+  #checkRequest(from: PeerId, { epoch, count }: NonceRequest, key: KeyInfo): void {
     const { roster, keyring } = this.#deps;
     if (keyring.byId(key.keyId)?.key.epoch !== epoch) {
       throw new BzzzError('CONFLICT', `key ${key.name} is not in epoch ${epoch} here`, {
@@ -329,33 +329,33 @@ export class NonceExchange {
     }
   }
 
-  #overRate(driver: PeerId, count: number): boolean {
+  #overRate(coordinator: PeerId, count: number): boolean {
     const now = this.#deps.clock.now();
-    const known = this.#issued.get(driver);
+    const known = this.#issued.get(coordinator);
     const second = known !== undefined && now - known.since < 1_000 ? known : undefined;
     return (second?.count ?? 0) + count > NONCE_LIMITS.perSecond;
   }
 
-  #count(driver: PeerId, count: number): void {
+  #count(coordinator: PeerId, count: number): void {
     const now = this.#deps.clock.now();
-    const known = this.#issued.get(driver);
+    const known = this.#issued.get(coordinator);
     if (known !== undefined && now - known.since < 1_000) known.count += count;
-    else this.#issued.set(driver, { count, since: now });
+    else this.#issued.set(coordinator, { count, since: now });
   }
 
   /** Adds pairs to the stock, with consecutive numbers. */
   #issue(
     key: KeyInfo,
-    driver: PeerId,
-    driverBoot: number,
+    coordinator: PeerId,
+    coordinatorBoot: number,
     drawn: readonly TakenPair[],
   ): readonly PooledCommitment[] {
-    this.#count(driver, drawn.length);
+    this.#count(coordinator, drawn.length);
     return drawn.map((pair) => ({
       ...pair.commitment,
       author: this.#deps.self,
       holderBoot: this.#deps.boot,
-      seq: this.#stock.add(keyEpochOf(key), driver, driverBoot, pair),
+      seq: this.#store.add(keyEpochOf(key), coordinator, coordinatorBoot, pair),
     }));
   }
 

@@ -49,7 +49,7 @@ export class Outbox {
   /** All results, by `seriesId` of their address. */
   readonly #held = new Map<string, HeldResult>();
   readonly #writing = new Map<string, Promise<void>>();
-  #left: readonly HeldResult[] = [];
+  #recovered: readonly HeldResult[] = [];
 
   private constructor(deps: OutboxDeps) {
     this.#deps = deps;
@@ -87,14 +87,14 @@ export class Outbox {
         await deps.kv.del(address);
       }
     }
-    outbox.#left = left;
+    outbox.#recovered = left;
     return outbox;
   }
 
   /** The results that the last run left. A second call returns none. */
-  takeLeft(): readonly HeldResult[] {
-    const left = this.#left;
-    this.#left = [];
+  takeRecovered(): readonly HeldResult[] {
+    const left = this.#recovered;
+    this.#recovered = [];
     return left;
   }
 

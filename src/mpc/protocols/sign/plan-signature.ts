@@ -11,10 +11,10 @@ import { isPrivate } from '../../policy/private-results.ts';
 import { hashRequest, type SigningRequest } from '../../policy/request.ts';
 import { REQUEST_TAG_BYTES } from '../../proposal.ts';
 import {
-  keyTerms,
+  keyFields,
   type Plan,
-  proposalHead,
-  sealPlan,
+  proposalHeader,
+  signPlan,
   timeoutOf,
   withLink,
 } from '../../runtime/plan.ts';
@@ -22,7 +22,7 @@ import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
 import { signMeta } from '../../sessions/meta.ts';
 import type { KeyInfo, SignProposal } from '../../types.ts';
 import type { SignContext } from './context.ts';
-import type { HandOut } from './hand-out.ts';
+import type { PayloadDistribution } from './hand-out.ts';
 
 /** A client's request that the terms of its key allow. */
 export interface CheckedRequest extends SigningRequest, Pick<SignRequest, 'fresh' | 'share'> {
@@ -30,15 +30,15 @@ export interface CheckedRequest extends SigningRequest, Pick<SignRequest, 'fresh
   readonly timeoutMs: number;
   readonly until: Millis;
   /** For a message above 1 MiB: who has it. */
-  readonly handOut?: Pick<HandOut, 'pieces' | 'onMore'>;
+  readonly distribution?: Pick<PayloadDistribution, 'pieces' | 'onHolderReady'>;
 }
 
 /**
  * The sessions of one request: their proposals have the same `name`, see `askingOf`. It is drawn
  * with the first of them.
  */
-export interface Asking {
-  name: Uint8Array | undefined;
+export interface RequestTag {
+  bytes: Uint8Array | undefined;
 }
 
 /**
@@ -47,12 +47,12 @@ export interface Asking {
  * requester the key does not allow, or a message that the key does not take.
  */
 export function checkSignRequest(
-  { message, shown, meta: note, fresh, share, timeoutMs: asked }: SignRequest,
+  { message, shown, meta: note, fresh, share, timeoutMs: requestedMs }: SignRequest,
   key: KeyInfo,
   context: SignContext,
 ): CheckedRequest {
   const { clusterId, options, deps } = context;
-  const timeoutMs = timeoutOf(asked, options, LIMITS.signRequestMs);
+  const timeoutMs = timeoutOf(requestedMs, options, LIMITS.signRequestMs);
   const until = millis(deps.clock.now() + timeoutMs);
   const hashed = hashRequest(key, { message, shown }, clusterId);
   const meta = checkMeta(note);
@@ -88,20 +88,20 @@ export function sessionMs(leftMs: number, longestMs: number = LIMITS.sessionTtlM
  */
 export function planSignature(
   request: CheckedRequest,
-  asking: Asking,
+  tag: RequestTag,
   options: PartyOptions,
   deps: PartyDeps,
 ): Plan<SignProposal> {
-  const { key, message, shown, meta, handOut, messageHash, requestId, fresh, until } = request;
+  const { key, message, shown, meta, distribution, messageHash, requestId, fresh, until } = request;
   const ttlMs = sessionMs(until - deps.clock.now(), options.longestSigningMs);
-  const head = proposalHead(ttlMs, options, deps);
+  const head = proposalHeader(ttlMs, options, deps);
   const nonce = new Uint8Array(head.nonce);
-  asking.name ??= nonce.slice(0, REQUEST_TAG_BYTES);
-  nonce.set(asking.name);
+  tag.bytes ??= nonce.slice(0, REQUEST_TAG_BYTES);
+  nonce.set(tag.bytes);
   const proposal: SignProposal = {
     ...head,
     nonce,
-    ...keyTerms(key),
+    ...keyFields(key),
     kind: 'sign',
     threshold: key.threshold,
     purpose: key.purpose,
@@ -110,11 +110,11 @@ export function planSignature(
     fresh,
   };
   const inMemory = message instanceof Uint8Array ? message : null;
-  const { sealed, body } = sealPlan(proposal, key.parties, inMemory, deps);
-  const beside = {
+  const { signed, body } = signPlan(proposal, key.parties, inMemory, deps);
+  const extras = {
     ...(shown && { shown }),
-    ...(handOut && { pieces: handOut.pieces }),
-    ...(meta === undefined ? {} : { meta: signMeta(meta, sealed, deps.signer) }),
+    ...(distribution && { pieces: distribution.pieces }),
+    ...(meta === undefined ? {} : { meta: signMeta(meta, signed, deps.signer) }),
   };
-  return withLink({ sealed, body: { ...body, ...beside } }, key);
+  return withLink({ signed, body: { ...body, ...extras } }, key);
 }

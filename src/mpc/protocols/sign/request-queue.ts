@@ -20,7 +20,7 @@ const QUEUE_LIMITS: QueueLimits = { parallel: 8, waiting: 256 };
 /** One queue for each key, dropped when it is empty. */
 export class RequestQueue {
   readonly #limits: QueueLimits;
-  readonly #lines = new Map<KeyId, Semaphore>();
+  readonly #semaphores = new Map<KeyId, Semaphore>();
   #dropped = 0;
 
   constructor(limits: QueueLimits = QUEUE_LIMITS) {
@@ -34,7 +34,7 @@ export class RequestQueue {
 
   /** Requests that wait, over all keys. */
   get waiting(): number {
-    return [...this.#lines.values()].reduce((sum, { waiting }) => sum + waiting, 0);
+    return [...this.#semaphores.values()].reduce((sum, { waiting }) => sum + waiting, 0);
   }
 
   /**
@@ -44,30 +44,31 @@ export class RequestQueue {
    */
   async enter(keyId: KeyId, signal: AbortSignal): Promise<() => void> {
     const { parallel, waiting } = this.#limits;
-    const line = this.#lines.get(keyId) ?? new Semaphore(parallel, waiting);
-    this.#lines.set(keyId, line);
-    const entry = await line.acquire(signal);
+    const semaphore = this.#semaphores.get(keyId) ?? new Semaphore(parallel, waiting);
+    this.#semaphores.set(keyId, semaphore);
+    const entry = await semaphore.acquire(signal);
     if (entry === 'aborted') {
-      this.#forget(keyId, line);
+      this.#forget(keyId, semaphore);
       throw new BzzzError('INTERRUPTED', 'the request was withdrawn');
     }
     if (entry === 'full') {
       this.#dropped++;
-      throw new BzzzError('BUSY', `${line.waiting} requests for this key are waiting`, {
+      throw new BzzzError('BUSY', `${semaphore.waiting} requests for this key are waiting`, {
         hint: 'try again in a moment, or ask another holder of the key',
-        details: { waiting: line.waiting },
+        details: { waiting: semaphore.waiting },
       });
     }
     let left = false;
     return () => {
       if (left) return;
       left = true;
-      line.release();
-      this.#forget(keyId, line);
+      semaphore.release();
+      this.#forget(keyId, semaphore);
     };
   }
 
-  #forget(keyId: KeyId, line: Semaphore): void {
-    if (line.running === 0 && this.#lines.get(keyId) === line) this.#lines.delete(keyId);
+  #forget(keyId: KeyId, semaphore: Semaphore): void {
+    if (semaphore.running === 0 && this.#semaphores.get(keyId) === semaphore)
+      this.#semaphores.delete(keyId);
   }
 }

@@ -13,7 +13,7 @@ import type { PartyDeps } from '../../runtime/ports.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { HashedMessage } from '../../suites/types.ts';
 import type { SignProposal } from '../../types.ts';
-import { Answers } from './answers.ts';
+import { SignatureStore } from './answers.ts';
 import type { LargeMessages } from './large-messages.ts';
 import {
   chooseResult,
@@ -29,21 +29,21 @@ import type { Outbox } from './outbox.ts';
 import { ResultPublisher } from './result-publisher.ts';
 
 /** Sealed results kept in memory, of about 1 KB each. */
-const REMEMBERED = 4_096;
+const CACHE_SIZE = 4_096;
 
 /** The parts of an opened result that are needed again. */
-interface Kept extends Pick<OpenedResult, 'envelope' | 'cid'> {
+interface CachedResult extends Pick<OpenedResult, 'envelope' | 'cid'> {
   readonly signers: readonly PeerId[];
 }
 
-const keptOf = ({ envelope, cid, record: { signers } }: OpenedResult): Kept => ({
+const toCached = ({ envelope, cid, record: { signers } }: OpenedResult): CachedResult => ({
   envelope,
   cid,
   signers,
 });
 
 /** @property readers the hosts that may have it. */
-interface PrivateResult extends Kept {
+interface PrivateResult extends CachedResult {
   readonly readers: ReadonlySet<PeerId>;
 }
 
@@ -58,14 +58,14 @@ interface ResultDeps
 }
 
 /** The results of this node. */
-export class ResultBook {
+export class ResultCache {
   readonly #deps: ResultDeps;
   readonly #clusterId: ClusterId;
   readonly #publisher: ResultPublisher;
-  readonly #answers: Answers;
-  readonly #byRequest = new BoundedMap<RequestId, Kept>(REMEMBERED);
-  readonly #bySession = new BoundedMap<SessionId, Kept>(REMEMBERED);
-  readonly #private = new BoundedMap<SessionId, PrivateResult>(REMEMBERED);
+  readonly #signatures: SignatureStore;
+  readonly #byRequest = new BoundedMap<RequestId, CachedResult>(CACHE_SIZE);
+  readonly #bySession = new BoundedMap<SessionId, CachedResult>(CACHE_SIZE);
+  readonly #private = new BoundedMap<SessionId, PrivateResult>(CACHE_SIZE);
 
   /** @param busy whether sessions are under way: publications wait for them. */
   constructor(deps: ResultDeps, clusterId: ClusterId, busy: () => boolean) {
@@ -73,7 +73,7 @@ export class ResultBook {
     this.#clusterId = clusterId;
     const done = (address: string): void => deps.outbox.drop(address);
     this.#publisher = new ResultPublisher({ ...deps, busy, done });
-    this.#answers = new Answers({ kv: deps.answers, logger: deps.logger });
+    this.#signatures = new SignatureStore({ kv: deps.answers, logger: deps.logger });
   }
 
   /** Timers under way. */
@@ -83,7 +83,7 @@ export class ResultBook {
 
   /** Takes up results that the last run did not publish. */
   resume(): void {
-    for (const { address, role, record } of this.#deps.outbox.takeLeft()) {
+    for (const { address, role, record } of this.#deps.outbox.takeRecovered()) {
       try {
         const opened = openResult(record, this.#clusterId);
         this.#remember(opened.record.sid, opened);
@@ -100,7 +100,7 @@ export class ResultBook {
   }
 
   /** Resolves when the result of a request, if this node learned one, outlives the process. */
-  held(requestId: RequestId): Promise<void> {
+  persisted(requestId: RequestId): Promise<void> {
     return this.#deps.outbox.written(this.address(requestId));
   }
 
@@ -121,8 +121,8 @@ export class ResultBook {
     const publication = { address: this.address(requestId), record: result.envelope };
     this.#remember(sid, result);
     // The outbox has one place for each request, which belongs to the answer.
-    const isAnswer = equalBytes(result.envelope, this.ofRequest(requestId) ?? result.envelope);
-    if (isAnswer) this.#deps.outbox.hold({ ...publication, role });
+    const isCanonical = equalBytes(result.envelope, this.ofRequest(requestId) ?? result.envelope);
+    if (isCanonical) this.#deps.outbox.hold({ ...publication, role });
     this.#publisher[role](publication);
   }
 
@@ -131,28 +131,28 @@ export class ResultBook {
    * answers no other request, and is on no disk.
    */
   keepPrivate(sid: SessionId, result: VerifiedResult, readers: ReadonlySet<PeerId>): void {
-    this.#private.set(sid, { ...keptOf(result), readers });
+    this.#private.set(sid, { ...toCached(result), readers });
   }
 
   /** Only a holder can seal a result. */
-  #noteAnswer(record: ResultRecord): void {
+  #storeSignature(record: ResultRecord): void {
     const { keyring, signer } = this.#deps;
     const holds = keyring
       .epochsOf(record.keyId)
       .some(({ parties }) => parties.some(({ peerId }) => peerId === signer.peerId));
-    if (holds) void this.#answers.add(record);
+    if (holds) void this.#signatures.add(record);
   }
 
   #remember(sid: SessionId, opened: OpenedResult): void {
-    this.#bySession.set(sid, keptOf(opened));
+    this.#bySession.set(sid, toCached(opened));
     const known = this.#byRequest.get(opened.record.requestId);
-    if (known === undefined || compareResults(opened, known) < 0) this.#setAnswer(opened);
+    if (known === undefined || compareResults(opened, known) < 0) this.#setCanonical(opened);
   }
 
   /** Makes a result the answer to its request, even after no store has it any more. */
-  #setAnswer(opened: OpenedResult): void {
-    this.#byRequest.set(opened.record.requestId, keptOf(opened));
-    this.#noteAnswer(opened.record);
+  #setCanonical(opened: OpenedResult): void {
+    this.#byRequest.set(opened.record.requestId, toCached(opened));
+    this.#storeSignature(opened.record);
   }
 
   /** The result that ended a session here, if `reader` may have it. */
@@ -213,9 +213,9 @@ export class ResultBook {
       return undefined;
     };
     const result = choose(all);
-    if (result === undefined) return this.#again(request, choose);
-    if (known === undefined) this.#byRequest.set(requestId, keptOf(result));
-    else if (!equalBytes(known, result.envelope)) this.#setAnswer(result);
+    if (result === undefined) return this.#restore(request, choose);
+    if (known === undefined) this.#byRequest.set(requestId, toCached(result));
+    else if (!equalBytes(known, result.envelope)) this.#setCanonical(result);
     return result;
   }
 
@@ -225,8 +225,8 @@ export class ResultBook {
     { key, requestId }: SigningRequest,
     candidates: readonly Uint8Array[],
   ): Promise<HashedMessage | undefined> {
-    const answer = await this.#answers.get(requestId);
-    const signatures = answer === undefined ? [] : [answer.signature];
+    const signature = await this.#signatures.get(requestId);
+    const signatures = signature === undefined ? [] : [signature.signature];
     for (const candidate of candidates) {
       try {
         signatures.push(openResult(candidate, this.#clusterId).record.signature);
@@ -238,17 +238,17 @@ export class ResultBook {
     return this.#deps.large.toVerify(message, key, signatures);
   }
 
-  async #again(
+  async #restore(
     { requestId, key, messageHash }: SigningRequest,
     choose: (candidates: readonly Uint8Array[]) => VerifiedResult | undefined,
   ): Promise<VerifiedResult | undefined> {
-    const answer = await this.#answers.get(requestId);
-    if (answer === undefined) return undefined;
+    const signature = await this.#signatures.get(requestId);
+    if (signature === undefined) return undefined;
     const { keyId, suite, purpose, groupKey } = key;
     const request = { requestId, clusterId: this.#clusterId, messageHash };
-    const record = { v: 1, ...request, keyId, suite, purpose, groupKey, ...answer } as const;
+    const record = { v: 1, ...request, keyId, suite, purpose, groupKey, ...signature } as const;
     const result = choose([signResult(record, this.#deps.signer)]);
-    if (result !== undefined) this.keep(answer.sid, result, 'author');
+    if (result !== undefined) this.keep(signature.sid, result, 'author');
     return result;
   }
 }

@@ -21,7 +21,7 @@ import type { RecordsPort } from '../../runtime/ports.ts';
 import { replacesAll } from './machine/result.ts';
 
 /** Delay of a publication, so that the client gets its answer first. In ms. */
-const MOMENT_MS = 15;
+const PUBLISH_DELAY_MS = 15;
 /** This node counts as signing while sessions run, and for this long after a result. In ms. */
 const SIGNING_MS = 500;
 /** Shortest and longest pause after a publication while this node signs, in ms. */
@@ -31,7 +31,7 @@ const PAUSE_FACTOR = 30;
 /** How long a witness waits for the author's record, in ms; it comes soon on an idle network. */
 const WITNESS_MS = 3_000;
 /** Results that wait here. Further ones go to the store's own bounded backlog. */
-const BACKLOG = 4_096;
+const MAX_BACKLOG = 4_096;
 
 interface Result {
   readonly address: string;
@@ -72,13 +72,13 @@ export class ResultPublisher {
 
   /** This node sealed the record. */
   author(result: Result): void {
-    if (this.#waiting.length >= BACKLOG) {
+    if (this.#waiting.length >= MAX_BACKLOG) {
       void this.#publish(result, 'publish');
       return;
     }
     this.#waiting.push(result);
     this.#newest = this.#deps.clock.now();
-    this.#arm(MOMENT_MS);
+    this.#arm(PUBLISH_DELAY_MS);
   }
 
   /** Another node sealed it, and publishes its copies. */
@@ -149,8 +149,8 @@ export class ResultPublisher {
    */
   async #keep({ address, record }: Result): Promise<void> {
     const { records } = this.#deps;
-    const standing = await records.keep(address, record);
-    if (standing.length === 0 || !replacesAll(record, standing)) return;
+    const existing = await records.keep(address, record);
+    if (existing.length === 0 || !replacesAll(record, existing)) return;
     await records.publish(address, record, 'witness');
   }
 }

@@ -5,7 +5,7 @@
  */
 import type { PeerId } from '../../../base/brands.ts';
 import { type BzzzError, toBzzzError } from '../../../base/errors.ts';
-import type { Live } from '../../runtime/live.ts';
+import type { ActiveSession } from '../../runtime/live.ts';
 import { bodyFor } from '../../runtime/plan.ts';
 import { type ProposeBody, TOPICS, wire } from '../../runtime/wire.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
@@ -13,8 +13,8 @@ import type { SignContext } from './context.ts';
 import type { Refusal } from './machine/messages.ts';
 
 /** The session whose proposal is sent. */
-interface Proposed extends Pick<Live, 'sid' | 'ended' | 'cancel'> {
-  readonly sealed: SignedProposal<SignProposal>;
+interface Proposed extends Pick<ActiveSession, 'sid' | 'ended' | 'cancel'> {
+  readonly signed: SignedProposal<SignProposal>;
   readonly body: ProposeBody;
   refused(from: PeerId, refusal: Refusal): void;
 }
@@ -23,9 +23,9 @@ interface Proposed extends Pick<Live, 'sid' | 'ended' | 'cancel'> {
  * Whether a holder may be asked for a signature of this message. One above 1 MiB is at some of them
  * only. Whoever takes over asks the others too if too few of those are left.
  */
-export function canHave(
+export function mayInvite(
   peer: PeerId,
-  { body, sealed, ended }: Pick<Proposed, 'body' | 'sealed' | 'ended'>,
+  { body, signed, ended }: Pick<Proposed, 'body' | 'signed' | 'ended'>,
   { deps, self }: SignContext,
 ): boolean {
   if (body.pieces === undefined) return true;
@@ -33,7 +33,7 @@ export function canHave(
   const { at } = body.pieces;
   if (at.includes(peer)) return true;
   const here = at.filter((one) => one !== self && deps.direct.connected().includes(one));
-  return sealed.proposal.proposer !== self && here.length + 1 < sealed.proposal.threshold;
+  return signed.proposal.proposer !== self && here.length + 1 < signed.proposal.threshold;
 }
 
 /**
@@ -47,14 +47,14 @@ export async function sendProposal(
   parts: SignContext,
 ): Promise<void> {
   const { direct, logger } = parts.deps;
-  const { keyId } = session.sealed.proposal;
+  const { keyId } = session.signed.proposal;
   try {
     const frame = wire.propose(bodyFor(peer, session.body, keyId, parts.deps), first);
     if (session.ended) {
       await direct.send(peer, TOPICS.propose, frame);
       return;
     }
-    const refusal = wire.readAnswer(await direct.request(peer, TOPICS.propose, frame));
+    const refusal = wire.readProposeResponse(await direct.request(peer, TOPICS.propose, frame));
     if (refusal?.code === 'STALE_EPOCH') await learnEpoch(session, peer, parts);
     if (refusal !== undefined) session.refused(peer, refusalOf(refusal));
   } catch (thrown) {
@@ -71,7 +71,7 @@ async function learnEpoch(
   { certificates, deps, self }: SignContext,
 ): Promise<void> {
   await certificates.pull(peer);
-  const { keyId, keyEpoch, proposer } = session.sealed.proposal;
+  const { keyId, keyEpoch, proposer } = session.signed.proposal;
   const now = deps.keyring.byId(keyId)?.key;
   if (now === undefined || proposer !== self) return;
   if (now.epoch > keyEpoch || now.sid !== (session.body.link ?? now.sid)) {

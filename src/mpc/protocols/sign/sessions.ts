@@ -22,23 +22,23 @@ import { unpackResult } from './machine/messages.ts';
 import type { VerifiedResult } from './machine/result.ts';
 import { openResult, verifyResultOfAny } from './machine/result.ts';
 import type { SigningStart } from './machine/types.ts';
-import type { SigningHost } from './signing-session.ts';
+import type { SigningSessionContext } from './signing-session.ts';
 import { SigningSession } from './signing-session.ts';
 
 export class SigningSessions {
-  readonly #context: SigningHost;
+  readonly #context: SigningSessionContext;
   readonly #arbitration: Arbitration;
 
   constructor(context: SignContext) {
     this.#arbitration = new Arbitration(context.deps.clock, ({ sid, supersession }) =>
-      this.find(sid)?.rule(supersession),
+      this.find(sid)?.applyRuling(supersession),
     );
     this.#context = {
       ...context,
       starting: (session) => this.#onStarting(session),
-      ended: ({ sealed }) => this.#arbitration.step({ type: 'ended' }, sealed),
-      released: ({ sealed }, effect) => this.#arbitration.step(effect, sealed),
-      refused: ({ sealed }) => this.#rankStuck(sealed.proposal.requestId),
+      ended: ({ signed }) => this.#arbitration.step({ type: 'ended' }, signed),
+      released: ({ signed }, effect) => this.#arbitration.step(effect, signed),
+      refused: ({ signed }) => this.#rankStuck(signed.proposal.requestId),
       learnResult: (start, result) => this.learnResult(start.signed, result, start),
     };
   }
@@ -49,7 +49,7 @@ export class SigningSessions {
 
   /** All signing sessions in memory, including ended ones. */
   list(): readonly SigningSession[] {
-    return this.#context.registry.liveOf(SigningSession);
+    return this.#context.registry.listOf(SigningSession);
   }
 
   find(sid: SessionId): SigningSession | undefined {
@@ -76,7 +76,7 @@ export class SigningSessions {
     try {
       await written;
     } catch (error) {
-      this.#arbitration.step({ type: 'ended' }, session.sealed);
+      this.#arbitration.step({ type: 'ended' }, session.signed);
       throw error;
     }
     if (registry.closed) session.close();
@@ -100,12 +100,12 @@ export class SigningSessions {
     }
     background('forget an operator’s answer', deps.sessions.approvals.deleteForRequest(requestId));
     const made = this.find(sid);
-    for (const live of this.list()) {
-      const { proposal } = live.sealed;
-      if (live.sid === sid || live.ended || proposal.requestId !== requestId) continue;
-      if (!proposal.fresh) live.offer(result.envelope);
-      else if (made !== undefined && isSameApprovalScope(made.sealed.proposal, proposal))
-        live.spend();
+    for (const session of this.list()) {
+      const { proposal } = session.signed;
+      if (session.sid === sid || session.ended || proposal.requestId !== requestId) continue;
+      if (!proposal.fresh) session.offer(result.envelope);
+      else if (made !== undefined && isSameApprovalScope(made.signed.proposal, proposal))
+        session.withdrawApproval();
     }
   }
 
@@ -117,16 +117,16 @@ export class SigningSessions {
    * @throws BAD_MESSAGE if the result does not belong to the proposal.
    */
   async acceptResult(
-    sealed: SignedProposal<SignProposal>,
+    signed: SignedProposal<SignProposal>,
     { message, shown }: ProposeBody,
     first: Uint8Array,
   ): Promise<boolean> {
     const { deps, clusterId } = this.#context;
     const record = unpackResult(first);
     if (message === null || record === undefined) return false;
-    const key = deps.keyring.byId(sealed.proposal.keyId)?.key;
+    const key = deps.keyring.byId(signed.proposal.keyId)?.key;
     if (key === undefined) return false;
-    const { sid, proposal } = sealed;
+    const { sid, proposal } = signed;
     checkRequester(key, proposal.proposer);
     const opened = openResult(record, clusterId);
     if (opened.record.requestId !== proposal.requestId || opened.record.sid !== sid) {
@@ -136,20 +136,20 @@ export class SigningSessions {
     const request = hashRequest(key, { message, shown }, clusterId);
     const epochs = deps.keyring.epochsOf(key.keyId);
     const result = verifyResultOfAny(opened, epochs, { ...request, suite });
-    this.learnResult(sealed, result, request);
+    this.learnResult(signed, result, request);
     const parties = key.parties.map(({ peerId }) => peerId);
     const options = { participating: false, sync: false, evidence: true };
-    await deps.sessions.register(sealed, parties, key.threshold, options);
+    await deps.sessions.register(signed, parties, key.threshold, options);
     return true;
   }
 
   onPeer(peer: PeerId, connected: boolean): void {
     if (!connected) {
-      this.#arbitration.gone(peer);
+      this.#arbitration.onDisconnected(peer);
       for (const session of this.list()) {
         // The peer may have disconnected because it was removed from the roster.
         session.recheck();
-        session.gone(peer);
+        session.onDisconnected(peer);
       }
     }
     this.#rankStuck();
@@ -157,9 +157,9 @@ export class SigningSessions {
 
   /** Cancels this host's part in every running session of a key. */
   cancelAll(keyId: KeyId, reason: string): void {
-    for (const live of this.list()) {
-      if (live.sealed.proposal.keyId === keyId && !live.ended)
-        live.cancel(this.#context.self, reason);
+    for (const session of this.list()) {
+      if (session.signed.proposal.keyId === keyId && !session.ended)
+        session.cancel(this.#context.self, reason);
     }
   }
 
@@ -168,9 +168,9 @@ export class SigningSessions {
   }
 
   #onStarting(session: SigningSession): void {
-    const { fresh, requestId } = session.sealed.proposal;
+    const { fresh, requestId } = session.signed.proposal;
     this.#rankStuck(requestId);
-    this.#arbitration.step({ type: 'opened' }, session.sealed);
+    this.#arbitration.step({ type: 'opened' }, session.signed);
     // Another session may have produced a result during admission. Without it, both would sign (S6).
     const known = fresh ? undefined : this.#context.results.ofRequest(requestId);
     if (known !== undefined) session.offer(known);
@@ -182,10 +182,10 @@ export class SigningSessions {
    * @param only limits the update to one request.
    */
   #rankStuck(only?: RequestId): void {
-    for (const live of this.list()) {
-      if (live.ended || !live.wasRefused) continue;
-      if (only !== undefined && live.sealed.proposal.requestId !== only) continue;
-      this.#arbitration.step({ type: live.isStuck ? 'stuck' : 'able' }, live.sealed);
+    for (const session of this.list()) {
+      if (session.ended || !session.wasRefused) continue;
+      if (only !== undefined && session.signed.proposal.requestId !== only) continue;
+      this.#arbitration.step({ type: session.isStuck ? 'stuck' : 'able' }, session.signed);
     }
   }
 }

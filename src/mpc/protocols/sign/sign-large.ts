@@ -7,7 +7,7 @@ import type { SignRequest } from '../../api/requests.ts';
 import { checkLarge, checkRequester } from '../../policy/policy.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { SignContext } from './context.ts';
-import { HandOut } from './hand-out.ts';
+import { PayloadDistribution } from './hand-out.ts';
 import type { CheckedRequest } from './plan-signature.ts';
 
 /** A request for a signature. A message above 1 MiB comes in parts. */
@@ -44,21 +44,21 @@ export async function withMessage<T>(
  * @param work gets the request, whose time begins anew.
  * @throws what `HandOut.start` and the work throw.
  */
-export async function atHolders<T>(
+export async function withDistribution<T>(
   request: CheckedRequest,
   signal: AbortSignal,
-  services: SignContext,
+  context: SignContext,
   work: (request: CheckedRequest) => Promise<T>,
 ): Promise<T> {
   const { key, message, fresh, timeoutMs } = request;
-  const { results, large, deps } = services;
+  const { results, large, deps } = context;
   if (message instanceof Uint8Array) return work(request);
   if (!fresh && (await results.find(request, 'anywhere')) !== undefined) return work(request);
-  const handOut = new HandOut(key, large.listFor(message, key), services);
+  const distribution = new PayloadDistribution(key, large.listFor(message, key), context);
   const over = new AbortController();
   try {
-    await handOut.start(AbortSignal.any([signal, over.signal]));
-    return await work({ ...request, handOut, until: millis(deps.clock.now() + timeoutMs) });
+    await distribution.start(AbortSignal.any([signal, over.signal]));
+    return await work({ ...request, distribution, until: millis(deps.clock.now() + timeoutMs) });
   } finally {
     over.abort();
   }

@@ -13,14 +13,14 @@ import { checkProgram } from '../../policy/policy-program.ts';
 import { checkRate } from '../../policy/rate.ts';
 import { tooFewHolders } from '../../request-errors.ts';
 import { membership } from '../../runtime/plan.ts';
-import { missingOf } from '../../runtime/presence.ts';
-import { failureError, throwIfGone, waitForEnd } from '../../runtime/wait.ts';
+import { waitForPeers } from '../../runtime/presence.ts';
+import { failureError, throwIfAborted, waitForEnd } from '../../runtime/wait.ts';
 import type { SignatureResult } from '../../types.ts';
 import { nextStep, noSignature } from './ask-again.ts';
 import type { SignContext } from './context.ts';
 import { toSignatureResult } from './machine/result.ts';
 import type { SigningOutcome } from './machine/types.ts';
-import { type Asking, type CheckedRequest, planSignature } from './plan-signature.ts';
+import { type CheckedRequest, planSignature, type RequestTag } from './plan-signature.ts';
 import { RequestQueue } from './request-queue.ts';
 import type { SigningSessions } from './sessions.ts';
 import type { SigningSession } from './signing-session.ts';
@@ -29,17 +29,17 @@ import type { SigningSession } from './signing-session.ts';
  * When a session takes longer than this, and longer than others of its key, the network is searched
  * for an existing answer. In ms.
  */
-const SEARCH_MS = 300;
+const SEARCH_DELAY_MS = 300;
 
 /** Less time than this is none for another session. In ms. */
-const LEAST_MS = 50;
+const MIN_SESSION_MS = 50;
 /** A session that ends so much later than the client's time is waited for. In ms. */
-const LATE_MS = 1_000;
+const DEADLINE_MARGIN_MS = 1_000;
 /** Before a request is asked again that somebody refused for the moment. In ms. */
-const AGAIN_MS = 10_000;
+const RETRY_DELAY_MS = 10_000;
 
 /** A signature, and whether it existed before. */
-export interface Signed {
+export interface SignResult {
   readonly result: SignatureResult;
   /** 0 when it existed before. */
   readonly attempts: number;
@@ -52,20 +52,20 @@ interface Running {
 }
 
 /** A request of one or more clients, over all its sessions. */
-interface Shared extends Asking {
+interface SharedRequest extends RequestTag {
   clients: number;
 }
 
 /** Requests of this node's clients; equal ones share a session. */
-export class Signatures {
-  readonly #services: SignContext;
+export class SignRequests {
+  readonly #context: SignContext;
   readonly #sessions: SigningSessions;
   readonly #running = new Map<RequestId, Running>();
-  readonly #asked = new Map<RequestId, Shared>();
+  readonly #requested = new Map<RequestId, SharedRequest>();
   readonly #queue = new RequestQueue();
 
-  constructor(services: SignContext, sessions: SigningSessions) {
-    this.#services = services;
+  constructor(context: SignContext, sessions: SigningSessions) {
+    this.#context = context;
     this.#sessions = sessions;
   }
 
@@ -80,44 +80,53 @@ export class Signatures {
    * REFUSED_BY_POLICY when too many holders refuse; SESSION_FAILED, SESSION_EXPIRED, CANCELLED;
    * INTERRUPTED.
    */
-  async get(request: CheckedRequest, signal: AbortSignal): Promise<Signed> {
+  async get(request: CheckedRequest, signal: AbortSignal): Promise<SignResult> {
     const { requestId, fresh, until } = request;
-    const { clock } = this.#services.deps;
-    const asked = (fresh ? undefined : this.#asked.get(requestId)) ?? newlyAsked();
-    if (!fresh) this.#asked.set(requestId, asked);
-    asked.clients++;
+    const { clock } = this.#context.deps;
+    const shared = (fresh ? undefined : this.#requested.get(requestId)) ?? newSharedRequest();
+    if (!fresh) this.#requested.set(requestId, shared);
+    shared.clients++;
     try {
       for (;;) {
-        throwIfGone(signal);
-        const wasAsked = asked.name !== undefined;
+        throwIfAborted(signal);
+        const isRetry = shared.bytes !== undefined;
         try {
-          return await this.#once(request, asked, signal);
+          return await this.#attempt(request, shared, signal);
         } catch (thrown) {
-          const next = nextStep(toBzzzError(thrown), request.key, wasAsked);
-          if (next === 'end' || signal.aborted || until - clock.now() < LEAST_MS) throw thrown;
-          if (next === 'later') await pause(clock, AGAIN_MS, signal);
+          const next = nextStep(toBzzzError(thrown), request.key, isRetry);
+          if (next === 'end' || signal.aborted || until - clock.now() < MIN_SESSION_MS)
+            throw thrown;
+          if (next === 'later') await pause(clock, RETRY_DELAY_MS, signal);
         }
       }
     } finally {
-      asked.clients--;
-      if (asked.clients === 0 && !fresh) this.#asked.delete(requestId);
+      shared.clients--;
+      if (shared.clients === 0 && !fresh) this.#requested.delete(requestId);
     }
   }
 
-  async #once(request: CheckedRequest, asking: Asking, signal: AbortSignal): Promise<Signed> {
+  async #attempt(
+    request: CheckedRequest,
+    tag: RequestTag,
+    signal: AbortSignal,
+  ): Promise<SignResult> {
     if (request.fresh) {
-      const session = await this.#open(request, asking, signal);
+      const session = await this.#open(request, tag, signal);
       return this.#outcome(session, request, signal, () => this.#cancel(session));
     }
     const known = await this.#known(request);
     if (known !== undefined) return known;
-    throwIfGone(signal);
-    const underway = await this.#underway(request, signal);
-    if (underway !== undefined) return underway;
-    return this.#shared(this.#join(request, asking, signal), request, signal);
+    throwIfAborted(signal);
+    const fromPeer = await this.#awaitPeerSession(request, signal);
+    if (fromPeer !== undefined) return fromPeer;
+    return this.#shared(this.#join(request, tag, signal), request, signal);
   }
 
-  async #shared(running: Running, request: CheckedRequest, signal: AbortSignal): Promise<Signed> {
+  async #shared(
+    running: Running,
+    request: CheckedRequest,
+    signal: AbortSignal,
+  ): Promise<SignResult> {
     running.clients++;
     const session = await running.session;
     return this.#outcome(session, request, signal, () => {
@@ -132,9 +141,9 @@ export class Signatures {
    * the network. After a change of the epoch the holders may be others, which never saw earlier
    * results.
    */
-  async #known(request: CheckedRequest): Promise<Signed | undefined> {
+  async #known(request: CheckedRequest): Promise<SignResult | undefined> {
     const { key } = request;
-    const { results, self } = this.#services;
+    const { results, self } = this.#context;
     const holds = key.epoch === 0 && key.parties.some(({ peerId }) => peerId === self);
     const found =
       (await results.find(request, 'local')) ??
@@ -147,18 +156,21 @@ export class Signatures {
    * Waits for another node's session of this request that runs here already. That session may have
    * ended elsewhere with a result that did not arrive here.
    */
-  async #underway(request: CheckedRequest, signal: AbortSignal): Promise<Signed | undefined> {
+  async #awaitPeerSession(
+    request: CheckedRequest,
+    signal: AbortSignal,
+  ): Promise<SignResult | undefined> {
     const { requestId } = request;
-    const { self } = this.#services;
-    for (const live of this.#sessions.list()) {
-      if (live.ended) continue;
-      const { proposal } = live.sealed;
+    const { self } = this.#context;
+    for (const session of this.#sessions.list()) {
+      if (session.ended) continue;
+      const { proposal } = session.signed;
       if (proposal.requestId !== requestId || proposal.fresh || proposal.proposer === self)
         continue;
-      this.#searchLater(live, request);
-      const outcome = await this.#endOf(live, request, signal, () => {});
+      this.#searchLater(session, request);
+      const outcome = await this.#endOf(session, request, signal, () => {});
       if (outcome.state === 'completed') {
-        await this.#services.results.held(requestId);
+        await this.#context.results.persisted(requestId);
         return { result: outcome.result, attempts: outcome.attempts, cached: false };
       }
     }
@@ -167,56 +179,57 @@ export class Signatures {
 
   /**
    * The end of a session, or of this client's time: the session may have more.
-   * @param gone is called when the client does not wait for the end.
+   * @param onLeave is called when the client does not wait for the end.
    * @throws SESSION_EXPIRED, INTERRUPTED.
    */
   #endOf(
     session: SigningSession,
     request: CheckedRequest,
     signal: AbortSignal,
-    gone: () => void,
+    onLeave: () => void,
   ): Promise<SigningOutcome> {
-    const { clock } = this.#services.deps;
+    const { clock } = this.#context.deps;
     const leftMs = Math.max(0, request.until - clock.now());
-    if (session.sealed.proposal.ttlMs <= leftMs + LATE_MS) return waitForEnd(session, signal, gone);
+    if (session.signed.proposal.ttlMs <= leftMs + DEADLINE_MARGIN_MS)
+      return waitForEnd(session, signal, onLeave);
     const over = new AbortController();
     const stop = clock.after(leftMs, () => over.abort());
     const either = AbortSignal.any([signal, over.signal]);
-    return waitForEnd(session, either, gone)
+    return waitForEnd(session, either, onLeave)
       .catch((thrown: unknown) => {
         if (signal.aborted) throw thrown;
-        throw noSignature(session.sid, request, session.silent, this.#services.deps);
+        throw noSignature(session.sid, request, session.silent, this.#context.deps);
       })
       .finally(stop);
   }
 
-  #join(request: CheckedRequest, asking: Asking, signal: AbortSignal): Running {
+  #join(request: CheckedRequest, tag: RequestTag, signal: AbortSignal): Running {
     const { requestId } = request;
     const known = this.#running.get(requestId);
     if (known !== undefined) return known;
-    const running: Running = { session: this.#open(request, asking, signal), clients: 0 };
+    const running: Running = { session: this.#open(request, tag, signal), clients: 0 };
     this.#running.set(requestId, running);
-    const gone = (): void => {
+    const onLeave = (): void => {
       if (this.#running.get(requestId) === running) this.#running.delete(requestId);
     };
     running.session.then((session) => {
-      session.onEnd(gone);
+      session.onEnd(onLeave);
       this.#searchLater(session, request);
-    }, gone);
+    }, onLeave);
     return running;
   }
 
   /** Opens a session in its turn. Requests that operators approve do not wait in the queue. */
   async #open(
     request: CheckedRequest,
-    asking: Asking,
+    tag: RequestTag,
     signal: AbortSignal,
   ): Promise<SigningSession> {
     const { key } = request;
-    if (key.policy === 'approve') return this.#begin(request, asking, signal);
+    if (key.policy === 'approve') return this.#begin(request, tag, signal);
     const leave = await this.#queue.enter(key.keyId, signal);
     try {
-      const session = await this.#begin(request, asking, signal);
+      const session = await this.#begin(request, tag, signal);
       session.onEnd(leave);
       return session;
     } catch (error) {
@@ -227,17 +240,17 @@ export class Signatures {
 
   async #begin(
     request: CheckedRequest,
-    asking: Asking,
+    tag: RequestTag,
     signal: AbortSignal,
   ): Promise<SigningSession> {
     const { key, message, shown, parsed, messageHash, requestId, meta } = request;
-    const { deps, self, options, rates, shares } = this.#services;
+    const { deps, self, options, rates, shares } = this.#context;
     // A request that waits for hours goes on while a host is away.
-    if (asking.name === undefined) await this.#enoughHolders(request, signal);
-    const { sealed, body } = planSignature(request, asking, options, deps);
-    checkCommon(sealed.proposal, this.#services.registry.policy, sizeOf(request));
+    if (tag.bytes === undefined) await this.#requireHolders(request, signal);
+    const { signed, body } = planSignature(request, tag, options, deps);
+    checkCommon(signed.proposal, this.#context.registry.policy, sizeOf(request));
     checkRate(key, self, rates, deps.clock.now());
-    await checkProgram(deps.judge, sealed, request);
+    await checkProgram(deps.policyProgram, signed, request);
     const holders = key.parties.map(({ peerId }) => peerId);
     const share =
       request.share !== undefined
@@ -246,7 +259,7 @@ export class Signatures {
           ? await shares.open(key)
           : undefined;
     const start = {
-      signed: sealed,
+      signed,
       boot: options.boot,
       key,
       message,
@@ -258,19 +271,20 @@ export class Signatures {
       ...(share === undefined ? {} : { share }),
     };
     const session = await this.#sessions.open(start, body, []);
-    session.spread();
-    const { handOut } = request;
-    if (handOut !== undefined) session.onEnd(handOut.onMore(() => session.spread()));
+    session.replicateProposal();
+    const { distribution } = request;
+    if (distribution !== undefined)
+      session.onEnd(distribution.onHolderReady(() => session.replicateProposal()));
     return session;
   }
 
   /** @throws INSUFFICIENT_PARTIES, INTERRUPTED. */
-  async #enoughHolders({ key, until }: CheckedRequest, signal: AbortSignal): Promise<void> {
+  async #requireHolders({ key, until }: CheckedRequest, signal: AbortSignal): Promise<void> {
     const { parties, threshold, name } = key;
-    const { deps } = this.#services;
+    const { deps } = this.#context;
     const holders = parties.map(({ peerId }) => peerId);
     const mostMs = until - deps.clock.now();
-    const missing = await missingOf(holders, threshold, deps, signal, mostMs);
+    const missing = await waitForPeers(holders, threshold, deps, signal, mostMs);
     const have = holders.length - missing.length;
     if (have >= threshold) return;
     throw tooFewHolders(`${have} of ${threshold} holders connected`, {
@@ -284,13 +298,13 @@ export class Signatures {
 
   /** Searches the network for a signature that was made while this node was away. */
   #searchLater(session: SigningSession, request: CheckedRequest): void {
-    const { results, deps, latency, background } = this.#services;
-    const look = async (): Promise<void> => {
+    const { results, deps, latency, background } = this.#context;
+    const poll = async (): Promise<void> => {
       const found = await results.find(request, 'anywhere');
       if (found !== undefined) session.offer(found.envelope);
     };
-    const stop = deps.clock.after(latency.longMs(request.key.keyId, SEARCH_MS), () => {
-      background('look for a signature', look());
+    const stop = deps.clock.after(latency.slowAfterMs(request.key.keyId, SEARCH_DELAY_MS), () => {
+      background('look for a signature', poll());
     });
     session.onEnd(stop);
   }
@@ -299,23 +313,23 @@ export class Signatures {
     session: SigningSession,
     request: CheckedRequest,
     signal: AbortSignal,
-    gone: () => void,
-  ): Promise<Signed> {
-    const outcome = await this.#endOf(session, request, signal, gone);
+    onLeave: () => void,
+  ): Promise<SignResult> {
+    const outcome = await this.#endOf(session, request, signal, onLeave);
     if (outcome.state === 'expired') {
-      throw noSignature(session.sid, request, outcome.silent, this.#services.deps);
+      throw noSignature(session.sid, request, outcome.silent, this.#context.deps);
     }
     if (outcome.state !== 'completed') throw failureError(outcome, session.sid);
     const { result, attempts } = outcome;
-    await this.#services.results.held(result.requestId);
+    await this.#context.results.persisted(result.requestId);
     // Another session of the request made the signature, and a holder answered with it.
     const existed = result.sid !== session.sid;
     return { result, attempts: existed ? 0 : attempts, cached: existed };
   }
 
   #cancel(session: SigningSession): void {
-    session.cancel(this.#services.self, 'its client went away');
+    session.cancel(this.#context.self, 'its client went away');
   }
 }
 
-const newlyAsked = (): Shared => ({ name: undefined, clients: 0 });
+const newSharedRequest = (): SharedRequest => ({ bytes: undefined, clients: 0 });

@@ -13,9 +13,9 @@ import type { ParsedMessage } from '../../formats/types.ts';
 import { wipe } from '../../keys/sharefile.ts';
 import { isPrivate } from '../../policy/private-results.ts';
 import type { SigningRequest } from '../../policy/request.ts';
-import { ownShare } from '../../runtime/admit.ts';
+import { openOwnShare } from '../../runtime/admit.ts';
 import { bodyFor } from '../../runtime/plan.ts';
-import { type KindOf, Session } from '../../runtime/session.ts';
+import { type MachineTypesOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { KeyShare, SignProposal } from '../../types.ts';
@@ -40,10 +40,10 @@ import type {
   SigningState,
 } from './machine/types.ts';
 import type { NoncePort } from './nonces/types.ts';
-import { canHave, refusalOf, sendProposal } from './send-proposal.ts';
+import { mayInvite, refusalOf, sendProposal } from './send-proposal.ts';
 
 /** What signing sessions use beside the parts of every session. */
-export interface SigningHost extends SignContext {
+export interface SigningSessionContext extends SignContext {
   /** The session is about to start its machine. */
   starting(session: SigningSession): void;
   ended(session: SigningSession): void;
@@ -55,10 +55,16 @@ export interface SigningHost extends SignContext {
   learnResult(start: SigningStart, result: VerifiedResult): void;
 }
 
-type Signing = KindOf<SignProposal, SigningState, SigningInput, SigningEffect, SigningOutcome>;
+type SigningTypes = MachineTypesOf<
+  SignProposal,
+  SigningState,
+  SigningInput,
+  SigningEffect,
+  SigningOutcome
+>;
 
 /** A holder that takes part in a session sends something at least this often, in ms. */
-const HEARD_MS = SIGNING_TIMING.retryMaxMs;
+const SILENCE_MS = SIGNING_TIMING.retryMaxMs;
 
 /** A session is reported while it runs once it takes longer than this and than its key's usual. */
 const REPORT_DELAY_MS = 250;
@@ -73,9 +79,9 @@ const PHASES: Readonly<Record<string, string>> = {
 };
 
 /** One running signing session. */
-export class SigningSession extends Session<Signing> {
+export class SigningSession extends Session<SigningTypes> {
   declare readonly body: ProposeBody;
-  readonly #host: SigningHost;
+  readonly #context: SigningSessionContext;
   readonly #start: SigningStart;
   readonly #timing: SigningTiming;
   /** Peers that have the proposal; the others get it with the first message to them. */
@@ -90,11 +96,11 @@ export class SigningSession extends Session<Signing> {
   #held: (() => void)[] | undefined = [];
   #share: KeyShare | undefined;
   /** Ends this session's use of a message above 1 MiB. */
-  readonly #leaveMessage: (isDone: boolean) => void;
+  readonly #releaseMessage: (isDone: boolean) => void;
   readonly #refusers = new Set<unknown>();
   /** Holders that did not answer when this session last asked. */
-  #owing: ReadonlySet<PeerId> = new Set();
-  readonly #heardAt = new Map<PeerId, Millis>();
+  #unresponsive: ReadonlySet<PeerId> = new Set();
+  readonly #lastMessageAt = new Map<PeerId, Millis>();
   /** The result is of an earlier session, so nobody else has to be informed of this one. */
   #existed = false;
 
@@ -103,30 +109,30 @@ export class SigningSession extends Session<Signing> {
    * @throws BAD_MESSAGE when the proposal does not fit its request.
    */
   constructor(
-    host: SigningHost,
+    context: SigningSessionContext,
     start: SigningStart,
     body: ProposeBody,
     informed: readonly PeerId[],
   ) {
-    const deps = machineDeps(host, body, start);
-    const { signed: sealed, key } = start;
-    super(host, {
-      sealed,
+    const deps = machineDeps(context, body, start);
+    const { signed, key } = start;
+    super(context, {
+      signed,
       body,
       parties: key.parties.map(({ peerId }) => peerId),
       state: openSigning(start, deps),
       step: (state, input) => stepSigning(state, input, deps),
     });
-    this.#host = host;
+    this.#context = context;
     this.#timing = deps.timing;
     this.#start = start;
     this.#share = start.share;
-    this.#informed = new Set([host.self, sealed.proposal.proposer, ...informed]);
-    this.#approval = this.#question();
+    this.#informed = new Set([context.self, signed.proposal.proposer, ...informed]);
+    this.#approval = this.#createApproval();
     // Long messages say nothing about the time of others.
-    this.#latency = body.pieces === undefined ? host.latency.reader(key.keyId) : () => {};
+    this.#latency = body.pieces === undefined ? context.latency.reader(key.keyId) : () => {};
     const { message } = start;
-    this.#leaveMessage = message instanceof Uint8Array ? () => {} : host.large.use(message);
+    this.#releaseMessage = message instanceof Uint8Array ? () => {} : context.large.use(message);
   }
 
   /** The bytes that came with the request. */
@@ -145,16 +151,16 @@ export class SigningSession extends Session<Signing> {
   }
 
   get reportDelayMs(): number {
-    return this.#host.latency.longMs(this.sealed.proposal.keyId, REPORT_DELAY_MS);
+    return this.#context.latency.slowAfterMs(this.signed.proposal.keyId, REPORT_DELAY_MS);
   }
 
   override start(): void {
-    this.#host.starting(this);
+    this.#context.starting(this);
     if (this.#approval?.waits === true) {
       this.#report(this.#approval.document);
-      this.#host.registry.reports.add(this.sid, 'note', { what: 'waiting' });
+      this.#context.registry.reports.add(this.sid, 'note', { what: 'waiting' });
     } else if (this.#approval !== undefined) {
-      this.#host.registry.reports.add(this.sid, 'note', { what: 'approved' });
+      this.#context.registry.reports.add(this.sid, 'note', { what: 'approved' });
     }
     super.start();
   }
@@ -172,27 +178,27 @@ export class SigningSession extends Session<Signing> {
    * SHARE_CORRUPT, and then it still waits.
    */
   async approve(): Promise<void> {
-    const approval = this.#asked();
-    const share = await ownShare(this.#start.key, this.#host);
+    const approval = this.#requireApproval();
+    const share = await openOwnShare(this.#start.key, this.#context);
     try {
-      checkAllowed(this.#start, this.#host);
+      checkAllowed(this.#start, this.#context);
       approval.approve();
     } catch (error) {
       // Perhaps another answer came, or the session ended, while the share was read.
       wipe(share.signingShare);
       throw error;
     }
-    this.#rememberYes();
+    this.#storeApproval();
     this.#share = share;
     this.feed({ type: 'approved', share });
-    this.#host.registry.reports.add(this.sid, 'note', { what: 'approved' });
+    this.#context.registry.reports.add(this.sid, 'note', { what: 'approved' });
   }
 
   /** A share that was missing when this node proposed is there now: it signs as well (S3). */
-  async regain(): Promise<void> {
+  async useRestoredShare(): Promise<void> {
     const { key, share } = this.#start;
     if (share !== undefined || this.#approval !== undefined) return;
-    const back = await this.#host.shares.open(key);
+    const back = await this.#context.shares.open(key);
     if (back === undefined) return;
     if (this.ended || this.#share !== undefined) {
       wipe(back.signingShare);
@@ -208,9 +214,9 @@ export class SigningSession extends Session<Signing> {
    * @throws CONFLICT when no answer is awaited.
    */
   deny(reason: string): void {
-    this.#asked().deny(reason);
-    const said = { rule: 'approval', reason: deniedText(reason) };
-    this.feedFirst({ type: 'withdraw', code: 'REFUSED_BY_POLICY', ...said });
+    this.#requireApproval().deny(reason);
+    const refusal = { rule: 'approval', reason: deniedText(reason) };
+    this.feedFirst({ type: 'withdraw', code: 'REFUSED_BY_POLICY', ...refusal });
   }
 
   override onKeyChanged(): void {
@@ -219,27 +225,27 @@ export class SigningSession extends Session<Signing> {
 
   /** Withdraws from the request of another host that roster and rules allow no more. */
   recheck(): void {
-    if (this.ended || this.sealed.proposal.proposer === this.#host.self) return;
+    if (this.ended || this.signed.proposal.proposer === this.#context.self) return;
     try {
-      checkAllowed(this.#start, this.#host);
+      checkAllowed(this.#start, this.#context);
     } catch (thrown) {
       this.feedFirst({ type: 'withdraw', ...refusalOf(toBzzzError(thrown)) });
     }
   }
 
   /** Another session of a request for one fresh signature has made it: a yes serves no second. */
-  spend(): void {
+  withdrawApproval(): void {
     if (this.#approval?.document.state !== 'approved') return;
     const why = { rule: 'approval', reason: 'approved for one signature, which was made' };
     this.feedFirst({ type: 'withdraw', code: 'REFUSED_BY_POLICY', ...why });
   }
 
   /** For the next session of the request; if that fails, the operator is asked again. */
-  #rememberYes(): void {
-    const { sessions, clock } = this.#host.deps;
+  #storeApproval(): void {
+    const { sessions, clock } = this.#context.deps;
     const yes = { answer: 'yes', reason: '' } as const;
-    const stored = sessions.approvals.put(this.sealed.proposal, yes, clock.wallMs());
-    this.#host.background('store the operator’s answer', stored);
+    const stored = sessions.approvals.put(this.signed.proposal, yes, clock.wallMs());
+    this.#context.background('store the operator’s answer', stored);
   }
 
   /** A holder answered the proposal with a refusal. */
@@ -253,7 +259,7 @@ export class SigningSession extends Session<Signing> {
    */
   override proposalFor(peer: PeerId, body: ProposeBody): ProposeBody {
     this.#informed.delete(peer);
-    return bodyFor(peer, body, this.sealed.proposal.keyId, this.#host.deps);
+    return bodyFor(peer, body, this.signed.proposal.keyId, this.#context.deps);
   }
 
   /** Holders that refused it, with their reasons. */
@@ -273,12 +279,12 @@ export class SigningSession extends Session<Signing> {
   get isStuck(): boolean {
     if (!this.wasRefused) return false;
     const { parties, threshold } = this.#start.key;
-    const present = new Set([this.#host.self, ...this.#host.deps.direct.connected()]);
+    const present = new Set([this.#context.self, ...this.#context.deps.direct.connected()]);
     // While the session stands back it asks nobody, so what it found before still holds.
     if (this.state.coordination !== undefined)
-      this.#owing = unresponsiveHolders(this.state, this.#timing);
+      this.#unresponsive = unresponsiveHolders(this.state, this.#timing);
     const lacks = (peer: PeerId): boolean =>
-      this.#refusers.has(peer) || (this.#owing.has(peer) && !this.#isHeard(peer));
+      this.#refusers.has(peer) || (this.#unresponsive.has(peer) && !this.#isResponsive(peer));
     const left = parties.filter(({ peerId }) => present.has(peerId) && !lacks(peerId));
     return left.length < threshold;
   }
@@ -287,25 +293,25 @@ export class SigningSession extends Session<Signing> {
    * Whether a holder has sent something lately. Two that are there must not take each other for
    * absent, because each would wait for the other's session.
    */
-  #isHeard(peer: PeerId): boolean {
-    const at = this.#heardAt.get(peer);
-    return at !== undefined && this.#host.deps.clock.now() - at < HEARD_MS;
+  #isResponsive(peer: PeerId): boolean {
+    const at = this.#lastMessageAt.get(peer);
+    return at !== undefined && this.#context.deps.clock.now() - at < SILENCE_MS;
   }
 
   /** Whoever sends messages of the session has its proposal, even if it had to ask for it. */
   override receive(from: PeerId, envelope: Uint8Array): void {
     this.#informed.add(from);
-    this.#heardAt.set(from, this.#host.deps.clock.now());
+    this.#lastMessageAt.set(from, this.#context.deps.clock.now());
     super.receive(from, envelope);
   }
 
   /** Holders that owe this node an answer. */
   get silent(): readonly PeerId[] {
-    return silentParties(this.state, this.#host.self);
+    return silentParties(this.state, this.#context.self);
   }
 
   /** The last stream to a peer was lost. */
-  gone(peer: PeerId): void {
+  onDisconnected(peer: PeerId): void {
     this.feed({ type: 'gone', peer });
   }
 
@@ -314,7 +320,7 @@ export class SigningSession extends Session<Signing> {
    * n - threshold of those that have it are gone, one is left (S3). Where operators decide, every
    * holder gets it; for a message above 1 MiB, those that have the message. Can be repeated.
    */
-  spread(): void {
+  replicateProposal(): void {
     const { parties, threshold, policy } = this.#start.key;
     const isForAll = policy === 'approve' || this.body.pieces !== undefined;
     const need = isForAll ? parties.length : parties.length - threshold + 1;
@@ -331,7 +337,7 @@ export class SigningSession extends Session<Signing> {
   }
 
   /** The arbiter's decision: stand back, or go on. */
-  rule(standBack: Supersession | undefined): void {
+  applyRuling(standBack: Supersession | undefined): void {
     this.feed(standBack === undefined ? { type: 'resumed' } : { type: 'superseded', ...standBack });
   }
 
@@ -339,30 +345,30 @@ export class SigningSession extends Session<Signing> {
     super.close();
     this.#approval?.end();
     this.#wipeShare();
-    this.#leaveMessage(false);
+    this.#releaseMessage(false);
   }
 
-  protected perform(effect: Signing['effect']): undefined | Promise<SigningInput> {
+  protected perform(effect: SigningTypes['effect']): undefined | Promise<SigningInput> {
     switch (effect.type) {
       case 'signOwn': {
         const { attempt } = effect;
-        const { nextTurn } = this.#host.deps;
-        return this.#released()
+        const { nextTurn } = this.#context.deps;
+        return this.#whenReleased()
           .then(nextTurn)
           .then(() => ({ type: 'signOwn', attempt }));
       }
       case 'challenge':
-        this.#host.background('hash a large message', this.#hash(effect.groupCommitment));
+        this.#context.background('hash a large message', this.#hash(effect.groupCommitment));
         return undefined;
       case 'released':
-        this.#host.released(this, effect);
+        this.#context.released(this, effect);
         return undefined;
       case 'record':
         this.#existed = effect.result.record.sid !== this.sid;
-        this.#host.learnResult(this.#start, effect.result);
+        this.#context.learnResult(this.#start, effect.result);
         return undefined;
       case 'ignored':
-        this.#host.deps.logger.debug(
+        this.#context.deps.logger.debug(
           { sessionId: this.sid, from: effect.from, reason: effect.reason },
           'a session message was refused',
         );
@@ -370,7 +376,7 @@ export class SigningSession extends Session<Signing> {
       case 'done':
         this.#wipeShare();
         this.#approval?.end();
-        this.#leaveMessage(effect.outcome.state === 'completed');
+        this.#releaseMessage(effect.outcome.state === 'completed');
         this.finish(effect.outcome);
         return undefined;
     }
@@ -381,12 +387,12 @@ export class SigningSession extends Session<Signing> {
   }
 
   protected override onFinished(): void {
-    this.#host.ended(this);
+    this.#context.ended(this);
   }
 
   protected override send(to: readonly PeerId[], envelope: Uint8Array): void {
     // By the next request it is known who did not answer the last one.
-    if (this.wasRefused) this.#host.refused(this);
+    if (this.wasRefused) this.#context.refused(this);
     for (const peer of to) this.#sendTo(peer, envelope);
   }
 
@@ -395,11 +401,11 @@ export class SigningSession extends Session<Signing> {
     const { message, key } = this.#start;
     // After the end nothing is signed, and the message may be gone.
     if (message instanceof Uint8Array || this.ended) return;
-    const digest = await this.#host.large.challenge(message, groupCommitment, key);
+    const digest = await this.#context.large.challenge(message, groupCommitment, key);
     this.feed({ type: 'challenge', groupCommitment, digest });
   }
 
-  #released(): Promise<void> {
+  #whenReleased(): Promise<void> {
     const held = this.#held;
     return held === undefined ? Promise.resolve() : new Promise((resolve) => held.push(resolve));
   }
@@ -412,28 +418,28 @@ export class SigningSession extends Session<Signing> {
     if (!this.#informed.has(peer)) {
       // Only those who take part get a private result.
       if (this.#existed || (this.ended && isPrivate(this.#start))) return;
-      if (!canHave(peer, this, this.#host)) return;
+      if (!mayInvite(peer, this, this.#context)) return;
       this.#informed.add(peer);
-      this.#host.background('send a request', sendProposal(this, peer, envelope, this.#host));
+      this.#context.background('send a request', sendProposal(this, peer, envelope, this.#context));
     } else if (envelope !== null) {
-      this.#host.registry.send(this.sid, [peer], envelope);
+      this.#context.registry.send(this.sid, [peer], envelope);
     }
   }
 
   /** Only events that matter to a later reader of the session. */
-  protected override note(kind: string, data: Readonly<Record<string, unknown>>): void {
+  protected override recordEvent(kind: string, data: Readonly<Record<string, unknown>>): void {
     this.#latency(kind, data);
     if (kind === 'refused') {
       this.#refusers.add(data.peerId);
-      this.#host.refused(this);
+      this.#context.refused(this);
     }
     if (kind === 'driving' && typeof data.attempt === 'number' && data.attempt > 1) {
-      this.#host.registry.reports.add(this.sid, 'note', {
+      this.#context.registry.reports.add(this.sid, 'note', {
         what: 'retrying',
         attempt: data.attempt,
       });
     } else if (kind === 'culprit' || kind === 'superseded' || kind === 'refused') {
-      this.#host.registry.reports.add(this.sid, 'note', { what: kind });
+      this.#context.registry.reports.add(this.sid, 'note', { what: kind });
     }
   }
 
@@ -442,25 +448,26 @@ export class SigningSession extends Session<Signing> {
     if (this.#share !== undefined) wipe(this.#share.signingShare);
   }
 
-  #question(): Approval | undefined {
-    const { signed: sealed, key, share } = this.#start;
-    const holds = this.parties.includes(this.#host.self);
-    if (!holds || !wantsApproval(key, sealed.proposal.proposer, this.#host.self)) return undefined;
+  #createApproval(): Approval | undefined {
+    const { signed, key, share } = this.#start;
+    const holds = this.parties.includes(this.#context.self);
+    if (!holds || !wantsApproval(key, signed.proposal.proposer, this.#context.self))
+      return undefined;
     const isApproved = share !== undefined;
-    return new Approval(sealed, this.#start, isApproved, (document) => this.#report(document));
+    return new Approval(signed, this.#start, isApproved, (document) => this.#report(document));
   }
 
-  #asked(): Approval {
+  #requireApproval(): Approval {
     if (this.#approval !== undefined) return this.#approval;
     throw new BzzzError('CONFLICT', `session ${this.sid} needs no approval on this node`);
   }
 
   /** Logs the question and each answer: requester, key, message and decision. */
   #report(document: ApprovalView): void {
-    const { logger, emit } = this.#host.deps;
-    const told = { sessionId: this.sid, ...document, what: summaryOf(this.what) };
-    logger.info(told, `approval: ${document.state}`);
-    emit('session.approval', told);
+    const { logger, emit } = this.#context.deps;
+    const fields = { sessionId: this.sid, ...document, what: summaryOf(this.what) };
+    logger.info(fields, `approval: ${document.state}`);
+    emit('session.approval', fields);
   }
 }
 
@@ -471,22 +478,25 @@ const passMs = ({ message }: SigningStart): number =>
   message instanceof Uint8Array ? 0 : message.length / SLOW_BYTES_PER_MS;
 
 /** @param body what came with the proposal. */
-function machineDeps(host: SignContext, body: ProposeBody, start: SigningStart): SigningDeps {
+function machineDeps(context: SignContext, body: ProposeBody, start: SigningStart): SigningDeps {
   const { key, share } = start;
-  const { random, signer, suites } = host.deps;
+  const { random, signer, suites } = context.deps;
   return {
-    self: host.self,
-    clusterId: host.clusterId,
+    self: context.self,
+    clusterId: context.clusterId,
     random,
     signer,
     open: openEnvelope,
     suite: suiteOf(key.suite, suites),
-    timing: withHashTime(host.latency.timing(key.keyId, waitedLine(host, start)), passMs(start)),
-    epochs: () => host.deps.keyring.epochsOf(key.keyId),
+    timing: withHashTime(
+      context.latency.timing(key.keyId, expectedRoundTripMs(context, start)),
+      passMs(start),
+    ),
+    epochs: () => context.deps.keyring.epochsOf(key.keyId),
     // With policy `approve` a holder commits after its operator's approval, not ahead.
     ...(share === undefined || key.policy === 'approve'
       ? {}
-      : { nonces: noncesOf(host.nonces.portFor(key), body) }),
+      : { nonces: noncesOf(context.nonces.portFor(key), body) }),
   };
 }
 
@@ -496,18 +506,18 @@ function noncesOf(port: NoncePort, { pieces }: ProposeBody): NoncePort {
   const { at } = pieces;
   return {
     draw: (usable) => port.draw(usable.filter((peer) => at.includes(peer))),
-    take: (driver, seq) => port.take(driver, seq),
+    take: (coordinator, seq) => port.take(coordinator, seq),
     lost: (holder) => port.lost(holder),
     slow: (holder) => port.slow(holder),
   };
 }
 
 /** The round trip to the farthest host that this one waits for: another signer, or the proposer. */
-function waitedLine({ deps, self }: SignContext, { key, sealed }: SigningStart): number {
+function expectedRoundTripMs({ deps, self }: SignContext, { key, signed }: SigningStart): number {
   const { direct, reach } = deps;
   const holders = key.parties.map(({ peerId }) => peerId);
   const connected = direct.connected().filter((peer) => holders.includes(peer));
   const signers = slowestOfNearestMs(connected, key.threshold - 1, reach.roundTrip);
-  const { proposer } = sealed.proposal;
+  const { proposer } = signed.proposal;
   return Math.max(signers, proposer === self ? 0 : (reach.roundTrip(proposer) ?? 0));
 }
