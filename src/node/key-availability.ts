@@ -4,7 +4,7 @@
  * @module
  */
 import { memoizeLast } from '../base/memoize.ts';
-import type { KeySummary } from '../mpc/service/all-keys.ts';
+import type { KeySummary } from '../mpc/service/key-summaries.ts';
 
 /** Whether a holder can contribute to a signature, or why not. */
 type HolderState = 'signs' | 'not ready' | 'away' | 'no share';

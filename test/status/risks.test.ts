@@ -1,6 +1,6 @@
 /** Tests the risks that `status`, `doctor` and the web UI report, and when they clear. */
 import { describe, expect, it } from 'vitest';
-import type { KeySummary } from '../../src/mpc/service/all-keys.ts';
+import type { KeySummary } from '../../src/mpc/service/key-summaries.ts';
 import { memoizedAvailability } from '../../src/node/key-availability.ts';
 import { type RiskFacts, type RiskHost, risksOf } from '../../src/status/risks.ts';
 

@@ -11,7 +11,7 @@ import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { denyRequest } from '../../mpc/api/requests.ts';
 import * as s from '../../mpc/api/responses.ts';
-import { MAX_TOKEN_LENGTH } from '../../mpc/protocols/dkg/gathering-token.ts';
+import { MAX_TOKEN_LENGTH } from '../../mpc/protocols/dkg/enrollment-token.ts';
 import type { Node } from '../../node/node.ts';
 import { memberParty } from '../core/context.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';

@@ -10,11 +10,11 @@ import { openProposal } from '../proposal.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import { openMeta } from '../sessions/meta.ts';
 import type { Proposal, SignedProposal } from '../types.ts';
+import type { ActiveSession } from './active-session.ts';
 import { type EarlyMessage, EarlyMessages } from './early-messages.ts';
 import type { SessionKind } from './kind.ts';
-import type { ActiveSession } from './live.ts';
+import type { SessionReports } from './reports.ts';
 import type { Services } from './services.ts';
-import type { SessionReports } from './session-reports.ts';
 import { type ProposeBody, TOPICS, wire } from './wire.ts';
 
 /** The part of the session registry that the handlers use. */

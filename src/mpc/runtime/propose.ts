@@ -10,7 +10,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { keyNameOf } from '../proposal.ts';
 import { proposalHint } from '../request-errors.ts';
-import type { ActiveSession } from './live.ts';
+import type { ActiveSession } from './active-session.ts';
 import { bodyFor } from './plan.ts';
 import type { Services } from './services.ts';
 import type { MachineTypes, Session } from './session.ts';

@@ -15,13 +15,13 @@ import { sizeOf } from '../policy/policy.ts';
 import type { SessionEvent } from '../sessions/events.ts';
 import type { RegisterOptions } from '../sessions/store.ts';
 import type { Proposal, SignedProposal } from '../types.ts';
+import type { ActiveSession } from './active-session.ts';
+import { SessionArchive } from './archive.ts';
+import { SessionGossip } from './gossip.ts';
 import { Inbound } from './inbound.ts';
 import type { SessionKind } from './kind.ts';
-import type { ActiveSession } from './live.ts';
-import { SessionGossip } from './news.ts';
+import { SessionReports } from './reports.ts';
 import type { Services } from './services.ts';
-import { SessionReports } from './session-reports.ts';
-import { SessionArchive } from './session-traces.ts';
 import { Watchdog } from './watchdog.ts';
 import { TOPICS, wire } from './wire.ts';
 

@@ -10,7 +10,7 @@ import { CHECK_DISK } from '../../base/hints.ts';
 import { Timer } from '../../base/task.ts';
 import { isTerminal } from '../sessions/fold.ts';
 import type { SignedProposal } from '../types.ts';
-import type { ActiveSession } from './live.ts';
+import type { ActiveSession } from './active-session.ts';
 import type { PartyDeps } from './ports.ts';
 
 const TICK_MS = 1_000;

@@ -41,22 +41,22 @@ import type { KeyEntry } from '../keys/keyring.ts';
 import { wipe } from '../keys/sharefile.ts';
 import type { ProtocolContext } from '../protocols/context.ts';
 import { createKey } from '../protocols/dkg/create-key.ts';
+import { enroll } from '../protocols/dkg/enroll.ts';
 import { importKey } from '../protocols/dkg/import-key.ts';
-import { enroll } from '../protocols/dkg/join-gathering.ts';
 import { changeKey, runAgreedReshare } from '../protocols/dkg/reshare-key.ts';
 import type { SignCall } from '../protocols/sign/sign-large.ts';
 import { openOwnShare } from '../runtime/admit.ts';
 import type { SessionKind } from '../runtime/kind.ts';
+import type { SessionStats } from '../runtime/meter.ts';
 import type { PartyDeps, PartyOptions } from '../runtime/ports.ts';
 import { SessionRegistry } from '../runtime/registry.ts';
-import type { SessionStats } from '../runtime/session-meter.ts';
 import { suiteOf } from '../suites/index.ts';
 import type { KeyInfo } from '../types.ts';
-import { KeySummaries, type KeySummary } from './all-keys.ts';
-import { historyFields, keyView, pendingKeyView } from './documents.ts';
+import { KeySummaries, type KeySummary } from './key-summaries.ts';
 import type { Kinds, PartyServiceDeps } from './kinds.ts';
 import { createKinds } from './kinds.ts';
-import { SessionManager } from './session-book.ts';
+import { SessionManager } from './session-manager.ts';
+import { historyFields, keyView, pendingKeyView } from './views.ts';
 
 /** @property dropped requests that found the line full. */
 export interface PartyStats extends SessionStats {

@@ -10,7 +10,7 @@ import { quoteIfOdd } from '../../base/escape.ts';
 import type { HealthStatus } from '../../dht/health.ts';
 import type { SessionResponse } from '../../mpc/api/responses.ts';
 import { changeDetails } from '../../mpc/review/change.ts';
-import type { KeySummary } from '../../mpc/service/all-keys.ts';
+import type { KeySummary } from '../../mpc/service/key-summaries.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
 import {
   type Availability,

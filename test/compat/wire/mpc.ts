@@ -21,7 +21,7 @@ import { openProposal, signProposal } from '../../../src/mpc/proposal.ts';
 import {
   openEnrollmentToken,
   signEnrollmentToken,
-} from '../../../src/mpc/protocols/dkg/gathering-token.ts';
+} from '../../../src/mpc/protocols/dkg/enrollment-token.ts';
 import * as keygen from '../../../src/mpc/protocols/dkg/machine/messages.ts';
 import * as repair from '../../../src/mpc/protocols/repair/machine/messages.ts';
 import * as signing from '../../../src/mpc/protocols/sign/machine/messages.ts';

@@ -9,11 +9,11 @@ import {
   type EnrollmentInput,
   newEnrollment,
   stepEnrollment,
-} from '../../../src/mpc/protocols/dkg/gathering.ts';
+} from '../../../src/mpc/protocols/dkg/enrollment.ts';
 import {
   openEnrollmentToken,
   signEnrollmentToken,
-} from '../../../src/mpc/protocols/dkg/gathering-token.ts';
+} from '../../../src/mpc/protocols/dkg/enrollment-token.ts';
 import { testSigner } from '../../support/world.ts';
 import { TestCluster } from './cluster.ts';
 

@@ -1,8 +1,8 @@
 /** Tests the retry policy for a signing request whose session ended without a signature. */
 import { describe, expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../../src/base/errors.ts';
-import { nextStep } from '../../../src/mpc/protocols/sign/ask-again.ts';
 import { sessionMs } from '../../../src/mpc/protocols/sign/plan-signature.ts';
+import { nextStep } from '../../../src/mpc/protocols/sign/retry.ts';
 import type { Party } from '../../../src/mpc/types.ts';
 
 const MINUTE = 60_000;

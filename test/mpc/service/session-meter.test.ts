@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Millis, millis, type SessionId } from '../../../src/base/brands.ts';
 import type { Clock } from '../../../src/base/ports.ts';
-import { SessionMeter } from '../../../src/mpc/runtime/session-meter.ts';
+import { SessionMeter } from '../../../src/mpc/runtime/meter.ts';
 import type { Failure } from '../../../src/mpc/types.ts';
 
 const sid = 'a1'.repeat(32) as SessionId;

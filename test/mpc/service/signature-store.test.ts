@@ -4,8 +4,8 @@
  */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { RequestId, SessionId } from '../../../src/base/brands.ts';
-import { SignatureStore } from '../../../src/mpc/protocols/sign/answers.ts';
 import type { ResultRecord } from '../../../src/mpc/protocols/sign/machine/result.ts';
+import { SignatureStore } from '../../../src/mpc/protocols/sign/signature-store.ts';
 import { memoryKeyValue, quietLogger, testSigner } from '../../support/world.ts';
 import { forever, keyEverywhere, TestCluster, type TestNode, until } from './cluster.ts';
 

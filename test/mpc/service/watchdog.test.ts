@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { ClusterId, Epoch, KeyId } from '../../../src/base/brands.ts';
 import { signProposal } from '../../../src/mpc/proposal.ts';
 import { requestIdOf } from '../../../src/mpc/request-id.ts';
-import type { ActiveSession } from '../../../src/mpc/runtime/live.ts';
+import type { ActiveSession } from '../../../src/mpc/runtime/active-session.ts';
 import { Watchdog } from '../../../src/mpc/runtime/watchdog.ts';
 import { SessionStore } from '../../../src/mpc/sessions/store.ts';
 import { memoryKeyValue, quietLogger, testClock, testSigner } from '../../support/world.ts';

@@ -83,7 +83,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
     name: 'the old share is deleted before the new one is certified',
     edits: [
       {
-        file: 'src/mpc/protocols/dkg/dealt-session.ts',
+        file: 'src/mpc/protocols/dkg/session.ts',
         snippet: '    this.#attestation = attestation;\n  }',
         replacement:
           '    this.#attestation = attestation;\n    await this.context.deps.keystore.dropActive(attestation.keyId);\n  }',
@@ -113,7 +113,7 @@ export const SESSION_MUTANTS: readonly SessionMutant[] = [
         replacement: '{}',
       },
       {
-        file: 'src/mpc/protocols/repair/repair-session.ts',
+        file: 'src/mpc/protocols/repair/session.ts',
         snippet: 'return expected !== undefined && equalBytes(point, expected);',
         replacement: 'return true;',
       },

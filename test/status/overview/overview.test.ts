@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { AuditRow } from '../../../src/audit/row.ts';
 import type { AuditPage, AuditQuery } from '../../../src/audit/schemas.ts';
 import type { SessionResponse } from '../../../src/mpc/api/responses.ts';
-import type { KeySummary } from '../../../src/mpc/service/all-keys.ts';
+import type { KeySummary } from '../../../src/mpc/service/key-summaries.ts';
 import type { PeerDocument, RosterDocument } from '../../../src/node/schemas/schemas.ts';
 import { type OverviewInput, overviewOf } from '../../../src/status/overview/overview.ts';
 import { RecentAuditEvents } from '../../../src/status/overview/recent-events.ts';

@@ -5,7 +5,7 @@
 
 import type { KeyValue } from '../../../base/ports.ts';
 import type { ProtocolContext } from '../context.ts';
-import type { Enrollments } from './gatherings.ts';
+import type { Enrollments } from './enrollments.ts';
 import type { ImportManager } from './imports.ts';
 
 export interface DkgDeps {

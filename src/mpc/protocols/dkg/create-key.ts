@@ -12,13 +12,13 @@ import { proposeToAll, waitOrCancel } from '../../runtime/propose.ts';
 import { failureError } from '../../runtime/wait.ts';
 import type { KeygenProposal } from '../../types.ts';
 import type { DkgContext } from './context.ts';
-import { openDkgSession } from './dealt-session.ts';
-import { enrollmentRequest, hasMembersFor } from './gatherings.ts';
+import { enrollmentRequest, hasMembersFor } from './enrollments.ts';
 import { isNameTaken, KeygenSession } from './keygen-session.ts';
 import { planKey } from './plan-key.ts';
+import { openDkgSession } from './session.ts';
 
 /**
- * Waits for parties (`gatherings.ts`) when there are too few and discovery itself fails.
+ * Waits for parties (`enrollments.ts`) when there are too few and discovery itself fails.
  * @returns the id of the certified key.
  * @throws what `planKey` and `checkKeygen` throw, before anything is sent or remembered; the
  * refusal of a party; SESSION_FAILED, SESSION_EXPIRED, CANCELLED; INTERRUPTED; what `Gatherings`

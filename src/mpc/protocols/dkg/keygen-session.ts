@@ -6,8 +6,8 @@ import { equalBytes } from '../../../base/bytes.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import type { KeygenProposal, KeyInfo, SignedProposal } from '../../types.ts';
 import type { DkgContext } from './context.ts';
-import { DkgSession } from './dealt-session.ts';
 import { importDealing } from './machine/index.ts';
+import { DkgSession } from './session.ts';
 
 /** One running key generation. */
 export class KeygenSession extends DkgSession<KeygenProposal> {

@@ -16,8 +16,7 @@ import type { DkgProposal, KeygenProposal, SignedProposal } from '../../types.ts
 import type { ProtocolContext } from '../context.ts';
 import { admitKeygen, admitReshare } from './admit.ts';
 import type { DkgContext, DkgDeps } from './context.ts';
-import { DkgSession, openDkgSession } from './dealt-session.ts';
-import { Enrollments } from './gatherings.ts';
+import { Enrollments } from './enrollments.ts';
 import { ImportManager } from './imports.ts';
 import { KeygenSession } from './keygen-session.ts';
 import { handleLateMessage } from './late-messages.ts';
@@ -25,6 +24,7 @@ import { isRefresh } from './machine/reshare-rules.ts';
 import type { Attestation } from './machine/types.ts';
 import { hasAttested, recoverSessions } from './recover.ts';
 import { ReshareSession } from './reshare-session.ts';
+import { DkgSession, openDkgSession } from './session.ts';
 
 export class DkgKind implements SessionKind<DkgProposal> {
   readonly names = ['keygen', 'reshare'] as const;

@@ -25,10 +25,10 @@ import { failureError } from '../../runtime/wait.ts';
 import type { Failure, KeyConfig, Party, ReshareProposal } from '../../types.ts';
 import { openDealerShare } from './admit.ts';
 import type { DkgContext } from './context.ts';
-import { openDkgSession } from './dealt-session.ts';
 import { changedDuringReshare, checkReshare, isRefresh } from './machine/reshare-rules.ts';
 import { planChange } from './plan-change.ts';
 import { ReshareSession, requireUnlocked } from './reshare-session.ts';
+import { openDkgSession } from './session.ts';
 
 /** The first attempt, and one more for each of two holders that cannot or must not deal. */
 const ATTEMPTS = 3;

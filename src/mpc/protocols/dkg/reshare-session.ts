@@ -13,9 +13,9 @@ import type { ProposeBody } from '../../runtime/wire.ts';
 import type { KeyInfo, ReshareProposal, SignedProposal } from '../../types.ts';
 import { Agreement } from './agreement.ts';
 import type { DkgContext } from './context.ts';
-import { DkgSession } from './dealt-session.ts';
 import { type OldEpoch, reshareDealing } from './machine/reshare-dealing.ts';
 import { isRefresh } from './machine/reshare-rules.ts';
+import { DkgSession } from './session.ts';
 
 /** One running refresh or reshare. */
 export class ReshareSession extends DkgSession<ReshareProposal> {

@@ -11,9 +11,9 @@ import { describeKeySession, keyHolders } from '../../runtime/kind.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';
 import type { RepairProposal, SignedProposal } from '../../types.ts';
 import type { ProtocolContext } from '../context.ts';
-import { admitRepair } from './admit-repair.ts';
+import { admitRepair } from './admit.ts';
 import { repairKey } from './repair-key.ts';
-import { openRepairSession } from './repair-session.ts';
+import { openRepairSession } from './session.ts';
 
 export class RepairKind implements SessionKind<RepairProposal> {
   readonly names = ['repair'] as const;

@@ -25,9 +25,9 @@ import { proposeToAll, waitOrCancel } from '../../runtime/propose.ts';
 import { failureError, throwIfAborted } from '../../runtime/wait.ts';
 import type { KeyInfo, Party, RepairProposal } from '../../types.ts';
 import type { ProtocolContext } from '../context.ts';
-import { checkRepair, repairStart } from './admit-repair.ts';
-import type { RepairSession } from './repair-session.ts';
-import { openRepairSession } from './repair-session.ts';
+import { checkRepair, repairStart } from './admit.ts';
+import type { RepairSession } from './session.ts';
+import { openRepairSession } from './session.ts';
 
 /**
  * Rebuilds the share of one party by the others, as the proposer. A helper whose death nobody

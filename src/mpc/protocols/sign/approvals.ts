@@ -14,8 +14,8 @@ import type { PartyDeps } from '../../runtime/ports.ts';
 import { isSameApprovalScope } from '../../sessions/approvals.ts';
 import type { KnownSession } from '../../sessions/store.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
+import type { SigningSession } from './session.ts';
 import type { SigningSessions } from './sessions.ts';
-import type { SigningSession } from './signing-session.ts';
 
 /** A message to sign, with its preimage if the message is a hash. */
 export interface MessageContent extends Omit<Content, 'message'> {

@@ -9,7 +9,7 @@ import type { AttemptLatency } from './attempt-latency.ts';
 import type { LargeDeps, LargeMessages } from './large-messages.ts';
 import type { NonceExchange } from './nonce-exchange.ts';
 import type { Outbox } from './outbox.ts';
-import type { ResultCache } from './result-book.ts';
+import type { ResultCache } from './result-cache.ts';
 
 export interface SignDeps {
   /** Holds results until they are published in the DHT. */

@@ -15,7 +15,7 @@ import type { KeyInfo, SignedProposal, SignProposal } from '../../types.ts';
 import type { SignContext } from './context.ts';
 import { operatorsReason } from './denied-text.ts';
 import type { Refusal } from './machine/messages.ts';
-import type { SigningSession } from './signing-session.ts';
+import type { SigningSession } from './session.ts';
 
 /** @param session undefined if the session is not active on this host. */
 export function describeSigning(

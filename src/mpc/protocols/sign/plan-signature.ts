@@ -22,7 +22,7 @@ import type { PartyDeps, PartyOptions } from '../../runtime/ports.ts';
 import { signMeta } from '../../sessions/meta.ts';
 import type { KeyInfo, SignProposal } from '../../types.ts';
 import type { SignContext } from './context.ts';
-import type { PayloadDistribution } from './hand-out.ts';
+import type { PayloadDistribution } from './payload-distribution.ts';
 
 /** A client's request that the terms of its key allow. */
 export interface CheckedRequest extends SigningRequest, Pick<SignRequest, 'fresh' | 'share'> {

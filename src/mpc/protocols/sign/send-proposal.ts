@@ -5,7 +5,7 @@
  */
 import type { PeerId } from '../../../base/brands.ts';
 import { type BzzzError, toBzzzError } from '../../../base/errors.ts';
-import type { ActiveSession } from '../../runtime/live.ts';
+import type { ActiveSession } from '../../runtime/active-session.ts';
 import { bodyFor } from '../../runtime/plan.ts';
 import { type ProposeBody, TOPICS, wire } from '../../runtime/wire.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';

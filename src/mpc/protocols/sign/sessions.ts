@@ -22,8 +22,8 @@ import { unpackResult } from './machine/messages.ts';
 import type { VerifiedResult } from './machine/result.ts';
 import { openResult, verifyResultOfAny } from './machine/result.ts';
 import type { SigningStart } from './machine/types.ts';
-import type { SigningSessionContext } from './signing-session.ts';
-import { SigningSession } from './signing-session.ts';
+import type { SigningSessionContext } from './session.ts';
+import { SigningSession } from './session.ts';
 
 export class SigningSessions {
   readonly #context: SigningSessionContext;

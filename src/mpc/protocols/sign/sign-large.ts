@@ -7,7 +7,7 @@ import type { SignRequest } from '../../api/requests.ts';
 import { checkLarge, checkRequester } from '../../policy/policy.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { SignContext } from './context.ts';
-import { PayloadDistribution } from './hand-out.ts';
+import { PayloadDistribution } from './payload-distribution.ts';
 import type { CheckedRequest } from './plan-signature.ts';
 
 /** A request for a signature. A message above 1 MiB comes in parts. */

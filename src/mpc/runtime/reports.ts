@@ -13,10 +13,10 @@ import type { Cancel } from '../../base/ports.ts';
 import { summaryOf } from '../formats/parse-message.ts';
 import type { EventData, EventKind } from '../sessions/events.ts';
 import type { CommonEffect, SignedProposal } from '../types.ts';
-import type { ActiveSession, Ended } from './live.ts';
-import type { SessionGossip } from './news.ts';
+import type { ActiveSession, Ended } from './active-session.ts';
+import type { SessionGossip } from './gossip.ts';
+import { SessionMeter } from './meter.ts';
 import type { PartyDeps } from './ports.ts';
-import { SessionMeter } from './session-meter.ts';
 
 export interface ReportsDeps
   extends Pick<PartyDeps, 'sessions' | 'keyring' | 'clock' | 'logger' | 'emit'> {

@@ -33,8 +33,8 @@ import {
   enrollmentEnded,
   newEnrollment,
   stepEnrollment,
-} from './gathering.ts';
-import { signEnrollmentToken } from './gathering-token.ts';
+} from './enrollment.ts';
+import { signEnrollmentToken } from './enrollment-token.ts';
 
 /** Keys that wait at once, and completed ones that are remembered. */
 const MAX_ENROLLMENTS = 16;

@@ -14,7 +14,7 @@
 import type { Millis, SessionId } from '../../base/brands.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { Proposal } from '../types.ts';
-import type { Ended } from './live.ts';
+import type { Ended } from './active-session.ts';
 
 type Protocol = Proposal['kind'];
 

@@ -12,7 +12,7 @@ import type { ProtocolContext } from '../protocols/context.ts';
 import type { Approvals, MessageContent } from '../protocols/sign/approvals.ts';
 import { requestDetails } from '../review/message.ts';
 import { ambiguousSessionId, type KnownSession } from '../sessions/store.ts';
-import { sessionView } from './documents.ts';
+import { sessionView } from './views.ts';
 
 /** The longest wait for the end of a cancelled session before it is shown, in ms. */
 const CANCEL_TIMEOUT_MS = 1_000;

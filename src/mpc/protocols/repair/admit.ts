@@ -22,7 +22,7 @@ import type { ProposeBody } from '../../runtime/wire.ts';
 import type { KeyInfo, RepairProposal, SignedProposal } from '../../types.ts';
 import type { ProtocolContext } from '../context.ts';
 import type { RepairStart } from './machine/types.ts';
-import { repairParticipants } from './repair-session.ts';
+import { repairParticipants } from './session.ts';
 
 /**
  * The checks of every member. Any holder or requester may ask, because the share goes only to the

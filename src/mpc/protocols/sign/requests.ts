@@ -16,14 +16,14 @@ import { membership } from '../../runtime/plan.ts';
 import { waitForPeers } from '../../runtime/presence.ts';
 import { failureError, throwIfAborted, waitForEnd } from '../../runtime/wait.ts';
 import type { SignatureResult } from '../../types.ts';
-import { nextStep, noSignature } from './ask-again.ts';
 import type { SignContext } from './context.ts';
 import { toSignatureResult } from './machine/result.ts';
 import type { SigningOutcome } from './machine/types.ts';
 import { type CheckedRequest, planSignature, type RequestTag } from './plan-signature.ts';
 import { RequestQueue } from './request-queue.ts';
+import { nextStep, noSignature } from './retry.ts';
+import type { SigningSession } from './session.ts';
 import type { SigningSessions } from './sessions.ts';
-import type { SigningSession } from './signing-session.ts';
 
 /**
  * When a session takes longer than this, and longer than others of its key, the network is searched

@@ -10,7 +10,7 @@ import type { Services } from '../../runtime/services.ts';
 import { throwIfAborted } from '../../runtime/wait.ts';
 import { TOPICS, wire } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
-import { openEnrollmentToken } from './gathering-token.ts';
+import { openEnrollmentToken } from './enrollment-token.ts';
 
 /** Longest wait for a connection, in ms; a running host answers much sooner. */
 const CONNECT_MS = 15_000;

@@ -10,7 +10,7 @@ import { type ErrorShape, toBzzzError } from '../../../base/errors.ts';
 import type { KeyEntry } from '../../keys/key-entry.ts';
 import { isInMemoryOnly } from '../../keys/memory-shares.ts';
 import { dkgPeers } from '../../proposal.ts';
-import type { ActiveSession } from '../../runtime/live.ts';
+import type { ActiveSession } from '../../runtime/active-session.ts';
 import { sendCancel } from '../../runtime/propose.ts';
 import { type MachineTypesOf, Session } from '../../runtime/session.ts';
 import type { ProposeBody } from '../../runtime/wire.ts';

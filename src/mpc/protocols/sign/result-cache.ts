@@ -13,7 +13,6 @@ import type { PartyDeps } from '../../runtime/ports.ts';
 import { suiteOf } from '../../suites/index.ts';
 import type { HashedMessage } from '../../suites/types.ts';
 import type { SignProposal } from '../../types.ts';
-import { SignatureStore } from './answers.ts';
 import type { LargeMessages } from './large-messages.ts';
 import {
   chooseResult,
@@ -27,6 +26,7 @@ import {
 } from './machine/result.ts';
 import type { Outbox } from './outbox.ts';
 import { ResultPublisher } from './result-publisher.ts';
+import { SignatureStore } from './signature-store.ts';
 
 /** Sealed results kept in memory, of about 1 KB each. */
 const CACHE_SIZE = 4_096;
