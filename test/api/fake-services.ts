@@ -271,7 +271,7 @@ type FakeParty = Pick<
   | 'settleShare'
   | 'exportShare'
   | 'verify'
-  | 'gatherings'
+  | 'enrollments'
   | 'createKey'
   | 'changeKey'
   | 'repairKey'
@@ -281,7 +281,7 @@ type FakeParty = Pick<
   | 'changeRules'
   | 'importKey'
   | 'sign'
-  | 'joinGathering'
+  | 'enroll'
 >;
 
 /** One flat object stands in for all parts of the daemon, so that `set` can replace any of them. */
@@ -291,7 +291,7 @@ export interface FakeNode extends AddressServices, FakeParty {
   readonly party: FakeParty;
   readonly sessions: Pick<
     Node['party']['sessions'],
-    'list' | 'get' | 'look' | 'content' | 'review' | 'cancel' | 'approve' | 'deny'
+    'list' | 'get' | 'inspect' | 'content' | 'review' | 'cancel' | 'approve' | 'deny'
   >;
   readonly backends: Pick<Node['backends'], 'list' | 'set' | 'isolate' | 'rollback'>;
   readonly audit: Pick<Node['audit']['reader'], 'page' | 'verify' | 'part'> & {

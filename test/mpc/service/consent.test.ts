@@ -106,7 +106,7 @@ describe('a hostile takeover', () => {
     const entry = x.deps.keyring.get('release');
     const without = { excludedDealers: new Set<never>(), offline: new Set<never>() };
     const request = { key: 'release', threshold: 2, participants: idsOf([x, y]) };
-    const { signed: sealed: signed } = planChange(
+    const { signed } = planChange(
       request,
       entry,
       without,

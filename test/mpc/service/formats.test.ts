@@ -210,8 +210,8 @@ describe('a key with format rules', () => {
       cluster.nodes.every((node) => node.party.key('late').policy === 'approve'),
     );
     const holder = cluster.nodes.find(
-      ({ peerId, party: { pendingApprovals: questions: prompts } }) =>
-        prompts === 0 &&
+      ({ peerId, party: { pendingApprovals } }) =>
+        pendingApprovals === 0 &&
         peerId !== cluster.node(0).peerId &&
         party.key('late').parties.some((one) => one.peerId === peerId),
     );

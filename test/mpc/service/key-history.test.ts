@@ -222,7 +222,7 @@ describe('a holder that withholds its statement', () => {
   it('cannot make a host rerun a session that it attested and then evicted', async () => {
     fixture = await KeyFixture.start(3);
     const [a, , faulty] = fixture.nodes;
-    const { signed: sealed: signed, body } = planChange(
+    const { signed, body } = planChange(
       { key, timeoutMs: 60_000 },
       entryAt(faulty),
       { excludedDealers: new Set(), offline: new Set() },

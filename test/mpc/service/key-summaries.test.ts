@@ -12,8 +12,7 @@ it('recomputes the summaries only after a key or its share has changed', async (
     const request = { name, suite: 'ed25519', threshold: 2, parties: 3 } as const;
     return (await party.createKey(request, new AbortController().signal)).keyId;
   };
-  const shareStatuses = () =>
-    party.keySummaries().map(({ key, status: standing: shareStatus }) => [key.name, shareStatus]);
+  const shareStatuses = () => party.keySummaries().map(({ key, status }) => [key.name, status]);
   await make('first');
   const before = party.keySummaries();
   expect(party.keySummaries()).toBe(before);
