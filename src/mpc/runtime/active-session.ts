@@ -1,5 +1,6 @@
 /**
- * A session with a machine on this node, as everything else sees it, whatever its kind.
+ * The interface through which the runtime handles an active session of any protocol. A session is
+ * active on a host while its state machine is in memory there.
  * @module
  */
 import type { Millis, PeerId, SessionId } from '../../base/brands.ts';
@@ -9,25 +10,28 @@ import type { KeyEntry } from '../keys/key-entry.ts';
 import type { Failure, SignedProposal } from '../types.ts';
 import type { ProposeBody } from './wire.ts';
 
-/** How a session ended, of whatever kind. */
+/** The outcome of a session. `C` holds the fields that a protocol adds on success. */
 export type Ended<C> = (C & { readonly state: 'completed' }) | Failure;
 
-/** A session with a machine on this node. */
 export interface ActiveSession {
   readonly sid: SessionId;
   readonly signed: SignedProposal;
   readonly parties: readonly PeerId[];
-  /** What its parties need to take part; undefined for one that came back from the disk. */
+  /**
+   * The proposal as it is sent to participants. Undefined if the session was restored from disk.
+   */
   readonly body: ProposeBody | undefined;
-  /** Of a signature: what is signed. */
+  /** The parsed message, if this is a signing session. */
   readonly what?: ParsedMessage;
-  /** When the machine last reported something. */
+  /** When the machine last emitted an event. */
   readonly lastProgress: Millis;
-  /** Whether it has ended; it may still answer those who missed the end. */
+  /** An ended session stays in memory for a while, to respond to peers that missed its end. */
   readonly ended: boolean;
-  /** Keeps a share for a certificate that may come; never put away. */
+  /**
+   * True while the session keeps a share for a certificate that may still arrive. A pending session
+   * is never evicted.
+   */
   readonly pending: boolean;
-  /** Running timers. */
   readonly timers: number;
   /** How long the transport keeps an undelivered message, in ms. Unset for its default. */
   readonly messageTtlMs?: number;
@@ -47,6 +51,6 @@ export interface ActiveSession {
   cancelByOperator(reason: string): void;
   receive(from: PeerId, envelope: Uint8Array): void;
   cancel(by: PeerId, reason: string): void;
-  /** Drops the machine and everything it holds. */
+  /** Stops the machine, cancels its timers and wipes its secrets. */
   close(): void;
 }

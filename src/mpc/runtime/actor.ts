@@ -1,5 +1,6 @@
 /**
- * Runs one session machine, with the timers that it sets. They end with the session.
+ * Runs the state machine of one session as an actor, which handles one input at a time. It adds
+ * named timers to `MachineRunner` and cancels them when the session closes.
  * @module
  */
 import { MachineRunner, type RunnerDeps } from '../../base/machine-runner.ts';
@@ -10,13 +11,12 @@ export interface ActorDeps<S, I, E>
   readonly clock: Clock;
   readonly timerInput: (name: string) => I;
   /**
-   * Awaited when a timer has run out: on a busy host, the message that the timer waits for may have
-   * arrived and not been read yet. Absent where that makes no difference.
+   * Awaited before an expired timer is delivered. On a busy host, the message that the timer was
+   * waiting for may have arrived without having been read yet.
    */
   readonly beforeTimer?: () => Promise<void>;
 }
 
-/** A session machine with its timers. */
 export class SessionActor<S, I extends object, E> extends MachineRunner<S, I, E> {
   readonly #clock: Clock;
   readonly #timerInput: (name: string) => I;
@@ -30,7 +30,7 @@ export class SessionActor<S, I extends object, E> extends MachineRunner<S, I, E>
     this.#beforeTimer = beforeTimer;
   }
 
-  /** Number of running timers. A test checks that none outlives its session. */
+  /** The number of pending timers. A test checks that none outlives its session. */
   get timers(): number {
     return this.#timers.size;
   }

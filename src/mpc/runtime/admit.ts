@@ -1,7 +1,7 @@
 /**
- * Checks proposals of other nodes: their sender, the seat that the join token gives, the roster,
- * the key and this node's policy. A holder signs nothing that has not passed these checks. The
- * handlers in inbound.ts call them; nothing is stored or answered here.
+ * Admission checks that all protocols share. A protocol's `admit` calls them to verify the sender
+ * of a proposal, to redeem this host's join token, and to look up the key and this host's share.
+ * The join token is the proposer's signed, single-use invitation to a session.
  * @module
  */
 import type { KeyId, PeerId, SessionId } from '../../base/brands.ts';
@@ -14,10 +14,13 @@ import type { Services } from './services.ts';
 import type { SessionContext } from './session.ts';
 import type { ProposeBody } from './wire.ts';
 
-/** Longest wait for the certificate that a proposal needs, in ms. */
+/** Timeout for fetching the key certificate that a proposal refers to. */
 const CERTIFICATE_TIMEOUT_MS = 10_000;
 
-/** This node's share of a key. @throws NOT_FOUND, SHARE_CORRUPT. */
+/**
+ * Decrypts this host's share of a key. The caller must wipe it.
+ * @throws NOT_FOUND, SHARE_CORRUPT.
+ */
 export async function openOwnShare(
   key: KeyInfo,
   { shares, self }: Pick<Services, 'shares' | 'self'>,
@@ -35,9 +38,10 @@ export async function openOwnShare(
 }
 
 /**
- * The key, after learning from the sender whatever this node lacks for a proposal.
- * @param link the link that the sender names.
- * @throws NOT_FOUND.
+ * Returns the key that a proposal refers to. If this host lacks the key or that epoch, it first
+ * fetches the certificate from the sender. The caller must still check the epoch.
+ * @param link the id of the session that dealt the shares, if the sender names it.
+ * @throws NOT_FOUND if the key is still unknown.
  */
 export async function ensureKey(
   from: PeerId,
@@ -48,8 +52,8 @@ export async function ensureKey(
   const known = deps.keyring.byId(keyId);
   if (known !== undefined && known.key.epoch > keyEpoch) return known;
   if (known?.key.epoch === keyEpoch && (link ?? known.key.sid) === known.key.sid) return known;
-  // Its certificate may still be on its way here; the sender of the proposal has it.
-  // The sender decides how long a pull takes, and other copies of the proposal wait behind this one.
+  // The wait is bounded because the sender controls how long the fetch takes, and copies of the
+  // proposal from other senders are queued behind this one.
   const done = new AbortController();
   await Promise.race([
     certificates.pull(from),
@@ -61,7 +65,10 @@ export async function ensureKey(
   throw new BzzzError('NOT_FOUND', `key ${keyId} is not known on this node`);
 }
 
-/** The proposer sends its own proposal; another party may pass it on. @throws UNAUTHORISED. */
+/**
+ * Only the proposer and the participants may send a proposal.
+ * @throws UNAUTHORISED.
+ */
 export function checkSender(from: PeerId, proposer: PeerId, parties: readonly Party[]): void {
   if (from === proposer || parties.some(({ peerId }) => peerId === from)) return;
   throw new BzzzError('UNAUTHORISED', `${from} has no part in this session`, {
@@ -70,7 +77,10 @@ export function checkSender(from: PeerId, proposer: PeerId, parties: readonly Pa
   });
 }
 
-/** This node's seat. @throws REFUSED_BY_POLICY. */
+/**
+ * Returns this host's entry in the list of participants.
+ * @throws REFUSED_BY_POLICY if it has none.
+ */
 export function ownParticipant(self: PeerId, parties: readonly Party[]): Party {
   const participant = parties.find(({ peerId }) => peerId === self);
   if (participant !== undefined) return participant;
@@ -80,14 +90,17 @@ export function ownParticipant(self: PeerId, parties: readonly Party[]): Party {
   });
 }
 
-/** Takes this node's seat. @throws what `openToken` and `TokenLedger.redeem` throw. */
+/**
+ * Verifies that the join token invites this host, and marks it as used.
+ * @throws the errors of `openJoinToken` and `TokenLedger.redeem`.
+ */
 export function redeemJoinToken(
   { sid, proposal }: SignedProposal,
   { token }: ProposeBody,
   party: Party,
   { clusterId, self, registry, deps }: SessionContext,
 ): void {
-  // The proposer needs no token, not even its own.
+  // The proposer does not issue a token to itself.
   if (proposal.proposer === self) return;
   const { proposer } = proposal;
   registry.ledger.redeem(

@@ -1,8 +1,10 @@
 /**
- * Leaves the proposal of each key's session, and what this node saw of it, at the session's
- * addresses, so that somebody can find out later why it failed. Reads there what other hosts left.
+ * Archives key management sessions in the DHT, so that an operator can find out later why one
+ * failed. Each participant publishes the proposal and its own signed events, and any host can read
+ * them.
  *
- * Signatures leave none: there are hundreds a second, and their results name the signers.
+ * Signing sessions are not archived: there can be hundreds per second, and their results already
+ * list the signers.
  * @module
  */
 import type { ClusterId, PeerId, SessionId } from '../../base/brands.ts';
@@ -21,11 +23,11 @@ import type { Proposal } from '../types.ts';
 import type { Participants } from './kind.ts';
 import type { PartyDeps } from './ports.ts';
 
-/** After its last event. Most parties end together, and a late event often follows the end. */
+/** Debounce delay after a session's last event. A late event often follows the end. */
 const PUBLISH_DELAY_MS = 1_000;
-/** Sessions that ended before a restart are looked after again for so long. */
+/** After a restart, sessions that ended within this time are published again. */
 const RECENT_MS = 3_600_000;
-/** How long an operator waits for what others left. */
+/** Timeout for reading the events of other hosts, while an operator waits. */
 const READ_TIMEOUT_MS = 3_000;
 
 const END_EVENTS: ReadonlySet<EventKind> = new Set<EventKind>([
@@ -42,13 +44,13 @@ export interface SessionArchiveDeps
   readonly participants: (proposal: Proposal) => Participants | undefined;
 }
 
-/** Where the proposal and the reports of a session are. */
+/** The DHT addresses of a session's proposal and of each host's events. */
 export interface SessionAddresses {
   readonly proposal: string;
   readonly events: readonly string[];
 }
 
-/** Publishes one session after the other, behind everything else. */
+/** Publishes in the background, one session at a time. */
 export class SessionArchive {
   readonly #deps: SessionArchiveDeps;
   readonly #waiting = new Map<SessionId, Cancel>();
@@ -63,7 +65,7 @@ export class SessionArchive {
     return this.#waiting.size;
   }
 
-  /** Publishes from now on, and again what ended shortly before the start. */
+  /** Starts publishing, beginning with the sessions that ended shortly before this start. */
   start(): void {
     const { sessions, clock, signer } = this.#deps;
     this.#unsubscribe = sessions.onOwnEvent(({ event }) => {
@@ -79,7 +81,7 @@ export class SessionArchive {
     }
   }
 
-  /** Stores what waits without the network: the node is stopping. */
+  /** Stores the pending records locally without waiting for the network. Called at shutdown. */
   async flush(): Promise<void> {
     const waiting = [...this.#waiting];
     this.#waiting.clear();
@@ -93,7 +95,6 @@ export class SessionArchive {
     this.#waiting.clear();
   }
 
-  /** @param parties those whose reports are named, beside the proposer. */
   addresses({ signed, parties }: Pick<KnownSession, 'signed' | 'parties'>): SessionAddresses {
     const { clusterName } = this.#deps.roster();
     const { sid, proposal } = signed;
@@ -106,8 +107,8 @@ export class SessionArchive {
   }
 
   /**
-   * A session of which this node knows nothing, by what its hosts left. Nothing is stored here.
-   * @returns undefined if no proposal was found.
+   * Reconstructs a session that this host does not know from the DHT, without storing it.
+   * @returns undefined if the proposal is not found.
    */
   async read(sid: SessionId): Promise<KnownSession | undefined> {
     const { records, roster, participants, clusterId, clock, signer } = this.#deps;
@@ -138,7 +139,7 @@ export class SessionArchive {
     return { signed, parties, receivedAtMs, participating: false, view };
   }
 
-  /** Adds what other hosts left about the end of a session, where their word did not come here. */
+  /** Fetches and stores the events of participants whose final event did not arrive by gossip. */
   async fetchMissingEvents({ signed, parties, view }: KnownSession): Promise<void> {
     const { sessions, signer } = this.#deps;
     const ended = new Set(
@@ -152,7 +153,7 @@ export class SessionArchive {
     }
   }
 
-  /** The chains of those hosts that left one, as far as they are found in time. */
+  /** Reads each author's event chain. Omits the chains that are not found before the timeout. */
   async #eventsOf(
     sid: SessionId,
     authors: readonly PeerId[],
@@ -179,7 +180,7 @@ export class SessionArchive {
     const known = this.#deps.sessions.get(sid);
     if (known === undefined || isPerRequest(known.signed)) return;
     const { peerId } = this.#deps.signer;
-    // Whoever only watched has nothing of its own to say.
+    // Observers have no events of their own to publish.
     if (!authorsOf(known.signed.proposal.proposer, known.parties).includes(peerId)) return;
     this.#waiting.get(sid)?.();
     const cancel = this.#deps.clock.after(PUBLISH_DELAY_MS, () => {
@@ -200,7 +201,7 @@ export class SessionArchive {
     try {
       const own = series(eventsAddress(clusterName, sid, signer.peerId));
       await records.publish(own, encodeEvents(events), role);
-      // Each party leaves it, because its proposer may be gone. Who comes later finds it there.
+      // Every participant publishes the proposal, because the proposer may be offline.
       if (role === 'author') await records.complete(proposal, signed.envelope);
       else await records.publish(proposal, signed.envelope, role);
     } catch (thrown) {
@@ -212,7 +213,7 @@ export class SessionArchive {
   }
 }
 
-/** The proposer, then all parties but it. */
+/** The hosts that may publish events: the proposer first, then the other participants. */
 const authorsOf = (proposer: PeerId, parties: readonly PeerId[]): readonly PeerId[] => [
   proposer,
   ...parties.filter((peer) => peer !== proposer),

@@ -1,16 +1,17 @@
 /**
- * Messages of sessions whose proposal has not arrived yet. They wait for it a moment. Then their
- * sender is asked for the proposal, because the proposer may have died while sending it.
+ * Buffers session messages that arrive before the session's proposal. If the proposal does not
+ * arrive within a grace period, it is fetched from the message's sender, because the proposer may
+ * have crashed while sending it.
  * @module
  */
 import type { PeerId, SessionId } from '../../base/brands.ts';
 import type { Cancel, Clock } from '../../base/ports.ts';
 
-/** How long the messages wait, in ms: the proposal is normally on its way on the same stream. */
+/** The grace period. It is short because the proposal is normally already in transit. */
 const GRACE_MS = 150;
 const MAX_SESSIONS = 128;
 const MAX_MESSAGES = 64;
-/** Most bytes that wait for one sender; much more than normally arrives before a proposal. */
+/** The buffer limit per sender. Far less than this normally arrives before a proposal. */
 const MAX_SENDER_BYTES = 1_048_576;
 
 export interface EarlyMessage {
@@ -20,13 +21,13 @@ export interface EarlyMessage {
 
 interface Waiting {
   readonly messages: EarlyMessage[];
-  /** For each sender, the timer after which it is asked. */
+  /** For each sender, cancels the timer that fetches the proposal from it. */
   readonly senders: Map<PeerId, Cancel>;
 }
 
 /**
- * Bounded: the oldest sessions are dropped first, and so are further messages of a session or a
- * sender above its limit.
+ * The buffer is bounded. It evicts the oldest session when there are too many, and drops new
+ * messages when a session or a sender is at its limit.
  */
 export class EarlyMessages {
   readonly #clock: Clock;
@@ -34,8 +35,8 @@ export class EarlyMessages {
   readonly #waiting = new Map<SessionId, Waiting>();
 
   /**
-   * @param fetchProposal is called for each sender of a session without a proposal, because one of them may
-   * have died since.
+   * @param fetchProposal is called once for every sender, because any of them may have crashed
+   * since.
    */
   constructor(clock: Clock, fetchProposal: (sid: SessionId, from: PeerId) => void) {
     this.#clock = clock;
@@ -71,7 +72,9 @@ export class EarlyMessages {
     return waiting?.messages ?? [];
   }
 
-  /** A sender did not help. Without another one to ask, the messages are dropped. */
+  /**
+   * Gives up on a sender after a failed fetch. Drops the session's messages if no sender is left.
+   */
   forget(sid: SessionId, from: PeerId): void {
     const waiting = this.#waiting.get(sid);
     waiting?.senders.get(from)?.();

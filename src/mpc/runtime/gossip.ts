@@ -1,6 +1,7 @@
 /**
- * Session news by gossip: batches of this node's session events and proposals go out, and those of
- * other nodes come in. They contain hashes, never a message to sign. No session depends on them.
+ * Gossips proposals and session events in batches, so that every member can list the cluster's
+ * sessions. The gossip contains hashes but never a message to sign. It is best-effort: no session
+ * depends on it.
  * @module
  */
 import type { ClusterId, PeerId } from '../../base/brands.ts';
@@ -15,14 +16,14 @@ import type { PartyDeps } from './ports.ts';
 import { TOPICS, wire } from './wire.ts';
 
 /**
- * How long news wait to be sent in one batch, in ms. Longer when batches follow each other, because
- * every node has to check each of them, however small.
+ * How long items are collected for one batch. The interval is longer when batches follow each
+ * other, because every member must verify each batch, however small.
  */
 const BATCH_MS = 50;
 const BUSY_BATCH_MS = 500;
-/** News that wait; above this the oldest are dropped. */
+/** The oldest unsent items are dropped above this number. */
 const MAX_BACKLOG = 2_048;
-/** Leaves room for the frame around the items. */
+/** Leaves space for the encoding of the batch itself. */
 const BATCH_BYTES = LIMITS.gossipBytes - 2_048;
 
 interface Item {
@@ -34,15 +35,14 @@ export interface SessionGossipDeps
   extends Pick<PartyDeps, 'gossip' | 'roster' | 'sessions' | 'clock' | 'logger'> {
   readonly clusterId: ClusterId;
   readonly participants: (proposal: Proposal) => Participants | undefined;
-  /** An event of another node that was new here. */
+  /** Called with each new event from another host. */
   readonly onEvent: (opened: OpenedEvent) => void;
-  /** An event of a session whose proposal did not come here. */
+  /** Called with an event of a session whose proposal this host has not received. */
   readonly onUnknownEvent: (opened: OpenedEvent) => void;
-  /** A session that this node only observes. */
+  /** Called with the proposal of a session that this host did not know yet. */
   readonly onProposal: (signed: SignedProposal) => void;
 }
 
-/** Sends and receives the news. */
 export class SessionGossip {
   readonly #deps: SessionGossipDeps;
   readonly #items: Item[] = [];
@@ -121,7 +121,7 @@ export class SessionGossip {
     for (const bytes of news.events) await this.#guard(from, () => this.#onEvent(bytes));
   }
 
-  /** Logs an invalid item and continues with the others. */
+  /** Logs and swallows BAD_MESSAGE, so that one invalid item does not discard its batch. */
   async #guard(from: PeerId, work: () => Promise<void>): Promise<void> {
     try {
       await work();

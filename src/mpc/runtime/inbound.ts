@@ -1,6 +1,7 @@
 /**
- * Handles what peers send about sessions: proposals, which this node joins or refuses, and messages
- * for the sessions that run here. Nothing that a peer sent reaches a session before it was checked.
+ * Handles the session topics that peers send directly to this host: proposals, requests for a
+ * proposal, protocol messages and cancellations. It verifies a proposal's signature and rejects
+ * replays. The session kind then decides whether this host joins.
  * @module
  */
 import type { PeerId, SessionId } from '../../base/brands.ts';
@@ -29,8 +30,9 @@ interface Registry {
 }
 
 /**
- * Policy rules that look only at signed fields. Any other refusal of a relayed proposal may be due
- * to the relay, which chooses the message, the token and the time, and supplies missing keys.
+ * The policy rules that depend only on the signed fields of a proposal. Any other refusal of a
+ * relayed proposal could be the relay's fault, because the relay chooses the message, the join
+ * token and the time of delivery, and supplies missing certificates.
  */
 const RULES_ON_SIGNED_FIELDS: readonly unknown[] = [
   'requester',
@@ -44,17 +46,18 @@ const RULES_ON_SIGNED_FIELDS: readonly unknown[] = [
 const followsFromProposal = ({ code, details }: BzzzError): boolean =>
   code === 'REFUSED_BY_POLICY' && RULES_ON_SIGNED_FIELDS.includes(details.rule);
 
-/** A relay sent a proposal with a message or token that does not belong to it. */
+/**
+ * A relay combined a genuine proposal with a message or a join token that does not belong to it.
+ */
 class ForgedProposal extends BzzzError {}
 
-/** The handlers of the direct topics. */
 export class Inbound {
   readonly #context: Services;
   readonly #registry: Registry;
   readonly #early: EarlyMessages;
-  /** Orders the checks of the copies of one proposal. */
+  /** Serializes the admission of copies of one proposal that come from different senders. */
   readonly #copies = new KeyQueue();
-  /** Checks that have not ended, by session and sender. */
+  /** Admissions in progress, keyed by session and sender. */
   readonly #checking = new Map<string, Promise<void>>();
 
   constructor(context: Services, registry: Registry) {
@@ -86,7 +89,7 @@ export class Inbound {
     });
   }
 
-  /** Removes and returns the messages that came for a session before it was open. */
+  /** Removes and returns the messages that arrived before the session was opened. */
   takeEarly(sid: SessionId): readonly EarlyMessage[] {
     return this.#early.take(sid);
   }
@@ -101,7 +104,7 @@ export class Inbound {
       await this.#join(from, body, first);
       return wire.proposeResponse();
     } catch (thrown) {
-      // The dispatcher counts it as an offence of the sender.
+      // Rethrowing makes the dispatcher count a protocol violation against the sender.
       if (thrown instanceof ForgedProposal) throw thrown;
       const error = toBzzzError(thrown);
       const { code, message } = error;
@@ -120,7 +123,9 @@ export class Inbound {
     return wire.propose(session.proposalFor(from, session.body));
   }
 
-  /** Asks a party of a session that this node does not have for its proposal. */
+  /**
+   * Fetches the proposal of an unknown session from a participant, and tries to join the session.
+   */
   async #fetch(sid: SessionId, from: PeerId): Promise<void> {
     try {
       const response = await this.#context.deps.direct.request(from, TOPICS.fetch, wire.fetch(sid));
@@ -135,7 +140,9 @@ export class Inbound {
     }
   }
 
-  /** @param refused the sender gets this node's refusal already. */
+  /**
+   * @param refused whether the sender already gets this host's refusal in response to its proposal.
+   */
   async #onMessage(
     from: PeerId,
     sid: SessionId,
@@ -161,34 +168,37 @@ export class Inbound {
     }
   }
 
-  /** Takes part, then handles the message that came with the proposal. @throws the refusal. */
+  /**
+   * Joins a session and delivers the message that came with the proposal.
+   * @throws the refusal.
+   */
   async #join(from: PeerId, body: ProposeBody, first: Uint8Array | null): Promise<void> {
     const signed = openProposal(body.proposal, this.#context.clusterId);
     if (first !== null && !this.#isKnown(signed.sid)) {
       if (await this.#registry.kindOf(signed.proposal).acceptResult?.(signed, body, first)) return;
     }
     const { sid } = signed;
-    // The session gets it as soon as it is open, while its record is being written.
+    // Buffer the message, so that the session gets it as soon as its machine starts.
     if (first !== null) this.#early.add(sid, { from, envelope: first });
     try {
       await this.#accept(from, signed, body);
     } finally {
-      // A session that is over has an answer for a driver that missed its end.
+      // Handle the messages that no session took. An ended session may still need a late response.
       for (const each of this.takeEarly(sid)) {
         await this.#onMessage(each.from, sid, each.envelope, each.from === from);
       }
     }
   }
 
-  /** Whether a session runs here, or this node took part in it. */
+  /** Whether the session is active here, or this host took part in it earlier. */
   #isKnown(sid: SessionId): boolean {
     const known = this.#context.deps.sessions.get(sid);
     return this.#registry.has(sid) || known?.participating === true;
   }
 
   /**
-   * Each sender's copy of a proposal is checked on its own, one at a time, so that a forged copy
-   * cannot cause the refusal of the real one.
+   * Checks each sender's copy of a proposal separately and in turn, so that a forged copy cannot
+   * cause the genuine one to be refused.
    * @throws the refusal.
    */
   #accept(from: PeerId, signed: SignedProposal, body: ProposeBody): Promise<void> {
@@ -202,7 +212,10 @@ export class Inbound {
     return checked;
   }
 
-  /** @throws the refusal. It is remembered only if the proposer is responsible for it. */
+  /**
+   * @throws the refusal. It is recorded only if the proposer, and not a relay, is responsible for
+   * it.
+   */
   async #check(from: PeerId, signed: SignedProposal, body: ProposeBody): Promise<void> {
     if (this.#registry.has(signed.sid)) return;
     try {
@@ -240,7 +253,7 @@ export class Inbound {
     await kind.admit(from, signed, body);
   }
 
-  /** Remembers a refusal, for the operator of this node to see. */
+  /** Records a refusal, so that operators can see it in the list of sessions. */
   async #recordRefusal(signed: SignedProposal, error: ErrorShape, meta?: string): Promise<void> {
     const { sessions } = this.#context.deps;
     if (sessions.get(signed.sid)?.participating === true) return;
@@ -258,8 +271,8 @@ export class Inbound {
 }
 
 /**
- * What every member may read of a refusal. By the rules of a key it quotes what was to be signed,
- * which is for the requester and the holders alone.
+ * The part of a refusal that may be gossiped to all members. A refusal by the `form` rule quotes
+ * the message, which only the requester and the holders may see.
  */
 const publicRefusal = ({ code, message, details }: ErrorShape) => ({
   code,

@@ -1,14 +1,7 @@
 /**
- * Counts how sessions ended, and how long each of their phases took (S4). The machine's events mark
- * the phases; the time before the first one counts as `opening`.
- *
- * | machine                    | event                            | phase                        |
- * | -------------------------- | -------------------------------- | ---------------------------- |
- * | keygen, reshare and repair | `phase`                          | as the event says            |
- * | sign                       | `driving`, `resumed`             | driving: signers are chosen  |
- * | sign                       | `package`                        | signing: the share is made   |
- * | sign                       | `share`                          | gathering the others' shares |
- * | sign                       | `superseded`                     | standing-back                |
+ * Session metrics: counts outcomes and measures the time spent in each phase, by kind of session
+ * (S4). Each protocol names its own phases through `Session.phaseOf`. The time before the first of
+ * them is counted as `opening`.
  * @module
  */
 import type { Millis, SessionId } from '../../base/brands.ts';
@@ -18,16 +11,16 @@ import type { Ended } from './active-session.ts';
 
 type Protocol = Proposal['kind'];
 
-/** What was counted under one pair of names. */
+/** A counter and a total duration for one pair of labels. */
 export interface MeteredTime {
   readonly kind: Protocol;
-  /** For a session, its end; for a phase, its name. */
+  /** The outcome for a session, or the name of a phase. */
   readonly name: string;
   readonly count: number;
   readonly ms: number;
 }
 
-/** Since the start of the process. */
+/** Totals since the process started. */
 export interface SessionStats {
   readonly ended: readonly MeteredTime[];
   readonly phases: readonly MeteredTime[];
@@ -39,7 +32,9 @@ interface Running {
   since: Millis;
 }
 
-/** Bounded by the running sessions: there are few kinds and phases. */
+/**
+ * Memory use is bounded by the number of running sessions, because there are few kinds and phases.
+ */
 export class SessionMeter {
   readonly #clock: Clock;
   readonly #running = new Map<SessionId, Running>();
@@ -64,7 +59,7 @@ export class SessionMeter {
     running.since = now;
   }
 
-  /** Later ends of the same session, which are evidence for the record, are not counted. */
+  /** Counts only the first outcome. A machine can report another one after late evidence. */
   end(sid: SessionId, kind: Protocol, { state }: Ended<object>): void {
     const running = this.#running.get(sid);
     if (running === undefined) return;
@@ -74,7 +69,7 @@ export class SessionMeter {
     add(this.#ended, kind, state, now - running.begun);
   }
 
-  /** The session did not begin after all. */
+  /** Discards a session that failed to open. */
   forget(sid: SessionId): void {
     this.#running.delete(sid);
   }

@@ -1,6 +1,6 @@
 /**
- * From an operator's request to a signed proposal. Everything that can be wrong with a request is
- * found here, before anything is sent or remembered.
+ * Helpers for the proposer of a session. A protocol validates a client's request and uses them to
+ * build a plan, which is a signed proposal with its join token. Planning sends and stores nothing.
  * @module
  */
 import type { KeyId, PeerId } from '../../base/brands.ts';
@@ -13,7 +13,7 @@ import type { KeyInfo, Party, Proposal, SignedProposal } from '../types.ts';
 import type { PartyDeps, PartyOptions } from './ports.ts';
 import type { ProposeBody } from './wire.ts';
 
-/** A sealed proposal with what its parties get beside it. */
+/** A signed proposal, and the message body that carries it to the participants. */
 export interface Plan<P extends Proposal> {
   readonly signed: SignedProposal<P>;
   readonly body: ProposeBody;
@@ -24,7 +24,10 @@ type ProposalHeader = Pick<
   'v' | 'clusterId' | 'proposer' | 'rosterEpoch' | 'ttlMs' | 'nonce'
 >;
 
-/** The time that a request has, ms. @throws BAD_REQUEST. */
+/**
+ * Returns the requested timeout in ms, or the configured default.
+ * @throws BAD_REQUEST if it is out of range.
+ */
 export function timeoutOf(
   requestedMs: number | undefined,
   { sessionTimeoutMs }: PartyOptions,
@@ -36,9 +39,8 @@ export function timeoutOf(
 }
 
 /**
- * What every proposal begins with.
- * @param timeoutMs as asked for; the node's setting without.
- * @throws BAD_REQUEST.
+ * Returns the fields that all proposals have, with a new random nonce.
+ * @throws BAD_REQUEST for an invalid timeout.
  */
 export function proposalHeader(
   timeoutMs: number | undefined,
@@ -57,10 +59,13 @@ export function proposalHeader(
   };
 }
 
-/** Which key a proposal is about, and which of its epochs. */
+/** The proposal fields that identify an existing key and its epoch. */
 export const keyFields = ({ keyId, epoch, suite }: KeyInfo) => ({ keyId, keyEpoch: epoch, suite });
 
-/** Every party gets the seats of all: whoever takes over can pass the proposal on. */
+/**
+ * Signs a proposal and its join token. One token invites all participants, so that any of them can
+ * relay the proposal if the proposer fails.
+ */
 export function signPlan<P extends Proposal>(
   proposal: P,
   parties: readonly Party[],
@@ -69,29 +74,32 @@ export function signPlan<P extends Proposal>(
 ): Plan<P> {
   const signed = signProposal(proposal, deps.signer);
   const { clusterId, ttlMs, proposer } = proposal;
-  // The proposer needs nobody's permission.
+  // The proposer does not need an invitation.
   const participants = parties.filter(({ peerId }) => peerId !== proposer);
   const token = signJoinToken(clusterId, signed.sid, participants, ttlMs, deps);
   return { signed, body: { v: 1, proposal: signed.envelope, token, message } };
 }
 
-/** Whether the roster lists a peer. */
+/** Returns a predicate that tests whether a peer is in the roster. */
 export const membership =
   ({ members }: RosterView) =>
   (peer: string): boolean =>
     members.has(peer as PeerId);
 
-/** A request that cannot be: what is wrong, and what would be right. */
 export const badRequest = (message: string, hint?: string): BzzzError =>
   new BzzzError('BAD_REQUEST', message, hint === undefined ? {} : { hint });
 
-/** Names the shares that a session uses. Epoch 0 needs no name, because it has only one link. */
+/**
+ * Adds the id of the session that dealt the shares to be used, because an epoch can have rival sets
+ * of shares. Epoch 0 cannot, so it is left unnamed.
+ */
 export const withLink = <P extends Proposal>(plan: Plan<P>, { epoch, sid }: KeyInfo): Plan<P> =>
   epoch === 0 ? plan : { ...plan, body: { ...plan.body, link: sid } };
 
 /**
- * What one host gets of a proposal: earlier versions refuse fields that they do not know. A key
- * with rules has no such holders, also where a host that just started has not heard that yet.
+ * Removes the fields that a peer's version does not know, because older versions reject them. The
+ * preimage is always sent for a key with format rules: all of its holders support it, even if this
+ * host has just started and has not received their feature tags yet.
  */
 export function bodyFor(
   peer: PeerId,

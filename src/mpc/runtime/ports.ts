@@ -1,5 +1,7 @@
 /**
- * What the party service needs of the world.
+ * The options and dependencies of the party service, which runs this host's side of all threshold
+ * protocols. The daemon supplies real implementations, and tests and the simulator supply their
+ * own.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -16,62 +18,66 @@ import type { SessionStore } from '../sessions/store.ts';
 import type { Suites } from '../suites/types.ts';
 import type { PolicyMode } from '../types.ts';
 
-/** Public records at their addresses. */
+/** Public records in the DHT. */
 export interface RecordsPort {
   /**
-   * Journals, then replicates; resolves when the record is safe here.
-   * @param role the `author` spreads it at once; a `witness` keeps it in case the author dies, and
-   * may take its time.
+   * Journals a record and then replicates it. Resolves when the record is stored locally.
+   * @param role an `author` replicates at once. A `witness` keeps the record in case the author
+   * fails, and may replicate it later.
    */
   publish(address: string, bytes: Uint8Array, role: 'author' | 'witness'): Promise<void>;
-  /** As an author publishes, a record that most of those that should hold it have already. */
+  /** Like `publish` as the author, for a record that most of its replicas already have. */
   complete(address: string, bytes: Uint8Array): Promise<void>;
   /**
-   * Stores a candidate here, as one of its holders, unless something stands at its address.
-   * @returns what does.
+   * Stores a local replica of a record, unless this host already has a record at that address.
+   * @returns the records that were already there.
    */
   keep(address: string, bytes: Uint8Array): Promise<readonly Uint8Array[]>;
   /**
-   * What stands at an address that takes one candidate per author.
-   * @param where `local`: only what this node stores; fast. `anywhere`: asks the network too.
-   * @returns no candidate when there is none or nobody answered.
+   * Returns the records at an address. An address can hold one candidate record per author.
+   * @param where `local` reads only this host's store and is fast. `anywhere` also queries the
+   * network.
+   * @returns an empty list if there is no record or no peer responded.
    */
   candidates(address: string, where: 'local' | 'anywhere'): Promise<readonly Uint8Array[]>;
 }
 
-/** The ways to members, also to those whom discovery does not find. */
+/** Connectivity information about members. */
 export interface ReachPort {
-  /** The last round trip to a connected member, in ms; null while there is none. */
+  /** The latest round-trip time to a connected member in ms, or null if none was measured. */
   readonly roundTrip: RoundTrip;
-  /** false for a member that says that it cannot do its part now. */
+  /** False if the member announces that it is not ready. */
   isReady(peer: PeerId): boolean;
-  /** Where others reach this node, best first. */
+  /** This host's own addresses, best first. */
   addresses(): readonly string[];
-  /** An operator's token says where a member is: it is tried at once. */
+  /**
+   * Dials a member at once, at addresses from an enrollment token. This works without discovery.
+   */
   addAddresses(peer: PeerId, addresses: readonly string[]): void;
 }
 
 export interface PartyOptions {
-  /** Life of a session for which nothing else is asked, in ms. `BZZZ_SESSION_TIMEOUT` */
+  /** The default session timeout. `BZZZ_SESSION_TIMEOUT` */
   readonly sessionTimeoutMs: number;
   /**
-   * Longest signing session, in ms. A request that waits for longer takes several.
+   * The maximum duration of a signing session. A request with a longer timeout uses several
+   * sessions.
    * @default LIMITS.sessionTtlMs
    */
   readonly longestSigningMs?: number;
-  /** The durable boot counter: tells two runs of this node apart. */
+  /** A persistent counter that increases with each start of the daemon. */
   readonly boot: number;
-  /** Longest life of a delegate's share in memory. `BZZZ_DELEGATE_TTL` @default 15 min */
+  /** How long a delegate's share may stay in memory. `BZZZ_DELEGATE_TTL` @default 15 min */
   readonly delegateMs?: number;
-  /** Policy of a new key that names none. `BZZZ_SIGN_POLICY` @default auto */
+  /** The default signing policy of new keys. `BZZZ_SIGN_POLICY` @default auto */
   readonly signPolicy?: PolicyMode;
-  /** Age at which shares are due for a refresh. `BZZZ_KEY_REFRESH` */
+  /** The age at which shares are due for a refresh. `BZZZ_KEY_REFRESH` */
   readonly keyRefreshMs?: number | undefined;
-  /** Age of the shares at which a key stops signing here. `BZZZ_KEY_MAX_AGE` */
+  /** The age of its shares at which this host stops signing with a key. `BZZZ_KEY_MAX_AGE` */
   readonly keyMaxAgeMs?: number | undefined;
-  /** A session without progress for so long is reported. @default 10,000 */
+  /** A session is reported as stalled after this time without progress. @default 10,000 */
   readonly stallMs?: number;
-  /** Whether this node publishes what it saw of key sessions. @default false */
+  /** Whether this host archives key management sessions in the DHT. @default false */
   readonly archivesSessions?: boolean;
 }
 
@@ -85,21 +91,21 @@ export interface PartyDeps {
   readonly logger: Logger;
   readonly pool: PartyPool;
   readonly reach: ReachPort;
-  /** What each member understands, and so may be sent. */
+  /** The feature tags of each member, which determine the messages that it may be sent. */
   readonly tags: TagSupport;
   readonly keystore: Keystore;
-  /** Keys that this host's operator has stopped here. */
+  /** The keys that the operator has stopped on this host. */
   readonly stops: StoppedKeys;
-  /** Changes of keys that somebody asked for. */
+  /** Stores proposed key changes. */
   readonly changes: KeyValue;
   readonly keyring: Keyring;
   readonly sessions: SessionStore;
   readonly records: RecordsPort;
   readonly suites: Suites;
-  /** Says yes or no to every signing request, when the operator has set a program. */
+  /** The operator's external program that allows or denies each signing request, if configured. */
   readonly policyProgram?: PolicyHook;
-  /** Tells the node's event log. */
+  /** Emits an event on this host's event stream. */
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
-  /** Lets written frames leave before a long computation. */
+  /** Yields to the event loop, so that pending writes are sent before a long computation. */
   readonly nextTurn: () => Promise<void>;
 }

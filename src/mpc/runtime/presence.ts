@@ -1,6 +1,6 @@
 /**
- * Who is there. Right after a start, of this node or of another, streams are just being opened: a
- * request that needs somebody waits a moment before it says that they are missing.
+ * Waits briefly for the peers that a request needs. Just after a host starts, its connections are
+ * still being opened, and a request should not fail because of that.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -12,14 +12,15 @@ import { throwIfAborted } from './wait.ts';
 
 const POLL_MS = 25;
 
-/** This node and those that it can talk to now. */
+/** The connected peers, including this host. */
 export const connectedPeers = ({ signer, direct }: PartyDeps): ReadonlySet<PeerId> =>
   new Set([signer.peerId, ...direct.connected()]);
 
 /**
- * Waits until `need` of these peers are connected, but not for long.
- * @param mostMs the time that the request has.
- * @returns those that are not. @throws INTERRUPTED when the client goes.
+ * Waits until `need` of the peers are connected, for at most `LIMITS.connectingMs`.
+ * @param mostMs a shorter limit, such as the request's remaining time.
+ * @returns the peers that are not connected.
+ * @throws INTERRUPTED if the signal aborts.
  */
 export async function waitForPeers(
   peers: readonly PeerId[],
@@ -39,20 +40,20 @@ export async function waitForPeers(
   }
 }
 
-/** Somebody is missing who may come, be it a party or a member to choose. */
+/** The errors that can go away when more members connect. */
 const SHORTAGE_CODES: ReadonlySet<string> = new Set([
   'INSUFFICIENT_PERSISTENT_PARTIES',
   'INSUFFICIENT_PARTIES',
 ]);
 
-/** Whether a request failed because too few parties are there. */
+/** Whether a request failed because too few participants are available. */
 export const isShortage = (thrown: unknown): thrown is BzzzError =>
   thrown instanceof BzzzError && SHORTAGE_CODES.has(thrown.code);
 
 /**
- * Plans a request again while too few are there for it, but not for long.
- * @param shouldWait whether it is worth while to wait for more of them.
- * @throws what `plan` throws; INTERRUPTED when the client goes.
+ * Calls `plan` again while it fails for lack of participants, for at most `LIMITS.connectingMs`.
+ * @param shouldWait returns false if waiting cannot help.
+ * @throws the last error of `plan`; INTERRUPTED if the signal aborts.
  */
 export async function planWithRetry<T>(
   plan: () => T,

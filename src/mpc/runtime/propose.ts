@@ -20,12 +20,12 @@ import { TOPICS, wire } from './wire.ts';
 
 type ProposerServices = Pick<Services, 'deps' | 'self' | 'background'>;
 
-/** A session that needs all of its parties. */
 type ProposedSession = ActiveSession & Pick<Session<MachineTypes>, 'abort'>;
 
 /**
- * The end of a session that this node proposed for a client; it is cancelled when the client goes.
- * @throws INTERRUPTED then.
+ * Waits for the outcome of a session that this host proposed. If the client disconnects, cancels
+ * the session on all participants.
+ * @throws INTERRUPTED in that case.
  */
 export function waitOrCancel<E>(
   session: ProposedSession & { onEnd(callback: (end: E) => void): Cancel },
@@ -39,7 +39,7 @@ export function waitOrCancel<E>(
   });
 }
 
-/** Sends the proposal to every other party. */
+/** Sends the proposal to every other participant, in the background. */
 export function proposeToAll(
   session: ProposedSession,
   body: ProposeBody,
@@ -53,12 +53,14 @@ export function proposeToAll(
 }
 
 /**
- * Time for a party to take a proposal. One that got another address is given up after 5 s, and
- * then connected anew.
+ * Timeout for a participant's response. It allows for a changed address, where the old connection
+ * is dropped after 5 s and a new one is dialed.
  */
 const PROPOSE_TIMEOUT_MS = 15_000;
 
-/** Every party is needed: one refusal, or one that cannot be reached, ends the session. */
+/**
+ * Aborts the session if the peer refuses or is unreachable, because every participant is needed.
+ */
 async function propose(
   session: ProposedSession,
   peer: PeerId,
@@ -83,7 +85,9 @@ async function propose(
   sendCancel(session, reason.message, services);
 }
 
-/** Sends the parties the end of a session, so that none waits for the deadline. */
+/**
+ * Tells the participants that a session is cancelled, so that they do not wait for its deadline.
+ */
 export function sendCancel(
   session: ActiveSession,
   reason: string,

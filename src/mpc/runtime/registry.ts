@@ -84,7 +84,7 @@ export class SessionRegistry {
     return kind;
   }
 
-  /** Sessions that have not ended. */
+  /** The number of sessions that have not ended. */
   get runningCount(): number {
     return this.list().filter(({ ended }) => !ended).length;
   }
@@ -130,7 +130,7 @@ export class SessionRegistry {
     return [...this.#sessions.values()];
   }
 
-  /** Like `live`, but only the sessions of one class. */
+  /** Like `list`, but only the sessions of one class. */
   listOf<S extends ActiveSession>(type: SessionClass<S>): readonly S[] {
     return this.list().filter((session): session is S => session instanceof type);
   }

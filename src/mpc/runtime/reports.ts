@@ -1,10 +1,10 @@
 /**
- * Reports on the sessions here: signed events for the other hosts; log lines, events and figures
- * for this host's operator.
+ * Reports the progress of this host's sessions: as signed events to other hosts, and as log lines,
+ * local events and metrics to the operator.
  *
- * Most signing sessions end within milliseconds, and every event costs each node a signature or its
- * check, and a write. So for a session that completes at once, only its proposer reports the end,
- * which implies the rest.
+ * Each signed event costs every member a signature operation and a disk write, and most signing
+ * sessions end within milliseconds. For a session that completes that quickly, only the proposer
+ * reports, and it reports only the completion.
  * @module
  */
 import type { PeerId, SessionId } from '../../base/brands.ts';
@@ -22,21 +22,20 @@ export interface ReportsDeps
   extends Pick<PartyDeps, 'sessions' | 'keyring' | 'clock' | 'logger' | 'emit'> {
   readonly self: PeerId;
   readonly gossip: SessionGossip;
-  /** Runs work nobody waits for; its failure is logged. */
+  /** Logs a warning if `work` fails. */
   readonly background: (what: string, work: Promise<unknown>) => void;
 }
 
-/** Never passed on to other nodes. */
+/** The message being signed. It appears only in local events and is never gossiped. */
 type SignedContent = Pick<ActiveSession, 'what'>;
 const contentSummary = ({ what }: SignedContent) =>
   what === undefined ? {} : { what: summaryOf(what) };
 
-/** The reports on all sessions with a machine here. */
 export class SessionReports {
   readonly meter: SessionMeter;
   readonly #accused = new Set<SessionId>();
   readonly #deps: ReportsDeps;
-  /** Sessions whose beginning is not reported yet. */
+  /** Cancels the timer of each session whose start has not been reported yet. */
   readonly #delayed = new Map<SessionId, Cancel>();
   readonly #order = new KeyQueue();
 
@@ -58,14 +57,14 @@ export class SessionReports {
   }
 
   /**
-   * Adds an event to this node's chain of the session, and sends it to the others.
-   * @param content what is signed, which only this node's operator is told. It is read after the client
-   * has its answer: that takes a while for a long message.
+   * Appends an event to this host's hash chain for the session, and gossips it.
+   * @param content is summarized in the local event. Parsing a long message is slow, so that is
+   * deferred until the event has been stored, by which time the client has its response.
    */
   add(sid: SessionId, kind: EventKind, data: EventData = {}, content: SignedContent = {}): void {
     const { sessions, gossip, emit, background } = this.#deps;
     const event = sessions.append(sid, kind, data);
-    // Sent in the order of the calls: the writes of two events may finish in another order.
+    // Gossip in the order of the calls, even if the disk writes finish in a different order.
     const work = this.#order.run(sid, async () => {
       const opened = await event;
       if (opened === undefined) return;
@@ -76,7 +75,7 @@ export class SessionReports {
     background('report about a session', Promise.all([event, work]));
   }
 
-  /** A session begins: reported at once, or after a moment if it is a signature. */
+  /** Reports the start of a session, after its `reportDelayMs` if it has one. */
   begin({ sid, signed, reportDelayMs }: ActiveSession): void {
     if (reportDelayMs === undefined) {
       this.#propose(signed);
@@ -90,7 +89,10 @@ export class SessionReports {
     this.#delayed.set(sid, cancel);
   }
 
-  /** Something happened in the machine: for `session watch` and the log. */
+  /**
+   * Reports an event of the state machine locally, for `bzzz session watch` and the log.
+   * @param phase the metrics phase that the event starts, if any.
+   */
   progress(
     { sid, signed }: ActiveSession,
     { kind, data }: Extract<CommonEffect, { type: 'event' }>,
@@ -125,7 +127,7 @@ export class SessionReports {
     if (culprits.includes(self)) this.#accuse(sid);
   }
 
-  /** The session did not begin after all, so nothing is reported. */
+  /** Discards a session that failed to open. */
   forget(sid: SessionId): void {
     this.meter.forget(sid);
     this.#cancelDelayed(sid);
@@ -136,7 +138,7 @@ export class SessionReports {
     this.#delayed.clear();
   }
 
-  /** @returns whether the beginning of the session was not reported yet. */
+  /** @returns true if the session's start had not been reported yet. */
   #cancelDelayed(sid: SessionId): boolean {
     this.#delayed.get(sid)?.();
     return this.#delayed.delete(sid);

@@ -1,6 +1,7 @@
 /**
- * The common part of all sessions on this node: a pure machine whose inputs and effects pass
- * through one actor, and callbacks for its end.
+ * The base class of every protocol's sessions. It runs a pure state machine and performs the
+ * effects that all machines share: sending, timers and events. A subclass supplies the machine and
+ * implements `perform` for the remaining effects, such as storing a share.
  * @module
  */
 
@@ -23,13 +24,16 @@ export interface SessionContext extends Services {
   readonly registry: SessionRegistry;
 }
 
-/** The types of one kind of machine, beside those that all have. */
+/**
+ * The types of one protocol's state machine, without the inputs and effects that all machines
+ * share.
+ */
 export interface MachineTypes {
   readonly proposal: Proposal;
   readonly state: object;
   readonly input: object;
   readonly effect: { readonly type: string };
-  /** The fields of a completed session. */
+  /** The fields of a successful outcome. */
   readonly completed: object;
 }
 
@@ -51,13 +55,13 @@ export interface MachineTypesOf<
 type Input<K extends MachineTypes> = SessionInput | K['input'];
 type Effect<K extends MachineTypes> = CommonEffect | K['effect'];
 
-/** The input that an effect leads to; it is handled before all that wait. */
+/** The result of an effect. It is fed to the machine before any queued input. */
 export type NextInput<K extends MachineTypes> =
   | Input<K>
   | undefined
   | Promise<Input<K> | undefined>;
 
-/** A machine at its start. */
+/** A state machine in its initial state, with the session that it runs for. */
 export interface Machine<K extends MachineTypes> {
   readonly signed: SignedProposal<K['proposal']>;
   readonly parties: readonly PeerId[];
@@ -66,7 +70,6 @@ export interface Machine<K extends MachineTypes> {
   readonly step: (state: K['state'], input: Input<K>) => Step<K['state'], Effect<K>>;
 }
 
-/** One running session of any kind. */
 export abstract class Session<K extends MachineTypes> implements ActiveSession {
   readonly sid: SessionId;
   readonly signed: SignedProposal<K['proposal']>;
@@ -77,7 +80,7 @@ export abstract class Session<K extends MachineTypes> implements ActiveSession {
   readonly #waiters = new Set<(end: Ended<K['completed']>) => void>();
   /** The first outcome. A machine can report another one if it receives evidence later. */
   #end: Ended<K['completed']> | undefined;
-  /** Why the proposer gave the session up; the machine knows only that it was cancelled. */
+  /** The error passed to `abort`. The machine itself knows only that it was cancelled. */
   #reason: ErrorShape | undefined;
   #lastProgress: Millis;
   #ended = false;
@@ -111,7 +114,7 @@ export abstract class Session<K extends MachineTypes> implements ActiveSession {
     return this.#ended;
   }
 
-  /** Whether the session waits for something after its end; most do not. */
+  /** A subclass returns true to keep an ended session from being evicted. */
   get pending(): boolean {
     return false;
   }
@@ -142,7 +145,7 @@ export abstract class Session<K extends MachineTypes> implements ActiveSession {
 
   onKeyChanged(_entry: KeyEntry): void {}
 
-  /** Ends the session as its proposer, for a reason of this node. */
+  /** Cancels the session and makes it fail with `reason`. Only the proposer calls this. */
   abort(reason: ErrorShape): void {
     if (this.#ended) return;
     this.#reason ??= reason;
@@ -167,24 +170,30 @@ export abstract class Session<K extends MachineTypes> implements ActiveSession {
     this.#actor.feed(input);
   }
 
-  /** Before all inputs that wait. */
+  /** Feeds an input ahead of all queued inputs. */
   protected feedFirst(input: Input<K>): void {
     this.#actor.feedFirst(input);
   }
 
-  /** Continues from a step that was taken elsewhere. */
+  /**
+   * Replaces the state and performs the effects of a step that was computed outside, as in
+   * recovery.
+   */
   protected begin(step: Step<K['state'], Effect<K>>): void {
     this.#actor.begin(step);
   }
 
-  /** Carries out an effect that only this kind of machine has. */
+  /** Performs an effect that is specific to the protocol. */
   protected abstract perform(effect: K['effect']): NextInput<K>;
 
   protected send(to: readonly PeerId[], envelope: Uint8Array): void {
     this.context.registry.send(this.sid, to, envelope);
   }
 
-  /** Adds an event to this node's chain of the session. Every event costs all nodes. */
+  /**
+   * Called for each event of the machine. A subclass may add it to the session's gossiped events,
+   * but should be selective, because each of those costs every member some work.
+   */
   protected recordEvent(_kind: string, _data: Readonly<Record<string, unknown>>): void {}
 
   /** Returns the metrics phase that a machine event starts, if any. */
@@ -201,7 +210,7 @@ export abstract class Session<K extends MachineTypes> implements ActiveSession {
   /** Called after any end has been reported, before the `onEnd` callbacks. */
   protected onFinished(): void {}
 
-  /** The machine reported an end, perhaps once more. */
+  /** A subclass calls this when its machine reports an outcome. That can happen more than once. */
   protected finish(outcome: Ended<K['completed']>): void {
     const reason = this.#reason;
     const end: Ended<K['completed']> =

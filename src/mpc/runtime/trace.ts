@@ -1,13 +1,13 @@
 /**
- * Every effect of a session machine, before it is carried out, on the diagnostics channel
- * `bzzz.session.effect`: for tracing tools, and for tests that end the process at a chosen step.
- * Costs nothing while nobody listens.
+ * Publishes each effect of a session's state machine on the Node.js diagnostics channel
+ * `bzzz.session.effect`, just before it is performed. Tracing tools use it, and so do tests that
+ * kill the process at a chosen step. It does nothing without a subscriber.
  * @module
  */
 import { channel } from 'node:diagnostics_channel';
 import type { Proposal } from '../types.ts';
 
-/** What a subscriber gets; never a secret. */
+/** The message that subscribers receive. It never contains a secret. */
 export interface TracedEffect {
   readonly kind: Proposal['kind'];
   readonly sid: string;
@@ -16,7 +16,7 @@ export interface TracedEffect {
 
 const EFFECTS = channel('bzzz.session.effect');
 
-/** @param effect of any machine; only its type and, if it has one, its name are published. */
+/** Publishes only the effect's type and, if it has one, its name. */
 export function traceEffect(
   kind: TracedEffect['kind'],
   sid: string,

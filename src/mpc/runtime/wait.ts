@@ -1,5 +1,6 @@
 /**
- * Waiting for the end of a session on behalf of a client.
+ * Helpers for a client request that waits for a session: a promise for the outcome that honours the
+ * client's abort signal, and the conversion of a failed outcome into an API error.
  * @module
  */
 import type { SessionId } from '../../base/brands.ts';
@@ -7,15 +8,15 @@ import { BzzzError, ERRORS } from '../../base/errors.ts';
 import type { Cancel } from '../../base/ports.ts';
 import type { Failure } from '../types.ts';
 
-/** @throws INTERRUPTED when the client has gone. */
+/** @throws INTERRUPTED if the client has disconnected. */
 export function throwIfAborted(signal: AbortSignal): void {
   if (signal.aborted) throw new BzzzError('INTERRUPTED', 'the request was withdrawn');
 }
 
 /**
- * Resolves with the first end of a session.
- * @param onDisconnect is called when the client goes before the end.
- * @throws INTERRUPTED when the client goes.
+ * Resolves with the first outcome of a session.
+ * @param onDisconnect is called if the signal aborts first.
+ * @throws INTERRUPTED in that case.
  */
 export function waitForEnd<T>(
   session: { onEnd(callback: (end: T) => void): Cancel },
@@ -40,7 +41,7 @@ export function waitForEnd<T>(
   });
 }
 
-/** What a client is told of a session that did not complete. */
+/** Converts a failed outcome into the error that the client receives. */
 export function failureError(
   { error, culprits, silent }: Failure,
   sessionId: SessionId,

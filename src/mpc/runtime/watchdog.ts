@@ -1,6 +1,7 @@
 /**
- * Reports sessions without progress, and ends sessions that this node only observes when their time
- * is over. One timer serves all sessions; none runs while there is nothing to watch.
+ * A watchdog for sessions. It warns about active sessions that make no progress, and marks a
+ * session that other hosts run as expired if no outcome is reported by its deadline. One timer
+ * serves all sessions, and it stops when there is nothing to watch.
  * @module
  */
 
@@ -14,17 +15,16 @@ import type { ActiveSession } from './active-session.ts';
 import type { PartyDeps } from './ports.ts';
 
 const TICK_MS = 1_000;
-/** Observers learn of an end later than the parties. In ms. */
+/** Extra time before an observed session expires, because observers learn the outcome by gossip. */
 const OBSERVER_GRACE_MS = 2_000;
 
 type WatchdogDeps = Pick<PartyDeps, 'clock' | 'sessions' | 'logger' | 'emit'>;
 
-/** Watches the sessions of one node. */
 export class Watchdog {
   readonly #deps: WatchdogDeps;
   readonly #stallMs: number;
   readonly #sessions: () => readonly ActiveSession[];
-  /** Deadlines of sessions that others run, by the monotonic clock. */
+  /** The deadlines of observed sessions, on the monotonic clock. */
   readonly #deadlines = new Map<SessionId, Millis>();
   readonly #stalled = new WeakSet<ActiveSession>();
   readonly #timer: Timer;
@@ -41,7 +41,9 @@ export class Watchdog {
     return Number(this.#timer.isPending);
   }
 
-  /** After a start: sessions that were running before get their whole time again. */
+  /**
+   * Observes the sessions that were unfinished before a restart. Each gets its full timeout again.
+   */
   resume(): void {
     for (const { signed, view } of this.#deps.sessions.list()) {
       if (!isTerminal(view.state)) this.observe(signed);
@@ -49,8 +51,8 @@ export class Watchdog {
   }
 
   /**
-   * A session that others run. Its time counts from now, because the clocks of hosts may differ. A
-   * repeated proposal does not prolong it.
+   * Starts the deadline of a session that other hosts run. It counts from now, because the hosts'
+   * clocks may differ. A repeated proposal does not extend it.
    */
   observe({ sid, proposal }: SignedProposal): void {
     if (this.#deadlines.has(sid)) return;
@@ -59,7 +61,7 @@ export class Watchdog {
     this.wake();
   }
 
-  /** There is something to watch. */
+  /** Starts the timer unless it is running. */
   wake(): void {
     if (!this.#closed && !this.#timer.isPending) this.#timer.set(TICK_MS, () => this.#tick());
   }
@@ -96,8 +98,8 @@ export class Watchdog {
   #sweep(sid: SessionId, deadline: Millis, now: Millis): void {
     const { sessions, logger, emit } = this.#deps;
     const known = sessions.get(sid);
-    // A session that was refused here, and resumed by an inquiry, has an end that its chain does
-    // not take.
+    // An ended machine must not prevent expiry. If this host refused the session and an inquiry
+    // resumed it later, the machine's outcome cannot be appended to the event chain.
     const runs = this.#sessions().some((session) => session.sid === sid && !session.ended);
     if (known === undefined || isTerminal(known.view.state)) {
       this.#deadlines.delete(sid);

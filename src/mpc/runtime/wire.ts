@@ -1,6 +1,7 @@
 /**
- * What party services say to each other, around the messages of the session machines.
- * Changes of keys have a topic of their own, see changes/wire.ts.
+ * The peer-to-peer topics of the threshold protocols and their DAG-CBOR codecs. These frames carry
+ * proposals, certificates and the opaque messages of the state machines. Key changes have their own
+ * topic, in `changes/wire.ts`.
  * @module
  */
 
@@ -15,71 +16,69 @@ import { TOKEN_BYTES } from '../join-token.ts';
 import { EVENT_BYTES } from '../sessions/events.ts';
 import { SIGNED_META_BYTES } from '../sessions/meta.ts';
 
-/** Of the random id of a token that brings hosts to a waiting key. */
+/** The length of an enrollment token's random id (`jti`, as in JWT). */
 export const JTI_BYTES = 16;
-/** SECURITY.md says of each who may ask, and what it costs at most. */
+/** SECURITY.md lists who may use each topic and what it can cost the receiver. */
 export const TOPICS = {
-  /** Request: proposal, join token, the message to sign, what it shows, the first envelope. */
+  /** Request: invites a participant to a session. The response is an acceptance or a refusal. */
   propose: 'mpc/propose',
-  /** Request: the pieces of a message above 1 MiB; answered with how much of it is there. */
+  /** Request: asks a holder to download a message above 1 MiB. The response is its progress. */
   pieces: 'mpc/pieces',
-  /** Request: a session id; answered like `propose`, to its parties only. */
+  /** Request: asks for a session's proposal. Only the proposer and the participants get it. */
   fetch: 'mpc/fetch',
-  /** A session id and a machine's envelope. */
+  /** One message of a session's state machine. */
   message: 'mpc/msg',
-  /** A session id and a reason; counts from its proposer only. */
+  /** Cancels a session. It is accepted only from the proposer. */
   cancel: 'mpc/cancel',
-  /** Request: keys known, with their epochs; answered with what is newer. */
+  /** Request: lists the sender's keys and epochs. The response has the newer certificates. */
   certificates: 'mpc/certs',
-  /** Request: the state of one key, see exchange/key-state-wire.ts. Tag `keys/3`. */
+  /** Request: compares the state of one key. Requires the feature tag `keys/3`. */
   keyState: 'mpc/key-state',
-  /** Request: nonce commitments ahead of signatures, see nonces/batch.ts. */
+  /** Request: asks a holder for a batch of nonce commitments for future signatures. */
   nonces: 'mpc/nonces',
-  /** Request: a digest of terms; answered whether an operator brought them. */
+  /** Request: asks whether the operator has imported a key with this configuration digest. */
   imports: 'mpc/import',
-  /** Request: the id of a gathering's token; answered with who is there. */
+  /** Request: enrolls with a token's id. The response counts the available participants. */
   join: 'mpc/join',
-  /** The word of one host of the first release that a key is retired. */
+  /** One host's statement that a key is retired, as the first release sends it. */
   retire: 'mpc/retire',
-  /** Gossip: proposals and session events; digests, never a message. */
+  /** Gossip: proposals and session events. It contains hashes, but never a message to sign. */
   session: 'mpc/session',
 } as const;
 
 const envelope = field.bytesUpTo(LIMITS.sessionMessageBytes);
 
-/** A proposal with all that its parties need to take part. */
+/** A proposal together with everything that a participant needs to join. */
 export interface ProposeBody {
   readonly v: 1;
   readonly proposal: Uint8Array;
-  /** The seats of its parties, see join-token.ts. */
+  /** The join token, which is the proposer's signed invitation of the participants. */
   readonly token: Uint8Array;
-  /** The message to sign; null for a key generation. */
+  /** The message to sign. Null for other kinds of session, and if `pieces` is set. */
   readonly message: Uint8Array | null;
-  /** What the message has the hash of. Only for hosts with the tag `forms/1`. */
+  /** The preimage, if the message contains a hash. Requires the feature tag `forms/1`. */
   readonly shown?: Uint8Array;
-  /** In place of a message above 1 MiB. Only for hosts with the tag `forms/1`. */
+  /** The blocks of a message above 1 MiB. Requires the feature tag `forms/1`. */
   readonly pieces?: BlockLocations;
-  /** The session that dealt the shares to be used. Only for hosts with the tag `keys/3`. */
+  /** The id of the session that dealt the shares to be used. Requires the feature tag `keys/3`. */
   readonly link?: SessionId;
-  /** The requester's note, see sessions/meta.ts. Only for hosts with the tag `meta/1`. */
+  /** The requester's signed note. Requires the feature tag `meta/1`. */
   readonly meta?: Uint8Array;
 }
 
-/** Where a message above 1 MiB is. */
+/** The blocks of a message above 1 MiB, and the hosts to download them from. */
 export interface BlockLocations {
-  /** As dht/blocks/list.ts encodes it. */
+  /** The encoded block list. */
   readonly list: Uint8Array;
-  /** The hosts that have it, or are getting it. */
+  /** The hosts that have the message or are downloading it. */
   readonly at: readonly PeerId[];
 }
 
-/** A proposal on its way to one party. */
 export interface ProposeFrame extends ProposeBody {
-  /** What the sender's machine has to say about it, if anything: one frame for both. */
+  /** The sender's first protocol message, if any. Sending both in one frame saves a round trip. */
   readonly first: Uint8Array | null;
 }
 
-/** Pieces of a message, as dht/blocks/list.ts encodes them. */
 const list = field.bytesUpTo(LIMITS.contentBytes);
 
 const proposeSchema: z.ZodType<ProposeFrame> = wireObject({
@@ -103,7 +102,7 @@ const proposeSchema: z.ZodType<ProposeFrame> = wireObject({
 const errorSchema = wireObject({
   code: field.text(64),
   message: field.text(512),
-  /** Which rule of the policy said no. */
+  /** The policy rule that caused the refusal. */
   rule: field.text(32).exactOptional(),
 });
 const proposeResponseSchema = wireObject({ v: z.literal(1), refusal: errorSchema.nullable() });
@@ -112,7 +111,7 @@ const blocksRequestSchema = wireObject({
   v: z.literal(1),
   keyId: field.hash<KeyId>(),
   list,
-  /** The request is over: the message is not needed any more. */
+  /** True if the signing request has ended and the message can be deleted. */
   isOver: z.boolean(),
 });
 const progressSchema = wireObject({
@@ -152,26 +151,30 @@ const certsRequestSchema = wireObject({
     upTo: field.hash<KeyId>().nullable(),
   }).exactOptional(),
 });
-/** The key ids that a request covers; null is an open end. Only for hosts with the tag `keys/3`. */
+/**
+ * The range of key ids that a request covers. Null is unbounded. Requires the feature tag `keys/3`.
+ */
 interface KeyRange {
   readonly after: KeyId | null;
   readonly upTo: KeyId | null;
 }
 
-/** What a node that asks for certificates has already. */
+/** The requester's version of one key, in a request for certificates. */
 export interface KnownKey {
   readonly keyId: KeyId;
   readonly epoch: number;
   readonly retired: boolean;
-  /** Of its certificate's order, for hosts with the tag `keys/2`; 0 where it is not named. */
+  /**
+   * The second part of the certificate's rank, or 0 if absent. Requires the feature tag `keys/2`.
+   */
   readonly seq?: number;
-  /** The number of changes, for hosts with the tag `keys/3`. */
+  /** The number of configuration changes. Requires the feature tag `keys/3`. */
   readonly changes?: number;
-  /** Of the configuration and the link, for hosts with the tag `keys/3`. */
+  /** A digest of the configuration and the current link. Requires the feature tag `keys/3`. */
   readonly digest?: string;
 }
 
-/** What the asker lacks; `more` when not all of it fits. */
+/** The certificates that the requester lacks. `more` is true if they did not all fit. */
 export interface CertsResponse {
   readonly v: 1;
   readonly certificates: readonly Uint8Array[];
@@ -184,7 +187,7 @@ export interface CertsResponse {
 const certsResponseSchema: z.ZodType<CertsResponse> = wireObject({
   v: z.literal(1),
   certificates: z.array(field.bytesUpTo(LIMITS.recordBytes)).max(LIMITS.keys).readonly(),
-  /** Statements about keys that the asker has, or gets with this answer. */
+  /** The retirements of keys that the requester has or receives in this response. */
   retirements: z.array(field.bytesUpTo(MAX_RETIREMENT_BYTES)).max(LIMITS.keys).readonly(),
   more: z.boolean(),
   next: field.hash<KeyId>().exactOptional(),
@@ -193,7 +196,6 @@ const importRequestSchema = wireObject({ v: z.literal(1), terms: field.bytes(32)
 const importResponseSchema = wireObject({ v: z.literal(1), brought: z.boolean() });
 const joinSchema = wireObject({ v: z.literal(1), jti: field.bytes(JTI_BYTES) });
 const joinResponseSchema = wireObject({ v: z.literal(1), need: field.uint, have: field.uint });
-/** One batch of session news. */
 export interface GossipBatch {
   readonly v: 1;
   readonly proposals: readonly Uint8Array[];
@@ -205,7 +207,7 @@ const gossipSchema: z.ZodType<GossipBatch> = wireObject({
   proposals: z.array(envelope).max(256).readonly(),
   events: z.array(field.bytesUpTo(EVENT_BYTES)).max(512).readonly(),
 });
-/** Bytes of certificates in one answer; the asker comes again for the rest. */
+/** The size limit for the certificates in one response. The requester asks again for the rest. */
 export const CERTS_RESPONSE_BYTES = 512 * 1_024;
 
 const MAX_FRAME_BYTES = LIMITS.directFrameBytes;
@@ -229,9 +231,8 @@ export const wire = {
   readPropose: (bytes: Uint8Array) =>
     decode('proposal frame', proposeSchema, bytes, MAX_FRAME_BYTES),
 
-  /** @param refusal why not; undefined when accepted. */
   proposeResponse: (refusal?: ErrorShape) => encode({ v: 1, refusal: refusalOf(refusal) }),
-  /** @returns the refusal; undefined when accepted. */
+  /** @returns the refusal, or undefined if the proposal was accepted. */
   readProposeResponse(bytes: Uint8Array): BzzzError | undefined {
     const { refusal } = decode(
       'proposal answer',
@@ -248,7 +249,7 @@ export const wire = {
     decode('list of pieces', blocksRequestSchema, bytes, LIMITS.sessionMessageBytes),
   progress: (progress: { readonly have: number; readonly isHere: boolean }, no?: ErrorShape) =>
     encode({ v: 1, ...progress, refusal: refusalOf(no) }),
-  /** @throws the refusal. */
+  /** @throws the holder's refusal. */
   readProgress(bytes: Uint8Array) {
     const { have, isHere, refusal } = decode('progress', progressSchema, bytes, 4_096);
     if (refusal !== null) throw errorOf(refusal);

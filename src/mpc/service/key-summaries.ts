@@ -1,7 +1,7 @@
 /**
- * What is asked often about all keys at once: by every open page after each event, by metrics and
- * warnings. With thousands of keys it is derived again only after a key, a share or a member
- * changed.
+ * Memoized summaries of all keys. Metrics, warnings and every open web page read them often, and a
+ * host can have thousands of keys, so they are recomputed only when a key, a share or the roster
+ * changes.
  * @module
  */
 import { memoizeLast } from '../../base/memoize.ts';
@@ -10,7 +10,7 @@ import { type KeyAge, keyAge } from '../keys/key-age.ts';
 import type { ShareStatus } from '../keys/share-store.ts';
 import type { Services } from '../runtime/services.ts';
 
-/** A key in use, and how this node stands to it. */
+/** The basic facts of a key, and the status of this host's share. */
 export interface KeySummary {
   readonly key: Pick<KeyView, 'name' | 'keyId' | 'threshold'> & {
     readonly parties: readonly { readonly peerId: string }[];
@@ -18,7 +18,6 @@ export interface KeySummary {
   readonly status: ShareStatus | 'pending';
 }
 
-/** Of one node. */
 export class KeySummaries {
   readonly #services: Pick<Services, 'deps' | 'shares' | 'self'>;
   readonly #list = memoizeLast<readonly KeySummary[]>();
@@ -28,7 +27,7 @@ export class KeySummaries {
     this.#services = services;
   }
 
-  /** Those that have not ended; the same array until one changes. */
+  /** The keys that are not retired. Returns the same array until something changes. */
   list(): readonly KeySummary[] {
     const { deps, shares } = this.#services;
     const { keyring, stops } = deps;
@@ -44,7 +43,9 @@ export class KeySummaries {
     );
   }
 
-  /** The keys in use on this host, as their upkeep sees them. */
+  /**
+   * The age and health of each key that is neither retired nor stopped, for scheduling refreshes.
+   */
   ages(): readonly KeyAge[] {
     const { deps, shares, self } = this.#services;
     const { keyring, stops, clock, roster } = deps;

@@ -1,7 +1,12 @@
 /**
- * The party service: the threshold-signing half of a node. It creates keys, signs, and takes part
- * in sessions that other members propose, by itself and under the terms of each key. The daemon
- * makes one, and the control socket calls it.
+ * The party service: the facade through which the rest of the daemon uses keys and threshold
+ * protocols. It wires together the key services, the session runtime and the protocols, and has one
+ * method for each key operation. Once started, it also takes part in other members' sessions,
+ * subject to each key's policy.
+ *
+ * Methods that take a key name also accept a key id. They throw NOT_FOUND for an unknown key and
+ * CONFLICT for an ambiguous name. Those that start work on other hosts throw DRAINING during
+ * shutdown.
  * @module
  */
 
@@ -58,14 +63,13 @@ import { createKinds } from './kinds.ts';
 import { SessionManager } from './session-manager.ts';
 import { historyFields, keyView, pendingKeyView } from './views.ts';
 
-/** @property dropped requests that found the line full. */
+/** `waiting` counts the queued signing requests, and `dropped` those that found the queue full. */
 export interface PartyStats extends SessionStats {
   readonly running: number;
   readonly waiting: number;
   readonly dropped: number;
 }
 
-/** The one entrance to keys, signatures and sessions. */
 export class Party {
   readonly name = 'party';
   /** The protocols. An API operation can call its protocol directly. */
@@ -100,7 +104,7 @@ export class Party {
     this.#summaries = new KeySummaries(services);
   }
 
-  /** Resumes what the last run left, then answers peers. */
+  /** Loads stored state, starts serving peers, and resumes interrupted sessions. */
   async start(): Promise<void> {
     const { keyring } = this.#deps;
     const { shares, changes } = this.#services;
@@ -120,7 +124,7 @@ export class Party {
     this.#started = true;
   }
 
-  /** Refuses new sessions and waits for the running ones, at most `graceMs`. */
+  /** Refuses new sessions and waits up to `graceMs` for the running ones to end. */
   async drain(graceMs: number): Promise<void> {
     this.#registry.drain();
     const { clock } = this.#deps;
@@ -138,24 +142,25 @@ export class Party {
     this.#services.close();
   }
 
-  /** Call it whenever a stream to a member has opened: keys are learned from it. */
+  /** Must be called when a member connects. Fetches the key certificates that this host lacks. */
   peerConnected(peer: PeerId): void {
     const { background, certificates, states } = this.#services;
     states.recheck(peer);
     background('learn keys', certificates.pull(peer));
   }
 
-  /** Call it whenever an announcement of a member arrives: its tags may have changed. */
+  /**
+   * Must be called for each announcement of a member, because its feature tags may have changed.
+   */
   peerAnnounced(peer: PeerId): void {
     this.#services.certificates.announced(peer);
   }
 
-  /** Sessions under way. */
+  /** The number of sessions that have not ended. */
   get runningSessions(): number {
     return this.#registry.runningCount;
   }
 
-  /** How sessions ended, where their time went, and what waits. */
   stats(): PartyStats {
     const { waiting, dropped } = this.kinds.sign.requests.queue;
     const { meter } = this.#registry.reports;
@@ -166,12 +171,12 @@ export class Party {
     return this.#registry.draining;
   }
 
-  /** Timers of the service and all its sessions; 0 when nothing is under way. */
+  /** The number of pending timers. Tests check that it is 0 when the service is idle. */
   get timers(): number {
     return this.#registry.timers + this.#services.timers;
   }
 
-  /** Why this node takes part in no new session; empty when it does. */
+  /** The reasons why this host should not be chosen for new sessions. Empty if it is ready. */
   unready(): readonly string[] {
     const reasons: string[] = [];
     if (!this.#started) reasons.push('the party service has not started');
@@ -181,19 +186,15 @@ export class Party {
     return reasons;
   }
 
-  /**
-   * Creates a key. Everything wrong with the request is found before anything is sent.
-   * @throws what `createKey` throws; DRAINING.
-   */
+  /** Runs a distributed key generation. An invalid request fails before anything is sent. */
   async createKey(request: CreateKeyRequest, signal: AbortSignal): Promise<KeyView> {
     this.#checkNotDraining();
     return this.key(await createKey(request, signal, this.kinds.dkg.context));
   }
 
   /**
-   * Gives a key new shares: to the same holders, or to others with another threshold. The key, its
-   * id and its name stay.
-   * @throws what `changeKey` throws; DRAINING.
+   * Refreshes a key's shares, or reshares it to other holders or with another threshold. The public
+   * key, its id and its name stay the same.
    */
   async changeKey(request: ChangeKeyRequest, signal: AbortSignal): Promise<KeyView> {
     this.#checkNotDraining();
@@ -201,10 +202,7 @@ export class Party {
     return this.key(key.keyId);
   }
 
-  /**
-   * Lets the other holders rebuild the share that one of them has lost.
-   * @throws what `repairKey` throws; DRAINING.
-   */
+  /** Has the other holders rebuild the share that one holder has lost. */
   async repairKey(request: RepairKeyRequest, signal: AbortSignal): Promise<KeyView> {
     this.#checkNotDraining();
     await this.kinds.repair.repair(request, signal);
@@ -212,8 +210,7 @@ export class Party {
   }
 
   /**
-   * Ends the use of a key everywhere, and wipes the share here if asked to.
-   * @throws what `retireKey` throws; DRAINING.
+   * Stops a key here and proposes to retire it on all hosts. Optionally erases this host's shares.
    */
   async retireKey(request: RetireKeyRequest): Promise<KeyView> {
     this.#checkNotDraining();
@@ -221,34 +218,34 @@ export class Party {
     return this.key(request.key);
   }
 
-  /**
-   * Gives a key other rules, once operators of its holders have agreed.
-   * @throws what `changeRules` throws; DRAINING.
-   */
+  /** Changes a key's rules, once enough of its holders' operators have consented. */
   async changeRules(request: KeyRulesRequest, signal: AbortSignal): Promise<KeyView> {
     this.#checkNotDraining();
     return this.key((await changeRules(request, signal, this.#services)).key.keyId);
   }
 
-  /** Consents to the repair of a fork. @throws what `resolveKey` throws; DRAINING. */
+  /** Gives this operator's consent to the resolution of a fork in a key's history. */
   async resolveKey(request: ResolveKeyRequest): Promise<ResolveResponse> {
     this.#checkNotDraining();
     const { keyId } = this.#deps.keyring.get(request.key).key;
     return { ...(await resolveKey(request, this.#services)), key: this.key(keyId) };
   }
 
-  /** Adopts another host's state of a key. @throws what `trustKey` throws. */
+  /** Replaces this host's state of a key with another host's. */
   async trustKey(request: TrustKeyRequest): Promise<KeyView> {
     await trustKey(request, this.#services);
     return this.key(request.key);
   }
 
-  /** Deletes keys that are not held here. @throws what `forgetKeys` throws. */
+  /** Deletes keys of which this host holds no share. */
   forgetKeys(request: ForgetKeysRequest): Promise<ForgetResponse> {
     return forgetKeys(request, this.#services);
   }
 
-  /** Ends the use of a key on this host alone. @throws NOT_FOUND, CONFLICT; DISK_FAILED. */
+  /**
+   * Stops using a key on this host only.
+   * @throws DISK_FAILED.
+   */
   async stopKey(name: string): Promise<KeyView> {
     const entry = this.#deps.keyring.get(name);
     await stopKey(entry, 'stopped', this.#services, this.#registry.kinds);
@@ -256,42 +253,35 @@ export class Party {
   }
 
   /**
-   * Uses a stopped key again.
-   * @param requireOwner without it, the caller acts as the owner.
-   * @throws NOT_FOUND, CONFLICT; what `startKey` throws.
+   * Resumes using a stopped key.
+   * @param requireOwner throws unless the caller is the host's owner. By default, the caller is.
    */
   async startKey(name: string, requireOwner: RequireOwner = () => {}): Promise<KeyView> {
     await startKey(this.#deps.keyring.get(name), requireOwner, this.#services);
     return this.key(name);
   }
 
-  /**
-   * Signs a message, or answers with the signature that exists.
-   * @throws NOT_FOUND, CONFLICT for the key; what `checkSignRequest` and `Signatures` throw;
-   * DRAINING.
-   */
+  /** Signs a message, or returns the existing signature of an equal request. */
   async sign(request: SignCall, signal: AbortSignal): Promise<SignResponse> {
     this.#checkNotDraining();
     return this.kinds.sign.sign(request, signal);
   }
 
-  /**
-   * The sessions of this node and changes of keys, with the operator's decisions about them.
-   */
+  /** Lists sessions and key changes, and takes the operator's decisions about them. */
   get sessions(): SessionManager {
     return this.#sessions;
   }
 
   /**
-   * Every key of the cluster that is known here, and those that wait for their certificate.
-   * @param isWanted leaves out known keys, whose documents take time.
+   * All keys that this host knows, followed by new keys whose certificate has not arrived yet.
+   * @param isWanted filters the known keys before their views are built, which is slow.
    */
   keys(isWanted: (key: KeyInfo) => boolean = () => true): readonly KeyView[] {
     const known = this.#deps.keyring.list().filter(({ key }) => isWanted(key));
     return [...known.map((entry) => this.#keyView(entry)), ...this.#pending()];
   }
 
-  /** Those of {@link keys} that have not ended, in short: their documents take much longer. */
+  /** A much cheaper form of {@link keys}, without the retired keys. */
   keySummaries(): readonly KeySummary[] {
     const known = this.#summaries.list();
     const pending = this.#pending();
@@ -299,7 +289,6 @@ export class Party {
     return [...known, ...pending.map((key) => ({ key, status: 'pending' as const }))];
   }
 
-  /** How many {@link keys} there are. */
   get keyCount(): number {
     return this.#deps.keyring.size + this.#pending().length;
   }
@@ -311,8 +300,8 @@ export class Party {
   }
 
   /**
-   * Names of keys with a peer among their holders. A key that was handed on to others is not one of
-   * them: a share of an older epoch does not sign.
+   * The names of the keys of which a peer is a current holder. Shares of earlier epochs do not
+   * count, because they cannot sign.
    */
   keysHeldBy(peer: PeerId): readonly string[] {
     return this.#deps.keyring
@@ -321,7 +310,10 @@ export class Party {
       .map(({ key }) => key.name);
   }
 
-  /** Warnings about keys on which holders disagree, and about restored keys that wait. */
+  /**
+   * Warnings about keys on which holders disagree, and about restored keys that are not confirmed
+   * yet.
+   */
   historyWarnings(): readonly string[] {
     const { keyring } = this.#deps;
     const { conflicts } = this.#services.states;
@@ -343,19 +335,21 @@ export class Party {
     ];
   }
 
-  /** The keys in use here that should be refreshed, because the share of a rival link is left. */
+  /**
+   * The keys that need a refresh because this host still has a share from a rival session of their
+   * current epoch.
+   */
   keysWithRivalShares(): readonly KeyAge[] {
     const { withRivalShares } = this.#services.shares;
     if (withRivalShares.size === 0) return [];
     return this.keyAges().filter(({ keyId }) => withRivalShares.has(keyId as KeyId));
   }
 
-  /** The keys in use on this host, as their upkeep sees them. */
+  /** The age and health of each key in use, for scheduling refreshes. */
   keyAges(): readonly KeyAge[] {
     return this.#summaries.ages();
   }
 
-  /** @param name or key id. @throws NOT_FOUND; CONFLICT when two keys have the name. */
   key(name: string): KeyView {
     const { keyring } = this.#deps;
     const pending = this.#pending().find((key) => key.name === name || key.keyId === name);
@@ -384,24 +378,27 @@ export class Party {
     return { ...document, ...historyFields(entry, this.#services.states.conflicts.of(entry)) };
   }
 
-  /** @throws NOT_FOUND, CONFLICT; NOT_SUPPORTED when no standard tool reads such a key. */
+  /**
+   * Exports the public key.
+   * @throws NOT_SUPPORTED if the format does not exist for the key's suite.
+   */
   exportKey(name: string, format: KeyExportFormat): string {
     const { key } = this.#deps.keyring.get(name);
     return exportKey(key, format, suiteOf(key.suite, this.#deps.suites));
   }
 
   /**
-   * Signatures of a key that this node can begin now in one exchange, with commitments that were
-   * exchanged ahead. @throws NOT_FOUND, CONFLICT.
+   * How many signatures this host can make in one round trip, with the nonce commitments that it
+   * has collected in advance.
    */
   readySignatures(name: string): number {
     return this.kinds.sign.context.nonces.ready(this.#deps.keyring.get(name).key);
   }
 
   /**
-   * This node's own share, as a key package of the Zcash Foundation's library. It leaves the
-   * keystore in plain text: the log and the events say so.
-   * @throws NOT_FOUND, CONFLICT; NOT_FOUND for a key without a share here; SHARE_CORRUPT.
+   * Exports this host's share in plaintext, as a key package of the Zcash Foundation's FROST
+   * library. The export is logged and emits an event.
+   * @throws NOT_FOUND if this host has no share; SHARE_CORRUPT.
    */
   async exportShare(name: string): Promise<string> {
     const { logger, emit, keyring } = this.#deps;
@@ -433,7 +430,10 @@ export class Party {
     return text;
   }
 
-  /** The first half: the share stays here, unused, until its operator confirms or returns it. */
+  /**
+   * The first phase of handing over a delegate's share. The share stays here, unused, until the
+   * operator confirms or cancels with the receipt.
+   */
   lendShare(name: string): { readonly text: string; readonly receipt: string } {
     const { logger, random, keyring } = this.#deps;
     const { key } = keyring.get(name);
@@ -448,10 +448,10 @@ export class Party {
   }
 
   /**
-   * The second half of {@link lendShare}.
-   * @param written whether the operator has stored the share: then it is wiped here; otherwise it
-   * signs here again.
-   * @throws NOT_FOUND; CONFLICT for the key, or when the share was lent again meanwhile.
+   * The second phase of {@link lendShare}.
+   * @param written true if the operator has stored the share, which is then wiped here. If false,
+   * this host uses it again.
+   * @throws CONFLICT if the share has been lent again in the meantime.
    */
   settleShare(name: string, receipt: string, written: boolean): void {
     const { logger, emit, keyring } = this.#deps;
@@ -462,28 +462,24 @@ export class Party {
     if (written) emit('key.share-taken', of);
   }
 
-  /**
-   * The number of questions that wait for this host's operator: signatures, and changes of keys.
-   */
+  /** The number of signing requests and key changes that wait for this host's operator. */
   get pendingApprovals(): number {
     return this.#sessions.waiting().length;
   }
 
-  /** Keys that wait here for their parties, because discovery fails. */
+  /**
+   * The key requests that wait here for participants to enroll, because peer discovery is failing.
+   */
   enrollments(): readonly EnrollmentView[] {
     return this.kinds.dkg.context.enrollments.list();
   }
 
-  /**
-   * Takes a seat in a key that waits on another node.
-   * @throws what `joinGathering` throws; DRAINING.
-   */
+  /** Offers this host as a participant to the host that issued an enrollment token. */
   async enroll(token: string, signal: AbortSignal): Promise<JoinEnrollmentResponse> {
     this.#checkNotDraining();
     return enroll(token, signal, this.#services);
   }
 
-  /** @throws what `importKey` throws; DRAINING. */
   async importKey(request: ImportKeyRequest, signal: AbortSignal): Promise<ImportResponse> {
     this.#checkNotDraining();
     const { keyId, waitingFor } = await importKey(request, signal, this.kinds.dkg.context);
@@ -491,7 +487,7 @@ export class Party {
     return { state: 'done', waitingFor, key: this.key(keyId) };
   }
 
-  /** Verifies by an implementation that takes no part in signing. @throws NOT_FOUND, CONFLICT. */
+  /** Verifies a signature, with an implementation that is independent of the signing code. */
   verify(name: string, message: Uint8Array, signature: Uint8Array): boolean {
     const { key } = this.#deps.keyring.get(name);
     return suiteOf(key.suite, this.#deps.suites).verify(key.groupKey, message, signature);

@@ -1,6 +1,6 @@
 /**
- * The sessions as this node's operator sees them, and the operator's decisions: approve, deny,
- * cancel. Changes of keys that wait for operators are listed among them.
+ * The operator's interface to sessions: list, inspect, approve, deny and cancel. Key changes that
+ * need operators' consent are presented as sessions too.
  * @module
  */
 import type { ChangeId, SessionId } from '../../base/brands.ts';
@@ -14,14 +14,17 @@ import { requestDetails } from '../review/message.ts';
 import { ambiguousSessionId, type KnownSession } from '../sessions/store.ts';
 import { sessionView } from './views.ts';
 
-/** The longest wait for the end of a cancelled session before it is shown, in ms. */
+/** How long `cancel` waits for the session to end before it returns the current state. */
 const CANCEL_TIMEOUT_MS = 1_000;
 
-/** The word of a party may take as long to come. In ms. */
+/** How long a participant's final event may take to arrive by gossip. */
 const GOSSIP_DELAY_MS = 5_000;
 const FULL_ID = /^[0-9a-f]{64}$/;
 
-/** Ids may be cut to a prefix that only one session has. */
+/**
+ * Every method accepts a unique prefix of an id. It throws NOT_FOUND for an unknown id and CONFLICT
+ * for an ambiguous one.
+ */
 export class SessionManager {
   readonly #services: ProtocolContext;
   readonly #approvals: Approvals;
@@ -31,13 +34,13 @@ export class SessionManager {
     this.#approvals = approvals;
   }
 
-  /** Newest first; changes of keys stand before all others. */
+  /** Lists key changes first and then sessions, newest first. */
   list(): readonly SessionResponse[] {
     const { changes, deps } = this.#services;
     return [...changes.list(), ...deps.sessions.list().map((known) => this.#view(known))];
   }
 
-  /** Those of {@link list} that wait for this host's operator. */
+  /** The entries of {@link list} that wait for this host's operator. */
   waiting(): readonly SessionResponse[] {
     const { changes, deps } = this.#services;
     const keyChanges = changes
@@ -50,15 +53,14 @@ export class SessionManager {
     return [...keyChanges, ...signatures.reverse()];
   }
 
-  /** @throws NOT_FOUND, CONFLICT. */
   get(id: string): SessionResponse {
     return this.#change(id) ?? this.#view(this.#services.deps.sessions.find(id));
   }
 
   /**
-   * As `get`. Of a key's session it names the addresses, and reads there what did not come here:
-   * the end of other parties, or the whole session if its id is given in full.
-   * @throws NOT_FOUND, CONFLICT.
+   * Like `get`, but also consults the DHT archive of a key management session and returns its
+   * addresses. It fetches final events that did not arrive by gossip. Given a full id, it can also
+   * find a session that this host has never seen.
    */
   async inspect(id: string): Promise<SessionResponse> {
     if (this.#change(id) !== undefined) return this.get(id);
@@ -77,9 +79,8 @@ export class SessionManager {
   }
 
   /**
-   * The bytes that a signature is asked for. The disk has only their hash.
-   * @throws NOT_FOUND for a session that is not known, or has no message here; CONFLICT; TOO_LARGE
-   * above 1 MiB.
+   * Returns the message of a signing session.
+   * @throws NOT_FOUND if the message is no longer in memory; TOO_LARGE above 1 MiB.
    */
   content(id: string): MessageContent {
     return this.#approvals.content(this.#services.deps.sessions.find(id).signed.sid);
@@ -94,7 +95,7 @@ export class SessionManager {
     return { sessionId: sid, details: requestDetails(content) };
   }
 
-  /** @throws NOT_FOUND; CONFLICT when it waits for no answer here; SHARE_CORRUPT, DISK_FAILED. */
+  /** @throws CONFLICT if nothing waits for a decision here; SHARE_CORRUPT, DISK_FAILED. */
   async approve(id: string): Promise<SessionResponse> {
     const change = this.#change(id);
     if (change !== undefined) {
@@ -107,9 +108,9 @@ export class SessionManager {
   }
 
   /**
-   * Also takes back an earlier yes, until there is a signature. This host withdraws at once, and
-   * the no is on the disk when this resolves.
-   * @throws NOT_FOUND; CONFLICT when it waits for no answer here; DISK_FAILED.
+   * Also revokes an earlier approval, unless the signature already exists. This host withdraws at
+   * once, and the denial is on disk when the promise resolves.
+   * @throws CONFLICT if nothing waits for a decision here; DISK_FAILED.
    */
   async deny(id: string, reason: string): Promise<SessionResponse> {
     const change = this.#change(id);
@@ -121,8 +122,8 @@ export class SessionManager {
   }
 
   /**
-   * On a holder whose operator approved it, this takes the yes back.
-   * @throws NOT_FOUND; CONFLICT when it has ended or has no machine here; DISK_FAILED.
+   * Cancels a running session. If this host's operator has approved it, the approval is revoked.
+   * @throws CONFLICT if the session has ended or is not active here; DISK_FAILED.
    */
   async cancel(id: string): Promise<SessionResponse> {
     const { state, sessionId, change } = this.get(id);
@@ -157,7 +158,10 @@ export class SessionManager {
     return this.get(sessionId);
   }
 
-  /** An ambiguous id is refused: an approval must reach the question that the operator read. */
+  /**
+   * Finds a key change. Rejects an ambiguous id, so that an approval cannot apply to the wrong
+   * request.
+   */
   #change(id: string): ChangeSession | undefined {
     const { changes, deps } = this.#services;
     const [found, ...more] = changes.list().filter(({ sessionId }) => sessionId.startsWith(id));

@@ -1,5 +1,5 @@
 /**
- * Makes the JSON documents of keys and sessions that the control socket shows.
+ * Builds the JSON views of keys and sessions that the API returns.
  * @module
  */
 
@@ -30,10 +30,9 @@ const statusOf = (shareStatus: ShareStatus): KeyView['status'] =>
 const iso = (ms: number): string => new Date(ms).toISOString();
 
 /**
- * @param shareStatus of this node to the key.
- * @param stopped why its operator stopped it here.
- * @param keyChanges changes of the key.
- * @param validity by the age of its shares.
+ * @param stopped the reason, if the operator has stopped the key on this host.
+ * @param keyChanges the proposed changes of this key.
+ * @param validity derived from the age of the shares.
  */
 export function keyView(
   { key, createdAtMs, retirement }: KeyEntry,
@@ -57,7 +56,7 @@ export function keyView(
   };
 }
 
-/** The fields of a key's document that concern its history and its agreement with other hosts. */
+/** The fields of a key's view that describe its history and any conflicts with other hosts. */
 export function historyFields(
   { state, configHash, changeCount: changes, creator, isRestored, isShadowed }: KeyEntry,
   reports: readonly Report[],
@@ -90,7 +89,7 @@ function openChange({ sessionId, initiator, change }: ChangeSession): readonly P
   return [{ sessionId, state, retires, initiator, answer, waitingFor, needs, ...why }];
 }
 
-/** A key that this party attested and whose certificate has not come. */
+/** The view of a new key that this host has attested and whose certificate has not arrived. */
 export function pendingKeyView(
   { signed: { sid, proposal }, attestation: { keyId, public: outcome } }: PendingKey,
   clusterName: string,

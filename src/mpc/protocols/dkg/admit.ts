@@ -38,8 +38,10 @@ import { requireUnlocked } from './reshare-session.ts';
 const UNFINISHED_PER_PROPOSER = 64;
 
 /**
- * Checks a proposal for a new key. Synchronous: two proposals for one name cannot both pass.
- * @throws what `checkKeygen` and `openToken` throw; UNAUTHORISED for a sender without a part.
+ * Checks a proposal for a new key. It is synchronous, so two proposals for one name cannot both
+ * pass.
+ * @throws the errors of `checkKeygen` and `redeemJoinToken`; UNAUTHORISED if the sender is not
+ * involved in the session.
  */
 export function admitKeygen(
   from: PeerId,
@@ -57,9 +59,11 @@ export function admitKeygen(
 }
 
 /**
- * Checks a proposal for new shares of a key, and opens this node's share if it deals.
- * @throws what `checkReshare`, `checkReshareFits` and `openToken` throw; CONFLICT while another
- * change of this epoch is open here; NOT_FOUND for a dealer whose share is not here.
+ * Checks a refresh or reshare proposal.
+ * @returns the current epoch, with this host's share if it is a dealer. The caller must wipe the
+ * share.
+ * @throws the errors of `checkReshare`, `checkReshareFits` and `redeemJoinToken`; CONFLICT while
+ * another session changes this epoch; NOT_FOUND if this host is a dealer and has no share.
  */
 export async function admitReshare(
   from: PeerId,
@@ -79,7 +83,7 @@ export async function admitReshare(
   const participant = ownParticipant(context.self, participants);
   const share = await openDealerShare(proposal, entry.key, context);
   try {
-    // After the last await: two proposals for one epoch cannot both pass.
+    // These checks follow the last await, so that two proposals for one epoch cannot both pass.
     requireUnlocked(proposal, context);
     checkUnfinished(proposal.proposer, !isRefresh(proposal, entry.key), context);
     redeemJoinToken(signed, body, participant, context);
@@ -93,7 +97,9 @@ export async function admitReshare(
   return { key: entry.key, hash: entry.linkHash, ...(share === undefined ? {} : { share }) };
 }
 
-/** Whether operators agreed to a change. The host that sent the proposal has their consents. */
+/**
+ * Whether enough operators have consented to a reshare. Fetches missing consents from the sender.
+ */
 async function isAgreed(
   from: PeerId,
   proposal: ReshareProposal,
@@ -105,7 +111,10 @@ async function isAgreed(
   return changes.agreed(entry, proposal) !== undefined;
 }
 
-/** @throws NOT_FOUND when this node deals and has no share of the epoch. */
+/**
+ * Opens this host's share if it is a dealer.
+ * @throws NOT_FOUND if the share is missing.
+ */
 export async function openDealerShare(
   { dealers }: ReshareProposal,
   key: KeyInfo,
@@ -123,7 +132,8 @@ function checkUnfinished(proposer: PeerId, isHandover: boolean, { registry }: Dk
   const count = registry
     .list()
     .filter((session) => session.pending && session.signed.proposal.proposer === proposer).length;
-  // Handovers get more, so that the refreshes that a holder stalls cannot block its removal.
+  // A change of holders has a higher limit, so that a holder cannot block its own removal by
+  // stalling refreshes.
   if (count < UNFINISHED_PER_PROPOSER * (isHandover ? 2 : 1)) return;
   throw new BzzzError('BUSY', `${count} key sessions of ${proposer} have not finished`, {
     hint: 'start their participants, or ask on another host',

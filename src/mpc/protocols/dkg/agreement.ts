@@ -1,6 +1,7 @@
 /**
- * The check before a participant of a refresh or reshare attests: every other participant has this
- * host's configuration of the key, and the change that new holders need still follows it.
+ * The last check before a participant attests (signs) the outcome of a refresh or reshare. All
+ * participants must have the same key configuration as this host. For a reshare, the change that
+ * operators consented to must still apply to that configuration.
  * @module
  */
 import { toBzzzError } from '../../../base/errors.ts';
@@ -13,7 +14,9 @@ import { changedDuringReshare, checkNotOvertaking, isRefresh } from './machine/r
 export class Agreement {
   readonly #context: DkgContext;
   readonly #proposal: ReshareProposal;
-  /** The configuration hash that all participants had at the start; undefined if they differed. */
+  /**
+   * The configuration hash that all participants had at the start, or undefined if they differed.
+   */
   #early: Promise<string | undefined> | undefined;
 
   constructor(context: DkgContext, proposal: ReshareProposal) {
@@ -21,7 +24,7 @@ export class Agreement {
     this.#proposal = proposal;
   }
 
-  /** Compares while the first rounds run, so that the check normally adds no latency. */
+  /** Starts the comparison during the first rounds, so that the check normally adds no latency. */
   begin(): void {
     this.#early = this.#compare().catch((thrown: unknown) => {
       // A new holder may not know the key yet. `require` compares again.
@@ -31,7 +34,7 @@ export class Agreement {
     });
   }
 
-  /** @throws CONFLICT; REFUSED_BY_POLICY for a retired key; what `KeyStates.compare` throws. */
+  /** @throws CONFLICT; REFUSED_BY_POLICY for a retired key; the errors of comparing with a peer. */
   async require(): Promise<void> {
     const { deps, changes } = this.#context;
     const proposal = this.#proposal;

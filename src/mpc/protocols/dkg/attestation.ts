@@ -1,5 +1,6 @@
 /**
- * Stores a party's public statement beside its pending share.
+ * The disk encoding of an attestation: the public outcome of a DKG as this participant signed it.
+ * It is stored beside the pending share, so that the session can be resumed after a restart.
  * @module
  */
 
@@ -19,7 +20,7 @@ const attestationSchema = z.strictObject({
   transcript: field.bytes(32),
 });
 
-/** Encodes a statement. It contains public values only, never the share. */
+/** The encoding contains only public values, never the share. */
 export const encodeAttestation = ({ keyId, transcript, public: outcome }: Attestation) =>
   encode({
     v: 1,

@@ -1,6 +1,6 @@
 /**
- * Creates a key as its proposer: plans it, sends the proposal to the parties, and waits for the
- * certificate. Refreshes, reshares and repairs send their proposals from here too.
+ * The proposer's side of key generation (`bzzz key create`). It chooses the participants, sends
+ * them the proposal and waits for the key's certificate.
  * @module
  */
 import type { KeyId } from '../../../base/brands.ts';
@@ -18,11 +18,12 @@ import { planKey } from './plan-key.ts';
 import { openDkgSession } from './session.ts';
 
 /**
- * Waits for parties (`enrollments.ts`) when there are too few and discovery itself fails.
- * @returns the id of the certified key.
- * @throws what `planKey` and `checkKeygen` throw, before anything is sent or remembered; the
- * refusal of a party; SESSION_FAILED, SESSION_EXPIRED, CANCELLED; INTERRUPTED; what `Gatherings`
- * throw.
+ * Creates a key. If too few participants are available and peer discovery is failing, it waits for
+ * members to enroll with a token.
+ * @returns the id of the new key.
+ * @throws the errors of `planKey` and `checkKeygen`, before anything is sent or stored; a
+ * participant's refusal; SESSION_FAILED, SESSION_EXPIRED, CANCELLED, INTERRUPTED; the errors of
+ * `Enrollments.wait`.
  */
 export async function createKey(
   request: CreateKeyRequest,
@@ -31,7 +32,7 @@ export async function createKey(
 ): Promise<KeyId> {
   const { deps, options } = context;
   const taken = (name: string): boolean => isNameTaken(name, context);
-  // Where discovery itself fails, the operator learns that at once, and the key waits for longer.
+  // If discovery is failing, skip the short wait and start the enrollment at once.
   const shouldWait = (): boolean =>
     hasMembersFor(request, deps) &&
     (request.participants !== undefined || deps.pool.discoveryError() === undefined);
@@ -55,8 +56,8 @@ export async function createKey(
 }
 
 /**
- * Sends the proposal to the parties and waits for the certificate.
- * @throws as {@link createKey}.
+ * Runs the planned session and waits for the certificate.
+ * @throws the same errors as {@link createKey}.
  */
 export async function runKeygen(
   plan: Plan<KeygenProposal>,

@@ -1,5 +1,7 @@
 /**
- * Joins a key that waits for its parties on another node, with the token that was printed there.
+ * The joining side of an enrollment (`bzzz session join TOKEN`). When peer discovery fails, a host
+ * that wants to create a key prints a token with its addresses. Another member uses the token to
+ * dial that host and offer itself as a participant.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -12,14 +14,15 @@ import { TOPICS, wire } from '../../runtime/wire.ts';
 import { suiteOf } from '../../suites/index.ts';
 import { openEnrollmentToken } from './enrollment-token.ts';
 
-/** Longest wait for a connection, in ms; a running host answers much sooner. */
+/** Timeout for connecting to the proposer. A running host responds much sooner. */
 const CONNECT_MS = 15_000;
 
 /**
- * Takes a seat, without waiting for the key. It is created when enough members have joined.
- * @throws what `openGatheringToken` throws; NOT_A_MEMBER for a token of a stranger; CONFLICT for
- * this node's own; UNSUPPORTED_SUITE; PEER_UNREACHABLE; SESSION_EXPIRED when nobody waits any
- * more; the proposer's refusal; INTERRUPTED.
+ * Enrolls this host and returns without waiting for the key, which is created once enough members
+ * have enrolled.
+ * @throws the errors of `openEnrollmentToken`; NOT_A_MEMBER if a non-member signed the token;
+ * CONFLICT for this host's own token; SESSION_EXPIRED if the enrollment has ended;
+ * UNSUPPORTED_SUITE, PEER_UNREACHABLE, INTERRUPTED; the proposer's refusal.
  */
 export async function enroll(
   text: string,
@@ -47,7 +50,10 @@ export async function enroll(
   return { name, suite, threshold, proposer, need, have };
 }
 
-/** @throws PEER_UNREACHABLE, INTERRUPTED. */
+/**
+ * Resolves when the peer is connected.
+ * @throws PEER_UNREACHABLE after `ms`; INTERRUPTED.
+ */
 function connected(
   peer: PeerId,
   ms: number,

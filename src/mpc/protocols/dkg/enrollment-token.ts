@@ -1,12 +1,11 @@
 /**
- * The token that an operator copies to other hosts, so that they join a key that waits for its
- * parties. It names the proposer, its addresses and the terms. It is not secret: only a member can
- * use it, and Noise authenticates members.
+ * The enrollment token. When peer discovery fails, an operator copies it to other hosts so that
+ * they can dial the proposer of a new key and become participants. It contains the proposer's
+ * addresses and the key's parameters, signed by the proposer. It is not secret: only members can
+ * use it, and the Noise handshake authenticates them.
  *
- * ```
- * "bzzz-join1" base32( envelope of DAG-CBOR{v, clusterId, jti, name, suite, threshold, parties,
- *                                           ttlMs, addresses} )
- * ```
+ * The text is `bzzz-join1` followed by the base32 of a signed envelope. The payload is
+ * `tokenSchema` in DAG-CBOR.
  * @module
  */
 import { base32 } from 'multiformats/bases/base32';
@@ -22,36 +21,35 @@ import { JTI_BYTES } from '../../runtime/wire.ts';
 
 const PREFIX = 'bzzz-join1';
 /**
- * The cluster is in the payload, not in the domain, so a token of another cluster is recognised.
+ * The cluster id is in the payload and not in this signature domain, so that a token from another
+ * cluster gets a specific error.
  */
 const DOMAIN = 'bzzz/gathering/1';
 const ADDRESS_BYTES = 256;
-/** Longest text of a token. */
 export const MAX_TOKEN_LENGTH = 6_000;
 
 const tokenSchema = wireObject({
   v: z.literal(1),
   clusterId: field.bytes(32),
-  /** Names the gathering; drawn by its proposer. */
+  /** The random id of the enrollment. */
   jti: field.bytes(JTI_BYTES),
   name: field.text(LIMITS.nameBytes),
   suite: field.text(32),
   threshold: z.int().min(2).max(LIMITS.parties),
   parties: z.int().min(2).max(LIMITS.parties),
-  /** How long the proposer waits, from when it signed this. */
+  /** How long the proposer waits, counted from when it signed the token. */
   ttlMs: z.int().min(1).max(LIMITS.sessionTtlMs),
   addresses: z.array(field.text(ADDRESS_BYTES)).max(LIMITS.invitationAddresses).readonly(),
 });
 
 type TokenPayload = Readonly<z.infer<typeof tokenSchema>>;
 
-/** The content of a token. */
 export interface EnrollmentToken extends Omit<TokenPayload, 'v' | 'clusterId'> {
-  /** The host that signed it, and waits. */
+  /** The host that signed the token and waits for participants. */
   readonly proposer: PeerId;
 }
 
-/** Signs a token. @returns its text. */
+/** Signs a token and returns its text. */
 export function signEnrollmentToken(
   clusterId: ClusterId,
   { addresses, ...token }: Omit<EnrollmentToken, 'proposer'>,
@@ -68,8 +66,9 @@ export function signEnrollmentToken(
 }
 
 /**
- * Reads a pasted token; spaces and line breaks inside are ignored.
- * @throws BAD_MESSAGE: no token, cut off or altered; UNAUTHORISED: of another cluster.
+ * Parses and verifies a pasted token, ignoring whitespace.
+ * @throws BAD_MESSAGE if it is malformed, truncated or altered; UNAUTHORISED if it belongs to
+ * another cluster.
  */
 export function openEnrollmentToken(text: string, clusterId: ClusterId): EnrollmentToken {
   const { signer, payload } = openEnvelope(DOMAIN, unwrap(text));
@@ -93,7 +92,7 @@ function unwrap(text: string): Uint8Array {
     const bytes = base32.baseDecode(body);
     if (toBase32(bytes) === body) return bytes;
   } catch {
-    // The library's message about a letter would not help the operator.
+    // The decoder's error names a character, which would not help the operator.
   }
   throw invalidToken('it is cut off or was altered');
 }

@@ -1,23 +1,21 @@
 /**
- * A key whose parties are still being gathered, because discovery fails. Name, suite, threshold and
- * roles are fixed; the seats are open. Pure; gatherings.ts runs it.
+ * The pure state machine of an enrollment. When peer discovery fails, the proposer of a new key
+ * waits for members to join with a token. The number of participants of each role is fixed in
+ * advance.
  *
- * | open, and       | input                        | then                                        |
- * | --------------- | ---------------------------- | ------------------------------------------- |
- * | role wanted     | a member joins               | it has a seat, or is a spare                |
- * | it has a seat   | it joins again               | as before                                   |
- * | role not wanted | a member joins               | refused: INVALID_COMPOSITION                |
- * | -               | a stranger joins             | refused: NOT_A_MEMBER                       |
- * | -               | enough of each role eligible | complete: seats first, then near members    |
- * | -               | deadline, client gone, drain | ended                                       |
+ * - A member that joins is enrolled if the key needs its role. Joining twice has no effect.
+ * - A member with another role gets INVALID_COMPOSITION, and a non-member gets NOT_A_MEMBER.
+ * - The enrollment completes when enough members of each role are eligible. Enrolled members are
+ *   chosen first.
+ * - It ends without a key at its deadline, when the client disconnects, or at shutdown.
  *
- * The proposal follows once the parties are known, and is checked like every other. A session that
- * grows while it runs would need an agreement on its own members first.
+ * An ordinary key generation follows. Adding participants to a running session would require a
+ * separate agreement on who they are.
  *
- * More members may join than are needed, because one that joined may leave before the others
- * arrive. A joining host connects first, and that alone may complete the gathering; if it became a
- * party, its later request is answered with its seat. All other requests after the end are refused
- * with SESSION_EXPIRED.
+ * More members may enroll than are needed, because one may leave before the others arrive. A
+ * joining host connects before it sends its request, and the connection alone can complete the
+ * enrollment. The request then still succeeds if that host was chosen. Any other late request gets
+ * SESSION_EXPIRED.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -26,16 +24,19 @@ import { BzzzError } from '../../../base/errors.ts';
 import type { Step } from '../../../base/machine-runner.ts';
 import type { Role } from '../../../roster/types.ts';
 
-/** The number of parties of each role. */
+/** The number of participants needed for each role. */
 export type Counts = ReadonlyMap<Role, number>;
 
-/** Members that could be parties now, by role. */
+/** The members that are currently available as participants, by role. */
 export type Eligible = ReadonlyMap<Role, readonly PeerId[]>;
 
 export interface Enrollment {
   readonly phase: 'open' | 'complete' | 'ended';
   readonly byRole: Counts;
-  /** The proposer if it is to be a party, and members that joined; once complete, the parties. */
+  /**
+   * While open: the members that joined, and the proposer if its role is needed. Once complete: the
+   * chosen participants.
+   */
   readonly enrolled: ReadonlyMap<PeerId, Role>;
 }
 
@@ -60,7 +61,6 @@ export const newEnrollment = (byRole: Counts, enrolled: Enrollment['enrolled']):
   enrolled,
 });
 
-/** One step; see the table above. */
 export function stepEnrollment(state: Enrollment, input: EnrollmentInput): EnrollmentStep {
   if (state.phase !== 'open') {
     if (input.type !== 'join') return { state, effects: [] };
@@ -101,7 +101,7 @@ function checkComplete(state: Enrollment, eligible: Eligible): EnrollmentStep {
   return { state: next, effects: [{ type: 'complete', parties: new Set(chosen.keys()) }] };
 }
 
-/** How many parties are needed, and how many are available now. */
+/** Counts the participants that are needed, and how many of them are available. */
 export function countEnrolled(
   byRole: Counts,
   eligible: Eligible,
@@ -114,7 +114,7 @@ export function countEnrolled(
   return { need: sum('need'), have: sum('have') };
 }
 
-/** The token names no gathering, or one that has ended. */
+/** The error for a token whose enrollment is unknown or has ended. */
 export const enrollmentEnded = (): BzzzError =>
   new BzzzError('SESSION_EXPIRED', 'nobody is gathered for this key any more', {
     hint: 'see `bzzz key ls`; whoever asks for the key again gets a new token',

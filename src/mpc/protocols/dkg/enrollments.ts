@@ -1,9 +1,9 @@
 /**
- * Keys that wait on this node for their parties, because discovery fails. Each has a token to copy
- * to other hosts; hosts that join with it get a seat. The key is created once enough members are
- * connected.
+ * Runs enrollments on the proposer of a new key. When peer discovery fails and too few participants
+ * are connected, the request waits and prints a token. Operators pass the token to other members,
+ * which dial this host and enroll. The key is created as soon as enough of them are connected.
  *
- * All of it is in memory: the wait ends with the client or the daemon, and leaves nothing behind.
+ * Enrollments are kept only in memory, and end when the client disconnects or the daemon stops.
  * @module
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';
@@ -36,22 +36,22 @@ import {
 } from './enrollment.ts';
 import { signEnrollmentToken } from './enrollment-token.ts';
 
-/** Keys that wait at once, and completed ones that are remembered. */
+/** The limit on open enrollments, and on the completed ones that are remembered. */
 const MAX_ENROLLMENTS = 16;
 
-/** A request that may wait for its parties. */
+/** A key request that waits for participants. */
 export interface EnrollmentRequest {
   readonly name: string;
   readonly suite: SuiteName;
   readonly composition: Composition;
   readonly timeoutMs: number;
-  /** Why discovery cannot be trusted now. */
+  /** Why peer discovery is failing. `trouble` is also its name in error details. */
   readonly trouble: string;
-  /** The client's error when nobody joins. */
+  /** The error for the client if too few members enroll. */
   readonly shortage: BzzzError;
 }
 
-/** Makes the key with these parties, in the time that is left. */
+/** Creates the key with participants from `pool`, within the remaining time. */
 type CreateKey<T> = (timeoutMs: number, pool: PartyPool) => Promise<T>;
 
 interface Waiting {
@@ -59,7 +59,7 @@ interface Waiting {
   readonly jti: string;
   readonly request: EnrollmentRequest;
   readonly token: string;
-  /** By the monotonic clock, and by the wall's. */
+  /** The deadline on the monotonic clock. `expiresAt` is the same moment on the wall clock. */
   readonly deadline: number;
   readonly expiresAt: number;
   readonly stop: Cancel[];
@@ -68,7 +68,7 @@ interface Waiting {
   state: Enrollment;
 }
 
-/** Whether the roster has as many members as are asked for, connected or not. */
+/** Whether the roster has enough members of each requested role, connected or not. */
 export function hasMembersFor(
   request: CreateKeyRequest,
   { roster }: Pick<PartyDeps, 'roster'>,
@@ -80,8 +80,8 @@ export function hasMembersFor(
 }
 
 /**
- * Whether a request that found too few parties may wait for them: only while discovery itself
- * fails, and the roster has as many members as are asked for.
+ * Decides whether a failed key request may wait for enrollments. It may only if it lacked
+ * participants, peer discovery is failing, and the roster has enough members.
  */
 export function enrollmentRequest(
   request: CreateKeyRequest,
@@ -103,13 +103,12 @@ type EnrollmentDeps = Pick<
   'direct' | 'reach' | 'pool' | 'roster' | 'signer' | 'random' | 'clock' | 'logger' | 'emit'
 >;
 
-/** The gatherings of this node. */
 export class Enrollments {
   readonly #deps: EnrollmentDeps;
   readonly #clusterId: ClusterId;
-  /** By the token's id. */
+  /** The open enrollments, by token id. */
   readonly #waiting = new Map<string, Waiting>();
-  /** Gatherings that found their parties lately: a party may still ask for its seat. */
+  /** Recently completed enrollments. The join request of a chosen participant may still arrive. */
   readonly #complete = new BoundedMap<string, Enrollment>(MAX_ENROLLMENTS);
 
   constructor(deps: EnrollmentDeps, clusterId: ClusterId) {
@@ -117,12 +116,11 @@ export class Enrollments {
     this.#clusterId = clusterId;
   }
 
-  /** Running timers. */
   get timers(): number {
     return this.#waiting.size;
   }
 
-  /** Answers members that come with a token. */
+  /** Starts serving join requests. */
   start(): void {
     this.#deps.direct.handle(TOPICS.join, async (from, bytes) => {
       const jti = toHex(wire.readJoin(bytes));
@@ -131,7 +129,7 @@ export class Enrollments {
     });
   }
 
-  /** Whether a key of this name waits here. */
+  /** Whether an open enrollment reserves this key name. */
   nameTaken(name: string): boolean {
     return [...this.#waiting.values()].some(({ request }) => request.name === name);
   }
@@ -140,7 +138,7 @@ export class Enrollments {
     return [...this.#waiting.values()].map((waiting) => this.#view(waiting));
   }
 
-  /** Ends them all, because this node stops or takes part in nothing new. */
+  /** Ends all enrollments with DRAINING. */
   drain(): void {
     for (const waiting of this.#waiting.values()) {
       this.#step(waiting, { type: 'end', reason: 'draining' });
@@ -148,10 +146,10 @@ export class Enrollments {
   }
 
   /**
-   * Waits for the parties of a key.
-   * @param make is called at once when they are there, before anything else can take the name.
-   * @throws the shortage at the deadline; INTERRUPTED when the client goes; DRAINING; BUSY when
-   * too many keys wait; what `make` throws.
+   * Opens an enrollment and waits for it to complete.
+   * @param make is called synchronously on completion, so that nothing else can take the key name.
+   * @throws the request's `shortage` at the deadline; INTERRUPTED if the signal aborts; DRAINING;
+   * BUSY if too many enrollments are open; the errors of `make`.
    */
   wait<T>(request: EnrollmentRequest, signal: AbortSignal, make: CreateKey<T>): Promise<T> {
     if (this.#waiting.size >= MAX_ENROLLMENTS) {
@@ -197,14 +195,20 @@ export class Enrollments {
     return waiting;
   }
 
-  /** The proposer is a party if its role is asked for, as its operator expects. */
+  /**
+   * The proposer enrolls itself if the key needs its role, because its operator expects it to hold
+   * a share.
+   */
   #enrollSelf({ byRole }: Composition): ReadonlyMap<PeerId, Role> {
     const { roster, signer } = this.#deps;
     const role = roster().members.get(signer.peerId)?.role;
     return role !== undefined && byRole.has(role) ? new Map([[signer.peerId, role]]) : new Map();
   }
 
-  /** @returns the answer. @throws the joining member's error. */
+  /**
+   * @returns the encoded response.
+   * @throws the error for the joining member.
+   */
   #enroll(waiting: Waiting, from: PeerId): Uint8Array {
     const role = this.#deps.roster().members.get(from)?.role;
     const before = waiting.state;
@@ -221,7 +225,10 @@ export class Enrollments {
     return wire.joinResponse({ need, have });
   }
 
-  /** @throws SESSION_EXPIRED unless it has become a party already. */
+  /**
+   * Handles a join request after the enrollment's end.
+   * @throws SESSION_EXPIRED unless the sender was chosen.
+   */
   #enrollLate(jti: string, from: PeerId): Uint8Array {
     const state = this.#complete.get(jti);
     if (state === undefined) throw enrollmentEnded();
@@ -257,7 +264,7 @@ export class Enrollments {
     return effects;
   }
 
-  /** The name is free from here on, until `complete` takes it in the same turn. */
+  /** Releases the key name. `complete` reserves it again synchronously. */
   #createKey(waiting: Waiting, parties: ReadonlySet<PeerId>): void {
     this.#close(waiting);
     this.#complete.set(waiting.jti, waiting.state);
@@ -280,7 +287,9 @@ export class Enrollments {
     else waiting.fail(new BzzzError('DRAINING', `key ${name} still waited for its parties`));
   }
 
-  /** The shortage as it is now, with the reason why this node waited. */
+  /**
+   * The error for the deadline: the current lack of participants, and why discovery was failing.
+   */
   #shortage({ request: { trouble, shortage, composition, suite } }: Waiting): BzzzError {
     let now = shortage;
     try {

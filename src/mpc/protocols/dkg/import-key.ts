@@ -1,5 +1,7 @@
 /**
- * Imports this node's share of a key that exists elsewhere; see exchange/imports.ts for the rest.
+ * Handles `bzzz key import` on one holder. The operator of each holder imports that holder's share
+ * of a FROST key that was generated elsewhere. The last holder to do so proposes the session that
+ * certifies the key.
  * @module
  */
 import type { KeyId, PeerId } from '../../../base/brands.ts';
@@ -13,10 +15,10 @@ import { isNameTaken, KeygenSession } from './keygen-session.ts';
 import { planImport, planImportConfig } from './plan-key.ts';
 
 /**
- * Imports this node's share. The last of the holders to do so creates the key.
- * @returns the key's id, or the holders that have not imported theirs.
- * @throws what `readPackages` and `planTerms` throw; BAD_REQUEST for a share that is another
- * party's; what `runKeygen` throws.
+ * Imports this host's share, and creates the key if all other holders have imported theirs.
+ * @returns the key's id, or else the holders that have not imported their shares.
+ * @throws the errors of parsing the packages, `planImportConfig` and `runKeygen`; BAD_REQUEST if
+ * the share belongs to another holder.
  */
 export async function importKey(
   request: ImportKeyRequest,
@@ -38,7 +40,8 @@ export async function importKey(
       });
     }
     await imports.checkRetry(config);
-    // This command replaces every earlier attempt. The operator has the files, so nothing is lost.
+    // This import replaces all earlier attempts. Nothing is lost, because the operator has the
+    // files.
     imports.drop(groupKey);
     for (const session of registry.listOf(KeygenSession)) {
       if (!session.imports(groupKey)) continue;

@@ -1,19 +1,13 @@
 /**
- * Imports a key that exists elsewhere. Each holder's operator runs the same command with that
- * holder's own share. The last host finds that all others have theirs, and proposes. From there on
- * it is a key generation without its two rounds: every party stores its share, reads it back, and
- * signs a statement; the key exists once all statements do.
+ * Holds imported shares until their key is certified. To import a FROST key that was generated
+ * elsewhere, the operator of each holder runs the same command with that holder's share. The last
+ * host finds that all others are ready and proposes a key generation without the two DKG rounds:
+ * each participant stores its share, reads it back and attests the key by signing a statement. The
+ * key exists once all have attested.
  *
- * | this node          | input                                | then                             |
- * | ------------------ | ------------------------------------ | -------------------------------- |
- * | -                  | its operator's files and terms       | imported; asks the other parties |
- * | imported           | all others have imported theirs      | proposes                         |
- * | imported           | another party proposes these terms   | takes part                       |
- * | imported           | other terms, or nothing was imported | refuses                          |
- * | imported           | it attests, 1 h, the end             | wipes the share                  |
- *
- * An imported share stays in memory until this node attests. After a restart, or if that session
- * fails, the operator imports it again.
+ * A host joins that session only if its own operator imported the key with exactly the proposed
+ * configuration. The imported share stays in memory until the host attests, for at most one hour.
+ * After a restart or a failed session, the operator must import it again.
  * @module
  */
 import { z } from 'zod';
@@ -35,7 +29,7 @@ const IMPORT_TTL_MS = 3_600_000;
 const MAX_IMPORTS = 64;
 
 interface Imported extends ImportedShare {
-  /** Of the terms. */
+  /** The digest of the key configuration that the operator gave. */
   readonly digest: string;
   readonly stop: Cancel;
 }
@@ -44,13 +38,16 @@ interface ImportDeps extends Pick<PartyDeps, 'direct' | 'clock' | 'signer' | 'lo
   readonly imports: KeyValue;
 }
 
-/** The last attempt that this host attested. It has all holders of earlier ones that are members. */
+/**
+ * The last import session that this host attested for a public key. Its holders include all holders
+ * of earlier attempts that are still members.
+ */
 const rowSchema = z.object({
   sid: field.hash<SessionId>(),
   holders: z.array(field.peerId).max(LIMITS.parties),
 });
 
-/** The shares that operators of this node imported, one for each public key. */
+/** Holds at most one imported share for each public key. */
 export class ImportManager {
   readonly #deps: ImportDeps;
   readonly #imported = new Map<string, Imported>();
@@ -59,12 +56,11 @@ export class ImportManager {
     this.#deps = deps;
   }
 
-  /** Running timers. */
   get timers(): number {
     return this.#imported.size;
   }
 
-  /** Answers parties that ask whether their key was imported here too. */
+  /** Starts responding to peers that ask whether a key has been imported here too. */
   start(): void {
     this.#deps.direct.handle(TOPICS.imports, async (_from, bytes) => {
       const digest = toHex(wire.readImportRequest(bytes));
@@ -72,7 +68,10 @@ export class ImportManager {
     });
   }
 
-  /** Keeps a share, which belongs to the desk from now on. @throws BUSY when too many wait. */
+  /**
+   * Takes ownership of a share, and wipes it when it is dropped.
+   * @throws BUSY if too many imports are waiting.
+   */
   add(config: ImportConfig, { share, public: outcome }: ImportedShare): void {
     const { groupKey } = config.imported;
     this.drop(groupKey);
@@ -84,7 +83,7 @@ export class ImportManager {
     this.#imported.set(toHex(groupKey), { share, public: outcome, digest, stop });
   }
 
-  /** The other parties that have not imported theirs, or that cannot be asked. */
+  /** Returns the other holders that have not imported their shares or cannot be reached. */
   async missing(config: ImportConfig): Promise<readonly PeerId[]> {
     const { direct, signer, logger } = this.#deps;
     const query = wire.importRequest(fromHex(importDigest(config)) ?? new Uint8Array());
@@ -103,7 +102,10 @@ export class ImportManager {
     return others.filter((_, i) => answers[i] === false);
   }
 
-  /** @throws REFUSED_BY_POLICY unless exactly these terms were imported here. */
+  /**
+   * For an import proposal, checks that the operator imported exactly this configuration.
+   * @throws REFUSED_BY_POLICY.
+   */
   check(proposal: KeygenProposal): void {
     if (proposal.imported === undefined || this.#find(proposal) !== undefined) return;
     throw new BzzzError('REFUSED_BY_POLICY', `key ${proposal.name} was not imported here so`, {
@@ -113,7 +115,10 @@ export class ImportManager {
     });
   }
 
-  /** A copy of the share for a session, which wipes it; undefined when nothing was imported. */
+  /**
+   * Returns a copy of the imported share, which the caller must wipe, or undefined if there is
+   * none.
+   */
   shareFor(proposal: KeygenProposal): ImportedShare | undefined {
     const found = this.#find(proposal);
     if (found === undefined) return undefined;
@@ -121,9 +126,10 @@ export class ImportManager {
   }
 
   /**
-   * Drops the share before this node attests. One import allows one statement: a faulty holder could
-   * complete every attempt that has one, and each would be a key with rules of its own.
-   * @throws as {@link check}.
+   * Drops the imported share just before this host attests, so that one import allows only one
+   * attestation. Otherwise a faulty holder could complete several attempts, and each would become a
+   * separate key with its own rules.
+   * @throws the same errors as {@link check}.
    */
   async consume({ sid, proposal }: SignedProposal<KeygenProposal>): Promise<void> {
     this.check(proposal);
@@ -134,15 +140,18 @@ export class ImportManager {
     await this.#deps.imports.put(toHex(groupKey), encode({ sid, holders }), { sync: true });
   }
 
-  /** Once the last attempt has completed, its holders have erased the shares of all earlier ones. */
+  /**
+   * Deletes the record of the last attempt once it has completed. Its holders have then erased the
+   * shares of all earlier attempts.
+   */
   async completed(sid: SessionId, groupKey: Uint8Array): Promise<void> {
     const last = await this.#lastAttempt(groupKey);
     if (last?.sid === sid) await this.#deps.imports.del(toHex(groupKey));
   }
 
   /**
-   * Erases the shares of all attempts but the last. Others can be on the disk only after an upgrade
-   * from version 0.2 or a restore, neither of which has a record of the last attempt.
+   * Erases the pending shares of all import attempts except the recorded one. Such shares exist
+   * only after an upgrade from version 0.2 or a restore from backup, which both lack that record.
    */
   async eraseUnrecorded(shares: Pick<ShareStore, 'pending' | 'dropPending'>): Promise<void> {
     for (const { id, imported } of await shares.pending.list()) {
@@ -158,8 +167,9 @@ export class ImportManager {
   }
 
   /**
-   * A holder of a failed attempt keeps its share until its operator imports the key again.
-   * @throws CONFLICT if these terms leave out such a holder that is still a member.
+   * Checks that a retry includes every holder of the last attempt. Such a holder keeps its pending
+   * share until its operator imports the key again.
+   * @throws CONFLICT if an omitted holder is still a member.
    */
   async checkRetry({ imported, parties }: ImportConfig): Promise<void> {
     const holders = (await this.#lastAttempt(imported.groupKey))?.holders ?? [];
@@ -180,7 +190,7 @@ export class ImportManager {
     for (const one of [...this.#imported.values()]) this.drop(one.public.groupKey);
   }
 
-  /** Wipes the share that waits for this public key, if there is one. */
+  /** Wipes the imported share for this public key, if there is one. */
   drop(groupKey: Uint8Array): void {
     const found = this.#imported.get(toHex(groupKey));
     if (found === undefined) return;
@@ -191,7 +201,8 @@ export class ImportManager {
 
   #find(proposal: KeygenProposal): Imported | undefined {
     const config = importConfigOf(proposal);
-    // The digest omits `ephemeral` and the fields of version 2, which no operator can give.
+    // The digest does not cover `ephemeral` or the fields of version 2, and an import never sets
+    // them.
     if (config === undefined || proposal.v !== 1 || proposal.ephemeral) return undefined;
     const found = this.#imported.get(toHex(config.imported.groupKey));
     return found?.digest === importDigest(config) ? found : undefined;

@@ -1,5 +1,6 @@
 /**
- * A key generation on this node.
+ * The DKG session that creates or imports a key. When the certificate is complete, it adds the key
+ * to the keyring, activates this host's share and publishes the certificate in the DHT.
  * @module
  */
 import { equalBytes } from '../../../base/bytes.ts';
@@ -9,7 +10,6 @@ import type { DkgContext } from './context.ts';
 import { importDealing } from './machine/index.ts';
 import { DkgSession } from './session.ts';
 
-/** One running key generation. */
 export class KeygenSession extends DkgSession<KeygenProposal> {
   constructor(
     context: DkgContext,
@@ -33,7 +33,7 @@ export class KeygenSession extends DkgSession<KeygenProposal> {
     });
   }
 
-  /** Whether this session imports the public key. */
+  /** Whether this session imports the given public key. */
   imports(groupKey: Uint8Array): boolean {
     const { imported } = this.signed.proposal;
     return imported !== undefined && equalBytes(imported.groupKey, groupKey);

@@ -1,5 +1,5 @@
 /**
- * Plans proposals for a key that exists: its next epoch, or the repair of a lost share.
+ * Builds the proposal for a refresh or reshare, which moves an existing key to its next epoch.
  * @module
  */
 
@@ -25,9 +25,10 @@ import type { ReshareProposal } from '../../types.ts';
 import { planReshare } from './machine/reshare-plan.ts';
 
 /**
- * Checks a request for new shares, and chooses the parties and dealers.
- * @param without `unfit` must not deal; `away` count as not connected.
- * @throws what `checkParticipants` and `planReshare` throw; BAD_REQUEST for a time-out.
+ * Validates the request, and chooses the new holders and the dealers.
+ * @param without the peers that must not deal, and those to treat as offline.
+ * @throws the errors of `checkParticipants` and `planReshare`; INSUFFICIENT_PARTIES if a new holder
+ * is not connected; BAD_REQUEST for an invalid timeout.
  */
 export function planChange(
   request: ChangeKeyRequest,

@@ -1,5 +1,6 @@
 /**
- * Plans proposals for keys that are new on this cluster: created here, or imported.
+ * Validates requests to create or import a key, and builds their `keygen` proposals. Nothing here
+ * sends or stores anything.
  * @module
  */
 
@@ -32,8 +33,8 @@ import { suiteOf } from '../../suites/index.ts';
 import type { KeygenProposal, Party } from '../../types.ts';
 
 /**
- * Checks a request for a new key and chooses its parties.
- * @param nameTaken whether a key or a live session has the name.
+ * Validates a request for a new key and chooses its participants.
+ * @param nameTaken whether a key or an unfinished session already has the name.
  * @throws BAD_REQUEST, UNSUPPORTED_SUITE, INVALID_COMPOSITION, INVALID_THRESHOLD, NOT_SUPPORTED,
  * CONFLICT, NOT_A_MEMBER, INSUFFICIENT_PERSISTENT_PARTIES.
  */
@@ -91,8 +92,9 @@ export function planKey(
 }
 
 /**
- * The terms of an imported key.
- * @throws BAD_REQUEST; CONFLICT for a name in use; NOT_A_MEMBER.
+ * Validates an import request and returns the key configuration, which must be equal on all
+ * holders.
+ * @throws BAD_REQUEST; CONFLICT if the name is in use; NOT_A_MEMBER.
  */
 export function planImportConfig(
   request: ImportKeyRequest,
@@ -112,7 +114,7 @@ export function planImportConfig(
     );
   }
   for (const peer of parties) checkMember('participant', peer, membership(roster));
-  // Terms of imported keys are proposed in the form of the first release.
+  // An import always uses a version 1 proposal, which cannot allow messages above 1 MiB.
   const limits = checkLimits(request.limits, LIMITS.signMessageBytes);
   const participants = parties.map(
     (peerId, i): Party => ({ peerId, index: i + 1, role: 'persistent' }),
@@ -130,7 +132,7 @@ export function planImportConfig(
   };
 }
 
-/** The proposal for a key that every party's operator has imported. */
+/** Builds the proposal for a key whose shares have been imported on all holders. */
 export function planImport(
   { parties, ...config }: ImportConfig,
   timeoutMs: number | undefined,

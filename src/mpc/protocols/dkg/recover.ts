@@ -1,6 +1,10 @@
 /**
- * Resumes sessions that end in a certificate from the disk, after a restart or when a peer
- * inquires. A party that may have attested never refuses afterwards.
+ * Crash recovery for DKG sessions. It resumes a session from disk at startup, or when a peer
+ * inquires about it.
+ *
+ * A participant attests by signing the session's outcome, and the certificate consists of all
+ * attestations. A host that may have attested must therefore never refuse the session afterwards:
+ * the certificate could already exist elsewhere.
  * @module
  */
 import type { SessionId } from '../../../base/brands.ts';
@@ -43,11 +47,11 @@ export function resumeDkgSession(
 }
 
 /**
- * Collects the input of `resumeKeygen`.
- * @returns undefined when there is nothing to resume: the key has passed the epoch in question; or
- * the pending share cannot be read, so the party, which may have attested and must not refuse,
- * stays silent until an operator has looked; or this node had no part in the session and refuses no
- * more made-up sessions of its proposer.
+ * Reads the stored state from which the machine resumes. Returns undefined, so that this host stays
+ * silent, in these cases:
+ * - This host lacks the epoch that the session changes, or the key has already moved past it.
+ * - The pending share is unreadable. The host may have attested, so it must not refuse.
+ * - This host never joined the session, and {@link mayRefuse} is false.
  */
 async function readPersisted(
   signed: SignedProposal<DkgProposal>,
@@ -97,8 +101,8 @@ async function readPersisted(
 }
 
 /**
- * Whether this node refuses a session that it does not know. Each refusal stays on the disk.
- * Silence only delays the proposer's own sessions.
+ * Whether this host may refuse a session that it never joined. Each refusal stays on disk, so their
+ * number is limited per proposer. Staying silent delays only that proposer's own sessions.
  */
 function mayRefuse(proposal: DkgProposal, { deps, registry }: DkgContext): boolean {
   try {
@@ -111,7 +115,7 @@ function mayRefuse(proposal: DkgProposal, { deps, registry }: DkgContext): boole
   return deps.sessions.refusals.hasQuota(proposal.proposer);
 }
 
-/** The machine that continues from the result of {@link readPersisted}. */
+/** Constructs the session into which the result of {@link readPersisted} is loaded. */
 function restoredSession(
   signed: SignedProposal<DkgProposal>,
   context: DkgContext,
@@ -124,7 +128,9 @@ function restoredSession(
   return new ReshareSession(context, signed, undefined, { key: entry.key, hash: entry.linkHash });
 }
 
-/** The next epoch is certified, by this session or another: settles what the session left. */
+/**
+ * Cleans up after a session whose target epoch is already certified, by it or by another session.
+ */
 async function finishSuperseded(sid: SessionId, context: DkgContext): Promise<void> {
   const { keyring, sessions } = context.deps;
   const entry = keyring.bySession(sid);
@@ -138,14 +144,19 @@ async function finishSuperseded(sid: SessionId, context: DkgContext): Promise<vo
   else context.registry.reports.add(sid, 'completed', { keyId: entry.key.keyId });
 }
 
-/** Whether the disk has a share or a consent of a session, so its statement may have been sent. */
+/**
+ * Whether this host may have attested: it has stored a pending share or a consent for the session.
+ */
 export async function hasAttested(sid: SessionId, { deps }: DkgContext): Promise<boolean> {
   const { keystore, sessions } = deps;
   if ((await sessions.consent(sid)) !== undefined) return true;
   return keystore.hasPending(sid);
 }
 
-/** @throws SHARE_CORRUPT, BAD_MESSAGE. */
+/**
+ * Reads the stored attestation, and verifies the pending share against it.
+ * @throws SHARE_CORRUPT, BAD_MESSAGE.
+ */
 async function attested(
   { sid, proposal }: SignedProposal<DkgProposal>,
   { deps: { keystore, sessions, suites } }: DkgContext,
@@ -163,7 +174,10 @@ async function attested(
   }
 }
 
-/** Resumes every such session that was running, or left a share without a certificate. */
+/**
+ * At startup, resumes every DKG session that was running or that left a share without a
+ * certificate.
+ */
 export async function recoverSessions(context: DkgContext): Promise<void> {
   const { deps, shares } = context;
   const { sessions, keystore, keyring, logger } = deps;
@@ -172,7 +186,8 @@ export async function recoverSessions(context: DkgContext): Promise<void> {
     if (isDkg(signed) && participating && !isTerminal(view.state))
       await resumeDkgSession(signed, context);
   }
-  // The share of a rival link in the current epoch stays on disk, but waits for nothing.
+  // If a rival session won the current epoch, the losing share stays on disk but awaits no
+  // certificate.
   const rivals = (await shares.pending.list())
     .filter(({ keyId, epoch }) => keyring.byId(keyId)?.key.epoch === epoch)
     .map(({ id }) => id);
@@ -180,7 +195,7 @@ export async function recoverSessions(context: DkgContext): Promise<void> {
   for (const sid of [...awaited, ...(await sessions.consents())]) {
     const signed = sessions.get(sid)?.signed;
     if (signed !== undefined && isDkg(signed)) await resumeDkgSession(signed, context);
-    // Kept, because the certificate may still arrive, or an inquiry that contains the proposal.
+    // Keep the share. The certificate may still arrive, or an inquiry that contains the proposal.
     else if (!sessions.refusals.has(sid))
       logger.error(
         {

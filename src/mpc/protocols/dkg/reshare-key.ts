@@ -1,6 +1,7 @@
 /**
- * Gives a key new shares as the proposer: refresh and reshare. If a dealer is proven to have
- * cheated, or has lost its share, the others try again without its dealing.
+ * The proposer's side of a refresh (new shares for the same holders) and of a reshare (other
+ * holders or another threshold). If a dealer is proven to have cheated or has lost its share, the
+ * session is retried without that dealer.
  * @module
  */
 import type { KeyId, PeerId } from '../../../base/brands.ts';
@@ -30,7 +31,7 @@ import { planChange } from './plan-change.ts';
 import { ReshareSession, requireUnlocked } from './reshare-session.ts';
 import { openDkgSession } from './session.ts';
 
-/** The first attempt, and one more for each of two holders that cannot or must not deal. */
+/** Allows for two retries, each of which excludes more holders. */
 const ATTEMPTS = 3;
 
 /**
@@ -56,7 +57,7 @@ export async function changeKey(
     threshold === entry.key.threshold &&
     (participants === undefined ||
       samePeers(participants as readonly PeerId[], peersOf(entry.key.parties)));
-  // The same command again, after its change took effect without the client.
+  // The client is repeating a reshare that completed after it stopped waiting. Do not refresh.
   if (same && participants && changes.ended.takeAbandoned(entry.key, entry.key)) return entry;
   if (same) return reshareWithRetries(request, signal, context);
   const { signed } = await plan(ordered, new Set(), new Set(), signal, context);
@@ -69,8 +70,8 @@ export async function changeKey(
 }
 
 /**
- * Orders the participants, so that equal requests are one change: holders keep their places, others
- * follow.
+ * Puts the participants in a canonical order, so that equal requests produce the same change.
+ * Current holders come first, in index order.
  */
 function inOrder(
   requested: readonly string[] | undefined,
@@ -85,7 +86,10 @@ function inOrder(
 const peersOf = (parties: readonly Party[]): readonly PeerId[] =>
   parties.map(({ peerId }) => peerId);
 
-/** Deals the shares of agreed terms. @throws as {@link changeKey}. */
+/**
+ * Runs the reshare that operators have consented to.
+ * @throws the same errors as {@link changeKey}.
+ */
 export async function runAgreedReshare(
   keyId: KeyId,
   { threshold, parties }: KeyConfig,
@@ -125,13 +129,13 @@ async function reshareWithRetries(
   }
 }
 
-/** The holder that was to deal and has no share. */
+/** Returns the dealer that refused because it has no share, if that was the error. */
 const dealerWithoutShare = ({ code, details }: BzzzError): readonly PeerId[] =>
   code === 'NOT_FOUND' && details?.party !== undefined ? [details.party as PeerId] : [];
 
 /**
- * The departing holders that refused, cheated or stayed silent. The next attempt leaves them out
- * like offline ones, so that no holder can block its own removal.
+ * Returns the departing holders that refused, cheated or did not respond. The next attempt treats
+ * them as offline, so that no holder can block its own removal.
  */
 function obstructors(
   { failure, error }: Extract<End, { readonly failure: Failure }>,
@@ -181,7 +185,7 @@ async function attemptChange(
   throw changedDuringReshare(key);
 }
 
-/** Plans a change and checks it completely, before anything is sent. */
+/** Builds and validates the proposal without sending anything. */
 async function plan(
   request: ChangeKeyRequest,
   excludedDealers: ReadonlySet<PeerId>,
@@ -197,7 +201,8 @@ async function plan(
   const { entry, ...planned } = await planWithRetry(planNow, () => true, deps, signal);
   const { proposal } = planned.signed;
   checkCommon(proposal, registry.policy);
-  // Holders check the consents themselves; here the operators may only just have been asked.
+  // Skip the consent check: operators may not have decided yet, and each holder verifies consents
+  // itself.
   checkReshare(proposal, entry, deps.roster(), true);
   checkReshareFits(entry, planned.signed);
   return { ...planned, entry };

@@ -1,5 +1,7 @@
 /**
- * A refresh or a reshare on this node. The old share stays until the new epoch is certified.
+ * The DKG session for a refresh or reshare. This host keeps its old share until the new epoch is
+ * certified. The session's certificate is called a link, because it extends the key's chain of
+ * certificates. Two links for one epoch are rivals, and the keyring chooses between them.
  * @module
  */
 
@@ -17,12 +19,14 @@ import { type OldEpoch, reshareDealing } from './machine/reshare-dealing.ts';
 import { isRefresh } from './machine/reshare-rules.ts';
 import { DkgSession } from './session.ts';
 
-/** One running refresh or reshare. */
 export class ReshareSession extends DkgSession<ReshareProposal> {
   readonly #old: OldEpoch;
   readonly #agreement: Agreement;
 
-  /** @param old its share is wiped when it was dealt, and at the latest when the session closes. */
+  /**
+   * @param old the session wipes its share when it ends or closes, unless dealing has wiped it
+   * already.
+   */
   constructor(
     context: DkgContext,
     signed: SignedProposal<ReshareProposal>,
@@ -46,13 +50,13 @@ export class ReshareSession extends DkgSession<ReshareProposal> {
     super.start();
   }
 
-  /** The key has a new state. A session for an epoch that the key has reached is over. */
+  /** Ends the session if the key has already reached the epoch that the session was to create. */
   override onKeyChanged(entry: KeyEntry): void {
     super.onKeyChanged(entry);
     const { key, state } = entry;
     const { keyId, keyEpoch } = this.signed.proposal;
     if (key.keyId !== keyId || key.epoch <= keyEpoch || key.sid === this.sid) return;
-    // Peers may have only a later certificate by now, which contains this session's link.
+    // The key may be several epochs ahead, with this session's link in its history.
     const own = state.links.find(({ signed }) => signed.sid === this.sid);
     if (own === undefined) {
       this.abandon({ code: 'STALE_EPOCH', message: 'another change of the key was certified' });
@@ -72,8 +76,8 @@ export class ReshareSession extends DkgSession<ReshareProposal> {
 }
 
 /**
- * Offers the link of a session to the key ring, with the change that its holders need. Being a
- * participant earns it no exemption: it is evidence like any other certificate.
+ * Adds a session's link to the keyring, together with the change that operators consented to. The
+ * keyring validates it like any other certificate, even though this host took part.
  * @throws BAD_MESSAGE, TOO_LARGE, DISK_FAILED.
  */
 export async function offerLink(
@@ -85,7 +89,10 @@ export async function offerLink(
   return (await keyring.addEpoch(proposal.keyId, link, agreed)).entry;
 }
 
-/** Stores the new state, then switches the share. The next start repairs a crash in between. */
+/**
+ * Stores the new epoch and then activates the new share. After a crash between the two steps, the
+ * next start completes the second.
+ */
 async function storeCertificate(
   context: DkgContext,
   { sid, proposal }: SignedProposal<ReshareProposal>,
@@ -98,7 +105,8 @@ async function storeCertificate(
   await context.deps.sessions.dropConsent(sid);
   await pruneRefusals(context.deps);
   if (keyring.bySession(sid) === undefined) {
-    // A rival link ranks higher, or the change is missing here. The other participants may have it.
+    // A rival link won, or this host lacks the operators' consents. Other participants may have
+    // them.
     logger.info({ sessionId: sid, keyId, name }, 'the new shares of a key are not in force here');
     for (const peer of dkgPeers(proposal)) {
       if (peer !== context.self) context.background('learn keys', context.certificates.pull(peer));
@@ -112,8 +120,8 @@ async function storeCertificate(
 }
 
 /**
- * Drops refusals of sessions whose shares are erased. They stay until then because their number is
- * limited for each proposer, and that also limits the shares that its failed sessions leave.
+ * Deletes the stored refusals of sessions whose shares have been erased. Refusals are kept until
+ * then because their per-proposer limit also bounds the shares that failed sessions leave on disk.
  */
 export const pruneRefusals = ({
   keyring,
@@ -122,16 +130,17 @@ export const pruneRefusals = ({
   sessions.refusals.pruneSuperseded((keyId) => (keyring.byId(keyId)?.key.epoch ?? 0) - 1);
 
 /**
- * One session per epoch at a time. A participant that has attested joins no other session, because
- * the first link could still be completed. There are two exceptions:
+ * Allows only one session at a time to change an epoch. A participant that has attested joins no
+ * other session, because the first one could still be certified. There are two exceptions:
  *
- * - A participant of the first session has left the roster, so its statement may never come. Every
- *   other participant must take part again; one that has the first link refuses.
- * - Operators agreed to a reshare, and the first session is a refresh, has timed out, is retried
- *   with fewer participants, or has a proposer that will be no holder while this one's will.
- *   Otherwise a holder could block its own removal. All participants need the tag `keys/3`, because
- *   older hosts erase the shares of a rival link.
- * @throws CONFLICT while another session of the same epoch is open.
+ * - A participant of the first session has left the roster, so its attestation may never come. All
+ *   other participants must then be in the new session, where any that has the first link refuses.
+ * - The new session is a reshare that operators consented to. It overrides a refresh, a session
+ *   that has timed out, its own earlier attempt with more participants, and a session whose
+ *   proposer will not be a holder if its own proposer will. Otherwise a holder could block its own
+ *   removal. All participants need the feature tag `keys/3`, because older hosts erase the shares
+ *   of a rival link.
+ * @throws CONFLICT while another session holds the epoch.
  */
 export function requireUnlocked(wanted: ReshareProposal, { deps, registry }: DkgContext): void {
   const { roster, tags, keyring } = deps;

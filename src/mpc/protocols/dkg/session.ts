@@ -1,7 +1,10 @@
 /**
- * A session that ends in a certificate, on this node: runs the machine of `keygen/` on real ports.
- * keygen-session.ts and reshare-session.ts store the certificate. No statement leaves before the
- * share was written and read back.
+ * The base class of key generation and reshare sessions. It runs the DKG state machine and performs
+ * its disk writes.
+ *
+ * Each participant attests the outcome by signing a statement, and all statements together form the
+ * key's certificate. A participant sends its statement only after it has written its share to disk
+ * and read it back. The share is pending until the certificate arrives.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -42,15 +45,18 @@ const MESSAGE_TTL_MS = 60_000;
 
 type Store = Extract<KeygenEffect, { readonly type: 'store' }>;
 
-/** The difference between the kinds of session. */
+/** The parts in which key generation, import and reshare differ. */
 export interface DkgVariant {
   /** The epoch of the new shares. */
   readonly epoch: number;
-  /** Undefined for a new key. */
+  /** How shares are dealt. Undefined for an ordinary key generation. */
   readonly dealing: ((deps: DealingDeps) => Dealing) | undefined;
-  /** The last check before this party attests. @throws the reason to refuse instead. */
+  /**
+   * The last check before this host attests.
+   * @throws the reason to refuse instead.
+   */
   beforeAttesting?(): Promise<void>;
-  /** Makes the certificate durable, and the share that it certifies active. */
+  /** Stores the certificate and activates the new share. */
   certified(certificate: Uint8Array, key: KeyInfo): Promise<void>;
 }
 
@@ -62,14 +68,16 @@ type DkgTypes<P extends DkgProposal> = MachineTypesOf<
   KeygenOutcome
 >;
 
-/** One running session. */
 export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes<P>> {
   readonly messageTtlMs = MESSAGE_TTL_MS;
   readonly #variant: DkgVariant;
   readonly #deps: KeygenDeps;
   #pending = false;
   #isAbandoned = false;
-  /** Whether this run has begun to store a share or a consent. */
+  /**
+   * Whether this instance has started to write a share or a consent. A consent is the stored
+   * attestation of a participant that keeps no share on disk.
+   */
   #hasWritten = false;
   #attestation: Attestation | undefined;
 
@@ -95,12 +103,15 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
     return this.#pending;
   }
 
-  /** What this party attested, while the certificate is awaited. */
+  /** This host's attestation, while it waits for the certificate. */
   get attestation(): Attestation | undefined {
     return this.#attestation;
   }
 
-  /** Takes the session up again as the disk has it. @throws BAD_MESSAGE for damaged bytes. */
+  /**
+   * Continues from stored state instead of starting.
+   * @throws BAD_MESSAGE if that state is corrupt.
+   */
   resume(persisted: PersistedKeygen): void {
     const step = resumeKeygen(persisted, this.#deps);
     this.#attestation = persisted.attestation;
@@ -121,19 +132,18 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
     if (this.signed.proposal.proposer === this.context.self) sendCancel(this, reason, this.context);
   }
 
-  /** A certificate that arrived in another way. */
+  /** Delivers a certificate that arrived outside the session, such as by key synchronization. */
   certify(certificate: Uint8Array): void {
     this.feed({ type: 'certificate', certificate });
   }
 
-  /** A stream to a peer opened. */
   onConnected(peer: PeerId): void {
     this.feed({ type: 'connected', peer });
   }
 
   /**
-   * Stops waiting for the certificate. An attested share stays on disk: if the link exists
-   * somewhere, it may still come into force.
+   * Stops waiting for the certificate. An attested share stays on disk, because the certificate may
+   * exist elsewhere and still take effect.
    */
   abandon(error: ErrorShape): void {
     const waits = !this.ended || this.#pending;
@@ -153,7 +163,7 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
       case 'store':
         return this.#store(effect);
       case 'clearance':
-        // Not awaited: the deadline and cancellations must not wait for a silent peer.
+        // Not awaited, so that an unresponsive peer cannot delay the deadline or a cancellation.
         void this.#clear();
         return undefined;
       case 'wipe':
@@ -161,7 +171,7 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
         return this.#wipePending();
       case 'done':
         this.#pending = effect.pending;
-        // A share that is kept without waiting for a certificate is not shown as a pending key.
+        // The share may stay on disk, but the key is no longer listed as pending.
         if (!effect.pending) this.#attestation = undefined;
         this.finish(effect.outcome);
         return undefined;
@@ -182,7 +192,9 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
     }
   }
 
-  /** Never erases what an earlier run stored, because that run may have sent its statement. */
+  /**
+   * Erases only what this instance wrote. Before a restart, the host may have sent its statement.
+   */
   async #wipePending(): Promise<undefined> {
     if (!this.#hasWritten) return;
     await this.context.shares.dropPending(this.sid);
@@ -195,7 +207,8 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
     this.#hasWritten ||= isAttesting;
     try {
       await this.#write(effect);
-      // Abandoned during the write: no statement will leave, so no link can need this share.
+      // If the session was abandoned during the write, no statement is sent and no certificate can
+      // need the share.
       if (isAttesting && this.#isAbandoned) await this.#wipePending();
       return { type: 'stored', name };
     } catch (thrown) {
@@ -228,7 +241,9 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
     }
   }
 
-  /** Stores the promise never to start this session a second time. */
+  /**
+   * Records durably that this host has joined, so that it never starts this session a second time.
+   */
   async #storeAccepted(): Promise<void> {
     const options = { participating: true, sync: true };
     await this.context.deps.sessions.register(
@@ -245,8 +260,7 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
     const { suite } = this.#deps;
     const proposal: DkgProposal = this.signed.proposal;
     if (isInMemoryOnly(proposal.parties.find(({ peerId }) => peerId === this.context.self)?.role)) {
-      // The share stays in memory, but the fact that this party attested must outlive the process
-      // (K4).
+      // This role keeps its share only in memory, but the attestation must survive a restart (K4).
       const imported = proposal.kind === 'keygen' ? proposal.imported?.groupKey : undefined;
       const held = this.context.shares.memory.putPending(this.sid, share, imported);
       checkPending(suite, held, attestation);
@@ -295,7 +309,8 @@ export async function openDkgSession<S extends ActiveSession>(
   session: S,
   { self, registry }: DkgContext,
 ): Promise<S> {
-  // A participant takes part once its machine has stored `accepted`. Any other proposer does now.
+  // A participant counts as participating once its machine has stored `accepted`. A proposer that
+  // holds no share counts from now.
   const participating = !session.parties.includes(self);
   await registry.open(session, session.parties.length, { participating, sync: false });
   return session;

@@ -1,5 +1,6 @@
 /**
- * Checks proposals to repair a lost share. The share goes only to the party that lost it.
+ * Admission checks for share repair, in which other holders (the helpers) rebuild a share that one
+ * holder has lost. Only that holder receives the rebuilt share.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -25,9 +26,10 @@ import type { RepairStart } from './machine/types.ts';
 import { repairParticipants } from './session.ts';
 
 /**
- * The checks of every member. Any holder or requester may ask, because the share goes only to the
- * party that the certificate names.
- * @throws STALE_EPOCH, NOT_FOUND; REFUSED_BY_POLICY; BAD_MESSAGE; CONFLICT when the share is here.
+ * The checks that the proposer and every participant run. Any holder or requester of the key may
+ * propose a repair, because the share goes only to the holder that the key's certificate names.
+ * @throws STALE_EPOCH, NOT_FOUND, REFUSED_BY_POLICY, BAD_MESSAGE; CONFLICT if the share to be
+ * rebuilt is this host's and is intact.
  */
 export async function checkRepair(
   proposal: RepairProposal,
@@ -75,7 +77,8 @@ async function openIntactShare(
   shares: ShareStore,
 ): ReturnType<ShareStore['open']> {
   try {
-    // The share in memory does not prove that the one on the disk is intact.
+    // Read the share from disk again. A copy in memory does not prove that the stored one is
+    // intact.
     await shares.update(entry);
     return await shares.open(entry.key);
   } catch (error) {
@@ -85,7 +88,7 @@ async function openIntactShare(
   }
 }
 
-/** The start of the session, for a helper or for the party that lost its share. */
+/** Builds the machine's initial input. For a helper, this includes its own share. */
 export async function repairStart(
   signed: SignedProposal<RepairProposal>,
   key: KeyInfo,
@@ -93,22 +96,25 @@ export async function repairStart(
 ): Promise<RepairStart> {
   const index = key.parties.find(({ peerId }) => peerId === self)?.index ?? 0;
   if (!signed.proposal.helpers.includes(index)) return { signed, key };
-  // A host with other rules must not get a share, or it would sign by them.
+  // The receiver must have the same key configuration. Otherwise it could sign under outdated
+  // rules.
   const receiver = key.parties.filter((party) => party.index === signed.proposal.lost);
   await states.requireAgreement(
     key.keyId,
     receiver.map(({ peerId }) => peerId),
     signed.proposal.ttlMs,
   );
-  // An old announcement can be replayed, so trust it only where mixed links reveal nothing.
+  // Version 0.1 helpers cannot check that all helpers use the same set of shares. An old
+  // announcement can be replayed to claim that version, so it is trusted only at threshold 2, where
+  // mixing sets reveals nothing.
   const announced = key.threshold === 2 ? deps.pool.list().map(({ peerId }) => peerId) : [];
   const oldHelpers = announced.filter((peer) => !deps.tags.supports(peer, 'wire/2'));
   return { signed, key, share: await openOwnShare(key, { shares, self }), oldHelpers };
 }
 
 /**
- * Checks a proposal for a repair, as a helper or as the party that lost its share.
- * @throws what `checkRepair`, `ownShare` and `openToken` throw.
+ * Checks a peer's repair proposal, on a helper or on the holder that lost its share.
+ * @throws the errors of `checkRepair`, `openOwnShare` and `redeemJoinToken`.
  */
 export async function admitRepair(
   from: PeerId,

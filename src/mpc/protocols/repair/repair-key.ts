@@ -1,5 +1,6 @@
 /**
- * Repairs a lost share, as the proposer.
+ * The proposer's side of share repair (`bzzz key repair`). It chooses a threshold of holders as
+ * helpers, runs a repair session, and retries with other helpers if the session times out.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -30,11 +31,11 @@ import type { RepairSession } from './session.ts';
 import { openRepairSession } from './session.ts';
 
 /**
- * Rebuilds the share of one party by the others, as the proposer. A helper whose death nobody
- * noticed yet holds an attempt up to its end; the next one takes others. All holders are not asked
- * at once, because each would have to give up a masked share for nothing.
- * @throws NOT_FOUND, CONFLICT for the key; what `planRepair` throws; CONFLICT when the share is
- * there; the refusal of a party; SESSION_FAILED, SESSION_EXPIRED, CANCELLED; INTERRUPTED.
+ * Rebuilds one holder's lost share. A helper that has crashed unnoticed stalls an attempt until its
+ * deadline, so the timeout is divided among the attempts. Asking all holders at once would make
+ * each of them disclose a masked share unnecessarily.
+ * @throws NOT_FOUND or CONFLICT for the key name; the errors of `planRepair`; CONFLICT if the share
+ * is not lost; a participant's refusal; SESSION_FAILED, SESSION_EXPIRED, CANCELLED, INTERRUPTED.
  */
 export async function repairKey(
   request: RepairKeyRequest,
@@ -58,9 +59,7 @@ export async function repairKey(
   }
 }
 
-/** Attempts of one request, within its time. */
 const ATTEMPTS = 3;
-/** Ends after which another attempt may succeed. */
 const TRANSIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
   'SESSION_EXPIRED',
   'PEER_UNREACHABLE',
@@ -92,10 +91,10 @@ async function beginRepair(
 }
 
 /**
- * Chooses the helpers among the connected holders: this node first, and last those with which
- * earlier attempts failed. Among the others, it prefers upgraded hosts.
- * @param failures of earlier attempts, by holder.
- * @throws NOT_FOUND when the peer holds no share; INSUFFICIENT_PARTIES.
+ * Chooses the helpers among the connected holders. It prefers this host, then the holders involved
+ * in the fewest failed attempts, and then those with a current version.
+ * @param failures counts the failed attempts for each holder.
+ * @throws NOT_FOUND if the peer is not a holder; INSUFFICIENT_PARTIES.
  */
 function planRepair(
   request: RepairKeyRequest,

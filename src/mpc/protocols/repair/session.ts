@@ -1,5 +1,6 @@
 /**
- * The repair of a share on this node: runs the machine of `repair/` on real ports.
+ * Runs the share repair state machine on this host. On the holder that lost its share, it stores
+ * the rebuilt share and verifies it against the public verifying share in the key's certificate.
  * @module
  */
 import { equalBytes } from '../../../base/bytes.ts';
@@ -15,7 +16,7 @@ import type { KeyInfo, KeyShare, Party, RepairProposal, SessionInput } from '../
 import { createRepair, stepRepair } from './machine/machine.ts';
 import type { RepairEffect, RepairOutcome, RepairStart, RepairState } from './machine/types.ts';
 
-/** The helpers in index order, then the party that lost its share. */
+/** The helpers in index order, followed by the holder that lost its share. */
 export const repairParticipants = (
   { helpers, lost }: RepairProposal,
   key: KeyInfo,
@@ -29,7 +30,6 @@ type Repair = MachineTypesOf<
   RepairOutcome
 >;
 
-/** One running repair. */
 export class RepairSession extends Session<Repair> {
   readonly #start: RepairStart;
 
@@ -79,7 +79,7 @@ export class RepairSession extends Session<Repair> {
     const expected = key.verifyingShares[share.index - 1];
     try {
       await shares.exclusively(keyId, async () => {
-        // The key may have got new shares since, including this node's.
+        // A refresh may have replaced the shares since the session started.
         const now = keyring.byId(keyId);
         if (now !== undefined) checkEpoch(now.key, epoch, key.sid);
         await keystore.restore(keyId, { share, epoch, attached: new Uint8Array() }, (back) => {

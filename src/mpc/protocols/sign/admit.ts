@@ -38,21 +38,24 @@ import { deniedText } from './denied-text.ts';
 import { checkLength, sourcesOf } from './large-messages.ts';
 import type { SigningStart } from './machine/types.ts';
 
-/** The start of a signing session here. Its owner wipes the share. */
+/** A signing request that has passed admission. The caller must wipe the share. */
 export interface AdmittedSigning extends SigningRequest {
-  /** Absent while the operator of this node has not approved. */
+  /** Absent until this host's operator has approved, if the key requires approval. */
   readonly share?: KeyShare;
 }
 
 /**
- * Whether this node's operator is asked. A request through this node's own socket counts as an
- * approval: a node that was taken over could approve it anyway, and the other operators still
- * decide.
+ * Whether this host's operator must approve a request. A request from this host's own client counts
+ * as approved: a compromised host could approve it anyway, and the other operators still decide for
+ * themselves.
  */
 export const wantsApproval = ({ policy }: KeyInfo, proposer: PeerId, self: PeerId): boolean =>
   policy === 'approve' && proposer !== self;
 
-/** Checks that the key is in use and not overdue. @throws what `checkInUse` and `checkAge` throw. */
+/**
+ * Checks that the key is usable and that its shares are not too old.
+ * @throws the errors of `checkInUse` and `checkAge`.
+ */
 export function checkMaySign(
   entry: KeyEntry,
   { deps, options, shares }: Pick<Services, 'deps' | 'options' | 'shares'>,
@@ -62,8 +65,8 @@ export function checkMaySign(
 }
 
 /**
- * What the operator said in an earlier session of the same request.
- * @returns whether that was a yes. @throws REFUSED_BY_POLICY for a no.
+ * Whether the operator approved an earlier session of the same request.
+ * @throws REFUSED_BY_POLICY if the operator denied it.
  */
 function isApproved(proposal: SignProposal, { sessions, clock }: Services['deps']): boolean {
   const decision = sessions.approvals.find(proposal, clock.wallMs());
@@ -74,11 +77,11 @@ function isApproved(proposal: SignProposal, { sessions, clock }: Services['deps'
 }
 
 /**
- * Checks a proposal for a signature and opens this node's share, unless its operator is asked.
- * @param rejoining whether this node took part before a restart, so that it has its seat already.
- * @throws what `checkSigning` and `openToken` throw; NOT_FOUND for an unknown key or a share that
- * is not here; REFUSED_BY_POLICY for a rate or by the policy program; UNAUTHORISED for a sender
- * without a part; SHARE_CORRUPT.
+ * Checks a signing proposal. Opens this host's share unless the operator must approve first.
+ * @param rejoining true if this host joined before a restart and has already used its join token.
+ * @throws the errors of `checkSigning` and `redeemJoinToken`; NOT_FOUND for an unknown key or a
+ * missing share; REFUSED_BY_POLICY by the rate limit or the policy program; UNAUTHORISED if the
+ * sender is not involved in the session; SHARE_CORRUPT.
  */
 export async function admitSigning(
   from: PeerId,
@@ -103,7 +106,8 @@ export async function admitSigning(
   if (!rejoining) redeemJoinToken(signed, body, participant, context);
   const { deps, self, rates } = context;
   if (key.policy === 'approve' && proposal.proposer === self && !rejoining) {
-    // By asking its operator said yes to a session that it remembers, not to one sent again.
+    // A peer replayed this host's own proposal. The implicit approval covers only sessions that
+    // this host has on record.
     throw new BzzzError('REFUSED_BY_POLICY', `an old request of ${self} was sent again`, {
       hint: 'ask anew on that host',
       details: { rule: 'approval' },
@@ -117,9 +121,10 @@ export async function admitSigning(
 }
 
 /**
- * The message of a proposal that has only its pieces. It is here already, unless this node was
- * restarted, or takes the place of another one.
- * @throws BAD_MESSAGE without pieces; what `checkCommon`, `checkRequester` and `fetch` throw.
+ * Returns a message above 1 MiB, for which the proposal has only a block list. It is normally here
+ * already. It must be downloaded after a restart, or if this host replaces another signer.
+ * @throws BAD_MESSAGE if there is no block list; the errors of `checkCommon`, `checkRequester` and
+ * `fetch`.
  */
 function largeMessage(
   from: PeerId,
@@ -131,7 +136,8 @@ function largeMessage(
   if (pieces === undefined) {
     throw new BzzzError('BAD_MESSAGE', `${from} asked for a signature of no message`);
   }
-  // Checked again with the message. Nobody else may have this host fetch anything.
+  // These checks run again later. They run now so that only an authorized requester can cause a
+  // download.
   checkCommon(proposal, registry.policy);
   checkRequester(key, proposal.proposer);
   checkLength(key, pieces.list);
@@ -139,8 +145,8 @@ function largeMessage(
 }
 
 /**
- * Checks a request against the roster and the rules of its key as they are now.
- * @throws NOT_A_MEMBER; what `checkMaySign`, `checkRequester` and `checkMessage` throw.
+ * Checks a request against the current roster and the key's current rules.
+ * @throws NOT_A_MEMBER; the errors of `checkMaySign`, `checkRequester` and `checkMessage`.
  */
 export function checkAllowed(
   start: SigningStart,
@@ -157,10 +163,11 @@ export function checkAllowed(
 }
 
 /**
- * Checks again as a session begins, without an await in between: since the proposal was checked,
- * the rules may have changed, or the operator may have taken a yes back.
- * @returns the start; without the share if the operator has to be asked now.
- * @throws what {@link checkAllowed} throws; REFUSED_BY_POLICY for a no. Then the share is wiped.
+ * Repeats the checks synchronously as the session opens. During admission, the rules may have
+ * changed or the operator may have revoked an approval.
+ * @returns `start`, without the share if approval is now required.
+ * @throws the errors of {@link checkAllowed}; REFUSED_BY_POLICY after a denial. The share is wiped
+ * whenever it is not returned.
  */
 export function checkStart(
   start: SigningStart,

@@ -1,16 +1,17 @@
 /**
- * An operator's decision about a signing session of a key with policy `approve`, for this node
- * alone. `sessions/approvals.ts` keeps the answer for the next session of the same request, which
- * begins with it.
+ * The state of this host's operator's decision about one signing session, for a key with the policy
+ * `approve`. The decision is also stored separately, so that the next session of the same request
+ * starts with it.
  *
- * | state    | approve  | deny     | the session ends |
- * | -------- | -------- | -------- | ---------------- |
- * | waiting  | approved | denied   | over             |
- * | approved | CONFLICT | denied   | approved         |
- * | denied   | CONFLICT | CONFLICT | denied           |
- * | over     | CONFLICT | CONFLICT | over             |
+ * | State    | On approve | On deny  | When the session ends |
+ * | -------- | ---------- | -------- | --------------------- |
+ * | waiting  | approved   | denied   | over                  |
+ * | approved | CONFLICT   | denied   | approved              |
+ * | denied   | CONFLICT   | CONFLICT | denied                |
+ * | over     | CONFLICT   | CONFLICT | over                  |
  *
- * A yes can be taken back until the session ends; a share that has left stays where it is.
+ * An approval can be revoked until the session ends, but a signature share that was already sent
+ * cannot be recalled.
  * @module
  */
 import { toHex } from '../../../base/bytes.ts';
@@ -19,7 +20,6 @@ import type { ApprovalView } from '../../api/responses.ts';
 import type { SigningRequest } from '../../policy/request.ts';
 import type { SignedProposal, SignProposal } from '../../types.ts';
 
-/** One question to the operator of this node. */
 export class Approval {
   readonly #requested: Omit<ApprovalView, 'state' | 'reason'>;
   readonly #changed: (document: ApprovalView) => void;
@@ -28,8 +28,8 @@ export class Approval {
   #ended = false;
 
   /**
-   * @param isApproved whether the operator said yes in an earlier session of the request.
-   * @param changed is called with every state but the first.
+   * @param isApproved whether the operator approved an earlier session of the request.
+   * @param changed is called on every change of state, but not for the initial state.
    */
   constructor(
     { proposal }: SignedProposal<SignProposal>,
@@ -55,7 +55,6 @@ export class Approval {
     return { state: this.#state, ...this.#requested, ...(reason === undefined ? {} : { reason }) };
   }
 
-  /** Whether an answer still counts. */
   get waits(): boolean {
     return this.#state === 'waiting';
   }
@@ -73,7 +72,7 @@ export class Approval {
     this.#set('denied');
   }
 
-  /** The session has ended, with or without an answer. */
+  /** Called when the session ends, with or without a decision. */
   end(): void {
     this.#ended = true;
     if (this.waits) this.#set('over');

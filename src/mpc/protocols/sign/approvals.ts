@@ -112,7 +112,7 @@ export class Approvals {
         ? requestTagOf(other) === requestTagOf(proposal)
         : approval?.state === 'approved',
     );
-    // A no can be said again: it may not have reached the disk.
+    // A denial may be repeated, because the first one may not have reached the disk.
     if (running.length === 0 && this.decision(signed) === undefined) return undefined;
     for (const session of running) session.deny(reason);
     const last = running.at(-1)?.signed ?? signed;

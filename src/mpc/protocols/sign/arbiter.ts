@@ -1,5 +1,7 @@
 /**
- * Runs the arbiter of sessions for one request (signing/arbiter.ts) on a real clock.
+ * Runs the pure arbiter (`machine/arbiter.ts`) with real timers. When several sessions serve the
+ * same signing request, the arbiter lets one proceed and makes the others yield, so that the
+ * request gets only one signature.
  * @module
  */
 import type { PeerId, RequestId, SessionId } from '../../../base/brands.ts';
@@ -12,14 +14,13 @@ import {
   stepArbiter,
 } from './machine/arbiter.ts';
 
-/** Decides for all requests of this node which of their sessions works. */
 export class Arbitration {
   readonly #clock: Clock;
   readonly #rule: (ruling: ArbiterDecision) => void;
   readonly #rechecks = new Map<RequestId, Cancel>();
   #state = NO_SESSIONS;
 
-  /** @param rule makes a session stand back, or go on. */
+  /** @param rule applies a decision: it makes a session yield or resume. */
   constructor(clock: Clock, rule: (ruling: ArbiterDecision) => void) {
     this.#clock = clock;
     this.#rule = rule;
@@ -29,13 +30,15 @@ export class Arbitration {
     return this.#rechecks.size;
   }
 
-  /** An event of a session. Sessions that asked for a fresh signature are left out. */
+  /**
+   * Reports an event of a session. Sessions for a fresh signature never compete, and are ignored.
+   */
   step(event: ArbiterEvent, { sid, proposal }: SignedProposal<SignProposal>): void {
     const { fresh, requestId, keyEpoch } = proposal;
     if (!fresh) this.#step(event, requestId, sid, keyEpoch);
   }
 
-  /** A peer cannot be reached: shares that it has as a driver no longer bind this node. */
+  /** Ends the leases that a disconnected coordinator got with this host's signature shares. */
   onDisconnected(coordinator: PeerId): void {
     for (const [requestId, [first]] of this.#state) {
       if (first !== undefined) this.#step({ type: 'gone', coordinator }, requestId, first.sid);

@@ -1,13 +1,11 @@
 /**
- * Measures from the events of signing sessions how long attempts take on this node's keys.
+ * Measures how long signing attempts take for each key, so that timeouts adapt to the network and
+ * the load.
  *
- * | event      | of                              | measured                                      |
- * | ---------- | ------------------------------- | --------------------------------------------- |
- * | `package`  | any attempt                     | it begins                                     |
- * | `gathered` | an attempt whose shares are here | its time, also when another was begun since  |
- * | `result`   | the one attempt of another node | its time, when its own driver gave the result |
- *
- * If another node made several attempts, nothing shows which of them gave the result.
+ * An attempt starts with the machine's `package` event. It ends with `gathered` if this host
+ * collected the shares, even if a later attempt has started since. For a remote coordinator it ends
+ * with `result`, but only if there was a single attempt and that coordinator made the result. With
+ * several attempts, it is unknown which one succeeded.
  * @module
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';
@@ -16,13 +14,12 @@ import type { Clock } from '../../../base/ports.ts';
 import { type AttemptTimes, addAttempt, sessionMs, withLatency } from './machine/latency.ts';
 import { SIGNING_TIMING, type SigningTiming, withRoundTrip } from './machine/timing.ts';
 
-/** Keys with known durations; the least recently used one makes room. */
+/** The size of the LRU cache of measurements. */
 const MAX_KEYS = 256;
 
-/** Takes the events of one session. */
+/** Receives the machine events of one session. */
 export type LatencyReader = (kind: string, data: Readonly<Record<string, unknown>>) => void;
 
-/** The durations of attempts, by key. */
 export class AttemptLatency {
   readonly #clock: Clock;
   readonly #times = new BoundedMap<KeyId, AttemptTimes>(MAX_KEYS);
@@ -32,8 +29,8 @@ export class AttemptLatency {
   }
 
   /**
-   * The waits of a session of this key that begins now.
-   * @param roundTripMs round trip to the hosts that it waits for.
+   * Returns the timeouts for a new session of this key.
+   * @param roundTripMs the round-trip time to the hosts that the session waits for.
    */
   timing(keyId: KeyId, roundTripMs = 0): SigningTiming {
     return withLatency(
@@ -43,13 +40,13 @@ export class AttemptLatency {
     );
   }
 
-  /** When a session of this key takes longer than others, in ms; at least `leastMs`. */
+  /** The duration above which a session of this key is unusually slow, but at least `leastMs`. */
   slowAfterMs(keyId: KeyId, leastMs: number): number {
     const times = this.#times.get(keyId);
     return times === undefined ? leastMs : Math.max(leastMs, sessionMs(times));
   }
 
-  /** A reader for the events of one session. */
+  /** Returns a function that measures the attempts of one session. */
   reader(keyId: KeyId): LatencyReader {
     const begun = new Map<unknown, { readonly driver: unknown; readonly at: Millis }>();
     const record = (since: Millis): void =>

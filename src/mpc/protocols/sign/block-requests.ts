@@ -1,6 +1,7 @@
 /**
- * Answers hosts that ask this one to get a message above 1 MiB, before they ask for its signature.
- * They ask again until it is here; when they no longer do, it is dropped.
+ * The holder's side of distributing a message above 1 MiB. Before proposing a signature, the
+ * requester sends the message's block list and polls until the holder has downloaded it. The holder
+ * deletes the message if the polling stops and no session uses it.
  * @module
  */
 import type { KeyId, PeerId } from '../../../base/brands.ts';
@@ -14,7 +15,6 @@ import type { SignContext } from './context.ts';
 import type { Progress } from './large-messages.ts';
 import { checkLength, sourcesOf } from './large-messages.ts';
 
-/** Answers from now on. */
 export function serveBlockRequests(context: SignContext): void {
   context.deps.direct.handle(TOPICS.pieces, async (from, bytes) => {
     try {
@@ -28,7 +28,10 @@ export function serveBlockRequests(context: SignContext): void {
   });
 }
 
-/** @throws the refusal. */
+/**
+ * Starts or continues the download, and returns its progress.
+ * @throws the refusal.
+ */
 async function poll(from: PeerId, bytes: Uint8Array, context: SignContext): Promise<Progress> {
   const { keyId, list, isOver } = wire.readBlocksRequest(bytes);
   try {
@@ -45,7 +48,10 @@ async function poll(from: PeerId, bytes: Uint8Array, context: SignContext): Prom
   }
 }
 
-/** @throws unless this host holds a share of the key, and `from` may ask for its signatures. */
+/**
+ * Returns the key.
+ * @throws unless this host is one of its holders and `from` may request signatures with it.
+ */
 async function allowedKey(from: PeerId, keyId: KeyId, context: SignContext): Promise<KeyInfo> {
   const { deps, self } = context;
   checkMember(from, deps.roster());

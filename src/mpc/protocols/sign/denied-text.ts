@@ -1,14 +1,14 @@
 /**
- * An operator's no, as text between hosts.
+ * Formats and parses the refusal text that a holder sends when its operator denies a signing
+ * request.
  * @module
  */
 
 const DENIED = 'denied by an operator';
 
-/** What the requester reads of an operator's no. */
 export const deniedText = (reason: string): string =>
   reason === '' ? DENIED : `${DENIED}: ${reason}`;
 
-/** The operator's own words in such a text; undefined if there are none. */
+/** Extracts the operator's reason from such a text. Returns undefined if none was given. */
 export const operatorsReason = (text: string | undefined): string | undefined =>
   text === DENIED ? undefined : text?.replace(`${DENIED}: `, '');

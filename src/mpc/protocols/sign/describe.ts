@@ -42,10 +42,13 @@ export function describeSigning(
   };
 }
 
-/** States in which a holder may still sign. */
+/** The states in which a holder may still sign. */
 const OPEN: ReadonlySet<unknown> = new Set<PartyState>(['invited', 'joined', 'running']);
 
-/** The holders whose operators have not answered, as far as this node knows. */
+/**
+ * Lists the holders whose operators have not decided, as far as this host knows, and counts the
+ * approvals that are still needed.
+ */
 function waitingOf(
   proposal: SignProposal,
   view: SessionView,

@@ -76,7 +76,8 @@ export class SignKind implements SessionKind<SignProposal> {
 
   /**
    * Signs a message for a client, or returns the existing signature of an equal request.
-   * @throws NOT_FOUND or CONFLICT for the key name; the errors of `checkSignRequest` and `Signatures`.
+   * @throws NOT_FOUND or CONFLICT for the key name; the errors of `checkSignRequest` and
+   * `SignRequests.get`.
    */
   async sign(request: SignCall, signal: AbortSignal): Promise<SignResponse> {
     const { clock, keyring, suites } = this.context.deps;
@@ -105,7 +106,7 @@ export class SignKind implements SessionKind<SignProposal> {
     };
   }
 
-  /** When the key gets new shares meanwhile, the request continues with those. */
+  /** Retries with the new shares if the key is refreshed or reshared during the request. */
   async #signed(request: CheckedRequest, signal: AbortSignal): Promise<SignResult> {
     const { key } = request;
     try {

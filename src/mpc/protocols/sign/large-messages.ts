@@ -1,15 +1,11 @@
 /**
- * Messages above 1 MiB that this host signs, or helps to sign. They are in the spool
- * (dht/blocks/spool.ts), and machines get their hashes.
+ * Manages messages above 1 MiB while they are being signed. They are kept in the spool, a temporary
+ * store on disk, and the signing machine receives only their hashes.
  *
- * | a message          | input                                 | then                  |
- * | ------------------ | ------------------------------------- | --------------------- |
- * | -                  | a client sends it, or a peer has it   | it comes, on lease    |
- * | is coming, or here | somebody names it                     | the lease begins anew |
- * | is coming, or here | the lease is over, and nobody uses it | dropped               |
- * | here               | its last user has completed           | dropped               |
- *
- * So a host that asked for a signature and died leaves nothing behind on the others.
+ * A message is uploaded by a client or downloaded from peers. It has a lease that is renewed
+ * whenever a peer asks about it. It is deleted when the lease expires while no session uses it, or
+ * when its last session completes. A requester that crashes therefore leaves nothing behind on the
+ * holders.
  * @module
  */
 import { createHash } from 'node:crypto';
@@ -32,7 +28,7 @@ import type {
 } from '../../suites/types.ts';
 import type { KeyInfo } from '../../types.ts';
 
-/** Time from the last word about a message until it is dropped, in ms. */
+/** How long an unused message is kept after the last request for it. */
 const LEASE_MS = 15_000;
 
 export interface LargeDeps {
@@ -42,21 +38,21 @@ export interface LargeDeps {
   readonly suites: Suites;
 }
 
-/** A message as one key signs it. */
+/** The FROST challenge hashes of one message under one key. */
 interface KeyMessage {
   readonly message: HashedMessage;
   readonly challenges: Map<string, Uint8Array>;
-  /** Passes over it, by group commitment in hex. */
+  /** The running or finished hash computations, by group commitment in hex. */
   readonly passes: Map<string, Promise<Uint8Array>>;
 }
 
-/** A message that is here whole. */
+/** A message that has been received completely. */
 interface CompleteMessage {
   readonly spooled: Spooled;
   readonly hashes: Omit<HashedMessage, 'challenges'>;
   /**
-   * A challenge contains the public key. With that of another key, which somebody can ask for
-   * first, this host's share would be wrong, and the others would take it for a fault.
+   * Challenges are cached per key, because a challenge covers the public key. With another key's
+   * challenge, this host's signature share would be invalid and it would be blamed.
    */
   readonly byKey: Map<KeyId, KeyMessage>;
 }
@@ -64,11 +60,11 @@ interface CompleteMessage {
 interface Entry {
   readonly ready: Promise<CompleteMessage>;
   readonly abort: AbortController;
-  /** Who may fetch it from here. */
+  /** The peers that may download the message from this host. */
   readonly readers: Set<PeerId>;
-  /** The member that made this host fetch it. */
+  /** The member that asked this host to download the message. */
   readonly sender?: PeerId | undefined;
-  /** Bytes that are here. */
+  /** The number of bytes received so far. */
   have: number;
   complete?: CompleteMessage;
   failure?: BzzzError;
@@ -76,23 +72,21 @@ interface Entry {
   stopLease: Cancel;
 }
 
-/** How far the message of a list is. */
+/** The progress of a download. `have` is in bytes. */
 export interface Progress {
   readonly have: number;
   readonly isHere: boolean;
 }
 
-/** See the head of this file. */
 export class LargeMessages {
   readonly #deps: LargeDeps;
-  /** By the pin of its list. */
+  /** Keyed by the content hash of the message's block list. */
   readonly #entries = new Map<string, Entry>();
 
   constructor(deps: LargeDeps) {
     this.#deps = deps;
   }
 
-  /** Running timers. */
   get timers(): number {
     return this.#entries.size;
   }
@@ -102,8 +96,8 @@ export class LargeMessages {
   }
 
   /**
-   * Takes a message that a client sends.
-   * @throws NOT_SUPPORTED for a key that signs messages in memory only; what `Spool.add` throws.
+   * Spools and hashes a message that a client uploads.
+   * @throws NOT_SUPPORTED if the key's suite cannot hash incrementally; the errors of `Spool.add`.
    */
   async receive(source: AsyncIterable<Uint8Array>, key: KeyInfo): Promise<HashedMessage> {
     const hashes = new SpoolHashes(this.#hashing(key));
@@ -121,7 +115,7 @@ export class LargeMessages {
       this.#touch(name, known, key);
       return forKey(known.complete, key).message;
     }
-    // What comes from elsewhere is not needed any more.
+    // A download of the same message is no longer needed.
     if (known !== undefined) this.#drop(name);
     const entry = { ready: Promise.resolve(complete), complete, readers, have: spooled.size };
     this.#add(name, entry);
@@ -129,17 +123,20 @@ export class LargeMessages {
   }
 
   /**
-   * Has a message come from other hosts, unless it is here.
-   * If its sender has too many transfers in progress, it starts at a later call.
-   * @param from the hosts that may have it, in the order in which they are asked: the sender first.
-   * @throws BAD_MESSAGE, NOT_SUPPORTED; the reason why it did not come, once.
+   * Starts downloading a message if necessary, renews its lease and returns the progress. If the
+   * sender has too many transfers in progress, the download starts at a later call.
+   * @param from the hosts to download from, in order. The first is the sender of the request.
+   * @throws BAD_MESSAGE, NOT_SUPPORTED; the error of a failed download, once.
    */
   poll(list: Uint8Array, key: KeyInfo, from: readonly PeerId[]): Progress {
     const entry = this.#entryFor(list, key, from);
     return { have: entry?.have ?? 0, isHere: entry?.complete !== undefined };
   }
 
-  /** The same, and waits for it. @throws as `look`; BUSY if the sender has too many transfers. */
+  /**
+   * Like `poll`, but waits for the message.
+   * @throws also BUSY if the sender has too many transfers.
+   */
   async fetch(list: Uint8Array, key: KeyInfo, from: readonly PeerId[]): Promise<HashedMessage> {
     const entry = this.#entryFor(list, key, from);
     if (entry === undefined) {
@@ -163,7 +160,7 @@ export class LargeMessages {
     throw entry.failure;
   }
 
-  /** A failed transfer counts until its sender asks for the error, or its lease ends. */
+  /** A failed transfer counts until its sender has polled the error or its lease has expired. */
   #isAtLimit(sender: PeerId | undefined): boolean {
     const unfinished = [...this.#entries.values()].filter(
       (entry) => entry.sender === sender && entry.complete === undefined,
@@ -171,13 +168,16 @@ export class LargeMessages {
     return unfinished.length >= LIMITS.spoolFetchesPerMember;
   }
 
-  /** Nobody may ask for the message any more: it is dropped unless a session uses it. */
+  /** Deletes a message before its lease expires, unless a session uses it. */
   release(list: Uint8Array): void {
     const name = contentPin(list);
     if (this.#entries.get(name)?.users === 0) this.#drop(name);
   }
 
-  /** The list of its pieces, which the holders of a key may get from now on. @throws NOT_FOUND. */
+  /**
+   * Returns the message's block list, and lets the key's holders download it.
+   * @throws NOT_FOUND.
+   */
   listFor(message: HashedMessage, key: KeyInfo): Uint8Array {
     const { entry, complete } = this.#find(message);
     for (const peer of readersOf(key)) entry.readers.add(peer);
@@ -185,7 +185,8 @@ export class LargeMessages {
   }
 
   /**
-   * Keeps a message here until the returned function is called.
+   * Pins a message until the returned function is called. Passing true to that function deletes the
+   * message at once if it has no other user.
    * @throws NOT_FOUND.
    */
   use(message: HashedMessage): (isDone: boolean) => void {
@@ -200,7 +201,10 @@ export class LargeMessages {
     };
   }
 
-  /** Hashes a message for a group commitment. @throws NOT_FOUND; DISK_FAILED. */
+  /**
+   * Computes the FROST challenge for a group commitment, which reads the whole message.
+   * @throws NOT_FOUND, DISK_FAILED.
+   */
   async challenge(
     message: HashedMessage,
     groupCommitment: Uint8Array,
@@ -222,7 +226,8 @@ export class LargeMessages {
   }
 
   /**
-   * The message with the hashes that verify some signatures; undefined if it is not here any more.
+   * Computes the challenges needed to verify these signatures. Returns undefined if the message is
+   * gone or unreadable.
    */
   async toVerify(
     message: HashedMessage,
@@ -317,7 +322,7 @@ export class LargeMessages {
     entry.abort.abort(messageGone());
     entry.ready
       .then(({ spooled }) => spooled.release())
-      // Its failure is with the entry, and then nothing is on the disk.
+      // A failed download is recorded in the entry and leaves nothing on disk.
       .catch(() => {});
   }
 
@@ -358,8 +363,8 @@ const messageGone = (): BzzzError =>
   });
 
 /**
- * Holders read a short message whole, and say what it is. In pieces it would pass for one that they
- * cannot read.
+ * Checks the size in a block list. A message of up to 1 MiB must not be sent in blocks, because
+ * that would bypass the parsing with which holders identify and check it.
  * @throws REFUSED_BY_POLICY, BAD_MESSAGE.
  */
 export function checkLength(key: KeyInfo, list: Uint8Array): void {
@@ -370,7 +375,7 @@ export function checkLength(key: KeyInfo, list: Uint8Array): void {
   checkSize(key, size);
 }
 
-/** Whom this host asks for the pieces: some hosts first, then the other holders. */
+/** The hosts to download a message from: those in `first`, then the key's other holders. */
 export const sourcesOf = (
   first: readonly PeerId[],
   { parties }: KeyInfo,
@@ -378,7 +383,7 @@ export const sourcesOf = (
 ): readonly PeerId[] =>
   [...new Set([...first, ...parties.map(({ peerId }) => peerId)])].filter((peer) => peer !== self);
 
-/** Gets the parts of one message in order. */
+/** Computes the hashes that do not depend on a signing attempt, while the message streams in. */
 class SpoolHashes {
   readonly #sha256 = createHash('sha256');
   readonly #h4: IncrementalHash;
@@ -403,7 +408,7 @@ class SpoolHashes {
     }
   }
 
-  /** To be called once. */
+  /** May be called only once. */
   digest(): Omit<HashedMessage, 'challenges'> {
     return {
       length: this.#length,

@@ -1,10 +1,11 @@
 /**
- * Exchanges nonce commitments in the background, ahead of signatures: draws pairs for drivers that
- * ask, and keeps this node's own pool filled for the keys that it signs with. Nonces never leave
- * this host; only their commitments do.
+ * FROST preprocessing: exchanges nonce commitments in the background, so that a signature needs
+ * only one round trip. As a holder, this host generates nonce pairs for coordinators that request
+ * them. As a coordinator, it keeps a pool of commitments filled for the keys that it signs with.
+ * Nonces never leave this host, only their commitments.
  *
- * Drawing or checking a pair takes about a millisecond, so there is a turn of the event loop after
- * each.
+ * Generating or validating a pair takes about a millisecond, so the code yields to the event loop
+ * after each one.
  * @module
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';
@@ -34,14 +35,12 @@ import {
   type TakenPair,
 } from './nonces/types.ts';
 
-/**
- * Pairs that are drawn or asked for at a time; few, so that a signature in between waits little.
- */
+/** Batches are small, so that they add little latency to a concurrent signature. */
 const BATCH_PAIRS = 8;
-/** Pause after a holder did not answer, and after it sent invalid commitments, in ms. */
+/** The back-off after a holder fails to respond. A longer one applies after invalid commitments. */
 const BACKOFF_MS = 1_000;
 const INVALID_BACKOFF_MS = 60_000;
-/** How long a holder that delayed a signature is chosen last, in ms. */
+/** How long a holder that delayed a signature is ranked last. */
 const SLOW_MS = 5_000;
 
 type Ports =
@@ -57,24 +56,23 @@ type Ports =
   | 'logger'
   | 'nextTurn';
 
-/** @property boot the durable boot counter. */
+/** `boot` is the persistent counter of this daemon's starts. */
 export interface NonceExchangeDeps extends Pick<PartyDeps, Ports> {
   readonly clusterId: ClusterId;
   readonly self: PeerId;
   readonly boot: number;
-  /** This node's share of the key's epoch, which the caller wipes. */
+  /** Opens this host's share of the key. The caller must wipe it. */
   readonly openShare: (key: KeyInfo) => Promise<KeyShare | undefined>;
   readonly background: (what: string, work: Promise<unknown>) => void;
 }
 
 const keyEpochOf = ({ keyId, epoch }: KeyInfo): KeyEpoch => ({ keyId, epoch });
 
-/** Both halves of the exchange, for all keys of this node. */
 export class NonceExchange {
   readonly #deps: NonceExchangeDeps;
   readonly #store: NonceStore;
   readonly #pool = new CommitmentPool(NONCE_LIMITS);
-  /** The suite of each pair, which is needed to wipe it. */
+  /** The suite of each nonce pair, which is needed to wipe it. */
   readonly #suites = new WeakMap<TakenPair, Suite>();
   readonly #filling = new Set<string>();
   readonly #responding = new Set<string>();
@@ -90,7 +88,7 @@ export class NonceExchange {
     this.#store = new NonceStore({ limits: NONCE_LIMITS, wipe: forget });
   }
 
-  /** Pairs in the stock; 0 after {@link NonceExchange.close}. */
+  /** The number of secret nonce pairs in memory. */
   get pairs(): number {
     return this.#store.size;
   }
@@ -99,14 +97,14 @@ export class NonceExchange {
     this.#deps.direct.handle(TOPICS.nonces, async (from, body) => this.#respond(from, body));
   }
 
-  /** Wipes every pair. */
+  /** Wipes all nonces. */
   close(): void {
     this.#closed = true;
     this.#store.clear();
     this.#pool.prune(() => true);
   }
 
-  /** A key has a new epoch or was stopped here, or the members changed. */
+  /** Discards the nonces and commitments of outdated epochs, stopped keys and former members. */
   prune(): void {
     const { keyring, roster, stops } = this.#deps;
     const view = roster();
@@ -118,7 +116,7 @@ export class NonceExchange {
     this.#pool.prune(useless);
   }
 
-  /** Signatures of a key that this node can begin now without asking for commitments. */
+  /** How many signatures this host can coordinate with the commitments in its pool. */
   ready(key: KeyInfo): number {
     const { self } = this.#deps;
     const others = key.parties.map(({ peerId }) => peerId).filter((peer) => peer !== self);
@@ -131,7 +129,7 @@ export class NonceExchange {
     return Math.min(left(this.#deps.self), most[key.threshold - 2] ?? 0);
   }
 
-  /** What a signing session can do with the pairs of a key that is held here. */
+  /** Returns a signing session's access to the nonces and commitments of one key. */
   portFor(key: KeyInfo): NoncePort {
     const keyEpoch = keyEpochOf(key);
     const { self, direct } = this.#deps;
@@ -155,7 +153,7 @@ export class NonceExchange {
     };
   }
 
-  /** Fills the pool for a key, with pairs of this node and of the holders it signs with. */
+  /** Refills a key's pool with commitments from this host and from its usual cosigners. */
   fill(key: KeyInfo): void {
     const { self, background } = this.#deps;
     for (const peer of [self, ...this.#cosigners(key)]) {
@@ -175,9 +173,9 @@ export class NonceExchange {
   }
 
   /**
-   * The nearest holders, one more than sign beside this one: pairs of all ten holders would cost
-   * more than the signatures that use them. Each driver begins after its own place in the ring of
-   * holders, so all near holders share the work.
+   * The nearest `threshold` other holders, which includes one spare. Collecting commitments from
+   * all holders of a large key would cost more than the signatures. Ties are broken in ring order
+   * starting after this host, which spreads the load.
    */
   #cosigners(key: KeyInfo): readonly PeerId[] {
     const { parties, threshold } = key;
@@ -197,8 +195,8 @@ export class NonceExchange {
   }
 
   /**
-   * Distances of holders. One that delayed a signature, or says that it is not ready, counts as
-   * farther than all others.
+   * The network distance to each holder. A holder that recently delayed a signature or is not ready
+   * counts as farthest.
    */
   #distances(peers: readonly PeerId[], { threshold }: KeyInfo): ReadonlyMap<PeerId, number> {
     const { reach } = this.#deps;
@@ -207,7 +205,7 @@ export class NonceExchange {
     return new Map(peers.map((peer) => [peer, near.get(peer) ?? Number.MAX_VALUE]));
   }
 
-  /** A rarely used key needs few pairs; one whose pool runs low needs more. */
+  /** The pool size per holder. It starts small and doubles when the pool runs low. */
   #target({ keyId }: KeyInfo): number {
     return this.#wanted.get(keyId) ?? BATCH_PAIRS / 2;
   }
@@ -234,7 +232,7 @@ export class NonceExchange {
     else logger.debug({ peer, code }, `no nonce commitments: ${message}`);
   }
 
-  // -- as a driver
+  // The coordinator's side.
 
   async #drawOwn(key: KeyInfo): Promise<void> {
     const { self, boot } = this.#deps;
@@ -278,9 +276,12 @@ export class NonceExchange {
     }
   }
 
-  // -- as a holder
+  // The holder's side.
 
-  /** @throws NOT_FOUND, CONFLICT, REFUSED_BY_POLICY or BUSY; the driver gets the error. */
+  /**
+   * Generates a signed batch of commitments.
+   * @throws NOT_FOUND, CONFLICT, REFUSED_BY_POLICY or BUSY, which the coordinator receives.
+   */
   async #respond(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
     const ask = decodeNonceRequest(body);
     const { keyring, boot, signer, clusterId } = this.#deps;
@@ -343,7 +344,7 @@ export class NonceExchange {
     else this.#issued.set(coordinator, { count, since: now });
   }
 
-  /** Adds pairs to the stock, with consecutive numbers. */
+  /** Stores nonce pairs under consecutive sequence numbers, and returns their commitments. */
   #issue(
     key: KeyInfo,
     coordinator: PeerId,
@@ -359,7 +360,10 @@ export class NonceExchange {
     }));
   }
 
-  /** @param check throws when the pairs are no longer needed. */
+  /**
+   * Generates nonce pairs.
+   * @param check is called after each pair, and throws to abort the batch.
+   */
   async #draw(key: KeyInfo, count: number, check: () => void): Promise<readonly TakenPair[]> {
     const share = await this.#share(key);
     const suite = suiteOf(key.suite, this.#deps.suites);

@@ -1,14 +1,12 @@
 /**
- * Stores signatures on disk until they are published at their record address. A client gets a
- * signature only after it is here, so the signature survives a crash of this process (P2). Reads of
- * an address also look here, so a result can be found as soon as the client has it.
+ * An outbox that keeps signing results on disk until they are published in the DHT. A client gets a
+ * signature only after it is in the outbox, so the signature survives a crash of this process (P2).
+ * Reads of a DHT address also consult the outbox, so a result can be found as soon as the client
+ * has it.
  *
- * Rows are written without a disk sync: they survive the process, and other holders have the result
- * in case the host fails.
- *
- * | key     | value                      |
- * | ------- | -------------------------- |
- * | address | DAG-CBOR {v, role, record} |
+ * Rows are written without fsync. They survive a process crash, and other holders have the result
+ * if the whole host fails. The key of a row is the result's address, and its value is `rowSchema`
+ * in DAG-CBOR.
  * @module
  */
 
@@ -25,12 +23,11 @@ const VERSION = 1;
 
 const rowSchema = z.strictObject({
   v: z.literal(VERSION),
-  /** The author publishes the result; a witness does so if the author cannot. */
+  /** The author publishes the result. A witness does so only if the author fails. */
   role: z.enum(['author', 'witness']),
   record: field.bytesUpTo(LIMITS.recordBytes),
 });
 
-/** A result that is not published yet. */
 export interface HeldResult {
   readonly address: string;
   readonly role: 'author' | 'witness';
@@ -38,15 +35,14 @@ export interface HeldResult {
 }
 
 export interface OutboxDeps {
-  /** A namespace that nothing else uses. */
+  /** A namespace for the outbox alone. */
   readonly kv: KeyValue;
   readonly logger: Logger;
 }
 
-/** The unpublished results of one node. */
 export class Outbox {
   readonly #deps: OutboxDeps;
-  /** All results, by `seriesId` of their address. */
+  /** All unpublished results, by the `seriesId` of their address. */
   readonly #held = new Map<string, HeldResult>();
   readonly #writing = new Map<string, Promise<void>>();
   #recovered: readonly HeldResult[] = [];
@@ -56,8 +52,8 @@ export class Outbox {
   }
 
   /**
-   * Reads the results that the last run left. Damaged rows are logged and deleted. Rows of another
-   * program version stay, in case the operator returns to that version.
+   * Loads the results that the previous run did not publish. Corrupt rows are logged and deleted.
+   * Rows from another version of bzzz are kept, in case the operator returns to that version.
    */
   static async open(deps: OutboxDeps): Promise<Outbox> {
     const outbox = new Outbox(deps);
@@ -91,14 +87,14 @@ export class Outbox {
     return outbox;
   }
 
-  /** The results that the last run left. A second call returns none. */
+  /** Returns the results that `open` loaded. A second call returns none. */
   takeRecovered(): readonly HeldResult[] {
     const left = this.#recovered;
     this.#recovered = [];
     return left;
   }
 
-  /** The result for an address. @param place `seriesId` of the address. */
+  /** Looks up a result by the `seriesId` of its address. */
   at(place: string): HeldResult | undefined {
     return this.#held.get(place);
   }
@@ -110,18 +106,18 @@ export class Outbox {
     this.#write(address, () => this.#deps.kv.put(address, encode({ v: VERSION, role, record })));
   }
 
-  /** Deletes a result, because it was published. */
+  /** Deletes a result after it has been published. */
   drop(address: string): void {
     this.#held.delete(seriesId(address));
     this.#write(address, () => this.#deps.kv.del(address));
   }
 
-  /** Ignores a result that this version cannot read, but leaves its row for one that can. */
+  /** Ignores a result that this version cannot parse, but keeps its row for a version that can. */
   leave(address: string): void {
     this.#held.delete(seriesId(address));
   }
 
-  /** Resolves when all writes for an address have ended. */
+  /** Resolves when the pending writes for an address have finished. */
   async written(address: string): Promise<void> {
     await this.#writing.get(address);
   }

@@ -1,13 +1,11 @@
 /**
- * Brings a message above 1 MiB to as many holders as sign it, and to a spare one. A session begins
- * when enough have it, so that its waits are those of any other; each further holder joins when it
- * has it too. Where operators decide, all holders get the message.
+ * The requester's side of distributing a message above 1 MiB. It asks the nearest holders to
+ * download the message, as many as must sign plus one spare, and polls their progress. A holder
+ * that refuses, disconnects or stalls is replaced by the next one.
  *
- * | a holder                                        | then                                    |
- * | ----------------------------------------------- | --------------------------------------- |
- * | is among the nearest that are connected         | asked, again and again, until it has it |
- * | refuses, goes away, or gets no more of it       | the next one is asked in its place      |
- * | too few are left, and no session has begun      | the request fails, with the reasons     |
+ * The signing session starts only when enough holders have the message, so that its usual timeouts
+ * apply. Further holders join as they finish. If too few holders remain before then, the request
+ * fails. For a key that needs approval, all holders get the message and the session starts at once.
  * @module
  */
 import type { Millis, PeerId } from '../../../base/brands.ts';
@@ -24,10 +22,9 @@ import { type BlockLocations, TOPICS, wire } from '../../runtime/wire.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { SignContext } from './context.ts';
 
-/** Between two questions to a holder, in ms. */
 const POLL_MS = 100;
 const REQUEST_TIMEOUT_MS = 5_000;
-/** A holder that gets nothing for so long is replaced, in ms. */
+/** A holder whose download makes no progress for this long is replaced. */
 const STALLED_MS = 15_000;
 
 interface Transfer {
@@ -35,18 +32,17 @@ interface Transfer {
   since: Millis;
 }
 
-/** One message on its way to the holders of a key. */
 export class PayloadDistribution {
   readonly #key: KeyInfo;
   readonly #context: SignContext;
   readonly #list: Uint8Array;
-  /** This host, and the holders that have the message. */
+  /** This host and the holders that have the whole message. */
   readonly #ready: PeerId[];
   readonly #transfers = new Map<PeerId, Transfer>();
   readonly #failed = new Map<PeerId, BzzzError>();
   readonly #listeners = new Listeners();
 
-  /** @param list of the pieces of the message, which is here. */
+  /** @param list the block list of the message, which must be in this host's spool. */
   constructor(key: KeyInfo, list: Uint8Array, context: SignContext) {
     this.#key = key;
     this.#list = list;
@@ -54,24 +50,24 @@ export class PayloadDistribution {
     this.#ready = [context.self];
   }
 
-  /** For proposals. The hosts in it become more. */
+  /** The block locations for proposals. `at` is a live array that grows as holders finish. */
   get pieces(): BlockLocations {
     return { list: this.#list, at: this.#ready };
   }
 
-  /** Calls back when another holder has the message. */
+  /** Calls back whenever another holder has finished its download. */
   onHolderReady(listener: () => void): Cancel {
     return this.#listeners.add(listener);
   }
 
   /**
-   * Resolves when a session can begin, and goes on until the signal aborts.
-   * @throws INSUFFICIENT_PARTIES; NOT_SUPPORTED naming the hosts to update; the refusal of a holder
-   * if too few are left; INTERRUPTED.
+   * Resolves when a session can start. The distribution continues until the signal aborts.
+   * @throws INSUFFICIENT_PARTIES; NOT_SUPPORTED, naming the hosts to upgrade; a holder's refusal if
+   * too few holders remain; INTERRUPTED.
    */
   start(signal: AbortSignal): Promise<void> {
     return new Promise((begin, fail) => {
-      // After `begin` nobody waits for an error, and the session finds out who is gone.
+      // An error after `begin` is ignored. The session detects missing holders itself.
       this.#run(begin, signal)
         .catch(fail)
         .finally(() => this.#end());
@@ -86,12 +82,12 @@ export class PayloadDistribution {
     for (let hasBegun = false; ; ) {
       throwIfAborted(signal);
       const usable = this.#usable();
-      // Right after a start, streams are just being opened.
+      // Allow some time before failing, because connections may still be opening after a start.
       if (!hasBegun && usable.length < need && clock.now() >= end) throw this.#tooFew(usable);
       const chosen = needsApproval ? usable : usable.slice(0, need + 1);
       for (const peer of this.#transfers.keys())
         if (!chosen.includes(peer)) this.#transfers.delete(peer);
-      // Once a session runs, it keeps the message at the holders that have it.
+      // Polling renews a holder's lease on the message. That is unnecessary once a session pins it.
       const lacking = chosen.filter((peer) => !hasBegun || !this.#ready.includes(peer));
       await Promise.all(lacking.map((peer) => this.#poll(peer)));
       const here = chosen.filter((peer) => this.#ready.includes(peer)).length;
@@ -103,23 +99,26 @@ export class PayloadDistribution {
     }
   }
 
-  /** Holders without a session drop the message at once; without this word, after a while. */
+  /** Tells the holders that they can delete the message before its lease expires. */
   #end(): void {
     const { direct } = this.#context.deps;
     const release = wire.blocksRequest(this.#key.keyId, this.#list, true);
     for (const peer of this.#transfers.keys()) {
-      // One that does not hear it is away, or drops the message by itself.
+      // If this is lost, the holder's lease expires anyway.
       direct.send(peer, TOPICS.pieces, release).catch(() => {});
     }
   }
 
-  /** Other hosts that have to have it: this one may hold a share too. */
+  /**
+   * How many other holders must have the message. This host counts toward the threshold if it is a
+   * holder.
+   */
   get #need(): number {
     const { parties, threshold } = this.#key;
     return threshold - (parties.some(({ peerId }) => peerId === this.#context.self) ? 1 : 0);
   }
 
-  /** Those that are asked already first, then the nearest. */
+  /** The holders that can take the message. Those with a transfer come first, then the nearest. */
   #usable(): readonly PeerId[] {
     const { reach, tags } = this.#context.deps;
     const connected = this.#connected().filter((peer) => !this.#failed.has(peer));
@@ -180,7 +179,7 @@ export class PayloadDistribution {
   #tooFew(usable: readonly PeerId[]): BzzzError {
     const [refusal] = this.#failed.values();
     if (refusal?.code === 'REFUSED_BY_POLICY') {
-      // Errors from other hosts arrive without a hint.
+      // Errors from other hosts arrive without a hint, so add one.
       const { code, message, details } = refusal;
       return new BzzzError(code, message, {
         ...refusalHint(details.rule, this.#key.name),

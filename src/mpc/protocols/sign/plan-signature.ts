@@ -1,5 +1,5 @@
 /**
- * A client's request for a signature, from its check to the signed proposal.
+ * Validates a client's signing request and builds the signed proposal for each of its sessions.
  * @module
  */
 import { type Millis, millis } from '../../../base/brands.ts';
@@ -24,27 +24,27 @@ import type { KeyInfo, SignProposal } from '../../types.ts';
 import type { SignContext } from './context.ts';
 import type { PayloadDistribution } from './payload-distribution.ts';
 
-/** A client's request that the terms of its key allow. */
+/** A client's request that has been hashed and checked against the key's rules. */
 export interface CheckedRequest extends SigningRequest, Pick<SignRequest, 'fresh' | 'share'> {
-  /** The time that the client gave it, in ms, and its end on the steady clock. */
+  /** The client's timeout. `until` is the resulting deadline on the monotonic clock. */
   readonly timeoutMs: number;
   readonly until: Millis;
-  /** For a message above 1 MiB: who has it. */
+  /** For a message above 1 MiB, tracks the holders that have it. */
   readonly distribution?: Pick<PayloadDistribution, 'pieces' | 'onHolderReady'>;
 }
 
 /**
- * The sessions of one request: their proposals have the same `name`, see `askingOf`. It is drawn
- * with the first of them.
+ * The random prefix that the nonces of all proposals for one client request share. It is set when
+ * the first proposal is built.
  */
 export interface RequestTag {
   bytes: Uint8Array | undefined;
 }
 
 /**
- * Checks a client's request, once for all that this host does with it.
- * @throws BAD_REQUEST for a time-out or `meta`; TOO_LARGE for more than 1 MiB; REFUSED_BY_POLICY for a
- * requester the key does not allow, or a message that the key does not take.
+ * Validates and hashes a client's request. This happens once, however many sessions follow.
+ * @throws BAD_REQUEST for an invalid timeout or `meta`; TOO_LARGE for a message in memory above 1
+ * MiB; REFUSED_BY_POLICY if the key does not allow the requester or the message.
  */
 export function checkSignRequest(
   { message, shown, meta: note, fresh, share, timeoutMs: requestedMs }: SignRequest,
@@ -60,7 +60,7 @@ export function checkSignRequest(
 }
 
 /**
- * The same request for the key as it is now: its terms may have changed.
+ * Checks a request against the key's current configuration, and binds it to the current epoch.
  * @throws REFUSED_BY_POLICY.
  */
 export function withNewEpoch(
@@ -74,18 +74,15 @@ export function withNewEpoch(
 }
 
 /**
- * How long the next session lasts: all of them about as long, so that none is too short for an
- * operator to answer. In ms.
+ * Returns the duration of the next session. The remaining time is divided evenly, so that no
+ * session is too short for an operator to approve it.
  */
 export function sessionMs(leftMs: number, longestMs: number = LIMITS.sessionTtlMs): number {
   const sessions = Math.ceil(leftMs / longestMs);
   return Math.max(1, Math.floor(leftMs / Math.max(1, sessions)));
 }
 
-/**
- * The proposal of a checked request's next session. It fits the key and the message, which it is
- * made of.
- */
+/** Builds the proposal for the next session of a request. */
 export function planSignature(
   request: CheckedRequest,
   tag: RequestTag,

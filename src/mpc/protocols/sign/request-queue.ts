@@ -1,23 +1,23 @@
 /**
- * The queue for signature requests: each key has a limited number of sessions at a time, and
- * further requests wait in the order of their arrival. Thirty sessions at once finish no sooner
- * than eight, and each of them later. The queue is bounded.
+ * Limits the concurrent signing sessions of each key with a semaphore. Further requests wait in a
+ * bounded FIFO queue. More concurrency would only add latency: thirty sessions at once have no
+ * higher throughput than eight.
  * @module
  */
 import type { KeyId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { Semaphore } from '../../../base/semaphore.ts';
 
-/** @property parallel sessions of a key at once. @property waiting requests behind them. */
+/** The limits per key on concurrent sessions and on queued requests. */
 export interface QueueLimits {
   readonly parallel: number;
   readonly waiting: number;
 }
 
-/** The default: eight sessions keep two cores busy. */
+/** Eight sessions keep two cores busy. */
 const QUEUE_LIMITS: QueueLimits = { parallel: 8, waiting: 256 };
 
-/** One queue for each key, dropped when it is empty. */
+/** A key's semaphore exists only while it is in use. */
 export class RequestQueue {
   readonly #limits: QueueLimits;
   readonly #semaphores = new Map<KeyId, Semaphore>();
@@ -27,20 +27,20 @@ export class RequestQueue {
     this.#limits = limits;
   }
 
-  /** Requests that found the queue full. */
+  /** The number of requests that found the queue full. */
   get dropped(): number {
     return this.#dropped;
   }
 
-  /** Requests that wait, over all keys. */
+  /** The number of queued requests for all keys. */
   get waiting(): number {
     return [...this.#semaphores.values()].reduce((sum, { waiting }) => sum + waiting, 0);
   }
 
   /**
-   * Waits for a turn.
-   * @returns a function that ends the turn; further calls do nothing.
-   * @throws BUSY when the queue is full; INTERRUPTED when the client leaves while it waits.
+   * Waits for a free slot.
+   * @returns an idempotent function that releases the slot.
+   * @throws BUSY if the queue is full; INTERRUPTED if the signal aborts while waiting.
    */
   async enter(keyId: KeyId, signal: AbortSignal): Promise<() => void> {
     const { parallel, waiting } = this.#limits;

@@ -1,6 +1,8 @@
 /**
- * Gets a signature for a client of this host: an existing one, the result of a running session, or
- * a new one. `party.ts` calls this with a request that was checked and hashed once.
+ * Serves the signing requests of this host's clients. A request gets an existing signature if there
+ * is one, otherwise the result of a session that is already running for an equal request, and
+ * otherwise a new session. A `fresh` request always gets a new session. Failed sessions are retried
+ * until the client's deadline.
  * @module
  */
 
@@ -26,22 +28,22 @@ import type { SigningSession } from './session.ts';
 import type { SigningSessions } from './sessions.ts';
 
 /**
- * When a session takes longer than this, and longer than others of its key, the network is searched
- * for an existing answer. In ms.
+ * If a session takes longer than this and is slow for its key, the DHT is searched for an existing
+ * result.
  */
 const SEARCH_DELAY_MS = 300;
 
-/** Less time than this is none for another session. In ms. */
+/** Do not start another session if the client's deadline is closer than this. */
 const MIN_SESSION_MS = 50;
-/** A session that ends so much later than the client's time is waited for. In ms. */
+/** If the session expires within this margin after the client's deadline, wait for its outcome. */
 const DEADLINE_MARGIN_MS = 1_000;
-/** Before a request is asked again that somebody refused for the moment. In ms. */
+/** The delay before retrying after a transient refusal. */
 const RETRY_DELAY_MS = 10_000;
 
-/** A signature, and whether it existed before. */
+/** A signature. `cached` is true if it existed before the request. */
 export interface SignResult {
   readonly result: SignatureResult;
-  /** 0 when it existed before. */
+  /** 0 for a cached signature. */
   readonly attempts: number;
   readonly cached: boolean;
 }
@@ -51,12 +53,11 @@ interface Running {
   clients: number;
 }
 
-/** A request of one or more clients, over all its sessions. */
+/** The state that clients with equal requests share across all sessions of the request. */
 interface SharedRequest extends RequestTag {
   clients: number;
 }
 
-/** Requests of this node's clients; equal ones share a session. */
 export class SignRequests {
   readonly #context: SignContext;
   readonly #sessions: SigningSessions;
@@ -69,15 +70,15 @@ export class SignRequests {
     this.#sessions = sessions;
   }
 
-  /** Requests that wait for their turn, and those that found the line full. */
+  /** The queue's counters, for metrics. */
   get queue(): Pick<RequestQueue, 'waiting' | 'dropped'> {
     return this.#queue;
   }
 
   /**
-   * Asks in one session after the other, until the client's time is over.
-   * @throws INSUFFICIENT_PARTIES when too few holders are connected; BUSY when many wait;
-   * REFUSED_BY_POLICY when too many holders refuse; SESSION_FAILED, SESSION_EXPIRED, CANCELLED;
+   * Runs one session after another until there is a signature or the client's deadline passes.
+   * @throws INSUFFICIENT_PARTIES if too few holders are connected; BUSY if the queue is full;
+   * REFUSED_BY_POLICY if too many holders refuse; SESSION_FAILED, SESSION_EXPIRED, CANCELLED,
    * INTERRUPTED.
    */
   async get(request: CheckedRequest, signal: AbortSignal): Promise<SignResult> {
@@ -136,10 +137,9 @@ export class SignRequests {
   }
 
   /**
-   * Looks for an existing result: here, or at its address. A holder looks only here, because the
-   * other holders answer its proposal with the result if they have it, and a slow session searches
-   * the network. After a change of the epoch the holders may be others, which never saw earlier
-   * results.
+   * Looks for an existing result, locally and then in the DHT. A holder skips the DHT, because the
+   * other holders respond to its proposal with the result if they have one. That shortcut applies
+   * only in epoch 0: later holders may never have seen the earlier results.
    */
   async #known(request: CheckedRequest): Promise<SignResult | undefined> {
     const { key } = request;
@@ -153,8 +153,8 @@ export class SignRequests {
   }
 
   /**
-   * Waits for another node's session of this request that runs here already. That session may have
-   * ended elsewhere with a result that did not arrive here.
+   * Waits for another host's session of the same request, if one is active here. That session may
+   * have completed elsewhere without its result arriving, so the DHT is searched as well.
    */
   async #awaitPeerSession(
     request: CheckedRequest,
@@ -178,8 +178,8 @@ export class SignRequests {
   }
 
   /**
-   * The end of a session, or of this client's time: the session may have more.
-   * @param onLeave is called when the client does not wait for the end.
+   * Waits for the session's outcome or for the client's deadline, whichever comes first.
+   * @param onLeave is called if the client stops waiting before the session ends.
    * @throws SESSION_EXPIRED, INTERRUPTED.
    */
   #endOf(
@@ -219,7 +219,7 @@ export class SignRequests {
     return running;
   }
 
-  /** Opens a session in its turn. Requests that operators approve do not wait in the queue. */
+  /** Waits in the key's queue and opens a session. Requests that need approval bypass the queue. */
   async #open(
     request: CheckedRequest,
     tag: RequestTag,
@@ -245,7 +245,7 @@ export class SignRequests {
   ): Promise<SigningSession> {
     const { key, message, shown, parsed, messageHash, requestId, meta } = request;
     const { deps, self, options, rates, shares } = this.#context;
-    // A request that waits for hours goes on while a host is away.
+    // Only the first session checks this. A long-running request must survive a holder's outage.
     if (tag.bytes === undefined) await this.#requireHolders(request, signal);
     const { signed, body } = planSignature(request, tag, options, deps);
     checkCommon(signed.proposal, this.#context.registry.policy, sizeOf(request));
@@ -296,7 +296,10 @@ export class SignRequests {
     });
   }
 
-  /** Searches the network for a signature that was made while this node was away. */
+  /**
+   * If the session is slow, searches the DHT for a signature that was made while this host was
+   * offline.
+   */
   #searchLater(session: SigningSession, request: CheckedRequest): void {
     const { results, deps, latency, background } = this.#context;
     const poll = async (): Promise<void> => {
@@ -322,7 +325,7 @@ export class SignRequests {
     if (outcome.state !== 'completed') throw failureError(outcome, session.sid);
     const { result, attempts } = outcome;
     await this.#context.results.persisted(result.requestId);
-    // Another session of the request made the signature, and a holder answered with it.
+    // A result from another session means that a holder returned an existing signature.
     const existed = result.sid !== session.sid;
     return { result, attempts: existed ? 0 : attempts, cached: existed };
   }

@@ -1,6 +1,8 @@
 /**
- * The results that this node knows, and the search for others. Equal requests have one address, so
- * an existing answer is found before anybody signs again (S6).
+ * Caches, finds and publishes signing results. A result is a signed record that contains a
+ * signature. Equal requests map to one DHT address, so an existing result is found before anything
+ * is signed again (S6). If a request has several results, all hosts choose the same canonical one
+ * by a fixed order.
  * @module
  */
 import { BoundedMap } from '../../../base/bounded-map.ts';
@@ -28,10 +30,9 @@ import type { Outbox } from './outbox.ts';
 import { ResultPublisher } from './result-publisher.ts';
 import { SignatureStore } from './signature-store.ts';
 
-/** Sealed results kept in memory, of about 1 KB each. */
+/** The number of results in each in-memory cache. A result takes about 1 KB. */
 const CACHE_SIZE = 4_096;
 
-/** The parts of an opened result that are needed again. */
 interface CachedResult extends Pick<OpenedResult, 'envelope' | 'cid'> {
   readonly signers: readonly PeerId[];
 }
@@ -42,7 +43,7 @@ const toCached = ({ envelope, cid, record: { signers } }: OpenedResult): CachedR
   signers,
 });
 
-/** @property readers the hosts that may have it. */
+/** `readers` are the only hosts that may receive the result. */
 interface PrivateResult extends CachedResult {
   readonly readers: ReadonlySet<PeerId>;
 }
@@ -57,7 +58,6 @@ interface ResultDeps
   readonly large: Pick<LargeMessages, 'toVerify'>;
 }
 
-/** The results of this node. */
 export class ResultCache {
   readonly #deps: ResultDeps;
   readonly #clusterId: ClusterId;
@@ -67,7 +67,7 @@ export class ResultCache {
   readonly #bySession = new BoundedMap<SessionId, CachedResult>(CACHE_SIZE);
   readonly #private = new BoundedMap<SessionId, PrivateResult>(CACHE_SIZE);
 
-  /** @param busy whether sessions are under way: publications wait for them. */
+  /** @param busy returns true while sessions are running. Publishing then slows down. */
   constructor(deps: ResultDeps, clusterId: ClusterId, busy: () => boolean) {
     this.#deps = deps;
     this.#clusterId = clusterId;
@@ -76,12 +76,11 @@ export class ResultCache {
     this.#signatures = new SignatureStore({ kv: deps.answers, logger: deps.logger });
   }
 
-  /** Timers under way. */
   get timers(): number {
     return this.#publisher.timers;
   }
 
-  /** Takes up results that the last run did not publish. */
+  /** Resumes publishing the results that the previous run left in the outbox. */
   resume(): void {
     for (const { address, role, record } of this.#deps.outbox.takeRecovered()) {
       try {
@@ -99,12 +98,12 @@ export class ResultCache {
     }
   }
 
-  /** Resolves when the result of a request, if this node learned one, outlives the process. */
+  /** Resolves when the request's result, if this host has one, would survive a process crash. */
   persisted(requestId: RequestId): Promise<void> {
     return this.#deps.outbox.written(this.address(requestId));
   }
 
-  /** Stores unpublished results without the network: the node is stopping. */
+  /** Stores the unpublished results locally without waiting for the network. Called at shutdown. */
   flush(): Promise<void> {
     return this.#publisher.flush();
   }
@@ -114,27 +113,31 @@ export class ResultCache {
   }
 
   /**
-   * Publishes a valid result, and remembers it unless a better one of its request is known.
+   * Caches and publishes a verified result. It becomes the request's canonical result unless a
+   * better one is known.
    */
   keep(sid: SessionId, result: VerifiedResult, role: 'author' | 'witness'): void {
     const { requestId } = result.record;
     const publication = { address: this.address(requestId), record: result.envelope };
     this.#remember(sid, result);
-    // The outbox has one place for each request, which belongs to the answer.
+    // The outbox has one row per request, which must hold the canonical result.
     const isCanonical = equalBytes(result.envelope, this.ofRequest(requestId) ?? result.envelope);
     if (isCanonical) this.#deps.outbox.hold({ ...publication, role });
     this.#publisher[role](publication);
   }
 
   /**
-   * Remembers a result that is not published, for parties that missed the end of its session. It
-   * answers no other request, and is on no disk.
+   * Caches a result that must not be published, for participants that missed the end of its
+   * session. It is never written to disk or used for another request.
    */
   keepPrivate(sid: SessionId, result: VerifiedResult, readers: ReadonlySet<PeerId>): void {
     this.#private.set(sid, { ...toCached(result), readers });
   }
 
-  /** Only a holder can seal a result. */
+  /**
+   * Stores the signature only on a holder, because only a holder can sign a new result record for
+   * it.
+   */
   #storeSignature(record: ResultRecord): void {
     const { keyring, signer } = this.#deps;
     const holds = keyring
@@ -149,29 +152,31 @@ export class ResultCache {
     if (known === undefined || compareResults(opened, known) < 0) this.#setCanonical(opened);
   }
 
-  /** Makes a result the answer to its request, even after no store has it any more. */
+  /** Makes a result the canonical one for its request, even after the DHT has evicted it. */
   #setCanonical(opened: OpenedResult): void {
     this.#byRequest.set(opened.record.requestId, toCached(opened));
     this.#storeSignature(opened.record);
   }
 
-  /** The result that ended a session here, if `reader` may have it. */
+  /** Returns the cached result of a session, if `reader` may have it. */
   ofSession(sid: SessionId, reader: PeerId): Uint8Array | undefined {
     const own = this.#private.get(sid);
     return own?.readers.has(reader) ? own.envelope : this.#bySession.get(sid)?.envelope;
   }
 
-  /** The signers of the signature that ended a session here, as long as it is in memory. */
+  /** Returns the signers of a session's result, or none if the result is not cached. */
   signersOf(sid: SessionId): readonly PeerId[] {
     return (this.#private.get(sid) ?? this.#bySession.get(sid))?.signers ?? [];
   }
 
-  /** The best result of a request in memory. */
+  /** Returns the cached canonical result of a request. */
   ofRequest(requestId: RequestId): Uint8Array | undefined {
     return this.#byRequest.get(requestId)?.envelope;
   }
 
-  /** A result that this node stores, not verified yet. None for a fresh request. */
+  /**
+   * Returns an unverified result from this host's DHT store. Returns undefined for a fresh request.
+   */
   async stored({ requestId, fresh }: SignProposal): Promise<Uint8Array | undefined> {
     if (fresh) return undefined;
     return (await this.#deps.records.candidates(this.address(requestId), 'local'))[0];
@@ -182,9 +187,11 @@ export class ResultCache {
   }
 
   /**
-   * The answer to a request, verified against key and message. If no store has it any more, it is
-   * sealed and published again.
-   * @param where `local`: memory and this node's store. `anywhere`: the network too.
+   * Finds the canonical result of a request and verifies it against the key and the message. If the
+   * DHT has evicted it but this host still has the signature, the result is recreated and published
+   * again.
+   * @param where `local` searches memory and this host's store. `anywhere` also queries the
+   * network.
    */
   async find(
     request: SigningRequest,
@@ -193,8 +200,8 @@ export class ResultCache {
     const { requestId, key, messageHash } = request;
     const suite = suiteOf(key.suite, this.#deps.suites);
     const known = this.ofRequest(requestId);
-    // The store is searched even with a result in memory: after a partition it may have a smaller
-    // one, and all nodes must choose the same.
+    // Search the store even after a cache hit. After a partition it may hold a result that ranks
+    // first, and all hosts must choose the same one.
     const stored = await this.#deps.records.candidates(this.address(requestId), where);
     const all = known === undefined ? stored : [known, ...stored];
     const message =
@@ -202,7 +209,7 @@ export class ResultCache {
         ? request.message
         : await this.#verifiable(request.message, request, all);
     if (message === undefined) return undefined;
-    // A signature stays valid when the key has a new epoch with other holders.
+    // A result from an earlier epoch is still valid, even if its signers are no longer holders.
     const [, ...earlier] = this.#deps.keyring.epochsOf(key.keyId);
     const choose = (candidates: readonly Uint8Array[]): VerifiedResult | undefined => {
       for (const epoch of [key, ...earlier]) {
@@ -219,7 +226,10 @@ export class ResultCache {
     return result;
   }
 
-  /** A message above 1 MiB, with the hashes that verify these results and the stored answer. */
+  /**
+   * For a message above 1 MiB, computes the hashes needed to verify the candidates and the stored
+   * signature.
+   */
   async #verifiable(
     message: HashedMessage,
     { key, requestId }: SigningRequest,
@@ -231,7 +241,7 @@ export class ResultCache {
       try {
         signatures.push(openResult(candidate, this.#clusterId).record.signature);
       } catch (error) {
-        // Any member can write a candidate; `chooseResult` skips this one too.
+        // Any member can write a candidate, so skip invalid ones, as `chooseResult` does.
         if (!isBadMessage(error)) throw error;
       }
     }

@@ -1,16 +1,12 @@
 /**
- * Publishes results at their addresses, after the client has its answer.
+ * Publishes signing results in the DHT in the background, after the client has its response.
  *
- * | role    | task                                                                             |
- * | ------- | -------------------------------------------------------------------------------- |
- * | author  | publishes all copies, one result after the other, a moment later; for a small     |
- * |         | part of the time while this node signs, without a pause when it does not          |
- * | witness | stores its own copy a few seconds later, unless the author's has arrived;         |
- * |         | publishes to all if its result takes the place of the one that stands there       |
+ * Replicating a record costs more than the signature itself, so only the result's author writes all
+ * replicas. It publishes one result at a time, and throttles itself while this host is signing.
  *
- * A record in the DHT costs more than its signature, so only one of the hosts with the result
- * publishes all copies. The others store their own without asking anybody. If the author dies,
- * hosts that hold its records restore missing copies (src/dht/anti-entropy/repair.ts).
+ * Every other host that has the result is a witness. After a few seconds, a witness stores a local
+ * replica unless the author's has arrived. If the author fails, the DHT's anti-entropy restores the
+ * missing replicas. A witness publishes to all replicas only if its result outranks the stored one.
  * @module
  */
 import { errorText } from '../../../base/errors.ts';
@@ -20,17 +16,19 @@ import { refusalOf } from '../../../dht/rules.ts';
 import type { RecordsPort } from '../../runtime/ports.ts';
 import { replacesAll } from './machine/result.ts';
 
-/** Delay of a publication, so that the client gets its answer first. In ms. */
+/** A short delay that lets the client's response go out first. */
 const PUBLISH_DELAY_MS = 15;
-/** This node counts as signing while sessions run, and for this long after a result. In ms. */
+/** This host counts as signing while sessions run, and for this long after a result. */
 const SIGNING_MS = 500;
-/** Shortest and longest pause after a publication while this node signs, in ms. */
+/** The minimum and maximum pause between publications while this host is signing. */
 const PAUSE_MS = [200, 3_000] as const;
-/** The pause as a multiple of the publication's own time: longer on slower machines. */
+/**
+ * The pause is this multiple of the last publication's duration, so slower machines pause longer.
+ */
 const PAUSE_FACTOR = 30;
-/** How long a witness waits for the author's record, in ms; it comes soon on an idle network. */
+/** How long a witness waits for the author's replica. On an idle network it arrives much sooner. */
 const WITNESS_MS = 3_000;
-/** Results that wait here. Further ones go to the store's own bounded backlog. */
+/** Results beyond this number go directly to the DHT store's own bounded backlog. */
 const MAX_BACKLOG = 4_096;
 
 interface Result {
@@ -38,17 +36,20 @@ interface Result {
   readonly record: Uint8Array;
 }
 
-/** @property busy whether sessions are under way. */
+/** `busy` returns true while sessions are running. */
 export interface PublisherDeps {
   readonly records: RecordsPort;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly busy: () => boolean;
-  /** The record is published, the store will publish it, or the store has no room for it. */
+  /**
+   * Called when a record needs no further attempt: the store has accepted it or has no capacity for
+   * it.
+   */
   readonly done: (address: string) => void;
 }
 
-/** Publishes the results of this node. Failures are logged; the store tries again by itself. */
+/** Failures are only logged, because the DHT store retries by itself. */
 export class ResultPublisher {
   readonly #deps: PublisherDeps;
   readonly #waiting: Result[] = [];
@@ -65,12 +66,11 @@ export class ResultPublisher {
     this.#keepTimer = new Timer(deps.clock);
   }
 
-  /** Timers under way. */
   get timers(): number {
     return [this.#pause, this.#keepTimer].filter((timer) => timer.isPending).length;
   }
 
-  /** This node sealed the record. */
+  /** Publishes a result that this host signed. */
   author(result: Result): void {
     if (this.#waiting.length >= MAX_BACKLOG) {
       void this.#publish(result, 'publish');
@@ -81,13 +81,13 @@ export class ResultPublisher {
     this.#arm(PUBLISH_DELAY_MS);
   }
 
-  /** Another node sealed it, and publishes its copies. */
+  /** Backs up a result that another host signed and is expected to publish. */
   witness(result: Result): void {
     this.#watched.push(result);
     if (!this.#keepTimer.isPending) this.#keepTimer.set(WITNESS_MS, () => void this.#keepDue());
   }
 
-  /** Stores waiting results without the network: the node is stopping. */
+  /** Stores the queued results locally without waiting for the network. Called at shutdown. */
   async flush(): Promise<void> {
     const waiting = this.#waiting.splice(0);
     await Promise.all(waiting.map((result) => this.#publish(result, 'publish')));
@@ -118,7 +118,7 @@ export class ResultPublisher {
     });
   }
 
-  /** Keeps the results whose wait is over. */
+  /** Stores a local replica of each witnessed result. */
   async #keepDue(): Promise<void> {
     for (const result of this.#watched.splice(0)) {
       if (!this.#closed) await this.#publish(result, 'keep');
@@ -128,7 +128,7 @@ export class ResultPublisher {
   async #publish({ address, record }: Result, how: 'complete' | 'keep' | 'publish'): Promise<void> {
     const { records, done } = this.#deps;
     try {
-      // Only stored here; the store completes missing copies later.
+      // The `witness` role stores the record locally, and the store replicates it later.
       if (how === 'publish') await records.publish(address, record, 'witness');
       else if (how === 'complete') await records.complete(address, record);
       else await this.#keep({ address, record });
@@ -138,14 +138,15 @@ export class ResultPublisher {
         { error: errorText(error) },
         'a signature was not published yet; it is tried again',
       );
-      // The store keeps newer results only, and would refuse this one after each restart too.
+      // A full store keeps only newer results, and would reject this one again after every restart.
       if (refusalOf(error) === 'quota') done(address);
     }
   }
 
   /**
-   * The author of a second result may have died before it published. Hosts that know the smaller
-   * result answer with it, so all hosts must get it.
+   * Stores a local replica, and publishes the result if it outranks the stored ones. Its author may
+   * have crashed before publishing. Hosts that know this result return it, so all hosts must learn
+   * it.
    */
   async #keep({ address, record }: Result): Promise<void> {
     const { records } = this.#deps;

@@ -1,17 +1,13 @@
 /**
- * What follows when a session ends without a signature. A client may wait for a day, and a session
- * lasts ten minutes at most, so one request may take many of them.
+ * The retry policy for signing requests. A client may wait for up to a day and a session lasts at
+ * most ten minutes, so one request can need many sessions. While the client has time left:
  *
- * | the session                              | the client has time | it has none     |
- * | ---------------------------------------- | ------------------- | --------------- |
- * | expired                                  | the next session    | SESSION_EXPIRED |
- * | was of a client that left before it began| the next session    | INTERRUPTED     |
- * | was refused by too many, some of them    | the next session,   | the refusals    |
- * | only for the moment, and not the first   | after a pause       |                 |
- * | ended otherwise                          | its error           | its error       |
+ * - If the session expired, or another client that shared it disconnected, retry at once.
+ * - If a retry fails because holders are busy, restarting or rate-limited, retry after a delay.
+ * - Otherwise, return the error.
  *
- * In the next session the answers of operators still count (sessions/verdicts.ts). Hosts of earlier
- * versions ask theirs anew.
+ * Operators' decisions carry over to the next session. Hosts with older versions ask their
+ * operators again.
  * @module
  */
 import type { PeerId, SessionId } from '../../../base/brands.ts';
@@ -22,19 +18,20 @@ import { connectedPeers } from '../../runtime/presence.ts';
 import type { KeyInfo } from '../../types.ts';
 import type { CheckedRequest } from './plan-signature.ts';
 
-/** A holder's refusal, as it stands in the details of an error. */
+/** A holder's refusal, as it appears in an error's `details.refused`. */
 interface Refused {
   readonly code?: unknown;
   readonly rule?: unknown;
 }
 
-/** Refusals of hosts that are busy or being restarted. */
+/** Whether the holder was only busy, shutting down or rate-limited. */
 const isTransient = ({ code, rule }: Refused): boolean =>
   code === 'BUSY' || code === 'DRAINING' || rule === 'rate';
 
 /**
- * @param isRetry whether a session of the request ran before. A user who types a request learns at
- * once that hosts refuse it.
+ * Decides whether and when to retry after an error.
+ * @param isRetry whether the request has had a session before. Refusals of the first session are
+ * returned at once, because a user is probably waiting.
  */
 export function nextStep(
   { code, details }: BzzzError,
@@ -54,8 +51,8 @@ const APPROVAL_HINT =
   'operators of its holders have to approve it: ask again with a longer --timeout, up to 24h';
 
 /**
- * The error when a client's time is over.
- * @param silent holders that have not answered.
+ * Builds the error for a request whose deadline has passed.
+ * @param silent the holders that did not respond.
  */
 export function noSignature(
   sid: SessionId,

@@ -1,6 +1,6 @@
 /**
- * Sends a signing proposal to one holder, in one frame with the first message of this node's
- * machine to it. A signing session calls this for each holder that does not have the proposal yet.
+ * Sends a signing proposal to one holder and handles the response. A signing session invites
+ * holders lazily: the proposal travels in one frame with the first protocol message to that holder.
  * @module
  */
 import type { PeerId } from '../../../base/brands.ts';
@@ -12,7 +12,7 @@ import type { SignedProposal, SignProposal } from '../../types.ts';
 import type { SignContext } from './context.ts';
 import type { Refusal } from './machine/messages.ts';
 
-/** The session whose proposal is sent. */
+/** The part of a signing session that this file uses. */
 interface Proposed extends Pick<ActiveSession, 'sid' | 'ended' | 'cancel'> {
   readonly signed: SignedProposal<SignProposal>;
   readonly body: ProposeBody;
@@ -20,8 +20,9 @@ interface Proposed extends Pick<ActiveSession, 'sid' | 'ended' | 'cancel'> {
 }
 
 /**
- * Whether a holder may be asked for a signature of this message. One above 1 MiB is at some of them
- * only. Whoever takes over asks the others too if too few of those are left.
+ * Whether a holder may be invited. For a message above 1 MiB, that normally requires the holder to
+ * have the message. A host that has taken over from the proposer also invites others if too few of
+ * those are connected.
  */
 export function mayInvite(
   peer: PeerId,
@@ -37,8 +38,8 @@ export function mayInvite(
 }
 
 /**
- * Resolves when the holder has answered, or cannot be reached. A refusal goes to the session. An
- * ended session sends its result along, to which no answer is needed.
+ * Resolves when the holder has responded or is found unreachable. A refusal is passed to the
+ * session. An ended session sends its result with the proposal and expects no response.
  */
 export async function sendProposal(
   session: Proposed,
@@ -58,13 +59,16 @@ export async function sendProposal(
     if (refusal?.code === 'STALE_EPOCH') await learnEpoch(session, peer, parts);
     if (refusal !== undefined) session.refused(peer, refusalOf(refusal));
   } catch (thrown) {
-    // Silence of a holder is no refusal: it may come later.
+    // A missing response is not a refusal. The holder may still join later.
     const { code, message } = toBzzzError(thrown);
     logger.debug({ sessionId: session.sid, peer, code }, `a holder did not answer: ${message}`);
   }
 }
 
-/** A holder has newer shares: learns their certificate, and the request begins anew with them. */
+/**
+ * Fetches the certificate from a holder that has newer shares. If this host is the proposer, it
+ * cancels the session so that the request restarts with those shares.
+ */
 async function learnEpoch(
   session: Proposed,
   peer: PeerId,
@@ -79,7 +83,7 @@ async function learnEpoch(
   }
 }
 
-/** The error of a holder that does not sign, as the machine takes it. */
+/** Converts an error into the signing machine's form of a refusal. */
 export const refusalOf = ({ code, message, details }: BzzzError): Refusal => ({
   code,
   reason: message,

@@ -1,6 +1,7 @@
 /**
- * A signing session on this node: runs the machine of `signing/` on real ports. No message leaves
- * before the session's record is on the disk.
+ * Runs the FROST signing state machine for one session on this host. It adds the parts that need
+ * I/O or a clock: inviting holders, the operator's approval, hashing large messages and tracking
+ * unresponsive holders. No message is sent before the session's record is on disk.
  * @module
  */
 import type { Millis, PeerId } from '../../../base/brands.ts';
@@ -42,16 +43,16 @@ import type {
 import type { NoncePort } from './nonces/types.ts';
 import { mayInvite, refusalOf, sendProposal } from './send-proposal.ts';
 
-/** What signing sessions use beside the parts of every session. */
+/** The callbacks through which a session reports to `SigningSessions`. */
 export interface SigningSessionContext extends SignContext {
   /** The session is about to start its machine. */
   starting(session: SigningSession): void;
   ended(session: SigningSession): void;
-  /** A share of this session is about to leave. */
+  /** The session is about to send a signature share. */
   released(session: SigningSession, effect: Released): void;
-  /** A holder refused this session, or does not answer; see `isStuck`. */
+  /** A holder has refused or stopped responding, so `isStuck` may have changed. */
   refused(session: SigningSession): void;
-  /** A valid result, the best so far. */
+  /** The session has a verified result, which is the best that it has seen. */
   learnResult(start: SigningStart, result: VerifiedResult): void;
 }
 
@@ -63,10 +64,10 @@ type SigningTypes = MachineTypesOf<
   SigningOutcome
 >;
 
-/** A holder that takes part in a session sends something at least this often, in ms. */
+/** A holder that takes part in a session sends a message at least this often. */
 const SILENCE_MS = SIGNING_TIMING.retryMaxMs;
 
-/** A session is reported while it runs once it takes longer than this and than its key's usual. */
+/** A session's start is gossiped only if it takes longer than this and is slow for its key. */
 const REPORT_DELAY_MS = 250;
 
 /** The metrics phase that each machine event starts. The values are metric labels. */
@@ -78,35 +79,34 @@ const PHASES: Readonly<Record<string, string>> = {
   superseded: 'standing-back',
 };
 
-/** One running signing session. */
 export class SigningSession extends Session<SigningTypes> {
   declare readonly body: ProposeBody;
   readonly #context: SigningSessionContext;
   readonly #start: SigningStart;
   readonly #timing: SigningTiming;
-  /** Peers that have the proposal; the others get it with the first message to them. */
+  /** The peers that have the proposal. Any other peer gets it with the first message sent to it. */
   readonly #informed: Set<PeerId>;
   readonly #approval: Approval | undefined;
   readonly #latency: LatencyReader;
   /**
-   * Messages that wait for `release`; undefined afterwards. The machine works while the session's
-   * record is written, and no message leaves before it is: writing first would delay the driver and
-   * then each signer.
+   * The sends that wait for `release`, or undefined after it. The machine runs while the session's
+   * record is being written, because writing first would add latency on the coordinator and again
+   * on each signer.
    */
   #held: (() => void)[] | undefined = [];
   #share: KeyShare | undefined;
-  /** Ends this session's use of a message above 1 MiB. */
+  /** Unpins the session's message, if it is above 1 MiB. */
   readonly #releaseMessage: (isDone: boolean) => void;
   readonly #refusers = new Set<unknown>();
-  /** Holders that did not answer when this session last asked. */
+  /** The holders that did not respond to this session's last request. */
   #unresponsive: ReadonlySet<PeerId> = new Set();
   readonly #lastMessageAt = new Map<PeerId, Millis>();
-  /** The result is of an earlier session, so nobody else has to be informed of this one. */
+  /** True if the result came from an earlier session. No more holders need to be invited then. */
   #existed = false;
 
   /**
-   * @param informed peers that have the proposal, beside its author and this node.
-   * @throws BAD_MESSAGE when the proposal does not fit its request.
+   * @param informed the peers that have the proposal, besides the proposer and this host.
+   * @throws BAD_MESSAGE if the proposal does not match its request.
    */
   constructor(
     context: SigningSessionContext,
@@ -129,23 +129,23 @@ export class SigningSession extends Session<SigningTypes> {
     this.#share = start.share;
     this.#informed = new Set([context.self, signed.proposal.proposer, ...informed]);
     this.#approval = this.#createApproval();
-    // Long messages say nothing about the time of others.
+    // Large messages would distort the key's latency estimate.
     this.#latency = body.pieces === undefined ? context.latency.reader(key.keyId) : () => {};
     const { message } = start;
     this.#releaseMessage = message instanceof Uint8Array ? () => {} : context.large.use(message);
   }
 
-  /** The bytes that came with the request. */
+  /** The request, including its message. */
   get content(): SigningRequest {
     return this.#start;
   }
 
-  /** What is signed, as this node reads it. */
+  /** The message as this host has parsed it. */
   get what(): ParsedMessage {
     return this.#start.parsed();
   }
 
-  /** The question to this node's operator; undefined when there is none. */
+  /** The state of the operator's approval, or undefined if this host needs none. */
   get approval(): ApprovalView | undefined {
     return this.#approval?.document;
   }
@@ -165,7 +165,7 @@ export class SigningSession extends Session<SigningTypes> {
     super.start();
   }
 
-  /** The session is on the disk: messages that waited for that leave now, in their order. */
+  /** Called when the session's record is on disk. Sends the held messages in order. */
   release(): void {
     const held = this.#held ?? [];
     this.#held = undefined;
@@ -173,9 +173,9 @@ export class SigningSession extends Session<SigningTypes> {
   }
 
   /**
-   * The operator approves: this node signs.
-   * @throws CONFLICT when no answer is awaited; what `checkAllowed` throws, NOT_FOUND,
-   * SHARE_CORRUPT, and then it still waits.
+   * Applies the operator's approval, and gives the machine this host's share.
+   * @throws CONFLICT if no decision is awaited; NOT_FOUND, SHARE_CORRUPT or an error of
+   * `checkAllowed`, after which the session keeps waiting.
    */
   async approve(): Promise<void> {
     const approval = this.#requireApproval();
@@ -184,7 +184,7 @@ export class SigningSession extends Session<SigningTypes> {
       checkAllowed(this.#start, this.#context);
       approval.approve();
     } catch (error) {
-      // Perhaps another answer came, or the session ended, while the share was read.
+      // Another decision may have arrived, or the session ended, while the share was being read.
       wipe(share.signingShare);
       throw error;
     }
@@ -194,7 +194,10 @@ export class SigningSession extends Session<SigningTypes> {
     this.#context.registry.reports.add(this.sid, 'note', { what: 'approved' });
   }
 
-  /** A share that was missing when this node proposed is there now: it signs as well (S3). */
+  /**
+   * Lets this host sign with a share that was missing when it proposed the session and has been
+   * repaired since (S3).
+   */
   async useRestoredShare(): Promise<void> {
     const { key, share } = this.#start;
     if (share !== undefined || this.#approval !== undefined) return;
@@ -209,9 +212,9 @@ export class SigningSession extends Session<SigningTypes> {
   }
 
   /**
-   * The operator denies, perhaps after a yes: this node withdraws, before it handles anything else
-   * that waits. The caller stores the answer.
-   * @throws CONFLICT when no answer is awaited.
+   * Applies the operator's denial, which may revoke an approval. This host withdraws before it
+   * handles any queued input. The caller stores the decision.
+   * @throws CONFLICT if no decision is awaited.
    */
   deny(reason: string): void {
     this.#requireApproval().deny(reason);
@@ -223,7 +226,7 @@ export class SigningSession extends Session<SigningTypes> {
     this.recheck();
   }
 
-  /** Withdraws from the request of another host that roster and rules allow no more. */
+  /** Withdraws from another host's request if the roster or the key's rules no longer allow it. */
   recheck(): void {
     if (this.ended || this.signed.proposal.proposer === this.#context.self) return;
     try {
@@ -233,14 +236,20 @@ export class SigningSession extends Session<SigningTypes> {
     }
   }
 
-  /** Another session of a request for one fresh signature has made it: a yes serves no second. */
+  /**
+   * Withdraws because another session has used up the approval. An approval of a fresh request
+   * covers only one signature.
+   */
   withdrawApproval(): void {
     if (this.#approval?.document.state !== 'approved') return;
     const why = { rule: 'approval', reason: 'approved for one signature, which was made' };
     this.feedFirst({ type: 'withdraw', code: 'REFUSED_BY_POLICY', ...why });
   }
 
-  /** For the next session of the request; if that fails, the operator is asked again. */
+  /**
+   * Stores the approval for the request's next session. If the write fails, the operator is asked
+   * again.
+   */
   #storeApproval(): void {
     const { sessions, clock } = this.#context.deps;
     const yes = { answer: 'yes', reason: '' } as const;
@@ -248,39 +257,39 @@ export class SigningSession extends Session<SigningTypes> {
     this.#context.background('store the operator’s answer', stored);
   }
 
-  /** A holder answered the proposal with a refusal. */
+  /** Called when a holder refuses the proposal. */
   refused(from: PeerId, refusal: Refusal): void {
     this.feed({ type: 'refused', from, ...refusal });
   }
 
   /**
-   * A peer lost the session, or never had it. The next message brings it the proposal, to which it
-   * answers if it cannot join: its share may be gone, or be of a newer epoch.
+   * The peer has lost the session or never had it. The next message to it therefore carries the
+   * proposal again, so that it can respond with a refusal if its share is missing or of a newer
+   * epoch.
    */
   override proposalFor(peer: PeerId, body: ProposeBody): ProposeBody {
     this.#informed.delete(peer);
     return bodyFor(peer, body, this.signed.proposal.keyId, this.#context.deps);
   }
 
-  /** Holders that refused it, with their reasons. */
+  /** The holders that refused the session, with their reasons. */
   get refusals(): ReadonlyMap<PeerId, Refusal> {
     return this.state.refused;
   }
 
-  /** Whether a holder refused it. */
   get wasRefused(): boolean {
     return this.#refusers.size > 0;
   }
 
   /**
-   * Some holders refused it, and with those that are away or do not answer too few are left. A host
-   * that died may look connected for seconds.
+   * True if some holders refused and too few of the rest are connected and responsive to reach the
+   * threshold. Responsiveness matters because a crashed host can appear connected for seconds.
    */
   get isStuck(): boolean {
     if (!this.wasRefused) return false;
     const { parties, threshold } = this.#start.key;
     const present = new Set([this.#context.self, ...this.#context.deps.direct.connected()]);
-    // While the session stands back it asks nobody, so what it found before still holds.
+    // A session that has yielded sends no requests, so keep its last observation.
     if (this.state.coordination !== undefined)
       this.#unresponsive = unresponsiveHolders(this.state, this.#timing);
     const lacks = (peer: PeerId): boolean =>
@@ -290,35 +299,35 @@ export class SigningSession extends Session<SigningTypes> {
   }
 
   /**
-   * Whether a holder has sent something lately. Two that are there must not take each other for
-   * absent, because each would wait for the other's session.
+   * Whether a holder has sent a message recently. Two live holders must not consider each other
+   * absent, or each would wait for the other's session.
    */
   #isResponsive(peer: PeerId): boolean {
     const at = this.#lastMessageAt.get(peer);
     return at !== undefined && this.#context.deps.clock.now() - at < SILENCE_MS;
   }
 
-  /** Whoever sends messages of the session has its proposal, even if it had to ask for it. */
+  /** A peer that sends a message of this session must have its proposal. */
   override receive(from: PeerId, envelope: Uint8Array): void {
     this.#informed.add(from);
     this.#lastMessageAt.set(from, this.#context.deps.clock.now());
     super.receive(from, envelope);
   }
 
-  /** Holders that owe this node an answer. */
+  /** The holders from which this host still awaits a response. */
   get silent(): readonly PeerId[] {
     return silentParties(this.state, this.#context.self);
   }
 
-  /** The last stream to a peer was lost. */
+  /** Called when the last connection to a peer has closed. */
   onDisconnected(peer: PeerId): void {
     this.feed({ type: 'gone', peer });
   }
 
   /**
-   * Sends the proposal to so many holders that any `threshold` of all can finish it: when
-   * n - threshold of those that have it are gone, one is left (S3). Where operators decide, every
-   * holder gets it; for a message above 1 MiB, those that have the message. Can be repeated.
+   * Sends the proposal to n - threshold + 1 holders, so that every set of `threshold` holders
+   * includes one that can finish the session (S3). If the key needs approval, all holders get it.
+   * For a message above 1 MiB, all holders that have the message get it. This is idempotent.
    */
   replicateProposal(): void {
     const { parties, threshold, policy } = this.#start.key;
@@ -331,12 +340,12 @@ export class SigningSession extends Session<SigningTypes> {
     }
   }
 
-  /** A result from another session, or from the store. */
+  /** Offers a result from another session or from the DHT. The machine verifies it. */
   offer(record: Uint8Array): void {
     this.feed({ type: 'result', record });
   }
 
-  /** The arbiter's decision: stand back, or go on. */
+  /** Applies the arbiter's decision: yield to another session, or resume if undefined. */
   applyRuling(standBack: Supersession | undefined): void {
     this.feed(standBack === undefined ? { type: 'resumed' } : { type: 'superseded', ...standBack });
   }
@@ -391,15 +400,18 @@ export class SigningSession extends Session<SigningTypes> {
   }
 
   protected override send(to: readonly PeerId[], envelope: Uint8Array): void {
-    // By the next request it is known who did not answer the last one.
+    // By the time the machine sends again, it knows who did not respond to its last request.
     if (this.wasRefused) this.#context.refused(this);
     for (const peer of to) this.#sendTo(peer, envelope);
   }
 
-  /** Other inputs do not wait for it. */
+  /**
+   * Computes the challenge of a large message in the background, while the machine handles other
+   * inputs.
+   */
   async #hash(groupCommitment: Uint8Array): Promise<void> {
     const { message, key } = this.#start;
-    // After the end nothing is signed, and the message may be gone.
+    // An ended session signs nothing, and its message may have been deleted.
     if (message instanceof Uint8Array || this.ended) return;
     const digest = await this.#context.large.challenge(message, groupCommitment, key);
     this.feed({ type: 'challenge', groupCommitment, digest });
@@ -416,7 +428,7 @@ export class SigningSession extends Session<SigningTypes> {
       return;
     }
     if (!this.#informed.has(peer)) {
-      // Only those who take part get a private result.
+      // A private result goes only to hosts that took part.
       if (this.#existed || (this.ended && isPrivate(this.#start))) return;
       if (!mayInvite(peer, this, this.#context)) return;
       this.#informed.add(peer);
@@ -426,7 +438,7 @@ export class SigningSession extends Session<SigningTypes> {
     }
   }
 
-  /** Only events that matter to a later reader of the session. */
+  /** Gossips only the events that help an operator to understand the session later. */
   protected override recordEvent(kind: string, data: Readonly<Record<string, unknown>>): void {
     this.#latency(kind, data);
     if (kind === 'refused') {
@@ -443,7 +455,7 @@ export class SigningSession extends Session<SigningTypes> {
     }
   }
 
-  /** An ended machine never signs; nothing else reads the share. */
+  /** Safe after the end, because an ended machine never signs and nothing else reads the share. */
   #wipeShare(): void {
     if (this.#share !== undefined) wipe(this.#share.signingShare);
   }
@@ -462,7 +474,7 @@ export class SigningSession extends Session<SigningTypes> {
     throw new BzzzError('CONFLICT', `session ${this.sid} needs no approval on this node`);
   }
 
-  /** Logs the question and each answer: requester, key, message and decision. */
+  /** Logs and emits each state of the approval, with the requester, the key and the message. */
   #report(document: ApprovalView): void {
     const { logger, emit } = this.#context.deps;
     const fields = { sessionId: this.sid, ...document, what: summaryOf(this.what) };
@@ -473,11 +485,10 @@ export class SigningSession extends Session<SigningTypes> {
 
 const SLOW_BYTES_PER_MS = 10_000;
 
-/** Time of a pass over a message above 1 MiB, on a busy host, in ms. */
+/** A pessimistic estimate of the time needed to hash a large message once. */
 const passMs = ({ message }: SigningStart): number =>
   message instanceof Uint8Array ? 0 : message.length / SLOW_BYTES_PER_MS;
 
-/** @param body what came with the proposal. */
 function machineDeps(context: SignContext, body: ProposeBody, start: SigningStart): SigningDeps {
   const { key, share } = start;
   const { random, signer, suites } = context.deps;
@@ -493,14 +504,14 @@ function machineDeps(context: SignContext, body: ProposeBody, start: SigningStar
       passMs(start),
     ),
     epochs: () => context.deps.keyring.epochsOf(key.keyId),
-    // With policy `approve` a holder commits after its operator's approval, not ahead.
+    // With the policy `approve`, a holder commits to nonces only after its operator has approved.
     ...(share === undefined || key.policy === 'approve'
       ? {}
       : { nonces: noncesOf(context.nonces.portFor(key), body) }),
   };
 }
 
-/** Draws commitments only of holders that have the message. */
+/** For a large message, restricts the pooled commitments to holders that have the message. */
 function noncesOf(port: NoncePort, { pieces }: ProposeBody): NoncePort {
   if (pieces === undefined) return port;
   const { at } = pieces;
@@ -512,7 +523,9 @@ function noncesOf(port: NoncePort, { pieces }: ProposeBody): NoncePort {
   };
 }
 
-/** The round trip to the farthest host that this one waits for: another signer, or the proposer. */
+/**
+ * The round-trip time to the farthest host that this host waits for: a cosigner or the proposer.
+ */
 function expectedRoundTripMs({ deps, self }: SignContext, { key, signed }: SigningStart): number {
   const { direct, reach } = deps;
   const holders = key.parties.map(({ peerId }) => peerId);

@@ -1,5 +1,6 @@
 /**
- * What a request for a signature needs beside others if its message has more than 1 MiB.
+ * The extra steps of a signing request whose message is above 1 MiB: spooling the client's upload,
+ * and distributing it to the holders. Both wrappers pass smaller messages straight through.
  * @module
  */
 import { millis } from '../../../base/brands.ts';
@@ -10,15 +11,15 @@ import type { SignContext } from './context.ts';
 import { PayloadDistribution } from './payload-distribution.ts';
 import type { CheckedRequest } from './plan-signature.ts';
 
-/** A request for a signature. A message above 1 MiB comes in parts. */
+/** A signing request whose message may be a stream, as it is above 1 MiB. */
 export interface SignCall extends Omit<SignRequest, 'message'> {
   readonly message: SignRequest['message'] | AsyncIterable<Uint8Array>;
 }
 
 /**
- * Takes the message of a request, and keeps it here until the work is done.
- * @throws REFUSED_BY_POLICY before anything is read, for a requester or a size that the key does
- * not allow; what the message and `LargeMessages.receive` throw.
+ * Spools a streamed message and pins it until `work` has finished.
+ * @throws REFUSED_BY_POLICY before reading anything, if the key does not allow the requester or
+ * large messages; the errors of the stream and of `LargeMessages.receive`.
  */
 export async function withMessage<T>(
   request: SignCall,
@@ -40,9 +41,11 @@ export async function withMessage<T>(
 }
 
 /**
- * Signs; a message above 1 MiB at the holders that have it, while it is brought to them.
- * @param work gets the request, whose time begins anew.
- * @throws what `HandOut.start` and the work throw.
+ * Distributes a large message to the holders, and runs `work` once enough of them have it. Skips
+ * the distribution if a result already exists.
+ * @param work receives the request with a new deadline, so that the transfer does not count toward
+ * the timeout.
+ * @throws the errors of `PayloadDistribution.start` and of `work`.
  */
 export async function withDistribution<T>(
   request: CheckedRequest,

@@ -1,14 +1,11 @@
 /**
- * Signatures that this node remembers after their results have left the record store, which drops
- * the oldest ones when it is full. A holder of the key can seal such a result again, so a request
- * keeps its answer for longer than any store keeps the result.
+ * A compact, bounded store of recent signatures on each holder. The DHT evicts its oldest results
+ * when it is full. From an entry here, a holder can recreate the result record, so an equal request
+ * keeps getting the same signature for longer.
  *
- * | key        | value                               |
- * | ---------- | ----------------------------------- |
- * | request id | DAG-CBOR {v, signature, sid, signers} |
- *
- * Signers are stored as peer ids, not as places among the holders: the key's certificate may have
- * dropped the epoch of the signature since.
+ * The key of a row is the request id, and its value is `rowSchema` in DAG-CBOR. Signers are stored
+ * as peer ids and not as indices, because the key's certificate may no longer include the epoch of
+ * the signature.
  * @module
  */
 
@@ -33,18 +30,17 @@ const rowSchema = z.strictObject({
   signers: z.array(field.peerId).min(2).max(LIMITS.parties).readonly(),
 });
 
-/** The part of a result that is in neither the request nor the key. */
+/** The fields of a result that cannot be derived from the request and the key. */
 export type StoredSignature = Pick<ResultRecord, 'signature' | 'sid' | 'signers'>;
 
 export interface SignatureStoreDeps {
-  /** A namespace of its own. */
+  /** A namespace for this store alone. */
   readonly kv: KeyValue;
   readonly logger: Logger;
-  /** Signatures that are remembered. @default LIMITS.cachedSignatures */
+  /** The maximum number of signatures. @default LIMITS.cachedSignatures */
   readonly limit?: number;
 }
 
-/** The newest signatures of the keys that this node holds shares of. */
 export class SignatureStore {
   readonly #deps: SignatureStoreDeps;
   readonly #newest: Promise<EvictionOrder>;
@@ -52,13 +48,13 @@ export class SignatureStore {
   constructor(deps: SignatureStoreDeps) {
     this.#deps = deps;
     this.#newest = EvictionOrder.open(deps.kv.sub('order'), deps.limit ?? LIMITS.cachedSignatures);
-    // The caller of `add` reports its failure.
+    // `add` awaits this promise and logs its failure.
     this.#newest.catch(() => {});
   }
 
   /**
-   * Stores an answer without a sync; it replaces an older one of the same request. A failure is
-   * only logged, because other holders have the answer too.
+   * Stores a signature without fsync, replacing any earlier one for the request. A failure is only
+   * logged, because other holders have the signature too.
    */
   async add({ requestId, signature, sid, signers }: ResultRecord): Promise<void> {
     const { kv, logger } = this.#deps;
@@ -83,7 +79,7 @@ export class SignatureStore {
     try {
       return decode('answer', rowSchema, row, ROW_BYTES);
     } catch (err) {
-      // Without the answer the request is signed again.
+      // Treat the row as missing. The request is then signed again.
       if (!hasOtherVersion(row, VERSION))
         logger.error(
           { err, requestId, hint: CHECK_DISK },
