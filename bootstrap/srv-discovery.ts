@@ -7,9 +7,11 @@
  * unreachable.
  * @module
  */
+
 import { resolveSrv } from 'node:dns/promises';
 import { toBzzzError } from '../src/base/errors.ts';
-import type { Cancel, Clock, Logger } from '../src/base/ports.ts';
+import type { Clock, Logger } from '../src/base/ports.ts';
+import { Task, type TaskContext } from '../src/base/task.ts';
 import { type BootstrapPeer, parseBootstrapPeer } from './peer-address.ts';
 
 /** The signature of `resolveSrv` in `node:dns`. */
@@ -38,30 +40,29 @@ export class SrvDiscovery {
   readonly #found = new Map<string, readonly BootstrapPeer[]>();
   /** Names whose failure has already been logged. */
   readonly #failing = new Set<string>();
-  #timer: Cancel | undefined;
-  #stopped = false;
+  readonly #task: Task;
 
   constructor(names: readonly string[], deps: SrvDiscoveryDeps) {
     this.#names = names;
     this.#deps = deps;
+    this.#task = new Task(deps.clock, (context) => this.#run(context));
   }
 
   start(): void {
-    if (this.#names.length > 0) void this.#look();
+    if (this.#names.length > 0) this.#task.start();
   }
 
   stop(): void {
-    this.#stopped = true;
-    this.#timer?.();
+    void this.#task.stop();
   }
 
-  async #look(): Promise<void> {
-    const { clock, isNeeded, onPeers: found } = this.#deps;
-    if (isNeeded()) {
+  async #run({ signal, sleep }: TaskContext): Promise<void> {
+    const { isNeeded, onPeers } = this.#deps;
+    do {
+      if (!isNeeded()) continue;
       await Promise.all(this.#names.map((name) => this.#lookUp(name)));
-      if (!this.#stopped) found([...this.#found.values()].flat());
-    }
-    if (!this.#stopped) this.#timer = clock.after(INTERVAL_MS, () => void this.#look());
+      if (!signal.aborted) onPeers([...this.#found.values()].flat());
+    } while (await sleep(INTERVAL_MS));
   }
 
   /** If the lookup fails, the name's previous result is kept. */

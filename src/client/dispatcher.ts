@@ -3,6 +3,7 @@
  * each eligible host once per *round*, backs off between rounds, and ends at the caller's timeout.
  * @module
  */
+import { backoff } from '../base/backoff.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
@@ -150,8 +151,7 @@ export class Dispatcher {
    */
   async #backOff(round: number, end: number, signal?: AbortSignal): Promise<boolean> {
     const { clock, jitter } = this.#deps;
-    const most = Math.min(MAX_BACKOFF_MS, FIRST_BACKOFF_MS * 2 ** round);
-    const ms = most * (0.5 + jitter() / 2);
+    const ms = backoff(round, FIRST_BACKOFF_MS, MAX_BACKOFF_MS) * (0.5 + jitter() / 2);
     if (clock.now() + ms >= end) return false;
     await pause(clock, ms, signal);
     return true;

@@ -10,6 +10,7 @@
  * cooling down is tried only if no other is left.
  * @module
  */
+import { backoff } from '../base/backoff.ts';
 
 /** The load balancer's view of one host. Times are in ms. */
 export interface HostLoad {
@@ -92,6 +93,6 @@ export function callFinished(
   if (isCoolingDown(load, now)) return rest;
   const failures = load.failures + 1;
   if (failures < FAILURES) return { ...rest, failures };
-  const cooldownMs = Math.min(MAX_COOLDOWN_MS, FIRST_COOLDOWN_MS * 2 ** (failures - FAILURES));
+  const cooldownMs = backoff(failures - FAILURES, FIRST_COOLDOWN_MS, MAX_COOLDOWN_MS);
   return { ...rest, failures, cooldownUntil: now + cooldownMs };
 }

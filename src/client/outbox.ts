@@ -5,9 +5,11 @@
  * outbox-policy.ts.
  * @module
  */
+
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
 import { canonicalAddress } from './addresses.ts';
 import {
   classifyFailure,
@@ -58,7 +60,7 @@ export class Outbox {
   readonly #denied = new Set<string>();
   readonly #closed = new AbortController();
   #loaded: Promise<void> | undefined;
-  #adding: Promise<unknown> = Promise.resolve();
+  readonly #additions = new SerialQueue();
   #running: Promise<void> | undefined;
   /** Aborting this ends the delivery loop's current wait. */
   #wake = new AbortController();
@@ -109,7 +111,7 @@ export class Outbox {
     content: Uint8Array,
   ): Promise<QueuedWrite> {
     // Serialize additions, so that writes are sent in the order in which they were made.
-    const added = this.#adding.then(async () => {
+    const added = await this.#additions.run(async () => {
       const { store, clock, hosts, tokens } = this.#deps;
       await this.load();
       this.#checkCapacity(content.length);
@@ -127,9 +129,7 @@ export class Outbox {
       this.#writes.set(queued.id, queued);
       return queued;
     });
-    // Only the caller of `add` gets the error.
-    this.#adding = added.catch(() => undefined);
-    await added;
+
     this.deliver();
     return added;
   }

@@ -30,6 +30,8 @@ export interface Rules {
   key(namespace: string, suffix: string): Uint8Array;
   /** Parses a key. @throws BAD_MESSAGE with `details.refusal` `key` or `namespace`. */
   of(key: Uint8Array): Rule;
+  /** Like `of`, but returns undefined for a malformed key or an unknown namespace. */
+  find(key: Uint8Array): Rule | undefined;
   /**
    * Validates a value.
    * @throws BAD_MESSAGE with `details.refusal` if it must not be stored.
@@ -95,6 +97,13 @@ export function createRules(namespaces: readonly Namespace[]): Rules {
       return key;
     },
     of,
+    find(key) {
+      try {
+        return of(key);
+      } catch {
+        return undefined;
+      }
+    },
     check(key, value) {
       const rule = of(key);
       assertSize(rule, value);

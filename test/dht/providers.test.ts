@@ -115,7 +115,7 @@ describe('a hash other than SHA-256', () => {
 describe('a provider record', () => {
   it('is read back from all five members, and each finds the provider once', async () => {
     const cid = cidOf('five');
-    expect([...(await all[0]!.announce(cid))].sort()).toEqual([...members].sort());
+    expect([...(await all[0]!.provide(cid))].sort()).toEqual([...members].sort());
     await all[3]!.provide(cid);
     for (const one of all)
       expect(await collect(one.find(cid))).toEqual([members[0], members[3]].sort());
@@ -131,7 +131,7 @@ describe('a provider record', () => {
       ).rpc;
       handlers.handlers.ADD_PROVIDER!.handle = async () => undefined;
     }
-    const taken = await providersOf(liar[0]!, () => ids).announce(cidOf('liar'));
+    const taken = await providersOf(liar[0]!, () => ids).provide(cidOf('liar'));
     expect([...taken].sort()).toEqual([ids[0], ids[2]].sort());
     expect(liar[0]!.counters.get('falseAck')).toBe(1);
   });
@@ -140,7 +140,7 @@ describe('a provider record', () => {
     const cid = cidOf('withdrawn');
     const alone = await storeNode(() => []);
     const providers = providersOf(alone, () => [alone.id]);
-    expect(await providers.announce(cid)).toEqual([alone.id]);
+    expect(await providers.provide(cid)).toEqual([alone.id]);
     expect(await collect(providers.find(cid))).toEqual([alone.id]);
     await providers.withdraw(cid);
     expect(await collect(providers.find(cid))).toEqual([]);

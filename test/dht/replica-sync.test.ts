@@ -38,7 +38,7 @@ async function scene() {
   };
   const page = async () => ({ keys: [], next: undefined });
   const datastore = { isStored, page, space: { isNearlyFull: false } };
-  const deps = { ...base, journal, datastore, networkBack: () => undefined };
+  const deps = { ...base, journal, datastore, untilNetworkResumes: () => undefined };
   const upkeep = new ReplicaSync(deps as unknown as ReplicaSyncDeps);
   return { upkeep, count, clock, base };
 }

@@ -1,184 +1,105 @@
-/** When records are republished, on the test clock. */
+/** The republisher's schedule, on the test clock. */
 import { describe, expect, it } from 'vitest';
 import { Republisher } from '../../src/dht/anti-entropy/republish.ts';
-import {
-  type RepublishEvent,
-  type RepublishState,
-  type RepublishTiming,
-  republishStep,
-} from '../../src/dht/anti-entropy/republish-core.ts';
 import { quietLogger, testClock, testRandom } from '../support/world.ts';
 
-const PACE: RepublishTiming = { intervalMs: 1_000_000, soonMs: 1_000, pauseMs: 10 };
-const step = (state: RepublishState, event: RepublishEvent, chance = 0) =>
-  republishStep(PACE, state, event, chance);
-const waiting: RepublishState = { at: 'waiting' };
-const settle = async (): Promise<void> => {
-  for (let i = 0; i < 20; i++) await Promise.resolve();
-};
-
-describe('the schedule', () => {
-  it.each<[string, RepublishState, RepublishEvent, RepublishState, object[]]>([
-    ['starts soon', waiting, { type: 'start' }, waiting, [{ type: 'timer', ms: 1_000 }]],
-    [
-      'passes soon for new members',
-      waiting,
-      { type: 'grown' },
-      waiting,
-      [{ type: 'timer', ms: 1_000 }],
-    ],
-    [
-      'begins a pass',
-      waiting,
-      { type: 'timer' },
-      { at: 'slicing', again: false },
-      [{ type: 'slice', from: '' }],
-    ],
-    [
-      'notes new members in a slice',
-      { at: 'slicing', again: false },
-      { type: 'grown' },
-      {
-        at: 'slicing',
-        again: true,
-      },
-      [],
-    ],
-    [
-      'pauses between slices',
-      { at: 'slicing', again: true },
-      { type: 'sliced', next: 'k' },
-      {
-        at: 'pausing',
-        from: 'k',
-        again: true,
-      },
-      [{ type: 'timer', ms: 10 }],
-    ],
-    [
-      'goes on after the pause',
-      { at: 'pausing', from: 'k', again: false },
-      { type: 'timer' },
-      {
-        at: 'slicing',
-        again: false,
-      },
-      [{ type: 'slice', from: 'k' }],
-    ],
-    [
-      'notes new members in a pause',
-      { at: 'pausing', from: 'k', again: false },
-      {
-        type: 'grown',
-      },
-      { at: 'pausing', from: 'k', again: true },
-      [],
-    ],
-    [
-      'rests after the last slice',
-      { at: 'slicing', again: false },
-      {
-        type: 'sliced',
-        next: undefined,
-      },
-      waiting,
-      [{ type: 'timer', ms: 900_000 }],
-    ],
-    [
-      'passes again soon when members came meanwhile',
-      { at: 'slicing', again: true },
-      {
-        type: 'sliced',
-        next: undefined,
-      },
-      waiting,
-      [{ type: 'timer', ms: 1_000 }],
-    ],
-    ['ignores a slice that nobody waits for', waiting, { type: 'sliced', next: 'k' }, waiting, []],
-    [
-      'ignores a timer in a slice',
-      { at: 'slicing', again: false },
-      { type: 'timer' },
-      {
-        at: 'slicing',
-        again: false,
-      },
-      [],
-    ],
-  ])('%s', (_what, state, event, next, effects) => {
-    expect(step(state, event)).toEqual({ state: next, effects });
-  });
-
-  it('spreads nodes over a tenth of the interval either way', () => {
-    const rest = (chance: number) =>
-      step({ at: 'slicing', again: false }, { type: 'sliced', next: undefined }, chance).effects;
-    expect(rest(0)).toEqual([{ type: 'timer', ms: 900_000 }]);
-    expect(rest(0.5)).toEqual([{ type: 'timer', ms: 1_000_000 }]);
-    expect(rest(1)).toEqual([{ type: 'timer', ms: 1_100_000 }]);
-  });
-});
+const TIMING = { intervalMs: 1_000_000, soonMs: 1_000 };
+const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe('the republisher', () => {
-  const make = (slice: (from: string) => Promise<string | undefined>) => {
+  /** @param byte the value of every random byte: 0 for the shortest delays, 255 for the longest. */
+  function setup(runBatch: (from: string) => Promise<string | undefined>, byte = 0) {
     const clock = testClock();
-    const deps = { clock, random: testRandom('republish'), log: quietLogger, runBatch: slice };
-    return { clock, republisher: new Republisher(PACE, deps) };
-  };
-
-  it('passes over everything in slices, and again every interval', async () => {
-    const seen: string[] = [];
-    const { clock, republisher } = make(async (from) => {
-      seen.push(from);
-      return from === '' ? 'a' : from === 'a' ? 'b' : undefined;
+    const random = {
+      ...testRandom('republish'),
+      bytes: (n: number) => new Uint8Array(n).fill(byte),
+    };
+    const batches: string[] = [];
+    const republisher = new Republisher(TIMING, {
+      clock,
+      random,
+      log: quietLogger,
+      runBatch(from) {
+        batches.push(from);
+        return runBatch(from);
+      },
     });
-    republisher.start();
-    expect(seen).toEqual([]);
-    for (let i = 0; i < 300; i++) {
-      clock.advance(10);
+    const advance = async (ms: number): Promise<void> => {
       await settle();
-    }
-    expect(seen).toEqual(['', 'a', 'b']);
-    clock.advance(800_000);
-    await settle();
-    expect(seen).toHaveLength(3);
-    clock.advance(400_000);
-    await settle();
-    expect(seen).toEqual(['', 'a', 'b', '']);
-    await republisher.stop();
-    clock.advance(10_000_000);
-    await settle();
-    expect(seen).toHaveLength(4);
+      clock.advance(ms);
+      await settle();
+    };
+    republisher.start();
+    return { republisher, batches, advance };
+  }
+  const oneBatch = async () => undefined;
+  const twoBatches = async (from: string) => (from === '' ? 'a' : undefined);
+
+  it.each([
+    [0, 1_000, 900_000],
+    [255, 2_000, 1_100_000],
+  ])(
+    'with random bytes of %i, runs after %i ms and then every %i ms',
+    async (byte, firstMs, intervalMs) => {
+      const { batches, advance } = setup(oneBatch, byte);
+      await advance(firstMs - 1);
+      expect(batches).toHaveLength(0);
+      await advance(1);
+      await advance(intervalMs - 1);
+      expect(batches).toHaveLength(1);
+      await advance(2);
+      expect(batches).toHaveLength(2);
+    },
+  );
+
+  it('pauses between the batches of a pass', async () => {
+    const { batches, advance } = setup(twoBatches);
+    await advance(1_000);
+    await advance(99);
+    expect(batches).toEqual(['']);
+    await advance(1);
+    expect(batches).toEqual(['', 'a']);
   });
 
-  it('goes on after a slice that failed', async () => {
-    let calls = 0;
-    const { clock, republisher } = make(async () => {
-      calls++;
-      throw new Error('disk');
-    });
-    republisher.start();
-    clock.advance(2_000);
-    await settle();
-    expect(calls).toBe(1);
-    clock.advance(1_100_000);
-    await settle();
-    expect(calls).toBe(2);
+  it('runs no further batch after it is stopped', async () => {
+    const { republisher, batches, advance } = setup(twoBatches);
+    await advance(1_000);
     await republisher.stop();
-  });
-
-  it('passes soon when members came', async () => {
-    let calls = 0;
-    const { clock, republisher } = make(async () => {
-      calls++;
-      return undefined;
-    });
-    republisher.start();
-    clock.advance(2_000);
-    await settle();
     republisher.passSoon();
-    clock.advance(2_000);
-    await settle();
-    expect(calls).toBe(2);
-    await republisher.stop();
+    await advance(10_000_000);
+    expect(batches).toEqual(['']);
+  });
+
+  it('waits for the next interval after a batch fails', async () => {
+    const { batches, advance } = setup(() => Promise.reject(new Error('disk')));
+    await advance(1_000);
+    await advance(899_999);
+    expect(batches).toHaveLength(1);
+    await advance(1);
+    expect(batches).toHaveLength(2);
+  });
+
+  it('restarts the short delay at each call of passSoon', async () => {
+    const { republisher, batches, advance } = setup(oneBatch);
+    await advance(1_000);
+    republisher.passSoon();
+    await advance(999);
+    republisher.passSoon();
+    await advance(999);
+    expect(batches).toHaveLength(1);
+    await advance(1);
+    expect(batches).toHaveLength(2);
+  });
+
+  it('finishes a running pass and then runs one more after passSoon', async () => {
+    const { republisher, batches, advance } = setup(twoBatches);
+    await advance(1_000);
+    republisher.passSoon();
+    republisher.passSoon();
+    await advance(100);
+    await advance(999);
+    expect(batches).toEqual(['', 'a']);
+    for (const ms of [1, 100, 10_000]) await advance(ms);
+    expect(batches).toEqual(['', 'a', '', 'a']);
   });
 });

@@ -21,14 +21,13 @@
  * |         |                   |         | another pass follows                                  |
  * | any     | stop              | stopped | running attempts are aborted                          |
  *
- * `add` works in every state. The backlog is bounded and in memory, so it can lose entries.
- * Durability does not depend on it: every put first writes to the journal with fsync, and every
- * pass reads the journal.
+ * Records can be added to the backlog in every state. It is bounded and in memory, so it can lose
+ * entries. Durability does not depend on it: every put first writes to the journal with fsync, and
+ * every pass reads the journal.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
-import { Listeners } from '../../base/listeners.ts';
-import type { Cancel, Clock, Logger, Random, Service } from '../../base/ports.ts';
+import type { Env, Service } from '../../base/ports.ts';
 import type { Counters } from '../counters.ts';
 import type { PeerRequests } from '../kad/peer-requests.ts';
 import { isBelowQuorum, isFullyReplicated, type Replicas } from '../kad/replicas.ts';
@@ -38,8 +37,8 @@ import type { LocalReplicas } from '../storage/local-replicas.ts';
 import type { ValidatingDatastore } from '../storage/validating-datastore.ts';
 import { Repairer } from './repair.ts';
 import { ReplicaSync } from './replica-sync.ts';
-import { type BacklogEvent, Replicator } from './replicate.ts';
-import { Republisher } from './republish.ts';
+import { Replicator } from './replicate.ts';
+import { BATCH_PAUSE_MS, Republisher } from './republish.ts';
 
 /** All in ms; see `DhtOptions`. */
 export interface AntiEntropyOptions {
@@ -51,7 +50,7 @@ export interface AntiEntropyOptions {
   readonly repairRankMs: number;
 }
 
-export interface AntiEntropyDeps {
+export interface AntiEntropyDeps extends Env {
   readonly self: PeerId;
   readonly members: () => readonly PeerId[];
   readonly rules: Rules;
@@ -60,16 +59,11 @@ export interface AntiEntropyDeps {
   readonly own: LocalReplicas;
   readonly replicas: Replicas;
   readonly requests: PeerRequests;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
   readonly counters: Counters;
   /** Called when replication fails because no other host is connected. */
   readonly onDisconnected: () => void;
 }
 
-/** Pause between two batches of a pass over all records. */
-const BATCH_PAUSE_MS = 100;
 /** How often the repairer checks which members are reachable. */
 const CHECK_MS = 1_000;
 /** How long members wait for the leader to order a repair. */
@@ -80,9 +74,9 @@ const RANKS = 3;
 export class AntiEntropy implements Service {
   readonly name = 'copies';
   readonly repairer: Repairer;
-  readonly #replicator: Replicator;
-  readonly #republisher: Republisher;
-  readonly #listeners: Listeners<BacklogEvent>;
+  readonly replicator: Replicator;
+  readonly republisher: Republisher;
+
   #state: 'stopped' | 'working' | 'waiting' = 'stopped';
   /** Resolves when the state `waiting` ends. Undefined in the other states. */
   #waiting: PromiseWithResolvers<void> | undefined;
@@ -90,24 +84,24 @@ export class AntiEntropy implements Service {
   constructor(options: AntiEntropyOptions, deps: AntiEntropyDeps) {
     const { clock, random, log, counters, requests } = deps;
     const { timeoutMs, retryMs, republishMs: intervalMs, republishSoonMs: soonMs } = options;
-    this.#listeners = new Listeners(log);
+
     const replicaSync = new ReplicaSync({
       ...deps,
       timeoutMs,
-      replicator: () => this.#replicator,
+      replicator: () => this.replicator,
       untilNetworkResumes: () => this.#waiting?.promise,
       onUnderReplicated: () => {
         if (requests.size() === 0) deps.onDisconnected();
       },
     });
-    this.#replicator = new Replicator(
+    this.replicator = new Replicator(
       { retryMs },
       {
         clock,
         random,
         log,
         counters,
-        emit: (event) => this.#listeners.emit(event),
+
         async ensure(key, signal) {
           // The backlog holds only recent writes, so assume an age of 0.
           const result = await replicaSync.ensure(key, signal, 0);
@@ -116,8 +110,8 @@ export class AntiEntropy implements Service {
         },
       },
     );
-    this.#republisher = new Republisher(
-      { intervalMs, soonMs, pauseMs: BATCH_PAUSE_MS },
+    this.republisher = new Republisher(
+      { intervalMs, soonMs },
       { clock, random, log, runBatch: this.#batchRunner(replicaSync) },
     );
     this.repairer = createRepairer(replicaSync, options, deps);
@@ -125,14 +119,14 @@ export class AntiEntropy implements Service {
 
   async start(): Promise<void> {
     this.#state = 'working';
-    this.#replicator.start();
-    this.#republisher.start();
+    this.replicator.start();
+    this.republisher.start();
     this.repairer.start();
   }
 
   async stop(): Promise<void> {
     this.#state = 'stopped';
-    const ended = [this.#replicator, this.#republisher, this.repairer].map((part) => part.stop());
+    const ended = [this.replicator, this.republisher, this.repairer].map((part) => part.stop());
     this.#resume();
     await Promise.all(ended);
   }
@@ -147,41 +141,22 @@ export class AntiEntropy implements Service {
     if (isUsed && this.#state === 'waiting') {
       this.#state = 'working';
       this.#resume();
-      this.#replicator.start();
-      if (this.#replicator.isIncomplete) this.#republisher.passSoon();
+      this.replicator.start();
+      if (this.replicator.isIncomplete) this.republisher.passSoon();
     } else if (!isUsed && this.#state === 'working') {
       this.#state = 'waiting';
       this.#waiting = Promise.withResolvers();
-      void this.#replicator.stop();
+      void this.replicator.stop();
     }
-  }
-
-  /** Queues an under-replicated record for retry. */
-  add(name: string, key: Uint8Array, isBelowQuorum: boolean): void {
-    this.#replicator.add(name, key, isBelowQuorum);
-  }
-
-  /** Schedules a pass over all records, to find under-replicated ones that the backlog lacks. */
-  passSoon(): void {
-    this.#republisher.passSoon();
-  }
-
-  /** The number of records in the backlog, and how many of them are below quorum. */
-  get backlog(): { readonly size: number; readonly belowQuorum: number } {
-    return this.#replicator;
-  }
-
-  onBacklog(listener: (event: BacklogEvent) => void): Cancel {
-    return this.#listeners.add(listener);
   }
 
   /** A complete pass covers the records that the backlog dropped before the pass began. */
   #batchRunner(replicaSync: ReplicaSync) {
     let dropped = 0;
     return async (from: string, signal: AbortSignal): Promise<string | undefined> => {
-      if (from === '') dropped = this.#replicator.dropped;
+      if (from === '') dropped = this.replicator.dropped;
       const next = await replicaSync.republish(from, signal);
-      if (next === undefined && !signal.aborted) this.#replicator.passFinished(dropped);
+      if (next === undefined && !signal.aborted) this.replicator.passFinished(dropped);
       return next;
     };
   }
@@ -195,9 +170,9 @@ function createRepairer(
   const { members, self, requests, replicas, datastore } = deps;
   const { repairAfterMs: graceMs, repairRankMs: rankMs } = options;
   const tickMs = Math.min(CHECK_MS, graceMs / 4);
-  const timing = { graceMs, rankMs, orderMs: ORDER_MS, ranks: RANKS, tickMs };
+
   return new Repairer(
-    { ...timing, pauseMs: BATCH_PAUSE_MS },
+    { graceMs, rankMs, orderMs: ORDER_MS, ranks: RANKS, tickMs, pauseMs: BATCH_PAUSE_MS },
     {
       ...deps,
       // The routing table reflects reachability, because the peering code removes unresponsive

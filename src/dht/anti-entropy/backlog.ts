@@ -3,6 +3,7 @@
  * Retries use exponential back-off with jitter. Pure: times and random numbers are arguments.
  * @module
  */
+import { backoff } from '../../base/backoff.ts';
 
 /** A new write replaces the entry object, so that an older attempt cannot remove the new entry. */
 export interface BacklogEntry {
@@ -96,7 +97,7 @@ export class Backlog {
     if (current === undefined) return;
     const { firstMs, maxMs } = this.#options;
     const attempts = entry.attempts + 1;
-    const wait = Math.min(maxMs, firstMs * 2 ** Math.min(attempts, 30));
+    const wait = backoff(attempts, firstMs, maxMs);
     const dueAt = now + wait * (0.5 + jitter / 2);
     // If the record was written again during the attempt, the newer entry's flag wins.
     const isStillBelowQuorum = current === entry ? isBelowQuorum : current.isBelowQuorum;

@@ -5,10 +5,13 @@
  * whether a member has a record before sending it.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { Listeners } from '../../base/listeners.ts';
 import { pause } from '../../base/pause.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
+import { every } from '../../base/task.ts';
 import type { Counters } from '../counters.ts';
 import type { Page } from '../storage/validating-datastore.ts';
 import {
@@ -93,7 +96,7 @@ export class Repairer {
   #state: RepairState = initialRepairState([]);
   #stop = new AbortController();
   #cancel: Cancel | undefined;
-  #tail: Promise<unknown> = Promise.resolve();
+  readonly #passes = new SerialQueue();
   #waiting = 0;
 
   constructor(options: RepairOptions, deps: RepairerDeps) {
@@ -117,15 +120,18 @@ export class Repairer {
 
   start(): void {
     this.#stop = new AbortController();
-    const { self, members } = this.#deps;
+    const { self, members, clock } = this.#deps;
     this.#state = initialRepairState(members().filter((peer) => peer !== self));
-    this.#schedule();
+    this.#cancel = every(clock, this.#options.tickMs, () => {
+      const present = new Set(this.#deps.present().filter((peer) => peer !== self));
+      this.#step({ type: 'tick', now: clock.now(), present, leader: this.#orders.leader() });
+    });
   }
 
   async stop(): Promise<void> {
     this.#stop.abort();
     this.#cancel?.();
-    await this.#tail;
+    await this.#passes.idle();
   }
 
   /** Runs the leader's order for those members that this node also sees as changed. */
@@ -133,17 +139,6 @@ export class Repairer {
     const reports = this.#step({ type: 'ordered', now: this.#deps.clock.now(), changed });
     const [report = { checked: 0, whole: 0 }] = await Promise.all(reports);
     return report;
-  }
-
-  #schedule(): void {
-    const { clock, self } = this.#deps;
-    this.#cancel = clock.after(this.#options.tickMs, () => {
-      if (this.#stop.signal.aborted) return;
-      const present = new Set(this.#deps.present().filter((peer) => peer !== self));
-      const leader = this.#orders.leader();
-      this.#step({ type: 'tick', now: clock.now(), present, leader });
-      this.#schedule();
-    });
   }
 
   /**
@@ -170,13 +165,17 @@ export class Repairer {
     }
     this.#waiting++;
     const { signal } = this.#stop;
-    const running = this.#tail.then(() => this.#pass(effect.pass, signal));
-    const ended = running.catch((err: unknown) => {
-      log.warn({ err }, 'not all copies of records were repaired; it is tried again');
-      return { checked: 0, whole: 0 };
+    const report = this.#passes.run(async () => {
+      try {
+        return await this.#pass(effect.pass, signal);
+      } catch (err) {
+        log.warn({ err }, 'not all copies of records were repaired; it is tried again');
+        return { checked: 0, whole: 0 };
+      } finally {
+        this.#waiting--;
+      }
     });
-    this.#tail = ended.then(() => this.#waiting--);
-    return [ended];
+    return [report];
   }
 
   async #pass(pass: RepairPass, signal: AbortSignal): Promise<RepairReport> {

@@ -4,11 +4,12 @@
  * pass over all records finds them.
  * @module
  */
-import type { Millis } from '../../base/brands.ts';
-import type { Cancel, Clock, Logger, Random } from '../../base/ports.ts';
+import { randomFraction } from '../../base/backoff.ts';
+import { Listeners } from '../../base/listeners.ts';
+import type { Env } from '../../base/ports.ts';
+import { Task, type TaskContext } from '../../base/task.ts';
 import type { Counters } from '../counters.ts';
 import { Backlog, type BacklogEntry } from './backlog.ts';
-import { chanceOf } from './republish.ts';
 
 export type BacklogEvent =
   /** The backlog overflowed and dropped its oldest entry. */
@@ -18,10 +19,7 @@ export type BacklogEvent =
   /** A record is still below quorum after `REFUSED_AFTER` consecutive attempts. */
   | { readonly type: 'refused'; readonly name: string; readonly attempts: number };
 
-export interface ReplicatorDeps {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
+export interface ReplicatorDeps extends Env {
   readonly counters: Counters;
   /**
    * Creates missing replicas.
@@ -29,7 +27,6 @@ export interface ReplicatorDeps {
    * a quorum.
    */
   ensure(key: Uint8Array, signal: AbortSignal): Promise<boolean | 'belowQuorum'>;
-  emit?(event: BacklogEvent): void;
 }
 
 /** Maximum size of the backlog. */
@@ -51,30 +48,20 @@ export const REFUSED_AFTER = 8;
 
 /** Records can be added before `start`, but are retried only between `start` and `stop`. */
 export class Replicator {
+  readonly backlog: Backlog;
+  readonly events: Listeners<BacklogEvent>;
   readonly #deps: ReplicatorDeps;
-  readonly #backlog: Backlog;
-  #cancel: Cancel | undefined;
-  #stop: AbortController | undefined;
-  #batch: Promise<void> | undefined;
-  /** The earliest time for the next batch. */
-  #cooldownUntil: Millis = 0 as Millis;
+  readonly #task: Task;
   #dropped = 0;
   /** Number of dropped entries that a later pass has covered. */
   #covered = 0;
 
   constructor(options: { readonly retryMs: number }, deps: ReplicatorDeps) {
     const firstMs = options.retryMs;
-    this.#backlog = new Backlog({ limit: LIMIT, firstMs, maxMs: firstMs * MAX_FACTOR });
+    this.backlog = new Backlog({ limit: LIMIT, firstMs, maxMs: firstMs * MAX_FACTOR });
+    this.events = new Listeners(deps.log);
     this.#deps = deps;
-  }
-
-  get size(): number {
-    return this.#backlog.size;
-  }
-
-  /** Number of records below quorum. */
-  get belowQuorum(): number {
-    return this.#backlog.belowQuorum;
+    this.#task = new Task(deps.clock, (context) => this.#run(context));
   }
 
   /** Number of entries that the backlog has dropped since the start. */
@@ -98,58 +85,41 @@ export class Replicator {
 
   /** Starts retrying, beginning with the records below quorum. */
   start(): void {
-    this.#stop = new AbortController();
-    this.#cooldownUntil = 0 as Millis;
-    this.#backlog.retryBelowQuorumNow(this.#deps.clock.now());
-    this.#schedule();
+    this.backlog.retryBelowQuorumNow(this.#deps.clock.now());
+    this.#task.start();
   }
 
-  async stop(): Promise<void> {
-    this.#stop?.abort();
-    this.#stop = undefined;
-    this.#cancel?.();
-    await this.#batch;
+  stop(): Promise<void> {
+    return this.#task.stop();
   }
 
   /** Queues an under-replicated record. */
   add(name: string, key: Uint8Array, isBelowQuorum = false): void {
     const { clock, counters } = this.#deps;
-    if (this.#backlog.add(name, key, clock.now(), isBelowQuorum)) {
+    if (this.backlog.add(name, key, clock.now(), isBelowQuorum)) {
       this.#dropped++;
       counters.add('replicateDropped');
-      this.#deps.emit?.({ type: 'dropped' });
+      this.events.emit({ type: 'dropped' });
     }
-    this.#schedule();
+    this.#task.wake();
   }
 
-  /** Schedules the next batch. A running batch does this itself when it ends. */
-  #schedule(): void {
-    if (this.#stop === undefined || this.#batch !== undefined) return;
-    const at = this.#backlog.nextAt();
-    this.#cancel?.();
-    if (at === undefined) return;
+  async #run({ signal, wait }: TaskContext): Promise<void> {
     const { clock } = this.#deps;
-    const from = Math.max(at, this.#cooldownUntil);
-    this.#cancel = clock.after(Math.max(0, from - clock.now()), () => {
-      const signal = this.#stop?.signal;
-      if (signal === undefined || this.#batch !== undefined) return;
-      this.#batch = this.#runBatch(signal).finally(() => {
-        this.#batch = undefined;
-        this.#schedule();
-      });
-    });
-  }
-
-  async #runBatch(signal: AbortSignal): Promise<void> {
-    const { clock } = this.#deps;
-    const since = clock.now();
-    const due = this.#backlog.due(since, PARALLEL);
-    const done = await Promise.all(due.map((entry) => this.#retry(entry, signal)));
-    // The duration of an aborted batch says nothing about the members' load.
-    if (signal.aborted) return;
-    const { done: short, failed: long } = COOLDOWN_FACTOR;
-    const factor = done.every((one) => one) ? short : long;
-    this.#cooldownUntil = (clock.now() + factor * (clock.now() - since)) as Millis;
+    let cooldownUntil = 0;
+    const delayMs = (): number => {
+      const dueAt = this.backlog.nextAt() ?? Number.POSITIVE_INFINITY;
+      return Math.max(0, Math.max(dueAt, cooldownUntil) - clock.now());
+    };
+    while (await wait(delayMs())) {
+      // `add` ends the wait early.
+      if (delayMs() > 0) continue;
+      const startedAt = clock.now();
+      const due = this.backlog.due(startedAt, PARALLEL);
+      const results = await Promise.all(due.map((entry) => this.#retry(entry, signal)));
+      const factor = results.includes(false) ? COOLDOWN_FACTOR.failed : COOLDOWN_FACTOR.done;
+      cooldownUntil = clock.now() + factor * (clock.now() - startedAt);
+    }
   }
 
   /**
@@ -161,29 +131,30 @@ export class Replicator {
     const { name, key } = entry;
     let isBelowQuorum = entry.isBelowQuorum;
     try {
-      const replicas = await ensure(key, signal);
-      if (replicas === true) {
-        this.#backlog.remove(entry);
+      const result = await ensure(key, signal);
+      if (result === true) {
+        this.backlog.remove(entry);
         counters.add('replicated');
         if (entry.isBelowQuorum) this.#checkCaughtUp();
         return true;
       }
-      isBelowQuorum = replicas === 'belowQuorum';
+      isBelowQuorum = result === 'belowQuorum';
     } catch (err) {
       log.warn({ err, record: name }, 'a record has too few copies; it is tried again');
     }
     if (signal.aborted) return false;
     counters.add('replicateFailed');
-    this.#backlog.postpone(entry, clock.now(), chanceOf(random), isBelowQuorum);
+    this.backlog.postpone(entry, clock.now(), randomFraction(random), isBelowQuorum);
     if (entry.isBelowQuorum && !isBelowQuorum) this.#checkCaughtUp();
     const attempts = entry.attempts + 1;
     if (isBelowQuorum && attempts === REFUSED_AFTER) {
-      this.#deps.emit?.({ type: 'refused', name, attempts });
+      this.events.emit({ type: 'refused', name, attempts });
     }
     return false;
   }
 
   #checkCaughtUp(): void {
-    if (!this.isIncomplete && this.belowQuorum === 0) this.#deps.emit?.({ type: 'caughtUp' });
+    if (!this.isIncomplete && this.backlog.belowQuorum === 0)
+      this.events.emit({ type: 'caughtUp' });
   }
 }

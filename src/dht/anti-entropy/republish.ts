@@ -1,90 +1,87 @@
 /**
- * Regularly goes over all records and completes their copies, at the times that republish-core.ts
- * decides on.
+ * Periodic republishing, as in Kademlia: a pass over all stored items that creates their missing
+ * replicas. A pass runs soon after the start, soon after `passSoon`, and otherwise once per
+ * interval. It works in batches with pauses, so that a large store does not block the node. All
+ * delays are jittered, so that nodes that started together do not republish together.
  * @module
  */
-import type { Cancel, Clock, Logger, Random } from '../../base/ports.ts';
-import {
-  REPUBLISH_START,
-  type RepublishEvent,
-  type RepublishState,
-  type RepublishTiming,
-  republishStep,
-} from './republish-core.ts';
+import { randomFraction } from '../../base/backoff.ts';
+import type { Env } from '../../base/ports.ts';
+import { Task, type TaskContext } from '../../base/task.ts';
 
-export interface RepublisherDeps {
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
+export interface RepublishTiming {
+  /** Time between passes, with a jitter of ±10%. */
+  readonly intervalMs: number;
+  /** Minimum delay of a pass after `start` or `passSoon`. The maximum is twice as long. */
+  readonly soonMs: number;
+}
+
+export interface RepublisherDeps extends Env {
   /**
-   * Completes the copies of the records in one slice.
-   * @returns the position of the next slice; undefined after the last one.
+   * Republishes one batch.
+   * @param from the cursor, which is `''` for the first batch of a pass.
+   * @returns the next cursor, or undefined after the last batch.
    */
   runBatch(from: string, signal: AbortSignal): Promise<string | undefined>;
 }
 
-/** Works between `start` and `stop`. */
+/** Pause between two batches of a pass. */
+export const BATCH_PAUSE_MS = 100;
+
 export class Republisher {
   readonly #timing: RepublishTiming;
   readonly #deps: RepublisherDeps;
-  #state: RepublishState = REPUBLISH_START;
-  #cancel: Cancel | undefined;
-  #stop = new AbortController();
-  #slicing: Promise<void> = Promise.resolve();
+  readonly #task: Task;
+  #isRequested = false;
 
   constructor(timing: RepublishTiming, deps: RepublisherDeps) {
     this.#timing = timing;
     this.#deps = deps;
+    this.#task = new Task(deps.clock, (context) => this.#run(context));
   }
 
   start(): void {
-    this.#stop = new AbortController();
-    this.#state = REPUBLISH_START;
-    this.#step({ type: 'start' });
+    this.#task.start();
   }
 
-  /** Soon begins a pass, because members were added or records may lack copies. */
+  stop(): Promise<void> {
+    return this.#task.stop();
+  }
+
+  /** Schedules an early pass. If a pass is running, another one follows it. */
   passSoon(): void {
-    this.#step({ type: 'grown' });
+    this.#isRequested = true;
+    this.#task.wake();
   }
 
-  async stop(): Promise<void> {
-    this.#stop.abort();
-    this.#cancel?.();
-    await this.#slicing;
-  }
-
-  #step(event: RepublishEvent): void {
-    if (this.#stop.signal.aborted) return;
-    const jitter = chanceOf(this.#deps.random);
-    const { state, effects } = republishStep(this.#timing, this.#state, event, jitter);
-    this.#state = state;
-    for (const effect of effects) {
-      if (effect.type === 'slice') this.#slicing = this.#runBatch(effect.from);
-      else {
-        this.#cancel?.();
-        this.#cancel = this.#deps.clock.after(effect.ms, () => this.#step({ type: 'timer' }));
+  async #run(context: TaskContext): Promise<void> {
+    const { intervalMs, soonMs } = this.#timing;
+    const jitter = (): number => randomFraction(this.#deps.random);
+    this.#isRequested = false;
+    let delayMs = soonMs * (1 + jitter());
+    while (await context.wait(delayMs)) {
+      if (this.#isRequested) {
+        this.#isRequested = false;
+        delayMs = soonMs * (1 + jitter());
+      } else {
+        await this.#pass(context);
+        delayMs = intervalMs * (0.9 + jitter() / 5);
       }
     }
   }
 
-  async #runBatch(from: string): Promise<void> {
-    let next: string | undefined;
+  async #pass({ signal, sleep }: TaskContext): Promise<void> {
+    const { runBatch, log } = this.#deps;
     try {
-      next = await this.#deps.runBatch(from, this.#stop.signal);
+      let next = await runBatch('', signal);
+      while (next !== undefined && (await sleep(BATCH_PAUSE_MS))) {
+        next = await runBatch(next, signal);
+      }
     } catch (err) {
-      // This ends the pass. The next one begins after the interval.
-      this.#deps.log.warn(
+      log.warn(
         { err },
         'not all records of this host were published again; the next round tries anew',
       );
     }
-    this.#step({ type: 'sliced', next });
   }
-}
-
-/** A random number from 0 to 1 in steps of 1/65,535. */
-export function chanceOf(random: Random): number {
-  const [high = 0, low = 0] = random.bytes(2);
-  return (high * 256 + low) / 65_535;
 }

@@ -18,7 +18,7 @@ import { toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
-import type { Cancel, Clock, Logger, Random, Service } from '../../base/ports.ts';
+import type { Cancel, Env, Service } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import { AntiEntropy } from '../anti-entropy/anti-entropy.ts';
 import type { Repairer } from '../anti-entropy/repair.ts';
@@ -78,7 +78,7 @@ export interface DhtOptions {
   readonly repairRankMs?: number;
 }
 
-export interface DhtDeps {
+export interface DhtDeps extends Env {
   readonly self: PeerId;
   /** The roster's members, including this node once it is admitted. */
   readonly members: () => readonly PeerId[];
@@ -90,9 +90,6 @@ export interface DhtDeps {
   readonly journal: Journal;
   /** Created from `kadInit`, on top of `datastore`. */
   readonly kad: KadDHT;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
   /** Shared with the datastore. */
   readonly counters: Counters;
   /** Called for each invalid record that a peer sends. */
@@ -202,12 +199,12 @@ export class DhtStore implements RecordStore, Service {
     const now = new Set(this.#deps.members());
     const hasNewMember = [...now].some((member) => !this.#known.has(member));
     this.#known = now;
-    if (hasNewMember) this.#antiEntropy.passSoon();
+    if (hasNewMember) this.#antiEntropy.republisher.passSoon();
   }
 
   /** Schedules a pass over all records, to replicate those written through another backend. */
   republishSoon(): void {
-    this.#antiEntropy.passSoon();
+    this.#antiEntropy.republisher.passSoon();
   }
 
   /**
@@ -224,17 +221,17 @@ export class DhtStore implements RecordStore, Service {
   }
 
   onBacklog(listener: (event: BacklogEvent) => void): Cancel {
-    return this.#antiEntropy.onBacklog(listener);
+    return this.#antiEntropy.replicator.events.add(listener);
   }
 
   /** Number of under-replicated records that are queued for retry. */
   get backlog(): number {
-    return this.#antiEntropy.backlog.size;
+    return this.#antiEntropy.replicator.backlog.size;
   }
 
   /** Number of queued records that are below quorum. */
   get belowQuorum(): number {
-    return this.#antiEntropy.backlog.belowQuorum;
+    return this.#antiEntropy.replicator.backlog.belowQuorum;
   }
 
   /**
@@ -253,7 +250,7 @@ export class DhtStore implements RecordStore, Service {
     await this.#deps.journal.write(key, value);
     counters.add('put');
     if (options.background === true && options.breakerOpen?.aborted !== true) {
-      this.#antiEntropy.add(name, key, true);
+      this.#antiEntropy.replicator.add(name, key, true);
       return outcomeOf(this.#replicas.sizesFor(key, value), self, [self]);
     }
     // Merge in this node's existing replica, so that all members receive the union.
@@ -278,7 +275,7 @@ export class DhtStore implements RecordStore, Service {
       if (isServed || holders.length === 0) holders = [...new Set([self, ...holders])];
     } else if (!result.isAlone) this.#reportNetwork(started, noResponseReason(holders, self));
     const outcome = outcomeOf(sizes, self, holders);
-    if (outcome.pending > 0) this.#antiEntropy.add(name, key, outcome.ack !== 'quorum');
+    if (outcome.pending > 0) this.#antiEntropy.replicator.add(name, key, outcome.ack !== 'quorum');
     if (outcome.ack !== 'quorum') counters.add('putBelowQuorum');
     const { replicas, quorum } = sizes;
     const why = `${holders.length} of ${replicas} copies were read back, ${quorum} are a quorum`;
@@ -319,7 +316,7 @@ export class DhtStore implements RecordStore, Service {
     if (read.repair) {
       counters.add('readRepair');
       await datastore.store(key, read.value).then(
-        () => this.#antiEntropy.add(nameOf(rule), key, false),
+        () => this.#antiEntropy.replicator.add(nameOf(rule), key, false),
         // The read succeeds even if the store is full or the disk fails.
         (err) =>
           this.#deps.log.warn(

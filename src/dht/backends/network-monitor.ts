@@ -6,8 +6,10 @@
  * a put below quorum, which anti-entropy completes later.
  * @module
  */
+
 import { BzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import { BREAKER_START, type BreakerEvent, type BreakerState, breakerStep } from './breaker.ts';
 import type { DhtStore } from './dht-store.ts';
 import type { MonitorOptions } from './hybrid-options.ts';
@@ -36,7 +38,7 @@ export class NetworkMonitor {
   #reason = '';
   #openedAt = 0;
   #probeBegan = 0;
-  #cancel: Cancel | undefined;
+  readonly #timer: Timer;
   #unsubscribe: Cancel | undefined;
   #probes = 0;
   /** Result of the last network call or probe. Reset to undefined when a probe starts. */
@@ -45,6 +47,7 @@ export class NetworkMonitor {
   constructor(options: MonitorOptions, deps: MonitorDeps) {
     this.#options = options;
     this.#deps = deps;
+    this.#timer = new Timer(deps.clock);
   }
 
   /** Applies new options. A running timer keeps its delay. */
@@ -77,7 +80,7 @@ export class NetworkMonitor {
   stop(): void {
     this.#unsubscribe?.();
     this.#unsubscribe = undefined;
-    this.#cancel?.();
+    this.#timer.clear();
     // Discard the result of a running probe.
     this.#probes++;
   }
@@ -100,16 +103,12 @@ export class NetworkMonitor {
     const { state, effects } = breakerStep(this.#options, this.#state, event);
     this.#state = state;
     for (const effect of effects) {
-      if (effect.type === 'timer') this.#arm(effect.ms);
+      if (effect.type === 'timer')
+        this.#timer.set(effect.ms, () => this.#step({ type: 'timer' }, ''));
       else if (effect.type === 'probe') void this.#probeForBreaker();
       else if (effect.type === 'opened') this.#open();
       else this.#close();
     }
-  }
-
-  #arm(ms: number): void {
-    this.#cancel?.();
-    this.#cancel = this.#deps.clock.after(ms, () => this.#step({ type: 'timer' }, ''));
   }
 
   #open(): void {

@@ -8,17 +8,19 @@
  * blocks from each other and recruit new holders when there are too few.
  * @module
  */
+
 import { setMaxListeners } from 'node:events';
 import type { ClusterId, PeerId } from '../../base/brands.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { contentPin } from '../../base/codec.ts';
 import { BzzzError, contentTooLarge } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock, KeyValue, Logger, Random, Service, Signer } from '../../base/ports.ts';
+import type { Env, KeyValue, Service, Signer } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import { Replicator } from '../anti-entropy/replicate.ts';
 import { Republisher } from '../anti-entropy/republish.ts';
 import { Counters } from '../counters.ts';
+import type { Providers } from '../kad/providers.ts';
 import { outcomeOf, type QuorumSizes, quorumSizes } from '../quorum.ts';
 import type { PutOutcome } from '../store.ts';
 import { BlockClient, type BlockClientOptions } from './client.ts';
@@ -31,7 +33,12 @@ import { decodeBlockList, encodeBlockList, requireList, rootOf, splitIntoBlocks 
 import { LocalRemovals } from './local-removals.ts';
 import { OwnContents, type OwnContentsDeps } from './own-contents.ts';
 import { Retention, type RetentionDeps } from './retention.ts';
-import { BlockServer, type ServerDeps, type ServerOptions } from './server.ts';
+import {
+  BlockServer,
+  createStopController,
+  type ServerDeps,
+  type ServerOptions,
+} from './server.ts';
 import { StatementStore } from './statement-store.ts';
 import { BlockStore, type BlockStoreOptions, type BlockUsage } from './store.ts';
 import type { UnpinResult } from './unpin.ts';
@@ -58,7 +65,7 @@ export interface BlocksOptions {
   readonly retryMs?: number;
 }
 
-export interface BlocksDeps {
+export interface BlocksDeps extends Env {
   readonly self: PeerId;
   readonly clusterId: ClusterId;
   readonly signer: Signer;
@@ -71,16 +78,9 @@ export interface BlocksDeps {
   /** A namespace of the embedded database that nothing else uses. */
   readonly disk: KeyValue;
   /** The DHT's provider records. */
-  readonly providers: {
-    provide(cid: string, signal?: AbortSignal): Promise<void>;
-    find(cid: string, signal?: AbortSignal): AsyncIterable<PeerId>;
-    withdraw(cid: string): Promise<void>;
-  };
+  readonly providers: Pick<Providers, 'provide' | 'find' | 'withdraw'>;
   /** Loads blocks of large messages that are being signed; see spool.ts. */
   readonly loadFor: ServerDeps['loadFor'];
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
 }
 
 /** Newly stored content. */
@@ -114,7 +114,6 @@ const CLIENT_OPTIONS: BlockClientOptions = {
 const SERVER_OPTIONS: ServerOptions = { perPeer: 8, total: 64, serveMs: 60_000 };
 /** Number of pins checked between two pauses. */
 const PINS_PER_BATCH = 16;
-const BATCH_PAUSE_MS = 100;
 
 /** Call `start` first, then `accept` for every inbound stream of the block protocol. */
 export class Blocks implements Service {
@@ -220,7 +219,6 @@ export class Blocks implements Service {
       {
         intervalMs: options.republishMs ?? 3_600_000,
         soonMs: options.republishSoonMs ?? 5_000,
-        pauseMs: BATCH_PAUSE_MS,
       },
       { clock, random, log, runBatch: (from, signal) => this.#runBatch(from, signal) },
     );
@@ -265,7 +263,7 @@ export class Blocks implements Service {
       usedBytes: this.#store.usedBytes,
       contents: pins.length,
       incomplete: pins.filter(({ root }) => !this.#store.complete(root)).length,
-      backlog: this.#replicator.size,
+      backlog: this.#replicator.backlog.size,
       dropped: this.#background.get('replicateDropped'),
       damaged: this.#store.damaged,
     };
@@ -496,13 +494,6 @@ export class Blocks implements Service {
     );
     await this.drop(root);
   }
-}
-
-/** Every transfer listens to the signal, so Node's listener leak warning is disabled. */
-function createStopController(): AbortController {
-  const controller = new AbortController();
-  setMaxListeners(0, controller.signal);
-  return controller;
 }
 
 const unpinnedError = (root: string, cause: unknown): BzzzError =>

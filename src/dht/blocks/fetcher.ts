@@ -4,8 +4,10 @@
  * per root CID.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import type { Clock, Random } from '../../base/ports.ts';
+import { Task } from '../../base/task.ts';
 import { RequestLimiter } from '../kad/request-limiter.ts';
 import type { BlockClient } from './client.ts';
 import type { BlockCounters } from './counters.ts';
@@ -84,7 +86,14 @@ export class ContentFetcher {
     if (store.complete(pin.root)) return;
     const missing = (): number => store.missing(pin).length;
     const before = missing();
-    const stopReporting = this.#reportProgress(async () => progress(pin.chunks.length - missing()));
+    const reporter = new Task(this.#deps.clock, async ({ sleep }) => {
+      try {
+        while (await sleep(PROGRESS_MS)) await progress(pin.chunks.length - missing());
+      } catch {
+        // The peer closed the stream, which ends the request.
+      }
+    });
+    reporter.start();
     try {
       await this.#slots.run(signal, () => this.pull(pin, peer, signal));
       onComplete(pin.root);
@@ -95,7 +104,7 @@ export class ContentFetcher {
       else onIncomplete(pin.root);
       throw thrown;
     } finally {
-      stopReporting();
+      void reporter.stop();
     }
   }
 
@@ -146,23 +155,5 @@ export class ContentFetcher {
     yield* order.slice(0, replication);
     for await (const peer of providers.find(root, signal)) if (peer !== self) yield peer;
     yield* order.slice(replication, MAX_PEERS_ASKED);
-  }
-
-  /** Calls `report` every `PROGRESS_MS` until the returned function is called. */
-  #reportProgress(report: () => Promise<void>): () => void {
-    let over = false;
-    let cancel = (): void => {};
-    const next = (): void => {
-      if (over) return;
-      cancel = this.#deps.clock.after(PROGRESS_MS, () => {
-        // A failure means that the peer closed the stream, which ends the request.
-        report().then(next, () => {});
-      });
-    };
-    next();
-    return () => {
-      over = true;
-      cancel();
-    };
   }
 }

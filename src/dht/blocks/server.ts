@@ -185,8 +185,8 @@ export class BlockServer {
   }
 }
 
-/** Every request listens to the signal, so Node's listener leak warning is disabled. */
-function createStopController(): AbortController {
+/** Creates a controller that any number of requests can listen to without a leak warning. */
+export function createStopController(): AbortController {
   const controller = new AbortController();
   setMaxListeners(0, controller.signal);
   return controller;

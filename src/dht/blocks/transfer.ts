@@ -7,13 +7,13 @@
  * @module
  */
 
+import { randomFraction } from '../../base/backoff.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Clock, Random } from '../../base/ports.ts';
-import { chanceOf } from '../anti-entropy/republish.ts';
 import { type BlockClient, type FetchResult, type PartialBlock, partialBlock } from './client.ts';
 import { type BlockList, chunkSize } from './list.ts';
 
@@ -84,7 +84,7 @@ export class Transfer {
       // Keep a partial block for the next provider, unless this provider sent corrupt data.
       this.#unfinished = result === 'wrong' ? undefined : blocks.find(isPartial);
       if (result === 'busy' && ++busy < MAX_BUSY_RESPONSES) {
-        await pause(clock, BUSY_MS * (0.5 + chanceOf(random) / 2), signal);
+        await pause(clock, BUSY_MS * (0.5 + randomFraction(random) / 2), signal);
       } else if (result !== 'done' && result !== 'mixed') {
         await this.#strike(peer, result);
       }

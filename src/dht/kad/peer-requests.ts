@@ -7,8 +7,8 @@
  * of a read, uses the library's iterative query.
  * @module
  */
-import type { PeerId as Libp2pPeerId } from '@libp2p/interface';
-import { type KadDHT, MessageType, type QueryEvent } from '@libp2p/kad-dht';
+
+import { type KadDHT, MessageType } from '@libp2p/kad-dht';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { Libp2pRecord } from '@libp2p/record';
 import type { PeerId } from '../../base/brands.ts';
@@ -17,6 +17,7 @@ import { deadline } from '../../base/deadline.ts';
 import { assert, BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { viewStored } from '../storage/stored-record.ts';
+import { internalsOf, NO_PATH } from './kad-internals.ts';
 import { RequestLimiter } from './request-limiter.ts';
 
 /**
@@ -69,10 +70,6 @@ export interface PeerRequestOptions {
   readonly waiting: number;
 }
 
-interface Handler {
-  handle(peer: Libp2pPeerId, message: unknown): Promise<unknown>;
-}
-
 interface WriteHooks {
   /** Runs a write in a context that tells the datastore its sender and age. */
   sentBy<T>(peer: PeerId, work: () => T, ageMs: number): T;
@@ -111,33 +108,10 @@ function ageIn(message: unknown): number {
   return ageMs > 0 && ageMs <= MAX_AGE_MS ? ageMs : 0;
 }
 
-/**
- * Private members of the class that implements `KadDHT`. The library's version is pinned, and a
- * test checks that they exist.
- */
-interface KadInternals {
-  readonly routingTable: {
-    readonly size: number;
-    closestPeers(kadId: Uint8Array, options: { count: number }): Iterable<Libp2pPeerId>;
-  };
-  readonly rpc: {
-    readonly handlers: Record<string, Handler>;
-  };
-  readonly network: {
-    sendRequest(
-      to: Libp2pPeerId,
-      message: { type: MessageType; key: Uint8Array; record?: Uint8Array },
-      options: { signal: AbortSignal; path: typeof NO_PATH },
-    ): AsyncIterable<QueryEvent>;
-  };
-}
-
 /** Ten years. Larger values are Unix timestamps, not ages. */
 const MAX_AGE_MS = 10 * 365 * 24 * 3_600_000;
 /** An arbitrary ID. The library can only list peers by their distance from some ID. */
 const ANY_ID = new Uint8Array(32);
-/** The library requires a query path, but these requests are not part of a query. */
-const NO_PATH = { index: -1, queued: 0, running: 0, total: 0 } as const;
 
 /** @throws INTERNAL if `dht` is an unsupported version of kad-dht. */
 export function createPeerRequests(
@@ -218,18 +192,6 @@ export function createPeerRequests(
       }
     },
   };
-}
-
-function internalsOf(dht: KadDHT): KadInternals {
-  const internals = dht as unknown as Partial<KadInternals>;
-  const { routingTable, network, rpc } = internals;
-  assert(
-    typeof routingTable?.closestPeers === 'function' &&
-      typeof network?.sendRequest === 'function' &&
-      typeof rpc?.handlers === 'object',
-    'this kad-dht has a routing table, a network and handlers',
-  );
-  return { routingTable, network, rpc };
 }
 
 /** Converts the library's plain object. Only key and value are used. */

@@ -16,14 +16,14 @@
  * A record is valid for 48 h. kad-dht renews this node's records until `withdraw` is called.
  * @module
  */
+
 import type { PeerId as Libp2pPeerId } from '@libp2p/interface';
-import { type KadDHT, MessageType, type QueryEvent } from '@libp2p/kad-dht';
+import { type KadDHT, MessageType } from '@libp2p/kad-dht';
 import { peerIdFromString } from '@libp2p/peer-id';
 import type { CID } from 'multiformats/cid';
 import type { PeerId } from '../../base/brands.ts';
 import { sha256 } from '../../base/bytes.ts';
 import { deadline } from '../../base/deadline.ts';
-import { assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { pause } from '../../base/pause.ts';
 import type { Clock } from '../../base/ports.ts';
@@ -32,6 +32,7 @@ import type { Counters } from '../counters.ts';
 import { quorumSizes } from '../quorum.ts';
 import { providableCid } from '../storage/provider-records.ts';
 import { fanOut } from './fan-out.ts';
+import { BUCKET_SIZE, internalsOf, type KadInternals, NO_PATH } from './kad-internals.ts';
 
 export interface ProvidersDeps {
   readonly self: PeerId;
@@ -55,35 +56,6 @@ export interface ProvidersOptions {
   readonly timeoutMs?: number;
 }
 
-/** Private members of the class that implements `KadDHT`. A test checks that they exist. */
-interface KadInternals {
-  readonly routingTable: {
-    closestPeers(kadId: Uint8Array, options: { count: number }): Iterable<Libp2pPeerId>;
-  };
-  readonly providers: {
-    addProvider(cid: CID, provider: Libp2pPeerId): Promise<void>;
-    removeProvider(cid: CID, provider: Libp2pPeerId): Promise<void>;
-    getProviders(cid: CID): Promise<Libp2pPeerId[]>;
-    /** Returns each provider with the time at which its record was written. */
-    loadProviders(cid: CID): Promise<Iterable<[Libp2pPeerId, Date]>>;
-  };
-  readonly network: { sendRequest: Send; sendMessage: Send };
-  readonly components: {
-    readonly peerId: Libp2pPeerId;
-    readonly peerStore: { has(peer: Libp2pPeerId): Promise<boolean> };
-    readonly addressManager: { getAddresses(): readonly { readonly bytes: Uint8Array }[] };
-  };
-}
-
-type Send = (
-  to: Libp2pPeerId,
-  message: object,
-  options: { signal: AbortSignal; path: typeof NO_PATH },
-) => AsyncIterable<QueryEvent>;
-
-const NO_PATH = { index: -1, queued: 0, running: 0, total: 0 } as const;
-/** Maximum number of peers to contact: Kademlia's bucket size k. */
-const BUCKET_SIZE = 20;
 /** TTL of a provider record (libp2p kad-dht specification, "Content provider records"). */
 const TTL_MS = 48 * 3_600_000;
 /** Delays before each attempt to read a record back. The peer may still be writing it. */
@@ -106,18 +78,11 @@ export class Providers {
 
   /**
    * Announces that this node has `cid`. Succeeds even if no other member is reachable.
+   * @returns the members that store the provider record, including this node.
    * @throws BAD_MESSAGE if `cid` is not a CID with a SHA-256 hash or there are too many provider
    * records; DISK_FAILED.
    */
-  async provide(cid: string, signal?: AbortSignal): Promise<void> {
-    await this.announce(cid, signal);
-  }
-
-  /**
-   * Like `provide`.
-   * @returns the members that store the provider record, including this node.
-   */
-  async announce(cid: string, signal?: AbortSignal): Promise<readonly PeerId[]> {
+  async provide(cid: string, signal?: AbortSignal): Promise<readonly PeerId[]> {
     const target = providableCid(cid);
     const { self, members, clock, counters } = this.#deps;
     await this.#kad.providers.addProvider(target, this.#kad.components.peerId);
@@ -267,18 +232,4 @@ export class Providers {
       limit.end();
     }
   }
-}
-
-function internalsOf(dht: KadDHT): KadInternals {
-  const inside = dht as unknown as KadInternals & {
-    readonly providers?: Partial<KadInternals['providers']>;
-  };
-  assert(
-    typeof inside.routingTable?.closestPeers === 'function' &&
-      typeof inside.network?.sendMessage === 'function' &&
-      typeof inside.providers?.loadProviders === 'function' &&
-      typeof inside.components?.addressManager?.getAddresses === 'function',
-    'this kad-dht has a routing table, a network and providers',
-  );
-  return inside;
 }

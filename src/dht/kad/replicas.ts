@@ -4,6 +4,7 @@
  * An acknowledgement alone proves nothing.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import type { Clock } from '../../base/ports.ts';
 import type { TagSupport } from '../../base/tags.ts';
@@ -13,6 +14,7 @@ import { nearest } from '../replica-set.ts';
 import type { Rule, Rules } from '../rules.ts';
 import type { ValidatingDatastore } from '../storage/validating-datastore.ts';
 import { fanOut } from './fan-out.ts';
+import { BUCKET_SIZE } from './kad-internals.ts';
 import type { OutgoingRecord, PeerRequests } from './peer-requests.ts';
 
 export interface ReplicasOptions {
@@ -65,9 +67,6 @@ export interface ReplicateOptions {
    */
   readonly ageMs: number;
 }
-
-/** Maximum number of candidates for a record: Kademlia's bucket size k. */
-const BUCKET_SIZE = 20;
 
 export class Replicas {
   readonly #options: ReplicasOptions;

@@ -153,7 +153,7 @@ export class StoreSpace {
     const old = this.evictableOf(raw);
     if (old !== undefined) this.#evictable.remove(old);
     const stored = viewStored(raw);
-    const isCharged = stored && this.#ruleOf(stored.key)?.namespace.isCharged === true;
+    const isCharged = stored && this.#rules.find(stored.key)?.namespace.isCharged === true;
     const writers = isCharged ? (old?.writers ?? []) : [];
     this.#quotaOf(raw).release({ writers, bytes: raw.length, records: 1 });
   }
@@ -161,7 +161,7 @@ export class StoreSpace {
   /** Returns undefined if the record is not evictable. */
   evictableOf(raw: Uint8Array): EvictableRecord | undefined {
     const stored = viewStored(raw);
-    const rule = stored && this.#ruleOf(stored.key);
+    const rule = stored && this.#rules.find(stored.key);
     if (stored === undefined || rule?.namespace.isEvictable !== true) return undefined;
     const writers = rule.namespace.writers?.(rule.suffix, stored.value) ?? [];
     const namespace = rule.namespace.name;
@@ -185,17 +185,8 @@ export class StoreSpace {
 
   #isReserved(raw: Uint8Array): boolean {
     const stored = viewStored(raw);
-    const rule = stored && this.#ruleOf(stored.key);
+    const rule = stored && this.#rules.find(stored.key);
     return stored !== undefined && rule?.namespace.isReserved?.(stored.value) === true;
-  }
-
-  /** Returns undefined for namespaces that this version does not know. */
-  #ruleOf(key: Uint8Array): Rule | undefined {
-    try {
-      return this.#rules.of(key);
-    } catch {
-      return undefined;
-    }
   }
 }
 

@@ -437,19 +437,10 @@ export class ValidatingDatastore extends LevelDatastore {
   /** Combines the stored value with any value that this node has outside the datastore. */
   async #withExternalValue(key: Uint8Array, stored?: Uint8Array): Promise<Uint8Array | undefined> {
     const { unpublished, elsewhere, rules } = this.#deps;
-    const rule = this.#ruleOf(key);
+    const rule = rules.find(key);
     const more = rule && unpublished?.(rule);
     if (rule === undefined || more === undefined) return stored ?? (rule && elsewhere?.(rule));
     return stored === undefined ? more : rules.join(rule, stored, more);
-  }
-
-  /** Returns undefined for an unknown namespace, which any peer can request. */
-  #ruleOf(key: Uint8Array): Rule | undefined {
-    try {
-      return this.#deps.rules.of(key);
-    } catch {
-      return undefined;
-    }
   }
 
   async #raw(path: string): Promise<Uint8Array | undefined> {
@@ -541,6 +532,6 @@ export class ValidatingDatastore extends LevelDatastore {
 
   #expires(key: Uint8Array): boolean {
     // Records of unknown namespaces are kept.
-    return this.#ruleOf(key)?.ttlMs !== undefined;
+    return this.#deps.rules.find(key)?.ttlMs !== undefined;
   }
 }

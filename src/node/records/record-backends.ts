@@ -8,10 +8,12 @@
  * used again, it replicates everything that was written in the meantime.
  * @module
  */
+
 import { BackendMeter, type ServingBackend } from '../../base/backend-meter.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
-import type { Clock, Logger, Random, Service } from '../../base/ports.ts';
+import type { Env, Service } from '../../base/ports.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import { type Choice, mainBackend, Switch } from '../../base/switch.ts';
 import type { DhtStore } from '../../dht/backends/dht-store.ts';
 import type { HybridEvent, HybridOptions } from '../../dht/backends/hybrid-options.ts';
@@ -31,16 +33,13 @@ export interface RecordBackendsOptions {
   readonly hybrid: HybridOptions;
 }
 
-export interface RecordBackendsDeps {
+export interface RecordBackendsDeps extends Env {
   readonly self: PeerId;
   readonly members: () => readonly PeerId[];
   readonly rules: Rules;
   readonly datastore: ValidatingDatastore;
   readonly journal: Journal;
   readonly counters: Counters;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   /**
    * Creates the DHT backend, which must take its members from the argument instead of the roster.
@@ -62,7 +61,7 @@ export class RecordBackends implements Service, SwitchedComponent {
   #running = false;
   #isHybridStarted = false;
   /** Serializes the starts and stops of the hybrid backend. */
-  #transitions: Promise<void> = Promise.resolve();
+  readonly #transitions = new SerialQueue();
 
   constructor(options: RecordBackendsOptions, deps: RecordBackendsDeps) {
     const { clock, log } = deps;
@@ -104,13 +103,13 @@ export class RecordBackends implements Service, SwitchedComponent {
     this.#running = true;
     await this.dht.start();
     this.#switchHybrid();
-    await this.#transitions;
+    await this.#transitions.idle();
   }
 
   async stop(): Promise<void> {
     this.#running = false;
     this.#switchHybrid();
-    await this.#transitions;
+    await this.#transitions.idle();
     await this.store.close();
     await this.dht.stop();
   }
@@ -144,7 +143,7 @@ export class RecordBackends implements Service, SwitchedComponent {
 
   /** Starts or stops the hybrid backend, so that it runs only while it is selected. */
   #switchHybrid(): void {
-    this.#transitions = this.#transitions.then(async () => {
+    void this.#transitions.run(async () => {
       const wanted = this.#running && mainBackend(this.choice.state) === 'hybrid';
       if (wanted === this.#isHybridStarted) return;
       this.#isHybridStarted = wanted;

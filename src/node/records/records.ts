@@ -12,7 +12,7 @@ import type { KadDHT, KadDHTInit } from '@libp2p/kad-dht';
 import type { PeerId } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Cancel, Clock, Direct, KeyValue, Logger, Random, Signer } from '../../base/ports.ts';
+import type { Cancel, Clock, Direct, Env, KeyValue, Logger, Signer } from '../../base/ports.ts';
 import type { Backend, Choice } from '../../base/switch.ts';
 import type { TagSupport } from '../../base/tags.ts';
 import { type DhtOptions, DhtStore } from '../../dht/backends/dht-store.ts';
@@ -64,7 +64,7 @@ export interface RecordsOptions {
   readonly syncBackend: Backend;
 }
 
-export interface RecordsDeps {
+export interface RecordsDeps extends Env {
   /** Checks a key certificate that a read found against the key ring; see `HeadKind.accepted`. */
   readonly acceptedCertificate?: (found: Uint8Array) => Promise<Uint8Array>;
   readonly store: Store;
@@ -72,9 +72,6 @@ export interface RecordsDeps {
   readonly journal: KeyValue;
   readonly roster: RosterService;
   readonly signer: Signer;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   readonly versions: VersionStorage;
   /** Returns the current retention rule for the content of old versions. */
