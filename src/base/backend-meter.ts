@@ -33,6 +33,27 @@ export interface HybridCounts {
   readonly recoveries: number;
 }
 
+export type FallbackChange = 'fallback' | 'recovery';
+
+/**
+ * Whether a `hybrid` backend has fallen back to the local backend, and how often that has changed.
+ * Each component has its own failure detector, which reports to `update`.
+ */
+export class FallbackState implements HybridCounts {
+  isActive = false;
+  fallbacks = 0;
+  recoveries = 0;
+
+  /** @returns the change, or undefined if the state stays the same. */
+  update(isActive: boolean): FallbackChange | undefined {
+    if (isActive === this.isActive) return undefined;
+    this.isActive = isActive;
+    if (isActive) this.fallbacks++;
+    else this.recoveries++;
+    return isActive ? 'fallback' : 'recovery';
+  }
+}
+
 const NO_REQUESTS: RequestCount = { requests: 0, errors: 0, totalMs: 0 };
 
 /** Request totals, keyed by the backend that served them. */

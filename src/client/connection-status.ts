@@ -3,7 +3,7 @@
  * the client reports. While no daemon is reachable, the `hybrid` backend probes for one every 2 s.
  * @module
  */
-import { BackendMeter, type ServingBackend } from '../base/backend-meter.ts';
+import { BackendMeter, FallbackState, type ServingBackend } from '../base/backend-meter.ts';
 import type { Backend } from '../base/backend-names.ts';
 import type { Cancel, Clock } from '../base/ports.ts';
 import { type HostLoad, isCoolingDown } from './load-balancer.ts';
@@ -31,8 +31,7 @@ export class ConnectionStatus {
   readonly #meter: BackendMeter;
   #reachability: Reachability = REACHABLE;
   #hasResponded = false;
-  #fallbacks = 0;
-  #recoveries = 0;
+  readonly #fallback = new FallbackState();
   #errors = 0;
   #lastMs = 0;
   #lastWallMs: number;
@@ -43,13 +42,12 @@ export class ConnectionStatus {
     this.#backend = backend;
     this.#deps = deps;
     this.#lastWallMs = deps.clock.wallMs();
-    const counts = () => ({ fallbacks: this.#fallbacks, recoveries: this.#recoveries });
-    this.#meter = new BackendMeter('connector', counts);
+    this.#meter = new BackendMeter('connector', () => this.#fallback);
   }
 
   /** Whether calls should skip the daemons and use the fallback. */
   get hasFallenBack(): boolean {
-    return this.#backend === 'hybrid' && this.#reachability.at === 'down';
+    return this.#fallback.isActive;
   }
 
   /**
@@ -59,16 +57,11 @@ export class ConnectionStatus {
   report(event: ReachabilityEvent): boolean {
     const before = this.#reachability;
     this.#reachability = reachabilityStep(before, event, this.#deps.clock.now());
-    const { at } = this.#reachability;
-    const isHybrid = this.#backend === 'hybrid';
-    if (at === 'down' && before.at === 'up' && isHybrid) {
-      this.#fallbacks++;
-      this.#scheduleProbe();
-    }
-    if (at === 'up' && before.at === 'down') {
-      this.#probe?.();
-      if (isHybrid) this.#recoveries++;
-    }
+    const change = this.#fallback.update(
+      this.#backend === 'hybrid' && this.#reachability.at === 'down',
+    );
+    if (change === 'fallback') this.#scheduleProbe();
+    if (change === 'recovery') this.#probe?.();
     if (event === 'responded' && (before.at === 'down' || !this.#hasResponded)) {
       this.#hasResponded = true;
       this.#deps.onReachable();

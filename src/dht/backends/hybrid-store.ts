@@ -17,7 +17,7 @@
  * because the journal contains all of their records.
  * @module
  */
-import { type HybridCounts, RequestCounts } from '../../base/backend-meter.ts';
+import { FallbackState, type HybridCounts, RequestCounts } from '../../base/backend-meter.ts';
 import type { Millis, PeerId } from '../../base/brands.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
@@ -62,8 +62,7 @@ export class HybridStore implements RecordStore, Service {
   /** Running calls. */
   readonly #calls = new Set<Promise<unknown>>();
   #unsubscribe: Cancel | undefined;
-  #fallbacks = 0;
-  #recoveries = 0;
+  readonly #fallback = new FallbackState();
   #dropped = 0;
   #isFullReported = false;
   /** When the breaker closed. Undefined once all earlier writes have reached a quorum. */
@@ -203,11 +202,8 @@ export class HybridStore implements RecordStore, Service {
 
   /** Returns the counts since the start. */
   counts(): HybridCounts {
-    return {
-      byBackend: this.#requestCounts,
-      fallbacks: this.#fallbacks,
-      recoveries: this.#recoveries,
-    };
+    const { fallbacks, recoveries } = this.#fallback;
+    return { byBackend: this.#requestCounts, fallbacks, recoveries };
   }
 
   /**
@@ -251,7 +247,7 @@ export class HybridStore implements RecordStore, Service {
   #onOpened(reason: string): void {
     const { clock, dht } = this.#deps;
     const started = clock.now();
-    this.#fallbacks++;
+    this.#fallback.update(true);
     this.#errors++;
     this.#isFullReported = false;
     dht.useNetwork(false);
@@ -264,7 +260,7 @@ export class HybridStore implements RecordStore, Service {
 
   #onClosed(ms: number, downMs: number): void {
     const { clock, dht } = this.#deps;
-    this.#recoveries++;
+    this.#fallback.update(false);
     this.#listeners.emit({ type: 'recovery', ms, downMs });
     this.#catchingUpSince = dht.belowQuorum > 0 ? clock.now() : undefined;
     dht.useNetwork(true);

@@ -20,7 +20,11 @@ import type { AbortOptions, PeerId as LibPeerId, PeerInfo } from '@libp2p/interf
 import { peerIdFromString } from '@libp2p/peer-id';
 import type { CID } from 'multiformats/cid';
 import { z } from 'zod';
-import { BackendMeter, type HybridCounts, type ServingBackend } from '../../base/backend-meter.ts';
+import {
+  BackendMeter,
+  type FallbackChange,
+  type ServingBackend,
+} from '../../base/backend-meter.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { decode, encode, field } from '../../base/codec.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
@@ -31,7 +35,7 @@ import { type Backend, mainBackend, Switch } from '../../base/switch.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { rendezvousCid } from '../wire/protocols.ts';
 import { AddressBook, isClaim, type Source } from './address-book.ts';
-import { type LiveChange, LiveSources } from './live-sources.ts';
+import { LiveSources } from './live-sources.ts';
 
 export interface DiscoveryOptions {
   readonly self: PeerId;
@@ -66,7 +70,7 @@ export interface DiscoveryDeps {
    */
   readonly onPeerFound: (peer: PeerId, fresh: boolean) => void;
   /** Called when the `hybrid` backend falls back to known addresses, and when it recovers. */
-  readonly changed?: (change: 'fallback' | 'recovery') => void;
+  readonly changed?: (change: FallbackChange) => void;
 }
 
 /** Whether the source learns addresses from the network, rather than from an operator. */
@@ -117,7 +121,7 @@ export class Discovery {
     const { backend = 'hybrid', thresholdErrors = () => 3 } = options;
     this.choice = new Switch('discovery', { backend, percent: 100 });
     this.live = new LiveSources(thresholdErrors);
-    this.meter = new BackendMeter('discovery', () => this.#counts());
+    this.meter = new BackendMeter('discovery', () => this.live.fallback);
   }
 
   /** Loads the stored addresses, ignoring a corrupt record, and schedules the first search. */
@@ -129,12 +133,12 @@ export class Discovery {
 
   /** The backend that `hybrid` is currently using. */
   get hybridBackend(): ServingBackend {
-    return this.live.failed ? 'mock' : 'real';
+    return this.live.fallback.isActive ? 'mock' : 'real';
   }
 
   /** Describes the failure of the live sources; undefined if they work or are disabled. */
   get trouble(): string | undefined {
-    if (this.#backend === 'mock' || !this.live.failed) return undefined;
+    if (this.#backend === 'mock' || !this.live.fallback.isActive) return undefined;
     const { missing } = this.live.last ?? { missing: 0 };
     return `mDNS, announcements and DHT say nothing of ${missing} missing members`;
   }
@@ -194,7 +198,7 @@ export class Discovery {
     const backend = this.#backend;
     try {
       const missing = this.#missing();
-      const hasFallenBack = backend === 'hybrid' && this.live.failed;
+      const hasFallenBack = backend === 'hybrid' && this.live.fallback.isActive;
       if (backend === 'mock' || hasFallenBack) this.#dialKnown(missing);
       if (backend !== 'mock') await this.#searchLive(missing);
     } finally {
@@ -239,13 +243,13 @@ export class Discovery {
     this.meter.add('real', ms, this.live.errors === errors);
   }
 
-  #changed(change: LiveChange): void {
+  #changed(change: FallbackChange | undefined): void {
     if (change === undefined || this.#backend !== 'hybrid') return;
-    const what = change === 'failed' ? 'fallback' : 'recovery';
-    this.#deps.log.info({ change: what }, 'discovery: the live sources');
-    this.#deps.changed?.(what);
+
+    this.#deps.log.info({ change }, 'discovery: the live sources');
+    this.#deps.changed?.(change);
     // Do not wait for the next search.
-    if (change === 'failed') this.#dialKnown(this.#missing());
+    if (change === 'fallback') this.#dialKnown(this.#missing());
   }
 
   #switched(): void {
@@ -258,12 +262,6 @@ export class Discovery {
       });
     }
     if (!this.#isSearching) this.#scheduleSearch(SWITCHED_MS);
-  }
-
-  /** The counters that the meter lacks, since it only counts searches. */
-  #counts(): HybridCounts {
-    const { failures: fallbacks, recoveries } = this.live;
-    return { fallbacks, recoveries };
   }
 
   async #provide(): Promise<void> {

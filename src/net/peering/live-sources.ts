@@ -6,6 +6,7 @@
  * missing.
  * @module
  */
+import { type FallbackChange, FallbackState } from '../../base/backend-meter.ts';
 
 /** The result of one search. */
 export interface SearchResult {
@@ -18,26 +19,19 @@ export interface SearchResult {
   readonly wallMs: number;
 }
 
-export type LiveChange = 'failed' | 'recovered' | undefined;
-
 /** Starts in the healthy state. */
 export class LiveSources {
+  /** Active while the live sources count as failed. */
+  readonly fallback = new FallbackState();
   readonly #threshold: () => number;
   #hasReport = false;
   #consecutiveFailures = 0;
-  #failed = false;
   #errors = 0;
-  #failures = 0;
-  #recoveries = 0;
   #last: SearchResult | undefined;
 
   /** @param threshold returns the number of consecutive failed searches to allow, at least 1. */
   constructor(threshold: () => number) {
     this.#threshold = threshold;
-  }
-
-  get failed(): boolean {
-    return this.#failed;
   }
 
   /** The last search; undefined before the first. */
@@ -50,45 +44,28 @@ export class LiveSources {
     return this.#errors;
   }
 
-  get failures(): number {
-    return this.#failures;
-  }
-
-  get recoveries(): number {
-    return this.#recoveries;
-  }
-
   /** Records that a live source reported a peer. */
-  record(): LiveChange {
+  record(): FallbackChange | undefined {
     this.#hasReport = true;
     this.#consecutiveFailures = 0;
-    return this.#recover();
+    return this.fallback.update(false);
   }
 
   /**
    * Records the result of a search.
    * @returns the state change, if any.
    */
-  searched(search: SearchResult): LiveChange {
+  searched(search: SearchResult): FallbackChange | undefined {
     const ok = search.missing === 0 || search.answered || this.#hasReport;
     this.#last = search;
     this.#hasReport = false;
     if (ok) {
       this.#consecutiveFailures = 0;
-      return this.#recover();
+      return this.fallback.update(false);
     }
     this.#errors++;
     this.#consecutiveFailures++;
-    if (this.#failed || this.#consecutiveFailures < this.#threshold()) return undefined;
-    this.#failed = true;
-    this.#failures++;
-    return 'failed';
-  }
-
-  #recover(): LiveChange {
-    if (!this.#failed) return undefined;
-    this.#failed = false;
-    this.#recoveries++;
-    return 'recovered';
+    if (this.#consecutiveFailures < this.#threshold()) return undefined;
+    return this.fallback.update(true);
   }
 }

@@ -5,7 +5,7 @@
  * falls back to the disk.
  * @module
  */
-import { BackendMeter, type ServingBackend } from '../../base/backend-meter.ts';
+import { BackendMeter, FallbackState, type ServingBackend } from '../../base/backend-meter.ts';
 import { toBzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock, Direct } from '../../base/ports.ts';
 import { type Backend, mainBackend, Switch } from '../../base/switch.ts';
@@ -45,9 +45,7 @@ export class MemberBackends implements SwitchedComponent {
    * fallen back.
    */
   #hadMajority = false;
-  #hasFallen = false;
-  #fallbacks = 0;
-  #recoveries = 0;
+  readonly #fallback = new FallbackState();
   #errors = 0;
   #lastMs = 0;
   #subscriptions: readonly Cancel[] = [];
@@ -57,10 +55,7 @@ export class MemberBackends implements SwitchedComponent {
     this.#options = options;
     this.#deps = deps;
     this.choice = new Switch(component, { backend, percent: 100 });
-    this.meter = new BackendMeter(component, () => ({
-      fallbacks: this.#fallbacks,
-      recoveries: this.#recoveries,
-    }));
+    this.meter = new BackendMeter(component, () => this.#fallback);
   }
 
   start(): void {
@@ -147,12 +142,10 @@ export class MemberBackends implements SwitchedComponent {
     const { hasMajority } = this;
     this.#hadMajority ||= hasMajority;
     const isHybrid = mainBackend(this.choice.state) === 'hybrid';
-    const hasFallen = this.#hadMajority && !hasMajority && (isHybrid || this.#hasFallen);
-    if (hasFallen === this.#hasFallen) return;
-    this.#hasFallen = hasFallen;
-    if (hasFallen) this.#fallbacks++;
-    else this.#recoveries++;
+    const change = this.#fallback.update(
+      this.#hadMajority && !hasMajority && (isHybrid || this.#fallback.isActive),
+    );
     const { component } = this.#options;
-    this.#deps.emit(`backend.${hasFallen ? 'fallback' : 'recovery'}`, { component });
+    if (change !== undefined) this.#deps.emit(`backend.${change}`, { component });
   }
 }
