@@ -7,13 +7,13 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import type { PeerId } from '../src/base/brands.ts';
 import {
-  answer,
   type BareNode,
   bareNode,
   content,
-  inside,
+  internals,
   type Node,
   numberNodesFrom,
+  overrideHandler,
   RULES,
   sequence,
   storeNode,
@@ -122,7 +122,7 @@ async function connect(node: BareNode, addresses: Multiaddr[]): Promise<void> {
 
 function unplug(node: BareNode): readonly (() => void)[] {
   const types = ['GET_VALUE', 'PUT_VALUE', 'FIND_NODE'] as const;
-  return types.map((type) => answer(node, type, () => new Promise(() => {})));
+  return types.map((type) => overrideHandler(node, type, () => new Promise(() => {})));
 }
 
 async function handle(request: Request): Promise<readonly Host[] | number | null> {
@@ -137,7 +137,7 @@ async function handle(request: Request): Promise<readonly Host[] | number | null
   }
   if (request.op === 'full') {
     const enough = Math.min(members.length - 1, BUCKET);
-    await until(() => nodes.every(({ dht }) => inside(dht).routingTable.size >= enough), 60_000);
+    await until(() => nodes.every(({ dht }) => internals(dht).routingTable.size >= enough), 60_000);
     return null;
   }
   const node = nodes[request.node];

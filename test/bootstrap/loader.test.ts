@@ -20,14 +20,14 @@ const file = (text: string): string => {
 
 async function load(options: { nodes?: readonly string[]; text?: string; path?: string }) {
   const log: { level: string; message: string; fields: object }[] = [];
-  const { peers: entrances, services } = await loadPeers(
+  const { peers, services } = await loadPeers(
     {
       nodes: options.nodes ?? [],
       file: options.text === undefined ? options.path : file(options.text),
     },
     { log: recordingLog(log) },
   );
-  return { entrances, services, log };
+  return { peers, services, log };
 }
 
 describe('a bootstrap address', () => {
@@ -72,31 +72,31 @@ describe('a bootstrap address', () => {
 
 describe('the loader', () => {
   it('skips comments and blank lines, and logs the location of an invalid line', async () => {
-    const { entrances, log } = await load({
+    const { peers, log } = await load({
       text: '# peers\n\nhost-a:4750   # the old one\n:bad:\r\n[fd00::7]:4750\n',
     });
-    expect(entrances.map((e) => e.addr)).toEqual(['/dns/host-a/tcp/4750', '/ip6/fd00::7/tcp/4750']);
+    expect(peers.map((e) => e.addr)).toEqual(['/dns/host-a/tcp/4750', '/ip6/fd00::7/tcp/4750']);
     expect(log.map((l) => l.fields)).toMatchObject([{ source: expect.stringMatching(/:4$/) }]);
   });
 
   it('reads a list whose first line is an IPv6 address in brackets', async () => {
-    const { entrances } = await load({ text: '[fd00::7]:4750\nhost:1\n' });
-    expect(entrances).toHaveLength(2);
+    const { peers } = await load({ text: '[fd00::7]:4750\nhost:1\n' });
+    expect(peers).toHaveLength(2);
   });
 
   it.each([
     ['["host-a:4750", "host-b"]'],
     ['{"peers": [{"address": "host-a:4750"}, "host-b:4750"]}'],
   ])('reads JSON: %s', async (text) => {
-    const { entrances } = await load({ text });
-    expect(entrances.map((e) => e.addr)).toEqual(['/dns/host-a/tcp/4750', '/dns/host-b/tcp/4750']);
+    const { peers } = await load({ text });
+    expect(peers.map((e) => e.addr)).toEqual(['/dns/host-a/tcp/4750', '/dns/host-b/tcp/4750']);
   });
 
   it('combines an address with a separately given peer id', async () => {
-    const { entrances } = await load({
+    const { peers } = await load({
       text: JSON.stringify([{ address: 'host-a:4750', peerId }]),
     });
-    expect(entrances).toEqual([{ addr: '/dns/host-a/tcp/4750', peerId }]);
+    expect(peers).toEqual([{ addr: '/dns/host-a/tcp/4750', peerId }]);
   });
 
   it('validates each item of a JSON list separately, and logs the invalid ones', async () => {
@@ -109,8 +109,8 @@ describe('the loader', () => {
       'host-e:4750',
     ];
     for (const list of [items, { peers: items }]) {
-      const { entrances, log } = await load({ text: JSON.stringify(list) });
-      expect(entrances).toEqual([
+      const { peers, log } = await load({ text: JSON.stringify(list) });
+      expect(peers).toEqual([
         { addr: '/ip4/192.168.1.7/tcp/4750', peerId },
         { addr: '/dns/host-e/tcp/4750' },
       ]);
@@ -121,8 +121,8 @@ describe('the loader', () => {
 
   it('returns SRV names for a later lookup', async () => {
     const text = 'srv:lab.example\nhost-a\n';
-    const { entrances, services } = await load({ text, nodes: ['srv:lab.example', 'srv:b'] });
-    expect(entrances).toEqual([{ addr: '/dns/host-a/tcp/4750' }]);
+    const { peers, services } = await load({ text, nodes: ['srv:lab.example', 'srv:b'] });
+    expect(peers).toEqual([{ addr: '/dns/host-a/tcp/4750' }]);
     expect(services).toEqual(['lab.example', 'b']);
   });
 
@@ -136,11 +136,11 @@ describe('the loader', () => {
       { nodes: [':::'] },
     ];
     for (const source of failing) {
-      const { entrances, log } = await load({
+      const { peers, log } = await load({
         ...source,
         nodes: [...(source.nodes ?? []), 'good:4750'],
       });
-      expect(entrances).toEqual([{ addr: '/dns/good/tcp/4750' }]);
+      expect(peers).toEqual([{ addr: '/dns/good/tcp/4750' }]);
       expect(log.length, JSON.stringify(source).slice(0, 80)).toBeGreaterThan(0);
       expect(log.every((l) => l.level === 'warn')).toBe(true);
     }
@@ -148,7 +148,7 @@ describe('the loader', () => {
 
   it('removes duplicates and limits the number of peers', async () => {
     const many = Array.from({ length: 1_000 }, (_, i) => `h${i}`).join('\n');
-    expect((await load({ text: many })).entrances).toHaveLength(256);
-    expect((await load({ nodes: ['a', 'a:4750'] })).entrances).toHaveLength(1);
+    expect((await load({ text: many })).peers).toHaveLength(256);
+    expect((await load({ nodes: ['a', 'a:4750'] })).peers).toHaveLength(1);
   });
 });

@@ -18,8 +18,8 @@ it('repeats the lookup while a member is unreachable, and logs a failure once', 
     clock,
     log: recordingLog(lines),
     isNeeded: () => state.isNeeded,
-    onPeers: (entrances) => {
-      state.found = entrances;
+    onPeers: (peers) => {
+      state.found = peers;
     },
     resolve: async (name) => {
       asked.push(name);

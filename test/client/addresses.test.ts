@@ -82,7 +82,8 @@ function otherHostServer(): Server {
 }
 
 const refusing = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
-const placesOf = (others: readonly Other[]): string[] => others.map(({ place }) => place);
+const addressesOf = (others: readonly Other[]): string[] =>
+  others.map(({ place: address }) => address);
 const total = (others: readonly Other[]): number => others.reduce((n, { count }) => n + count, 0);
 
 function token(endpoints: readonly string[], pin = daemon.access.identity().pin): string {
@@ -90,13 +91,13 @@ function token(endpoints: readonly string[], pin = daemon.access.identity().pin)
   return formatToken({ id, secret, pin, endpoints });
 }
 
-function endpointOf(places: readonly string[]): Endpoint {
-  const [endpoint] = readEndpoints([], [token(places)], []);
+function endpointOf(addresses: readonly string[]): Endpoint {
+  const [endpoint] = readEndpoints([], [token(addresses)], []);
   if (endpoint === undefined) throw new Error('the token has no endpoint');
   return endpoint;
 }
 
-function reach(options: ConnectOptions): Connector {
+function connectWith(options: ConnectOptions): Connector {
   const outbox = join(daemon.dir, 'outbox');
   const bzzz = connect({ backend: 'real', retryAttempts: 0, outbox, ...options });
   cleanups.push(() => bzzz.close());
@@ -109,7 +110,7 @@ describe.concurrent('a host with several addresses', () => {
     async (count) => {
       const others = await silent(count);
       const wrong = [await refusing(), (await listen(otherHostServer())).place];
-      const bzzz = reach({ tokens: [token([...placesOf(others), ...wrong, good])] });
+      const bzzz = connectWith({ tokens: [token([...addressesOf(others), ...wrong, good])] });
       expect(await bzzz.call('GET /v1/status')).toMatchObject({ cluster: 'lab' });
       // The losing attempts are closed.
       await vi.waitFor(() => expect(others.filter(({ open }) => open.size > 0)).toEqual([]), 5_000);
@@ -118,7 +119,7 @@ describe.concurrent('a host with several addresses', () => {
 
   it('is dialled at the last working address first, also by the CLI', async () => {
     const others = await silent(3);
-    const endpoint = endpointOf([...placesOf(others), good]);
+    const endpoint = endpointOf([...addressesOf(others), good]);
     const client = new ControlClient({ socketPath: '', endpoint, timeoutMs: 5_000 });
     await client.call('GET', '/v1/status');
     expect(total(others)).toBe(3);
@@ -153,22 +154,22 @@ describe.concurrent('a host with several addresses', () => {
     await listen(silentServer(), '127.0.0.2', daemon.port);
     await listen(otherHostServer(), '127.0.0.3', daemon.port);
     const resolve = async () => ['127.0.0.2', '127.0.0.3', '127.0.0.1'];
-    const line = await dial(endpointOf([`attic.test:${daemon.port}`]), { resolve });
-    expect([line.socket.remoteAddress, line.bearer]).toEqual(['127.0.0.1', bearer]);
-    line.socket.destroy();
+    const connection = await dial(endpointOf([`attic.test:${daemon.port}`]), { resolve });
+    expect([connection.socket.remoteAddress, connection.bearer]).toEqual(['127.0.0.1', bearer]);
+    connection.socket.destroy();
   });
 
   it('is reached although the lookup of its first name hangs', async () => {
     const resolve = () => new Promise<never>(() => undefined);
-    const line = await dial(endpointOf([`attic.test:${daemon.port}`, good]), { resolve });
-    expect(line.bearer).toBe(bearer);
-    line.socket.destroy();
+    const connection = await dial(endpointOf([`attic.test:${daemon.port}`, good]), { resolve });
+    expect(connection.bearer).toBe(bearer);
+    connection.socket.destroy();
   });
 
   it('that all fail produces an error with each reason and the option to set', async () => {
-    const [mute] = placesOf(await silent(1));
+    const [mute] = addressesOf(await silent(1));
     const [shut, { place: foreign }] = [await refusing(), await listen(otherHostServer())];
-    const bzzz = reach({ tokens: [token([String(mute), shut, foreign])], timeoutMs: 30_000 });
+    const bzzz = connectWith({ tokens: [token([String(mute), shut, foreign])], timeoutMs: 30_000 });
     const error = await bzzz.call('GET /v1/status').catch((thrown: unknown) => thrown);
     expect(error).toMatchObject({
       code: 'DAEMON_UNREACHABLE',
@@ -183,7 +184,7 @@ describe.concurrent('a host with several addresses', () => {
   it('is no longer dialled after the caller aborts', async () => {
     const others = await silent(1);
     const abort = new AbortController();
-    const dialling = dial(endpointOf(placesOf(others)), { signal: abort.signal });
+    const dialling = dial(endpointOf(addressesOf(others)), { signal: abort.signal });
     await vi.waitFor(() => expect(total(others)).toBe(1), 5_000);
     abort.abort(new Error('enough'));
     await expect(dialling).rejects.toThrow('enough');
@@ -191,11 +192,15 @@ describe.concurrent('a host with several addresses', () => {
 });
 
 describe.concurrent('several hosts, of which most are silent', () => {
-  const urls = (places: readonly string[]): string[] => places.map((place) => `http://${place}`);
+  const urls = (addresses: readonly string[]): string[] =>
+    addresses.map((address) => `http://${address}`);
 
   it('as endpoints: every kind of call reaches the responsive host', async () => {
     const others = await silent(24);
-    const bzzz = reach({ endpoints: urls([...placesOf(others), good]), tokens: [token([good])] });
+    const bzzz = connectWith({
+      endpoints: urls([...addressesOf(others), good]),
+      tokens: [token([good])],
+    });
     for (let i = 0; i < 3; i++) {
       expect(await bzzz.call('GET /v1/status')).toMatchObject({ cluster: 'lab' });
       expect(await bzzz.sign('release', 'hello', { timeoutMs: 3_000 })).toEqual(SIGNED);
@@ -207,16 +212,16 @@ describe.concurrent('several hosts, of which most are silent', () => {
   });
 
   it('as tokens: the responsive host is reached', async () => {
-    const tokens = placesOf(await silent(24)).map((place) =>
-      token([place], randomBytes(32).toString('base64')),
+    const tokens = addressesOf(await silent(24)).map((address) =>
+      token([address], randomBytes(32).toString('base64')),
     );
-    const bzzz = reach({ tokens: [...tokens, token([good])] });
+    const bzzz = connectWith({ tokens: [...tokens, token([good])] });
     expect(await bzzz.call('GET /v1/status')).toMatchObject({ cluster: 'lab' });
   });
 
   it('a call that times out names the option and reports that nothing was sent', async () => {
-    const endpoints = urls(placesOf(await silent(2)));
-    const bzzz = reach({ endpoints, tokens: [token([good])], timeoutMs: 100 });
+    const endpoints = urls(addressesOf(await silent(2)));
+    const bzzz = connectWith({ endpoints, tokens: [token([good])], timeoutMs: 100 });
     await expect(bzzz.call('GET /v1/status')).rejects.toMatchObject({
       code: 'TIMEOUT',
       details: { sent: false },

@@ -9,7 +9,7 @@ import { LAB, lacksBrowser, newContext, openTab, startBrowser } from '../support
 import { freePort } from '../support/free-port.ts';
 import { connectIn, lossySubjectIn, subjectIn } from './in-page.ts';
 import { ServedDaemon } from './served-daemon.ts';
-import { connectorSuite } from './suite.ts';
+import { clientSuite } from './suite.ts';
 
 const HOST = '127.0.0.1';
 let browser: Browser;
@@ -42,17 +42,17 @@ describe.skipIf(lacksBrowser('the connector for browsers'))('in a browser', () =
   });
 
   const named = (task: string) => ({ key: 'release', task });
-  connectorSuite('on the backend mock', () => {
+  clientSuite('on the backend mock', () => {
     return subjectIn(browser, url, named('mock'), { backend: 'mock' });
   });
-  connectorSuite('on the backend real', () => {
+  clientSuite('on the backend real', () => {
     return subjectIn(browser, url, named('real'), { backend: 'real' });
   });
-  connectorSuite('on the backend hybrid', () => subjectIn(browser, url, named('hybrid'), {}));
-  connectorSuite('on a page that came over plain HTTP', () => {
+  clientSuite('on the backend hybrid', () => subjectIn(browser, url, named('hybrid'), {}));
+  clientSuite('on a page that came over plain HTTP', () => {
     return subjectIn(browser, `http://${LAB}:${daemon.port}/`, named('plain'), {});
   });
-  connectorSuite('on a network that loses connections', () => {
+  clientSuite('on a network that loses connections', () => {
     return lossySubjectIn(browser, url, named('lossy'));
   });
 

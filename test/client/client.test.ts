@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import type { WatchEvent } from '../../src/client/types.ts';
-import { bench } from './support.ts';
+import { clientFixture } from './support.ts';
 
 const PAGE = 'ucxl://shared:notes@lab:page/a.md';
 const LAB = 'ucxl://any:any@lab:page/**';
@@ -17,7 +17,7 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
 
 describe('with two hosts, the client', () => {
   it('balances calls, and no signature fails when one host dies', async () => {
-    const { bzzz, hosts, during } = bench(2, { backend: 'real' });
+    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
     const [first, second] = hosts as [(typeof hosts)[0], (typeof hosts)[0]];
     const signed = Array.from({ length: 200 }, async (_, i) => {
       if (i === 100) first.mode = 'lossy';
@@ -25,29 +25,30 @@ describe('with two hosts, the client', () => {
     });
     const signatures = await during(Promise.all(signed));
     expect(new Set(signatures.map(({ signature }) => signature)).size).toBe(200);
-    expect(Math.min(first.asked.length, second.asked.length)).toBeGreaterThan(50);
+    expect(Math.min(first.requests.length, second.requests.length)).toBeGreaterThan(50);
     await bzzz.close();
   });
 
   it('does not repeat a mutating call whose response is lost', async () => {
-    const { bzzz, hosts, during } = bench(2, { backend: 'real' });
+    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
     for (const host of hosts) host.mode = 'lossy';
     expect(await codeOf(during(bzzz.call('POST /v1/leader/step-down')))).toBe('DAEMON_UNREACHABLE');
-    expect(hosts.flatMap(({ asked }) => asked)).toEqual(['POST /v1/leader/step-down']);
+    expect(hosts.flatMap(({ requests: asked }) => asked)).toEqual(['POST /v1/leader/step-down']);
     await bzzz.close();
   });
 
   it('finds the host from which the key accepts requests', async () => {
-    const { bzzz, hosts, during } = bench(2, { backend: 'real' });
+    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
     const refusal = { details: { rule: 'requester' } };
     const [first] = hosts;
-    if (first) first.instead = () => new BzzzError('REFUSED_BY_POLICY', 'not from here', refusal);
+    if (first)
+      first.injectError = () => new BzzzError('REFUSED_BY_POLICY', 'not from here', refusal);
     expect(await during(bzzz.sign('release', 'hello'))).toMatchObject({ suite: 'ed25519' });
     await bzzz.close();
   });
 
   it('abandons a host that hangs, even in the middle of signing', async () => {
-    const { bzzz, hosts, during, clock } = bench(2, { backend: 'real' });
+    const { bzzz, hosts, during, clock } = clientFixture(2, { backend: 'real' });
     if (hosts[0]) hosts[0].mode = 'unresponsive';
     await during(bzzz.sign('release', 'hello'));
     expect(clock.now()).toBeLessThan(12_000);
@@ -57,8 +58,8 @@ describe('with two hosts, the client', () => {
 
 describe('a reader', () => {
   it('never goes back to an older version', async () => {
-    const { bzzz, hosts, during } = bench(2, { backend: 'real' });
-    const old = bench(1).hosts[0];
+    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
+    const old = clientFixture(1).hosts[0];
     await during(bzzz.put(PAGE, 'one'));
     await during(bzzz.put(PAGE, 'two'));
     // The first host has missed all writes.
@@ -77,11 +78,11 @@ describe('a reader', () => {
 describe("a reader that has seen another program's deletion", () => {
   /** The program has read version 1, and version 2 is the deletion. */
   async function removed() {
-    const made = bench(1);
+    const made = clientFixture(1);
     const [host = expect.unreachable()] = made.hosts;
     await made.during(made.bzzz.put(PAGE, 'one'));
     await made.during(made.bzzz.get(PAGE));
-    host.instead = () => new BzzzError('GONE', 'removed', { details: { version: 2 } });
+    host.injectError = () => new BzzzError('GONE', 'removed', { details: { version: 2 } });
     return { ...made, host };
   }
 
@@ -96,17 +97,17 @@ describe("a reader that has seen another program's deletion", () => {
   it('does not get the content from a host that missed the deletion', async () => {
     const { bzzz, host, during } = await removed();
     expect(await codeOf(during(bzzz.get(PAGE)))).toBe('GONE');
-    host.instead = () => undefined;
+    host.injectError = () => undefined;
     expect(await codeOf(during(bzzz.get(PAGE)))).toBe('TIMEOUT');
     await bzzz.close();
   });
 
   it('does not see the deletion again after a newer version', async () => {
     const { bzzz, host, during } = await removed();
-    const { instead } = host;
-    host.instead = () => undefined;
+    const { injectError } = host;
+    host.injectError = () => undefined;
     for (const text of ['two', 'three']) await during(bzzz.put(PAGE, text));
-    host.instead = instead;
+    host.injectError = injectError;
     expect(await codeOf(during(bzzz.get(PAGE)))).toBe('TIMEOUT');
     await bzzz.close();
   });
@@ -125,7 +126,7 @@ describe("a reader that has seen another program's deletion", () => {
 
 describe('a write', () => {
   it('is applied once even if its responses are lost', async () => {
-    const { bzzz, hosts, during } = bench(2, { backend: 'real' });
+    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
     if (hosts[0]) hosts[0].mode = 'lossy';
     for (let i = 1; i <= 10; i++) {
       expect(await during(bzzz.put(PAGE, `text ${i}`))).toMatchObject({
@@ -137,10 +138,10 @@ describe('a write', () => {
   });
 
   it('sends the previous version number, because the next host may lack that version', async () => {
-    const { bzzz, hosts, during } = bench(2, { backend: 'real' });
+    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
     const known: (string | null)[] = [];
     for (const host of hosts) {
-      host.instead = ({ path }) => {
+      host.injectError = ({ path }) => {
         known.push(new URL(path, 'http://host').searchParams.get('seen'));
         return undefined;
       };
@@ -151,24 +152,24 @@ describe('a write', () => {
   });
 
   it('that is rejected is not retried on another host', async () => {
-    const { bzzz, hosts, during } = bench(2, { backend: 'real' });
+    const { bzzz, hosts, during } = clientFixture(2, { backend: 'real' });
     expect(await codeOf(during(bzzz.put(PAGE, 'x', { ifVersion: 3 })))).toBe('CONFLICT');
-    expect(hosts.flatMap(({ asked }) => asked)).toHaveLength(1);
+    expect(hosts.flatMap(({ requests: asked }) => asked)).toHaveLength(1);
     await bzzz.close();
   });
 });
 
 /** Collects a watcher's events. */
-function follow(bzzz: ReturnType<typeof bench>['bzzz'], pattern = LAB) {
-  const told: WatchEvent[] = [];
+function follow(bzzz: ReturnType<typeof clientFixture>['bzzz'], pattern = LAB) {
+  const received: WatchEvent[] = [];
   const ended = new AbortController();
   const running = (async () => {
-    for await (const event of bzzz.watch(pattern, { signal: ended.signal })) told.push(event);
+    for await (const event of bzzz.watch(pattern, { signal: ended.signal })) received.push(event);
   })().catch((error: BzzzError) => {
     if (error.code !== 'INTERRUPTED') throw error;
   });
   return {
-    told,
+    told: received,
     over: running,
     async end() {
       ended.abort();
@@ -179,7 +180,7 @@ function follow(bzzz: ReturnType<typeof bench>['bzzz'], pattern = LAB) {
 
 describe('without any daemon', () => {
   it('200 writes over a minute are queued, and arrive in order when a daemon returns', async () => {
-    const { bzzz, hosts, during, pass, clock } = bench(2);
+    const { bzzz, hosts, during, advance: pass, clock } = clientFixture(2);
     const watch = follow(bzzz);
     await pass(50);
     for (const host of hosts) host.mode = 'down';
@@ -208,7 +209,7 @@ describe('without any daemon', () => {
   });
 
   it('cached content and signatures are returned, and none is fabricated', async () => {
-    const { bzzz, hosts, during, clock } = bench(2);
+    const { bzzz, hosts, during, clock } = clientFixture(2);
     await during(bzzz.put(PAGE, 'text'));
     await during(bzzz.get(PAGE));
     const signed = await during(bzzz.sign('release', 'known'));
@@ -228,7 +229,7 @@ describe('without any daemon', () => {
 
 describe('while hosts are unresponsive', () => {
   it('a program reads its own latest write, and nothing that it deleted', async () => {
-    const { bzzz, hosts, during, pass } = bench(1);
+    const { bzzz, hosts, during, advance: pass } = clientFixture(1);
     await during(bzzz.put(PAGE, 'one'));
     await during(bzzz.get(PAGE));
     await during(bzzz.put(PAGE, 'two'));
@@ -244,7 +245,7 @@ describe('while hosts are unresponsive', () => {
   });
 
   it('a signing call times out, even with `fresh`', async () => {
-    const { bzzz, hosts, during } = bench(1, { backend: 'real', retryAttempts: 0 });
+    const { bzzz, hosts, during } = clientFixture(1, { backend: 'real', retryAttempts: 0 });
     for (const host of hosts) host.mode = 'unresponsive';
     for (const fresh of [false, true]) {
       expect(await codeOf(during(bzzz.sign('release', 'hello', { fresh }), 20_000))).toBe(
@@ -256,15 +257,16 @@ describe('while hosts are unresponsive', () => {
 });
 
 it('a host that rejects the token does not trigger the fallback', async () => {
-  const { bzzz, hosts, during } = bench(1);
-  for (const host of hosts) host.instead = () => new BzzzError('NO_TOKEN', 'the token has ended');
+  const { bzzz, hosts, during } = clientFixture(1);
+  for (const host of hosts)
+    host.injectError = () => new BzzzError('NO_TOKEN', 'the token has ended');
   for (let i = 0; i < 5; i++) expect(await codeOf(during(bzzz.put(PAGE, 'x')))).toBe('NO_TOKEN');
   expect(await bzzz.pending()).toEqual([]);
   await bzzz.close();
 });
 
 it('`close` aborts all running calls', async () => {
-  const { bzzz, hosts, during, pass } = bench(1);
+  const { bzzz, hosts, during, advance: pass } = clientFixture(1);
   await during(bzzz.put(PAGE, 'text'));
   const watch = follow(bzzz);
   await pass(100);
@@ -279,20 +281,20 @@ it('`close` aborts all running calls', async () => {
 describe('an optimistic write', () => {
   it('to `self` is delivered before the next write there, even one from a later program', async () => {
     const own = 'ucxl://self:notes@lab:page/own';
-    const first = bench(1);
+    const first = clientFixture(1);
     await first.during(first.bzzz.put(own, 'zero'));
     for (const host of first.hosts) host.mode = 'down';
     await first.during(first.bzzz.put(own, 'one', { optimistic: true }));
     expect((await first.during(first.bzzz.get(own))).text()).toBe('one');
     await first.bzzz.close();
-    const { bzzz, during } = bench(1, {}, first.store);
+    const { bzzz, during } = clientFixture(1, {}, first.store);
     expect(await during(bzzz.put(own, 'two'))).toMatchObject({ version: 2 });
     expect((await during(bzzz.get(own))).text()).toBe('two');
     await bzzz.close();
   });
 
   it('that is rejected is rolled back and reported to watchers, and later writes continue', async () => {
-    const { bzzz, hosts, during, pass } = bench(1);
+    const { bzzz, hosts, during, advance: pass } = clientFixture(1);
     const watch = follow(bzzz);
     await during(bzzz.put(PAGE, 'agreed'));
     if (hosts[0]) hosts[0].mode = 'down';
@@ -318,13 +320,13 @@ describe('an optimistic write', () => {
   });
 
   it('to `self` goes only to the host that it is meant for', async () => {
-    const { bzzz, hosts, during } = bench(2);
+    const { bzzz, hosts, during } = clientFixture(2);
     const own = await during(bzzz.put('ucxl://self:notes@lab:page/own', 'x', { optimistic: true }));
     expect(own.address).toMatch(/^ucxl:\/\/n-[a-z2-7]{32}:notes@lab:page\/own$/);
     await during(bzzz.settled());
     if (hosts[0]) {
       const other = { details: { own: `n-${'a'.repeat(32)}` } };
-      hosts[0].instead = ({ method }) =>
+      hosts[0].injectError = ({ method }) =>
         method === 'POST' ? new BzzzError('REFUSED_BY_POLICY', 'not here', other) : undefined;
     }
     await during(bzzz.put(own.address, 'y', { optimistic: true }));
@@ -336,7 +338,7 @@ describe('an optimistic write', () => {
 });
 
 it('a watcher gets each event once across a failover', async () => {
-  const { bzzz, hosts, during, pass } = bench(2);
+  const { bzzz, hosts, during, advance: pass } = clientFixture(2);
   await during(bzzz.put('ucxl://shared:notes@lab:page/before', 'old'));
   const watch = follow(bzzz);
   await pass(100);

@@ -4,7 +4,7 @@
  */
 import type { BrowserGlobals, DatabaseStore } from '../../src/client/browser/globals.ts';
 
-type World = Pick<BrowserGlobals, 'indexedDB' | 'navigator'>;
+type Globals = Pick<BrowserGlobals, 'indexedDB' | 'navigator'>;
 
 const asked = <T>(result: T) => ({ result, error: null, onsuccess: null, onerror: null });
 
@@ -23,7 +23,7 @@ function storeOf(rows: Map<string, unknown>): DatabaseStore {
   };
 }
 
-export function fakeBrowser(): World {
+export function fakeBrowser(): Globals {
   const stores = new Map<string, Map<string, unknown>>();
   const locks = new Set<string>();
   const database = {

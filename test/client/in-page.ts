@@ -70,11 +70,11 @@ export async function lossySubjectIn(
   options: ConnectOptions = {},
 ): Promise<Subject> {
   const { protocol, hostname: host, port } = new URL(url);
-  const place = { host, port: await freePort() };
-  const way = new LossyProxy(place, { host, port: Number(port) }, 7);
+  const address = { host, port: await freePort() };
+  const way = new LossyProxy(address, { host, port: Number(port) }, 7);
   await way.start();
   const patient = { backend: 'real', retryAttempts: 20, ...options } as const;
-  const begun = await subjectIn(browser, `${protocol}//${host}:${place.port}/`, named, patient);
+  const begun = await subjectIn(browser, `${protocol}//${host}:${address.port}/`, named, patient);
   return {
     ...begun,
     async end() {
@@ -92,7 +92,7 @@ type Target = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>
  * Runs in the page. It serializes errors itself, because only their message would otherwise cross
  * over.
  */
-async function carryOut(target: unknown, [method, args]: [string, unknown[]]): Promise<Outcome> {
+async function invoke(target: unknown, [method, args]: [string, unknown[]]): Promise<Outcome> {
   try {
     const result = (await (target as Target)[method]?.(...args)) as { value?: { error?: unknown } };
     const error = result?.value?.error as BzzzError | undefined;
@@ -105,7 +105,7 @@ async function carryOut(target: unknown, [method, args]: [string, unknown[]]): P
 }
 
 async function ask<T>(target: JSHandle, method: string, ...args: unknown[]): Promise<T> {
-  const outcome: Outcome = await target.evaluate(carryOut, [method, args] as [string, unknown[]]);
+  const outcome: Outcome = await target.evaluate(invoke, [method, args] as [string, unknown[]]);
   if ('error' in outcome) throw BzzzError.fromShape(outcome.error);
   return outcome.result as T;
 }
@@ -114,7 +114,7 @@ async function ask<T>(target: JSHandle, method: string, ...args: unknown[]): Pro
 export class PageConnector implements Connector {
   readonly #inPage: JSHandle<Connector>;
   /** The values after the last call. */
-  #figures: { readonly health: Health; readonly metrics: Metrics } | undefined;
+  #stats: { readonly health: Health; readonly metrics: Metrics } | undefined;
 
   constructor(inPage: JSHandle<Connector>) {
     this.#inPage = inPage;
@@ -185,15 +185,15 @@ export class PageConnector implements Connector {
   }
 
   get #known(): { readonly health: Health; readonly metrics: Metrics } {
-    if (this.#figures === undefined) throw new Error('the page was not asked anything yet');
-    return this.#figures;
+    if (this.#stats === undefined) throw new Error('the page was not asked anything yet');
+    return this.#stats;
   }
 
   async #ask<T>(method: keyof Connector, ...args: unknown[]): Promise<T> {
     try {
       return await ask<T>(this.#inPage, method, ...args);
     } finally {
-      this.#figures = await this.#inPage.evaluate((bzzz) => ({
+      this.#stats = await this.#inPage.evaluate((bzzz) => ({
         health: bzzz.health(),
         metrics: bzzz.metrics(),
       }));

@@ -41,7 +41,7 @@ describe('the next call', () => {
   it('goes to a host that is cooling down only if no other is left', () => {
     const loads = [failing(3), measured(4_000)];
     expect(pickHost(loads, 2, all)).toBe(1);
-    expect(pickHost(loads, 2, (place) => place === 0)).toBe(0);
+    expect(pickHost(loads, 2, (address) => address === 0)).toBe(0);
     expect(pickHost(loads, 2, () => false)).toBeUndefined();
   });
 });
@@ -49,12 +49,12 @@ describe('the next call', () => {
 describe('a failing host', () => {
   it('cools down after the third consecutive failure, for 250 ms up to 5 s', () => {
     expect(failing(2).cooldownUntil).toBe(0);
-    const rests = [3, 4, 5, 20].map((times) => {
+    const cooldowns = [3, 4, 5, 20].map((times) => {
       const load = failing(times);
       const before = failing(times - 1);
       return load.cooldownUntil - Math.max(1, before.cooldownUntil);
     });
-    expect(rests).toEqual([250, 500, 1_000, 5_000]);
+    expect(cooldowns).toEqual([250, 500, 1_000, 5_000]);
   });
 
   it('is charged one failure when many calls fail together', () => {
@@ -71,32 +71,32 @@ describe('a failing host', () => {
 });
 
 describe('an error', () => {
-  const leadsOn = (kind: CallKind, code: ErrorCode, details = {}): boolean =>
+  const failsOver = (kind: CallKind, code: ErrorCode, details = {}): boolean =>
     shouldFailOver(kind, new BzzzError(code, 'x', { details }));
 
   it.each(['DRAINING', 'BUSY', 'TIMEOUT', 'PEER_UNREACHABLE', 'SESSION_EXPIRED'] as const)(
     '%s makes reads, signatures and writes fail over',
     (code) => {
-      expect([leadsOn('read', code), leadsOn('sign', code), leadsOn('write', code)]).toEqual(
+      expect([failsOver('read', code), failsOver('sign', code), failsOver('write', code)]).toEqual(
         Array(3).fill(true),
       );
-      expect(leadsOn('other', code)).toBe(false);
+      expect(failsOver('other', code)).toBe(false);
     },
   );
 
   it('about the request goes to the caller', () => {
     for (const code of ['CONFLICT', 'NOT_FOUND', 'BAD_REQUEST', 'REFUSED_BY_POLICY'] as const) {
-      expect(leadsOn('read', code)).toBe(false);
+      expect(failsOver('read', code)).toBe(false);
     }
   });
 
   it("from the key's requester policy causes a failover", () => {
-    expect(leadsOn('sign', 'REFUSED_BY_POLICY', { rule: 'requester' })).toBe(true);
+    expect(failsOver('sign', 'REFUSED_BY_POLICY', { rule: 'requester' })).toBe(true);
   });
 
   it('makes other calls fail over only if nothing was sent', () => {
-    expect(leadsOn('other', 'DAEMON_UNREACHABLE', { sent: false })).toBe(true);
-    expect(leadsOn('other', 'DAEMON_UNREACHABLE', { sent: true })).toBe(false);
+    expect(failsOver('other', 'DAEMON_UNREACHABLE', { sent: false })).toBe(true);
+    expect(failsOver('other', 'DAEMON_UNREACHABLE', { sent: true })).toBe(false);
   });
 });
 

@@ -30,7 +30,7 @@ afterAll(async () => {
 const connectors: Connector[] = [];
 afterAll(() => Promise.all(connectors.map((bzzz) => bzzz.close())));
 
-function reach(options: Parameters<typeof connect>[0]): Connector {
+function connectWith(options: Parameters<typeof connect>[0]): Connector {
   const bzzz = connect({ backend: 'real', retryAttempts: 0, outbox, ...options });
   connectors.push(bzzz);
   return bzzz;
@@ -47,9 +47,9 @@ async function tokenFor(name: string, ...ports: readonly number[]): Promise<stri
 
 describe('a daemon is reached', () => {
   it('over its socket, with a kept-alive connection', async () => {
-    const bzzz = reach({ endpoints: [join(daemon.dir, 'control.sock')] });
+    const bzzz = connectWith({ endpoints: [join(daemon.dir, 'control.sock')] });
     for (let i = 0; i < 3; i++) expect(await bzzz.sign('release', 'hello')).toEqual(SIGNED);
-    const missing = reach({ endpoints: [`unix:${daemon.dir}/missing.sock`] });
+    const missing = connectWith({ endpoints: [`unix:${daemon.dir}/missing.sock`] });
     await expect(missing.call('GET /v1/status')).rejects.toMatchObject({
       code: 'DAEMON_UNREACHABLE',
       details: { sent: false },
@@ -58,7 +58,7 @@ describe('a daemon is reached', () => {
   });
 
   it("with a signature's `meta`, also together with a share", async () => {
-    const bzzz = reach({ endpoints: [join(daemon.dir, 'control.sock')] });
+    const bzzz = connectWith({ endpoints: [join(daemon.dir, 'control.sock')] });
     const { sign } = daemon.node;
     const notes: unknown[] = [];
     daemon.node.set('sign', async ({ meta }) => {
@@ -75,7 +75,7 @@ describe('a daemon is reached', () => {
 
   it('with only a token, at the first of its addresses that responds', async () => {
     const token = await tokenFor('addresses', await freePort(), daemon.port);
-    const bzzz = reach({ tokens: [token] });
+    const bzzz = connectWith({ tokens: [token] });
     expect(await bzzz.call('GET /v1/status')).toMatchObject({ cluster: 'lab' });
   });
 
@@ -87,13 +87,13 @@ describe('a daemon is reached', () => {
       pin: createHash('sha256').update('another key').digest('base64'),
     });
     const tokens = [other, await tokenFor('http', daemon.port)];
-    const bzzz = reach({ endpoints: [`http://127.0.0.1:${daemon.port}`], tokens });
+    const bzzz = connectWith({ endpoints: [`http://127.0.0.1:${daemon.port}`], tokens });
     expect(await bzzz.call('GET /v1/status')).toMatchObject({ cluster: 'lab' });
     await expect(bzzz.call('GET /v1/config')).rejects.toMatchObject({ code: 'UNAUTHORISED' });
   });
 
   it('over plain HTTP without a token, which grants no access', async () => {
-    const bzzz = reach({ endpoints: [`http://127.0.0.1:${daemon.port}`] });
+    const bzzz = connectWith({ endpoints: [`http://127.0.0.1:${daemon.port}`] });
     await expect(bzzz.call('GET /v1/status')).rejects.toMatchObject({ code: 'NO_TOKEN' });
   });
 });
@@ -131,7 +131,7 @@ describe('an impostor', () => {
       { tokens: [token], endpoints: [`https://localhost:${port}`] },
     ];
     for (const way of ways) {
-      await expect(reach(way).sign('release', 'secret')).rejects.toMatchObject({
+      await expect(connectWith(way).sign('release', 'secret')).rejects.toMatchObject({
         code: 'DAEMON_UNREACHABLE',
         details: { sent: false },
         message: expect.stringContaining('is not the host that the token is from'),
@@ -145,7 +145,7 @@ describe('an impostor', () => {
 
   it('at one address does not prevent reaching the real host at another', async () => {
     const token = await tokenFor('beside', port, daemon.port);
-    expect(await reach({ tokens: [token] }).sign('release', 'hello')).toEqual(SIGNED);
+    expect(await connectWith({ tokens: [token] }).sign('release', 'hello')).toEqual(SIGNED);
     expect(Buffer.concat(heard).toString()).toBe('');
   });
 });
@@ -166,7 +166,7 @@ it('a call succeeds after the daemon has closed a kept-alive connection', async 
   });
   const port = await freePort();
   await new Promise<void>((done) => server.listen(port, '127.0.0.1', done));
-  const bzzz = reach({ endpoints: [`http://127.0.0.1:${port}`] });
+  const bzzz = connectWith({ endpoints: [`http://127.0.0.1:${port}`] });
   for (let i = 1; i <= 5; i++) {
     await bzzz.call('GET /v1/status');
     expect(answered).toBe(i);
@@ -191,7 +191,7 @@ it('signing calls that wait for approval do not block short calls', async () => 
   });
   const port = await freePort();
   await new Promise<void>((done) => server.listen(port, '127.0.0.1', done));
-  const bzzz = reach({ endpoints: [`http://127.0.0.1:${port}`], timeoutMs: 2_000 });
+  const bzzz = connectWith({ endpoints: [`http://127.0.0.1:${port}`], timeoutMs: 2_000 });
   const signing = Array.from({ length: 100 }, (_, i) =>
     bzzz.sign(`key-${i}`, 'hello').then(
       () => 'signed',
@@ -213,7 +213,7 @@ it("a user with their own node never falls back to the system's daemon", async (
   const before = process.env.XDG_DATA_HOME;
   process.env.XDG_DATA_HOME = home;
   try {
-    await expect(reach({}).call('GET /v1/status')).rejects.toMatchObject({
+    await expect(connectWith({}).call('GET /v1/status')).rejects.toMatchObject({
       why: expect.stringContaining(join(dir, 'control.sock')),
     });
   } finally {

@@ -34,8 +34,8 @@ it('two programs deliver their combined writes in order, each once', async () =>
   const programs = [program(), program()];
   const addresses = Array.from({ length: 8 }, (_, i) => `ucxl://shared:a@b:c/${i}`);
   for (const [i, address] of addresses.entries()) {
-    const wish = { action: 'put', address, request: String(i) } as const;
-    await programs[i % 2]?.add(wish, new Uint8Array([i]));
+    const request = { action: 'put', address, request: String(i) } as const;
+    await programs[i % 2]?.add(request, new Uint8Array([i]));
     await pass(300);
   }
   isDown = false;

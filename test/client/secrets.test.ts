@@ -13,16 +13,16 @@ import { connect } from '../../src/client/node/connect.ts';
 import { readEndpoints } from '../../src/client/node/endpoints.ts';
 import { HttpHost } from '../../src/client/node/http-host.ts';
 import { NetworkHarness } from '../auth/harness.ts';
-import { bench } from './support.ts';
+import { clientFixture } from './support.ts';
 
 const REFUSED = { code: 'BAD_REQUEST', message: expect.stringContaining('was not sent') };
 
 describe('with two endpoints', () => {
   it.each(['hybrid', 'real'] as const)('a share goes to neither (%s)', async (backend) => {
-    const { bzzz, hosts, during } = bench(2, { backend });
+    const { bzzz, hosts, during } = clientFixture(2, { backend });
     if (hosts[0]) hosts[0].mode = 'down';
     await expect(during(bzzz.sign('release', 'a', { share: 's' }))).rejects.toMatchObject(REFUSED);
-    expect(hosts.flatMap(({ asked }) => asked)).toEqual([]);
+    expect(hosts.flatMap(({ requests: asked }) => asked)).toEqual([]);
     await bzzz.close();
   });
 
@@ -34,10 +34,10 @@ describe('with two endpoints', () => {
   );
 
   it.each(secrets)('%s is not sent with a %s', async (route, field) => {
-    const { bzzz, hosts, during } = bench(2);
+    const { bzzz, hosts, during } = clientFixture(2);
     const call = bzzz.call(route as never, { body: { [field]: 's' } } as never);
     await expect(during(call)).rejects.toMatchObject(REFUSED);
-    expect(hosts.flatMap(({ asked }) => asked)).toEqual([]);
+    expect(hosts.flatMap(({ requests: asked }) => asked)).toEqual([]);
     await bzzz.close();
   });
 });

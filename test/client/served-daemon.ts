@@ -27,7 +27,7 @@ export class ServedDaemon {
   async start(): Promise<void> {
     const server = createServer((request, response) => {
       // The client has aborted the request, so no response is needed.
-      this.#answer(request, response).catch(() => response.destroy());
+      this.#respond(request, response).catch(() => response.destroy());
     });
     this.#server = server;
     await new Promise<void>((done) => void server.listen(this.port, '127.0.0.1', done));
@@ -40,7 +40,7 @@ export class ServedDaemon {
     await closed;
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { url: path = '/', method, headers } = request;
     if (path === '/') {
       response.writeHead(200, PAGE).end('<!doctype html><title>page</title>');

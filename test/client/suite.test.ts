@@ -3,9 +3,9 @@
  * daemons.
  */
 import { connect } from '../../src/client/node/connect.ts';
-import { connectorSuite } from './suite.ts';
+import { clientSuite } from './suite.ts';
 
-connectorSuite('on the backend mock', async () => ({
+clientSuite('on the backend mock', async () => ({
   bzzz: connect({ backend: 'mock' }),
   key: 'release',
   task: 'mock',

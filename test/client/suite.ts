@@ -17,7 +17,7 @@ export interface Subject {
 const fromHex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'));
 
 /** Collects versions up to the last one, then ends the stream. */
-async function told(
+async function received(
   bzzz: Connector,
   pattern: string,
   last: number,
@@ -30,7 +30,7 @@ async function told(
   return seen;
 }
 
-export function connectorSuite(name: string, begin: () => Promise<Subject>): void {
+export function clientSuite(name: string, begin: () => Promise<Subject>): void {
   describe(`the client, ${name}`, () => {
     let subject: Subject;
     beforeAll(async () => {
@@ -96,7 +96,7 @@ export function connectorSuite(name: string, begin: () => Promise<Subject>): voi
 
     it('delivers optimistic writes in order, and notifies watchers of each once', async () => {
       const { bzzz } = subject;
-      const following = told(bzzz, at('log/**'), 20);
+      const following = received(bzzz, at('log/**'), 20);
       for (let i = 1; i <= 20; i++) {
         await bzzz.put(at('log/a'), `line ${i}`, { optimistic: true });
       }

@@ -25,9 +25,9 @@ export class TestHost implements Host {
   /** The number of requests in progress. */
   running = 0;
   /** The requests received, excluding probes, as `METHOD /path`. */
-  readonly asked: string[] = [];
+  readonly requests: string[] = [];
   /** Returns an error to respond with instead of calling the daemon, if any. */
-  instead: (request: HostRequest) => BzzzError | undefined = () => undefined;
+  injectError: (request: HostRequest) => BzzzError | undefined = () => undefined;
 
   constructor(id: string, daemon: Host) {
     this.id = id;
@@ -45,9 +45,9 @@ export class TestHost implements Host {
       });
     }
     if (request.path !== '/livez') {
-      this.asked.push(`${request.method} ${request.path.replace(/\?.*/, '')}`);
+      this.requests.push(`${request.method} ${request.path.replace(/\?.*/, '')}`);
     }
-    const error = this.instead(request);
+    const error = this.injectError(request);
     if (error !== undefined) return answerOf(error);
     this.running++;
     const answer = await this.#daemon.send(request).finally(() => this.running--);
@@ -77,7 +77,7 @@ const answerOf = (error: BzzzError): HostResponse => ({
   })(),
 });
 
-export interface Bench {
+export interface ClientFixture {
   readonly bzzz: Connector;
   readonly hosts: readonly TestHost[];
   readonly clock: TestClock;
@@ -85,7 +85,7 @@ export interface Bench {
   /** Advances the clock until a promise settles. */
   readonly during: <T>(work: Promise<T>, mostMs?: number) => Promise<T>;
   /** Advances the clock. */
-  readonly pass: (ms: number) => Promise<void>;
+  readonly advance: (ms: number) => Promise<void>;
 }
 
 /** The number of digests in progress. They run on other threads, in real time. */
@@ -102,7 +102,11 @@ const STEP_MS = 10;
 const LONG_STEP_MS = 100;
 
 /** Creates a client for `n` hosts, on a manual clock. */
-export function bench(n: number, options: ConnectorOptions = {}, store = memoryWrites()): Bench {
+export function clientFixture(
+  n: number,
+  options: ConnectorOptions = {},
+  store = memoryWrites(),
+): ClientFixture {
   const clock = testClock();
   const daemon = new MockHost(clock);
   const hosts = Array.from({ length: n }, (_, i) => new TestHost(`h${i + 1}`, daemon));
@@ -132,7 +136,7 @@ export function bench(n: number, options: ConnectorOptions = {}, store = memoryW
     hosts,
     clock,
     store,
-    pass,
+    advance: pass,
     async during(work, mostMs = 120_000) {
       let isOver = false;
       const end = (): void => {

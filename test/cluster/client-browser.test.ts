@@ -3,7 +3,7 @@ import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { pageFile } from '../../src/frontends/http/page-files.ts';
 import { connectIn, lossySubjectIn, subjectIn } from '../client/in-page.ts';
-import { connectorSuite } from '../client/suite.ts';
+import { clientSuite } from '../client/suite.ts';
 import { lacksBrowser, newContext, openTab, servePage, startBrowser } from '../support/browser.ts';
 import { Cluster, type TestNode } from '../support/cluster.ts';
 
@@ -30,14 +30,14 @@ describe.skipIf(lacksBrowser('the connector on the page of a host'))('in a brows
     await cluster?.stop();
   });
 
-  connectorSuite('on the backend real', () => {
+  clientSuite('on the backend real', () => {
     return subjectIn(browser, url, { key: KEY, task: 'real' }, { tokens, backend: 'real' });
   });
-  connectorSuite('on the backend hybrid', () => {
+  clientSuite('on the backend hybrid', () => {
     return subjectIn(browser, url, { key: KEY, task: 'hybrid' }, { tokens });
   });
 
-  connectorSuite('on a network that loses connections', () => {
+  clientSuite('on a network that loses connections', () => {
     return lossySubjectIn(browser, url, { key: KEY, task: 'lossy' }, { tokens });
   });
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { type ConnectOptions, connect } from '../../src/client/node/connect.ts';
-import { connectorSuite, type Subject } from '../client/suite.ts';
+import { clientSuite, type Subject } from '../client/suite.ts';
 import { type Cluster, projectRoot, run, type TestNode, until } from '../support/cluster.ts';
 import { LossyProxy } from '../support/lossy-proxy.ts';
 import { steps } from '../support/pages.ts';
@@ -42,15 +42,15 @@ async function subject(
   };
 }
 
-connectorSuite('on the backend real', () => {
+clientSuite('on the backend real', () => {
   return subject('real', { backend: 'real', endpoints: [first.socketPath] });
 });
 
-connectorSuite('on the backend hybrid, with two daemons', () => {
+clientSuite('on the backend hybrid, with two daemons', () => {
   return subject('hybrid', { endpoints: [first.socketPath, second.socketPath] });
 });
 
-connectorSuite('on a network that loses connections', async () => {
+clientSuite('on a network that loses connections', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'bzzz-lossy-'));
   const endpoints = [first, second].map(({ name }) => join(dir, `${name}.sock`));
   const ways = [first, second].map(

@@ -11,7 +11,6 @@ import { utf8Bytes } from '../../src/base/bytes.ts';
 import { UNCERTAIN } from '../../src/dht/store.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import {
-  answer,
   type BareNode,
   bareNode,
   barePut,
@@ -20,6 +19,7 @@ import {
   mesh,
   type Node,
   onDisk,
+  overrideHandler,
   plant,
   RULES,
   sendPut,
@@ -29,13 +29,13 @@ import {
   storeNode,
 } from './support.ts';
 
-const GUARD_BYTES = 60_000;
+const DATASTORE_BYTES = 60_000;
 let bare: readonly BareNode[];
 let ours: readonly Node[];
 beforeAll(async () => {
   bare = await Promise.all(Array.from({ length: 4 }, () => bareNode()));
   await mesh(bare);
-  ours = await cluster(5, { datastore: { maxBytes: GUARD_BYTES }, graceMs: 1_000 });
+  ours = await cluster(5, { datastore: { maxBytes: DATASTORE_BYTES }, graceMs: 1_000 });
 }, 60_000);
 afterAll(stopAll);
 
@@ -76,7 +76,7 @@ describe('a rollback attack that sends an older head to all holders', () => {
   it('ours: fails if a minority serves the older head to readers', async () => {
     await ours[1]!.store.put('n', 'told', sequence('told', 10));
     const restore = ours.slice(3).map((liar) =>
-      answer(liar, 'GET_VALUE', async (message) => {
+      overrideHandler(liar, 'GET_VALUE', async (message) => {
         return { ...message, record: pack(key('told'), sequence('told', 2)) };
       }),
     );
@@ -94,7 +94,7 @@ describe('a response with the valid record of another key', () => {
 
   it('bare: is rejected on reads by this version of the library', async () => {
     const restore = bare.slice(1).map((liar) =>
-      answer(liar, 'GET_VALUE', async (message) => {
+      overrideHandler(liar, 'GET_VALUE', async (message) => {
         return { ...message, record: pack(key('other'), sequence('other', 99)) };
       }),
     );
@@ -109,7 +109,7 @@ describe('a response with the valid record of another key', () => {
   it('ours: is counted as invalid, and the read still misses', async () => {
     const before = ours[0]!.counters.get('rubbish');
     const restore = ours.slice(1).map((liar) =>
-      answer(liar, 'GET_VALUE', async (message) => {
+      overrideHandler(liar, 'GET_VALUE', async (message) => {
         return { ...message, record: pack(key('other'), sequence('other', 99)) };
       }),
     );
@@ -197,7 +197,7 @@ describe('a flood of valid records from one member', () => {
     for (let i = 0; i < 160; i++) outcomes.push(await send(i));
     expect(outcomes.slice(0, 40)).not.toContain('refused');
     expect(outcomes.slice(-40)).not.toContain('stored');
-    expect(await victim.datastore.usedBytes()).toBeLessThan(GUARD_BYTES * 0.6);
+    expect(await victim.datastore.usedBytes()).toBeLessThan(DATASTORE_BYTES * 0.6);
     expect(victim.counters.get('quotaWriter')).toBeGreaterThanOrEqual(40);
     // The flooded member still accepts replicas from another writer.
     for (let i = 0; i < 5; i++) {
@@ -212,7 +212,7 @@ describe('an unresponsive peer', () => {
   const mute = (nodes: readonly BareNode[]) =>
     nodes.flatMap((node) =>
       (['GET_VALUE', 'PUT_VALUE', 'FIND_NODE'] as const).map((type) =>
-        answer(node, type, () => new Promise(() => {})),
+        overrideHandler(node, type, () => new Promise(() => {})),
       ),
     );
 
@@ -244,16 +244,16 @@ describe('an unresponsive peer', () => {
 });
 
 describe('a peer that responds to everything with garbage', () => {
-  const rubbish = (nodes: readonly BareNode[]) => {
+  const garbage = (nodes: readonly BareNode[]) => {
     let turn = 0;
     return nodes.flatMap((node) => [
       // Acknowledge the write without storing it.
-      answer(node, 'PUT_VALUE', async (message) => message),
-      answer(node, 'FIND_NODE', async (message) => ({
+      overrideHandler(node, 'PUT_VALUE', async (message) => message),
+      overrideHandler(node, 'FIND_NODE', async (message) => ({
         ...message,
         closer: [{ id: 'x' }] as never,
       })),
-      answer(node, 'GET_VALUE', async (message) => {
+      overrideHandler(node, 'GET_VALUE', async (message) => {
         const records = [
           new Uint8Array([255, 1, 2]),
           pack(message.key!, new Uint8Array(500)),
@@ -266,7 +266,7 @@ describe('a peer that responds to everything with garbage', () => {
   };
 
   it('bare: has its false acknowledgements accepted', async () => {
-    const restore = bare.slice(1).map((liar) => answer(liar, 'PUT_VALUE', async (m) => m));
+    const restore = bare.slice(1).map((liar) => overrideHandler(liar, 'PUT_VALUE', async (m) => m));
     const { acks } = await barePut(bare[0]!, key('kept'), sequence('kept', 1));
     for (const undo of restore) undo();
     expect(acks).toBeGreaterThan(0);
@@ -275,7 +275,7 @@ describe('a peer that responds to everything with garbage', () => {
 
   it('ours: two of five change no result and do not count as holders', async () => {
     const liars = ours.slice(3);
-    const restore = rubbish(liars);
+    const restore = garbage(liars);
     for (let i = 0; i < 6; i++) {
       const { suffix, value } = content(`beside rubbish ${i}`);
       const { ack, holders } = await ours[1]!.store.put('c', suffix, value);
@@ -292,7 +292,7 @@ describe('a peer that responds to everything with garbage', () => {
     const nodes = await Promise.all([0, 1, 2].map(() => storeNode(() => members)));
     members.push(...nodes.map(({ id }) => id));
     await mesh(nodes);
-    rubbish(nodes.slice(1));
+    garbage(nodes.slice(1));
     const { suffix, value } = content('alone among liars');
     const put = nodes[0]!.store.put('c', suffix, value, { require: 'quorum' });
     await expect(put).rejects.toMatchObject({ code: 'NO_QUORUM' });

@@ -28,7 +28,7 @@ import {
   drain,
   inParts,
   MIB,
-  noise,
+  randomContent,
   rawStream,
 } from './blocks-support.ts';
 import { stopAll, until } from './support.ts';
@@ -44,7 +44,7 @@ afterAll(async () => {
   await stopAll();
 });
 
-interface Scene {
+interface Fixture {
   readonly reader: BlockNode;
   /** The provider that is tried first. Each test makes it misbehave. */
   readonly bad: BlockNode;
@@ -55,10 +55,10 @@ interface Scene {
 }
 
 /** Creates three nodes: two hold the content and the third reads it. */
-async function scene(options: BlockClusterOptions = {}, size = 2 * MIB): Promise<Scene> {
+async function setup(options: BlockClusterOptions = {}, size = 2 * MIB): Promise<Fixture> {
   const nodes = await blockCluster(3, { replication: 3, ...options });
   open.push(...nodes);
-  const bytes = noise(`scene ${open.length}`, size);
+  const bytes = randomContent(`scene ${open.length}`, size);
   const { root, list } = await nodes[0]!.blocks.add(inParts(bytes));
   await nodes[0]!.blocks.ensure(root);
   const ids = nodes.map(({ id }) => id);
@@ -84,7 +84,7 @@ const changing =
 const flipped = (frame: BlockResponse): BlockResponse =>
   frame.t === 'data' ? { ...frame, bytes: frame.bytes.map((byte) => byte ^ 1) } : frame;
 
-async function reads({ reader, list, bytes }: Scene): Promise<void> {
+async function reads({ reader, list, bytes }: Fixture): Promise<void> {
   expect(await drain(reader.blocks.read(list))).toEqual({
     size: bytes.length,
     hash: digest(bytes),
@@ -93,7 +93,7 @@ async function reads({ reader, list, bytes }: Scene): Promise<void> {
 
 describe('a block provider', () => {
   it('that sends corrupt data is not used again for that content', async () => {
-    const at = await scene();
+    const at = await setup();
     let asked = 0;
     const lying = changing(at.bad, flipped);
     at.bad.serve = (peer, stream) => {
@@ -107,7 +107,7 @@ describe('a block provider', () => {
   });
 
   it('that sends a corrupt start of a block does not get the next provider blamed', async () => {
-    const at = await scene({ stepMs: 3_000 });
+    const at = await setup({ stepMs: 3_000 });
     at.bad.serve = async (_peer, stream) => {
       await stream.read();
       const bytes = new Uint8Array(1_000);
@@ -119,7 +119,7 @@ describe('a block provider', () => {
   });
 
   it('that does not respond costs at most two timeouts', async () => {
-    const at = await scene({ stepMs: 3_000 });
+    const at = await setup({ stepMs: 3_000 });
     let asked = 0;
     at.bad.serve = async () => void asked++;
     const before = steadyClock.now();
@@ -141,14 +141,14 @@ describe('a block provider', () => {
       (f: BlockResponse, n: number) => (f.t === 'data' && n > 3 ? { ...f, bytes: BIG } : f),
     ],
   ] as const)('that sends %s is dropped', async (_what, change) => {
-    const at = await scene({ stepMs: 20_000 }, MIB);
+    const at = await setup({ stepMs: 20_000 }, MIB);
     at.bad.serve = changing(at.bad, change);
     await reads(at);
     expect(at.reader.blocks.counters.get('garbage')).toBe(1);
   });
 
   it('that has no blocks is skipped, and the search ends', async () => {
-    const at = await scene({ stepMs: 500 }, MIB);
+    const at = await setup({ stepMs: 500 }, MIB);
     at.bad.serve = changing(at.bad, flipped);
     at.good.serve = async (_peer, stream) => stream.abort(new Error('away'));
     await expect(drain(at.reader.blocks.read(at.list))).rejects.toMatchObject({
@@ -173,7 +173,7 @@ describe('a request for blocks', () => {
     ],
     ['a list that is none', encodeFrame(encodeBlockFrame({ t: 'hold', list: EMPTY }))],
   ])('with %s resets its stream, and other requests are still served', async (_what, frame) => {
-    const at = await scene({}, 300_000);
+    const at = await setup({}, 300_000);
     const { bad: server, reader } = at;
     const stream = await rawStream(reader, server);
     const ended = new Promise((done) => stream.addEventListener('close', done, { once: true }));
@@ -185,7 +185,7 @@ describe('a request for blocks', () => {
   });
 
   it('is served later if too many are in progress', async () => {
-    const at = await scene({ server: { perPeer: 2, total: 2 } }, 300_000);
+    const at = await setup({ server: { perPeer: 2, total: 2 } }, 300_000);
     const { bad: server, reader } = at;
     const held = await Promise.all([1, 2].map(() => rawStream(reader, server)));
     // These streams send no request. They only occupy the slots.
@@ -198,7 +198,7 @@ describe('a request for blocks', () => {
   });
 
   it('from a peer that does not read times out without delaying others', async () => {
-    const at = await scene({ stepMs: 10_000, server: { serveMs: 1_500 } }, 8 * MIB);
+    const at = await setup({ stepMs: 10_000, server: { serveMs: 1_500 } }, 8 * MIB);
     const { bad: server, reader } = at;
     const blocks = [0, 1, 2, 3].map((i) => ({ cid: cidAt(at.list, i), from: 0 }));
     const slow = await Promise.all([1, 2, 3, 4].map(() => rawStream(reader, server)));
@@ -224,13 +224,13 @@ describe('a member that stores large content on others', () => {
     open.push(...nodes);
     const [writer, holder] = [nodes[0]!, nodes[1]!];
     const add = async (seed: string): Promise<number> => {
-      const { root } = await writer.blocks.add([noise(seed, MIB / 2)]);
+      const { root } = await writer.blocks.add([randomContent(seed, MIB / 2)]);
       return (await writer.blocks.ensure(root)).holders.length;
     };
     expect([await add('1'), await add('2'), await add('3')]).toEqual([2, 2, 1]);
     expect(holder.blocks.counters.get('refused')).toBe(1);
     expect(holder.blocks.status().usedBytes).toBe(MIB);
-    await expect(writer.blocks.add([noise('4', 2 * MIB)])).rejects.toMatchObject({
+    await expect(writer.blocks.add([randomContent('4', 2 * MIB)])).rejects.toMatchObject({
       code: 'TOO_LARGE',
     });
     expect(writer.blocks.status().usedBytes).toBe(1.5 * MIB);
@@ -244,10 +244,10 @@ describe('a member that stores large content on others', () => {
     const { serve } = holder;
     holder.serve = async (peer, stream) =>
       peer === author.id ? stream.abort(new Error('not offered')) : serve(peer, stream);
-    const { root } = await author.blocks.add([noise('unsigned', MIB)]);
+    const { root } = await author.blocks.add([randomContent('unsigned', MIB)]);
     await author.blocks.ensure(root);
     expect((await relay.blocks.ensure(root)).holders).toContain(holder.id);
-    const own = await relay.blocks.add([noise('signed', MIB)]);
+    const own = await relay.blocks.add([randomContent('signed', MIB)]);
     expect((await relay.blocks.ensure(own.root)).holders).toContain(holder.id);
   });
 
@@ -259,14 +259,16 @@ describe('a member that stores large content on others', () => {
     const heldOf = async (writer: BlockNode, count: number): Promise<number> => {
       let held = 0;
       for (let i = 0; i < count; i++) {
-        const { root } = await writer.blocks.add([noise(`${writer.id} ${i}`, 4)]);
+        const { root } = await writer.blocks.add([randomContent(`${writer.id} ${i}`, 4)]);
         held += (await writer.blocks.ensure(root)).holders.includes(holder.id) ? 1 : 0;
       }
       return held;
     };
     expect(await heldOf(flood, 6)).toBe(4);
     expect(await heldOf(other, 1)).toBe(1);
-    await expect(holder.blocks.add([noise('its own', 4)])).resolves.toMatchObject({ size: 4 });
+    await expect(holder.blocks.add([randomContent('its own', 4)])).resolves.toMatchObject({
+      size: 4,
+    });
   });
 
   it('cannot reserve space for content that it does not have', async () => {
@@ -299,7 +301,7 @@ describe('a member that claims to hold content', () => {
       };
     partial.serve = answering(() => ({ t: 'missing', i: 0 }));
     inventor.serve = answering(() => ({ t: 'proof', hash: new Uint8Array(32).fill(7) }));
-    const { root } = await writer.blocks.add([noise('all of it', 3 * MIB)]);
+    const { root } = await writer.blocks.add([randomContent('all of it', 3 * MIB)]);
     const outcome = await writer.blocks.ensure(root);
     expect([...outcome.holders].sort()).toEqual([writer.id, honest.id].sort());
     expect(outcome).toMatchObject({ ack: 'one', pending: 2 });
@@ -315,7 +317,7 @@ describe('a member that claims to hold content', () => {
       const answer: BlockResponse = request.t === 'hold' ? { t: 'held' } : { t: 'missing', i: 0 };
       await stream.write(encodeBlockFrame(answer));
     };
-    const { root } = await writer.blocks.add([noise('sampled', MIB)]);
+    const { root } = await writer.blocks.add([randomContent('sampled', MIB)]);
     const outcome = await writer.blocks.ensure(root);
     expect([...outcome.holders].sort()).toEqual([writer.id, honest.id].sort());
     expect(outcome).toMatchObject({ ack: 'quorum', pending: 1 });
@@ -325,7 +327,7 @@ describe('a member that claims to hold content', () => {
 
 describe("a node's memory use", () => {
   it('stays bounded with twenty slow readers of 20 MiB', async () => {
-    const at = await scene({}, 20 * MIB);
+    const at = await setup({}, 20 * MIB);
     const base = process.memoryUsage();
     let peak = 0;
     const all = Array.from({ length: 20 }, async () => {

@@ -5,7 +5,12 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { KeyValue } from '../../src/base/ports.ts';
-import { type BlockClusterOptions, type BlockNode, blockCluster, noise } from './blocks-support.ts';
+import {
+  type BlockClusterOptions,
+  type BlockNode,
+  blockCluster,
+  randomContent,
+} from './blocks-support.ts';
 import { stopAll } from './support.ts';
 
 const SIZE = 300_000;
@@ -27,7 +32,7 @@ const holders = (root: string): readonly number[] =>
   nodes.flatMap(({ id, blocks }, i) => (!removed.has(id) && blocks.has(root) ? [i] : []));
 
 async function put(writer: number): Promise<string> {
-  const { root } = await at(writer).blocks.add([noise('left', SIZE)]);
+  const { root } = await at(writer).blocks.add([randomContent('left', SIZE)]);
   await at(writer).blocks.ensure(root);
   return root;
 }
@@ -46,7 +51,7 @@ function remove(i: number): () => void {
   };
 }
 
-const withoutWords = async (disk: KeyValue): Promise<void> => {
+const withoutStatements = async (disk: KeyValue): Promise<void> => {
   for await (const [key] of disk.entries('w/')) await disk.del(key);
 };
 
@@ -117,7 +122,7 @@ it("shares one member's quota, and any excess counts as having an unknown author
   await open(4, { store: { shareBytes: 1.5 * SIZE } });
   const joins = remove(3);
   for (const i of [0, 1]) {
-    const { root } = await at(i).blocks.add([noise(`left by ${i}`, SIZE)]);
+    const { root } = await at(i).blocks.add([randomContent(`left by ${i}`, SIZE)]);
     await at(i).blocks.ensure(root);
   }
   joins();
@@ -133,7 +138,7 @@ describe('content without a keep statement from its author', () => {
   it("is deleted on the host that unpins it, and kept on hosts that hold it at that host's request", async () => {
     await open(3);
     const root = await put(0);
-    for (const node of nodes) await node.restart(withoutWords);
+    for (const node of nodes) await node.restart(withoutStatements);
     remove(0);
     await at(2).blocks.drop(root);
     await at(1).blocks.ensure(root);

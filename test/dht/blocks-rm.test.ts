@@ -12,14 +12,14 @@ import {
   blockCluster,
   CLUSTER_ID,
   drain,
-  noise,
+  randomContent,
 } from './blocks-support.ts';
 import { stopAll, until } from './support.ts';
 
 const SIZE = 300_000;
 
 it('expands a bare pin into an address with that pin', () => {
-  const pin = contentCid(noise('pinned', 1)).toString();
+  const pin = contentCid(randomContent('pinned', 1)).toString();
   const { temporal } = parseConcrete(addressOf(pin, 'lab'));
   expect(temporal).toEqual({ form: 'pin', cid: pin });
   expect(addressOf('ucxl://a:b@c:d/x', 'lab')).toBe('ucxl://a:b@c:d/x');
@@ -43,12 +43,12 @@ const holders = (root: string): readonly number[] =>
 
 /** Stores content on one node and replicates it to all reachable nodes. */
 async function put(writer: number): Promise<string> {
-  const { root } = await at(writer).blocks.add([noise('given up', SIZE)]);
+  const { root } = await at(writer).blocks.add([randomContent('unpinned', SIZE)]);
   await at(writer).blocks.ensure(root);
   return root;
 }
 
-const withoutWords = async (disk: KeyValue): Promise<void> => {
+const withoutStatements = async (disk: KeyValue): Promise<void> => {
   for await (const [key] of disk.entries('w/')) await disk.del(key);
 };
 
@@ -57,7 +57,7 @@ describe('unpinned content', () => {
     await open(3);
     const root = await put(0);
     expect(holders(root)).toEqual([0, 1, 2]);
-    const { list } = await at(0).blocks.add([noise('given up', SIZE)]);
+    const { list } = await at(0).blocks.add([randomContent('unpinned', SIZE)]);
     expect(at(0).blocks.own.list()).toMatchObject([{ root, size: SIZE }]);
     expect(at(1).blocks.own.list()).toEqual([]);
     await expect(at(1).blocks.unpin(root)).rejects.toMatchObject({ code: 'REFUSED_BY_POLICY' });
@@ -135,7 +135,7 @@ describe('content stored by the first release', () => {
     // node 1.
     await open(3, { stored: (self) => self === at(0).id });
     const root = await put(1);
-    for (const node of nodes) await node.restart(withoutWords);
+    for (const node of nodes) await node.restart(withoutStatements);
     expect(nodes.map(({ blocks }) => blocks.own.list().length)).toEqual([1, 1, 0]);
     await at(0).blocks.ensure(root);
     await at(1).blocks.unpin(root);
@@ -147,7 +147,7 @@ describe('content stored by the first release', () => {
   it('is also deleted by a holder that another holder recruited', async () => {
     await open(3);
     const root = await put(0);
-    for (const node of nodes) await node.restart(withoutWords);
+    for (const node of nodes) await node.restart(withoutStatements);
     // Node 2 loses it and gets it back at node 1's request.
     await at(2).blocks.drop(root);
     await at(0).restart();
@@ -161,13 +161,13 @@ describe('content stored by the first release', () => {
 
 it('a host can store content again after losing its own unpin statement', async () => {
   await open(2);
-  const { root } = await at(0).blocks.add([noise('given up', SIZE)]);
+  const { root } = await at(0).blocks.add([randomContent('unpinned', SIZE)]);
   await at(0).restart(async (disk) => {
     for await (const [key] of disk.entries()) await disk.del(key);
   });
   // Its clock was ahead when it signed that statement.
-  const said = { root, keep: false, at: Date.now() + 1_000_000 };
-  const { by, bytes } = signStatement(CLUSTER_ID, at(0).signer, said);
+  const fields = { root, keep: false, at: Date.now() + 1_000_000 };
+  const { by, bytes } = signStatement(CLUSTER_ID, at(0).signer, fields);
   await at(1).restart((disk) => disk.put(`w/${root}/${by}`, bytes));
   await put(0);
   await at(0).blocks.ensure(root);
@@ -176,7 +176,7 @@ it('a host can store content again after losing its own unpin statement', async 
 
 describe('content with a corrupt block and no other reachable holder', () => {
   const away: BlockNode['serve'] = async (_peer, stream) => stream.abort(new Error('away'));
-  const withoutOnePiece = async (disk: KeyValue): Promise<void> => {
+  const withoutOneBlock = async (disk: KeyValue): Promise<void> => {
     for await (const [key] of disk.entries('h/')) {
       await disk.del(key);
       return;
@@ -186,7 +186,7 @@ describe('content with a corrupt block and no other reachable holder', () => {
   it('keeps its other blocks when a member asks this node to hold it', async () => {
     await open(3);
     const root = await put(0);
-    await at(1).restart(withoutOnePiece);
+    await at(1).restart(withoutOneBlock);
     for (const i of [0, 2]) at(i).serve = away;
     expect((await at(2).blocks.ensure(root)).holders).toEqual([at(2).id]);
     expect(at(1).blocks.status()).toMatchObject({ contents: 1, incomplete: 1 });
@@ -203,7 +203,7 @@ describe('content with a corrupt block and no other reachable holder', () => {
       asked++;
       return away(peer, stream);
     };
-    await at(1).restart(withoutOnePiece);
+    await at(1).restart(withoutOneBlock);
     await until(() => asked > 12);
     expect(at(1).blocks.own.list()).toMatchObject([{ root }]);
   });

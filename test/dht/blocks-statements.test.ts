@@ -54,7 +54,7 @@ it("limits the statements of former and fake members to one member's quota", asy
   // A member's statements about content that this node never had take no space either.
   const bytes = Uint8Array.of(2);
   const never = { root: contentCid(bytes).toString(), keep: true, at: 1 };
-  const { bytes: word } = signStatement(CLUSTER_ID, await testSigner('member'), never);
-  expect(await keeping.onStatement(member, word, new AbortController().signal)).toBe(false);
+  const { bytes: statement } = signStatement(CLUSTER_ID, await testSigner('member'), never);
+  expect(await keeping.onStatement(member, statement, new AbortController().signal)).toBe(false);
   expect([...kept.keys()].filter((key) => key.includes(never.root))).toEqual([]);
 });

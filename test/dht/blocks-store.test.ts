@@ -14,7 +14,7 @@ import {
 } from '../../src/dht/blocks/list.ts';
 import { BlockStore } from '../../src/dht/blocks/store.ts';
 import { quietLogger } from '../support/world.ts';
-import { noise } from './blocks-support.ts';
+import { randomContent } from './blocks-support.ts';
 import { openDisk } from './support.ts';
 
 const self = '12D3KooWD3eckifWpRn9wQpMG9R9hX3sD158z7EqHWmweQAJU5SA' as PeerId;
@@ -47,11 +47,11 @@ interface Content {
   readonly pieces: ReadonlyMap<string, Uint8Array>;
 }
 async function content(seed: string, size: number): Promise<Content> {
-  const pieces = new Map<string, Uint8Array>();
-  for await (const piece of splitIntoBlocks([noise(seed, size)])) {
-    pieces.set(contentCid(piece).toString(), piece);
+  const blockData = new Map<string, Uint8Array>();
+  for await (const block of splitIntoBlocks([randomContent(seed, size)])) {
+    blockData.set(contentCid(block).toString(), block);
   }
-  return { list: encodeBlockList({ size, chunks: [...pieces.keys()] }), pieces };
+  return { list: encodeBlockList({ size, chunks: [...blockData.keys()] }), pieces: blockData };
 }
 
 async function keysOf(at: KeyValue, prefix: string): Promise<number> {
@@ -64,12 +64,12 @@ describe('after a restart, the block store', () => {
   it('has all pinned content, and deletes unreferenced blocks', async () => {
     const at = await disk();
     const before = await opened(at);
-    const { list, pieces } = await content('half', 3 * LIMITS.chunkBytes);
+    const { list, pieces: blockData } = await content('half', 3 * LIMITS.chunkBytes);
     const { root } = await before.pin(list, other);
-    const [first = ''] = pieces.keys();
-    await before.put(first, pieces.get(first)!);
+    const [first = ''] = blockData.keys();
+    await before.put(first, blockData.get(first)!);
     // Simulate a writer that was killed after storing a block but before pinning it.
-    const lost = noise('lost', 1_000);
+    const lost = randomContent('lost', 1_000);
     const cid = contentCid(lost).toString();
     before.reserve(cid, lost.length);
     await before.put(cid, lost);
@@ -82,7 +82,7 @@ describe('after a restart, the block store', () => {
     expect([after.has(first), after.has(cid)]).toEqual([true, false]);
     expect(after.usedBytes).toBe(LIMITS.chunkBytes);
     expect([await keysOf(at, 'b/'), await keysOf(at, 'h/')]).toEqual([1, 1]);
-    for (const [name, piece] of pieces) await after.put(name, piece);
+    for (const [name, block] of blockData) await after.put(name, block);
     expect(after.complete(root)).toBe(true);
     await after.unpin(root);
     expect(after.usedBytes).toBe(0);
@@ -104,23 +104,23 @@ describe('a stored block', () => {
   it('that is corrupt counts as missing and can be stored again', async () => {
     const at = await disk();
     const store = await opened(at);
-    const { list, pieces } = await content('damage', 1_000);
+    const { list, pieces: blockData } = await content('damage', 1_000);
     const pin = await store.pin(list, self);
-    const [[cid, piece] = ['', new Uint8Array()]] = pieces;
-    await store.put(cid, piece);
+    const [[cid, block] = ['', new Uint8Array()]] = blockData;
+    await store.put(cid, block);
     await at.put(`b/${cid}`, new Uint8Array(1_000));
     expect(await store.get(cid)).toBeUndefined();
     expect([store.damaged, store.usedBytes]).toEqual([1, 0]);
     expect(store.missing(pin)).toEqual([0]);
-    await store.put(cid, piece);
-    expect(new Uint8Array((await store.get(cid))!)).toEqual(piece);
+    await store.put(cid, block);
+    expect(new Uint8Array((await store.get(cid))!)).toEqual(block);
   });
 
   it('is rejected if it does not match its CID or if nothing refers to it', async () => {
     const store = await opened(await disk());
-    const { list, pieces } = await content('names', 10);
-    const [[cid, piece] = ['', new Uint8Array()]] = pieces;
-    await expect(store.put(cid, piece)).rejects.toMatchObject({ code: 'INTERNAL' });
+    const { list, pieces: blockData } = await content('names', 10);
+    const [[cid, block] = ['', new Uint8Array()]] = blockData;
+    await expect(store.put(cid, block)).rejects.toMatchObject({ code: 'INTERNAL' });
     await store.pin(list, self);
     const wrong = store.put(cid, Uint8Array.of(1));
     await expect(wrong).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
@@ -138,15 +138,15 @@ describe('a stored block', () => {
       await at.batch(ops, options);
     };
     const store = await opened({ ...at, batch });
-    const { list, pieces } = await content('slow', 500);
+    const { list, pieces: blockData } = await content('slow', 500);
     await store.pin(list, self);
-    const [[cid, piece] = ['', new Uint8Array()]] = pieces;
-    const puts = [store.put(cid, piece), store.put(cid, piece)];
+    const [[cid, block] = ['', new Uint8Array()]] = blockData;
+    const puts = [store.put(cid, block), store.put(cid, block)];
     expect(store.has(cid)).toBe(false);
     const read = store.get(cid);
     release();
     await Promise.all(puts);
-    expect(new Uint8Array((await read)!)).toEqual(piece);
+    expect(new Uint8Array((await read)!)).toEqual(block);
     expect(store.usedBytes).toBe(500);
   });
 });
@@ -162,18 +162,18 @@ describe('P5: with a failing or full disk', () => {
       };
     };
     const store = await opened({ ...at, put: fails(at.put), batch: fails(at.batch) });
-    const { list, pieces } = await content('full', 800);
-    const [[cid, piece] = ['', new Uint8Array()]] = pieces;
+    const { list, pieces: blockData } = await content('full', 800);
+    const [[cid, block] = ['', new Uint8Array()]] = blockData;
     full = true;
     await expect(store.pin(list, self)).rejects.toMatchObject({ code: 'DISK_FAILED' });
     expect(store.pins()).toEqual([]);
     full = false;
     const { root } = await store.pin(list, self);
     full = true;
-    await expect(store.put(cid, piece)).rejects.toMatchObject({ code: 'DISK_FAILED' });
+    await expect(store.put(cid, block)).rejects.toMatchObject({ code: 'DISK_FAILED' });
     expect([store.has(cid), store.usedBytes]).toEqual([false, 0]);
     full = false;
-    await store.put(cid, piece);
+    await store.put(cid, block);
     expect(store.complete(root)).toBe(true);
   });
 
@@ -183,7 +183,9 @@ describe('P5: with a failing or full disk', () => {
     const more = (await content('b', 501)).list;
     await expect(store.pin(more, self)).rejects.toMatchObject({ code: 'TOO_LARGE' });
     await store.pin((await content('c', 500)).list, self);
-    expect(() => store.reserve(contentCid(noise('d', 9)).toString(), 1_501)).toThrow('is full');
+    expect(() => store.reserve(contentCid(randomContent('d', 9)).toString(), 1_501)).toThrow(
+      'is full',
+    );
   });
 });
 

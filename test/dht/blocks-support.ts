@@ -61,7 +61,7 @@ export async function blockCluster(
   const { stepMs = 60_000, old = 0, stored = () => false, ...rest } = options;
   const { removed = new Set(), ...own } = rest;
   const older = new Set(members.slice(n - old));
-  const understands: TagSupport['supports'] = (peer) => !older.has(peer);
+  const supports: TagSupport['supports'] = (peer) => !older.has(peer);
   const all: BlockNode[] = [];
   for (const node of nodes) {
     const streams = new BlockStreams(
@@ -85,8 +85,8 @@ export async function blockCluster(
           disk,
           signer: node.signer,
           clusterId: CLUSTER_ID,
-          supports: older.has(self) ? () => false : understands,
-          loadFor: (peer, cid) => whole.spool.load(peer, cid),
+          supports: older.has(self) ? () => false : supports,
+          loadFor: (peer, cid) => blockNode.spool.load(peer, cid),
           wasStoredHere: async (root) => stored(self, root),
           standing: (peer) => (removed.has(peer) ? 'removed' : 'member'),
         },
@@ -98,30 +98,30 @@ export async function blockCluster(
       open: spoolFiles(join(tmpdir(), `bzzz-spool-${randomUUID()}`)),
       fetch: blockFetcher({ net: streams, ...systemPorts, counters: new BlockCounters() }),
     });
-    const whole: BlockNode = {
+    const blockNode: BlockNode = {
       ...node,
       spool,
       blocks: await open(),
       streams,
-      serve: (peer, stream) => whole.blocks.accept(peer, stream),
+      serve: (peer, stream) => blockNode.blocks.accept(peer, stream),
       async restart(change) {
-        await whole.blocks.stop();
+        await blockNode.blocks.stop();
         await change?.(disk);
-        whole.blocks = await open();
+        blockNode.blocks = await open();
       },
       stop: async () => {
-        await whole.blocks.stop();
+        await blockNode.blocks.stop();
         await node.stop();
       },
     };
-    await streams.start((peer, stream) => whole.serve(peer, stream));
-    all.push(whole);
+    await streams.start((peer, stream) => blockNode.serve(peer, stream));
+    all.push(blockNode);
   }
   return all;
 }
 
 /** Reproducible random bytes. */
-export function noise(seed: string, size: number): Uint8Array {
+export function randomContent(seed: string, size: number): Uint8Array {
   const out = new Uint8Array(size);
   for (let at = 0, i = 0; at < size; i++, at += 32) {
     const hash = createHash('sha256').update(`${seed}/${i}`).digest();

@@ -9,15 +9,15 @@ import { steadyClock } from '../support/steady-clock.ts';
 
 it('resumes only one of several identical blocks when a provider fails in the middle of it', async () => {
   const asked: number[][] = [];
-  const fetchBlocks: BlockClient['fetchBlocks'] = async (_peer, pieces, take) => {
-    asked.push(pieces.map(({ filled }) => filled));
+  const fetchBlocks: BlockClient['fetchBlocks'] = async (_peer, blockData, take) => {
+    asked.push(blockData.map(({ filled }) => filled));
     if (asked.length === 1) {
-      for (const piece of pieces.slice(0, 1)) piece.filled = 5;
+      for (const block of blockData.slice(0, 1)) block.filled = 5;
       return 'silent';
     }
-    for (const piece of pieces as readonly PartialBlock[]) {
-      piece.bytes.fill(7);
-      await take(piece);
+    for (const block of blockData as readonly PartialBlock[]) {
+      block.bytes.fill(7);
+      await take(block);
     }
     return 'done';
   };

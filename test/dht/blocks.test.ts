@@ -10,7 +10,7 @@ import {
   drain,
   inParts,
   MIB,
-  noise,
+  randomContent,
   sentBytes,
 } from './blocks-support.ts';
 import { stopAll } from './support.ts';
@@ -34,7 +34,7 @@ describe('large content', () => {
     ['20 MiB', 20 * MIB],
     ['one byte over a piece', LIMITS.chunkBytes + 1],
   ])('of %s is stored on five members, and read by a sixth', async (name, size) => {
-    const bytes = noise(name, size);
+    const bytes = randomContent(name, size);
     const writer = seven[0]!;
     const { root, list, size: stored } = await writer.blocks.add(inParts(bytes));
     expect(stored).toBe(size);
@@ -66,7 +66,7 @@ describe('large content', () => {
   });
 
   it('has the same pin however its input is chunked', async () => {
-    const bytes = noise('name', MIB);
+    const bytes = randomContent('name', MIB);
     const a = await seven[0]!.blocks.add(inParts(bytes, 1_000));
     const b = await seven[3]!.blocks.add([bytes]);
     expect(a.root).toBe(b.root);
@@ -88,9 +88,9 @@ describe('large content', () => {
   it('is deleted with all blocks that no other content uses', async () => {
     const { blocks } = seven[4]!;
     const before = blocks.status().usedBytes;
-    const shared = noise('shared', LIMITS.chunkBytes);
-    const one = await blocks.add([shared, noise('first', 1_000)]);
-    const two = await blocks.add([shared, noise('second', 2_000)]);
+    const shared = randomContent('shared', LIMITS.chunkBytes);
+    const one = await blocks.add([shared, randomContent('first', 1_000)]);
+    const two = await blocks.add([shared, randomContent('second', 2_000)]);
     await blocks.drop(one.root);
     expect(blocks.has(one.root)).toBe(false);
     expect(blocks.has(two.root)).toBe(true);
@@ -100,8 +100,10 @@ describe('large content', () => {
   });
 
   it('that no member has is quickly reported as not found', async () => {
-    const { list } = await seven[5]!.blocks.add([noise('lost', 300_000)]);
-    await seven[5]!.blocks.drop((await seven[5]!.blocks.add([noise('lost', 300_000)])).root);
+    const { list } = await seven[5]!.blocks.add([randomContent('lost', 300_000)]);
+    await seven[5]!.blocks.drop(
+      (await seven[5]!.blocks.add([randomContent('lost', 300_000)])).root,
+    );
     await expect(drain(seven[6]!.blocks.read(list))).rejects.toMatchObject({
       code: 'NOT_FOUND',
       details: { asked: 6 },
@@ -111,7 +113,7 @@ describe('large content', () => {
 
 describe('twenty concurrent readers', () => {
   it('get all of the content without transferring any byte twice', async () => {
-    const bytes = noise('twenty', 2 * MIB);
+    const bytes = randomContent('twenty', 2 * MIB);
     const { root, list } = await seven[0]!.blocks.add(inParts(bytes));
     await seven[0]!.blocks.ensure(root);
     const reader = seven.find(({ blocks }) => !blocks.has(root))!;
@@ -127,7 +129,7 @@ describe('twenty concurrent readers', () => {
 describe('holders that fail', () => {
   it('during a transfer are replaced without sending a byte twice', async () => {
     const nodes = await blockCluster(5);
-    const bytes = noise('middle', 8 * MIB);
+    const bytes = randomContent('middle', 8 * MIB);
     const { root, list } = await nodes[0]!.blocks.add(inParts(bytes));
     await nodes[0]!.blocks.ensure(root);
     const reader = nodes[1]!;
@@ -158,7 +160,7 @@ describe('holders that fail', () => {
   });
 
   it('are replaced when any member checks the content', async () => {
-    const bytes = noise('replaced', MIB);
+    const bytes = randomContent('replaced', MIB);
     const nodes = await blockCluster(7);
     const { root, list } = await nodes[0]!.blocks.add(inParts(bytes));
     await nodes[0]!.blocks.ensure(root);
@@ -176,7 +178,7 @@ describe('holders that fail', () => {
 
   it('are replaced by the other holders, whose checks are cheap if nothing is missing', async () => {
     const nodes = await blockCluster(7, { republishSoonMs: 50 });
-    const { root } = await nodes[0]!.blocks.add([noise('pass', MIB)]);
+    const { root } = await nodes[0]!.blocks.add([randomContent('pass', MIB)]);
     await nodes[0]!.blocks.ensure(root);
     const before = holdersOf(nodes, root).slice(0, 5);
     const sent = sentBytes(nodes);
@@ -204,7 +206,7 @@ describe('holders that fail', () => {
     const nodes = await blockCluster(3, { retryMs: 50 });
     // At first no other node is reachable.
     for (const node of nodes.slice(1)) node.serve = async (_p, s) => s.abort(new Error('away'));
-    const { root } = await nodes[0]!.blocks.add([noise('later', MIB)]);
+    const { root } = await nodes[0]!.blocks.add([randomContent('later', MIB)]);
     expect(await nodes[0]!.blocks.ensure(root)).toMatchObject({ ack: 'local', pending: 2 });
     expect(nodes[0]!.blocks.status().backlog).toBe(1);
     for (const node of nodes.slice(1)) node.serve = (p, s) => node.blocks.accept(p, s);

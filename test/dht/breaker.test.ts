@@ -9,7 +9,7 @@ import {
   breakerStep,
 } from '../../src/dht/backends/breaker.ts';
 
-const PACE: BreakerOptions = {
+const TIMING: BreakerOptions = {
   thresholdErrors: 3,
   backoffMs: 1_000,
   maxBackoffMs: 2_000,
@@ -49,11 +49,11 @@ const TABLE: readonly Row[] = [
 
 describe("the breaker's transition table", () => {
   it.each(TABLE)('%j on %j', (state, event, next, effects) => {
-    expect(breakerStep(PACE, state, event)).toEqual({ state: next, effects });
+    expect(breakerStep(TIMING, state, event)).toEqual({ state: next, effects });
   });
 
   it('keeps an initial back-off that is longer than the cap', () => {
-    const slow = { ...PACE, backoffMs: 10_000 };
+    const slow = { ...TIMING, backoffMs: 10_000 };
     expect(breakerStep(slow, half(10_000), probed(false)).state).toEqual(open(10_000));
   });
 });
@@ -62,7 +62,7 @@ const anyEvent: fc.Arbitrary<BreakerEvent> = fc.oneof(
   fc.constantFrom(plain('ok'), plain('failed'), plain('timer')),
   fc.boolean().map(probed),
 );
-const anyPace: fc.Arbitrary<BreakerOptions> = fc.record({
+const anyTiming: fc.Arbitrary<BreakerOptions> = fc.record({
   thresholdErrors: fc.integer({ min: 1, max: 6 }),
   backoffMs: fc.integer({ min: 1, max: 5_000 }),
   maxBackoffMs: fc.integer({ min: 1, max: 5_000 }),
@@ -72,18 +72,18 @@ const anyPace: fc.Arbitrary<BreakerOptions> = fc.record({
 describe('for any sequence of events, the breaker', () => {
   it('opens exactly at the failure threshold, and closes only after a successful probe', () => {
     fc.assert(
-      fc.property(anyPace, fc.array(anyEvent, { maxLength: 200 }), (pace, events) => {
-        let state = breakerStep(pace, BREAKER_START, plain('start')).state;
+      fc.property(anyTiming, fc.array(anyEvent, { maxLength: 200 }), (timing, events) => {
+        let state = breakerStep(timing, BREAKER_START, plain('start')).state;
         let inRow = 0;
         for (const event of events) {
           const before = state;
-          const { state: after, effects } = breakerStep(pace, before, event);
+          const { state: after, effects } = breakerStep(timing, before, event);
           state = after;
           const failure = event.type === 'failed' || (event.type === 'probed' && !event.ok);
           const success = event.type === 'ok' || (event.type === 'probed' && event.ok);
           if (before.at === 'closed') {
             inRow = failure ? inRow + 1 : success ? 0 : inRow;
-            expect(after.at === 'open').toBe(inRow >= pace.thresholdErrors);
+            expect(after.at === 'open').toBe(inRow >= timing.thresholdErrors);
           }
           const turned = before.at !== 'closed' && after.at === 'closed';
           if (turned) inRow = 0;
@@ -99,8 +99,8 @@ describe('for any sequence of events, the breaker', () => {
 
   it('always has a timer or a probe pending', () => {
     fc.assert(
-      fc.property(anyPace, fc.array(fc.nat(99), { maxLength: 200 }), (pace, choices) => {
-        let { state, effects } = breakerStep(pace, BREAKER_START, plain('start'));
+      fc.property(anyTiming, fc.array(fc.nat(99), { maxLength: 200 }), (timing, choices) => {
+        let { state, effects } = breakerStep(timing, BREAKER_START, plain('start'));
         let armed = false;
         let probing = false;
         let waited = 0;
@@ -108,7 +108,7 @@ describe('for any sequence of events, the breaker', () => {
           for (const effect of effects) {
             if (effect.type === 'timer') {
               armed = true;
-              const cap = Math.max(pace.backoffMs, pace.maxBackoffMs, pace.intervalMs);
+              const cap = Math.max(timing.backoffMs, timing.maxBackoffMs, timing.intervalMs);
               expect(effect.ms).toBeLessThanOrEqual(cap);
               if (state.at === 'open') expect(effect.ms).toBeGreaterThanOrEqual(waited);
               waited = state.at === 'open' ? effect.ms : 0;
@@ -125,7 +125,7 @@ describe('for any sequence of events, the breaker', () => {
             event = probed(choice % 3 === 0);
             probing = false;
           }
-          ({ state, effects } = breakerStep(pace, state, event));
+          ({ state, effects } = breakerStep(timing, state, event));
         }
       }),
       { numRuns: 500 },

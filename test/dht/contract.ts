@@ -10,7 +10,7 @@ import type { Acknowledgement, RecordStore, Stored } from '../../src/dht/store.t
 import { CONTENT, content, sequence } from './support.ts';
 
 /** A backend under test. */
-export interface Bench {
+export interface BackendFixture {
   readonly store: RecordStore;
   readonly self: PeerId;
   readonly backend: HealthStatus['backend'];
@@ -36,26 +36,26 @@ async function all<T>(source: AsyncIterable<T>): Promise<T[]> {
 }
 
 /** @param open is called once. The last test closes the store. */
-export function contract(title: string, open: () => Promise<Bench>): void {
+export function contract(title: string, open: () => Promise<BackendFixture>): void {
   describe(title, () => {
-    let bench: Bench;
+    let fixture: BackendFixture;
     let store: RecordStore;
     beforeAll(async () => {
-      bench = await open();
-      store = bench.store;
+      fixture = await open();
+      store = fixture.store;
     });
-    afterAll(() => bench?.stop());
+    afterAll(() => fixture?.stop());
 
-    values(() => bench);
+    values(() => fixture);
     refusals(() => store);
     listeners(() => store);
-    providers(() => bench);
+    providers(() => fixture);
 
     it('reports its health in the documented format, and removes the probe record', async () => {
       const health = await store.probe();
       expect(health).toMatchObject({
         component: 'dht',
-        backend: bench.backend,
+        backend: fixture.backend,
         status: 'healthy',
         error_count: 0,
         last_check: expect.stringMatching(/^\d{4}-\d\d-\d\dT[\d:.]+Z$/),
@@ -80,7 +80,7 @@ export function contract(title: string, open: () => Promise<Bench>): void {
   });
 }
 
-function values(of: () => Bench): void {
+function values(of: () => BackendFixture): void {
   it('returns what was put, and reports exactly the holders that were read back', async () => {
     const { store, ack, holders } = of();
     const { suffix, value } = content('kept');
@@ -167,8 +167,8 @@ function values(of: () => Bench): void {
 function refusals(of: () => RecordStore): void {
   it('rejects invalid keys and values with the same errors, and stores none of them', async () => {
     const store = of();
-    const told: Stored[] = [];
-    const stop = store.subscribe((stored) => void told.push(stored));
+    const reported: Stored[] = [];
+    const stop = store.subscribe((stored) => void reported.push(stored));
     const { suffix, value } = content('refused');
     const big = new Uint8Array(CONTENT.maxBytes + 1);
     await expect(store.put('c', suffix, big)).rejects.toMatchObject(refusedAs('size'));
@@ -180,7 +180,7 @@ function refusals(of: () => RecordStore): void {
     await expect(store.get('nope', suffix)).rejects.toMatchObject(refusedAs('namespace'));
     await expect(store.get('c', '')).rejects.toMatchObject(refusedAs('key'));
     expect((await store.get('c', suffix))?.value).toBeUndefined();
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
     stop();
   });
 
@@ -198,30 +198,30 @@ function listeners(of: () => RecordStore): void {
   it('notifies subscribers after each change, and only then', async () => {
     const store = of();
     const { suffix, value } = content('told');
-    const told: Stored[] = [];
+    const reported: Stored[] = [];
     const broken = store.subscribe(() => {
       throw new Error('a listener that throws');
     });
     // Ignore the earlier background put, which is being replicated at about this time.
     const behind = content('behind the answer').suffix;
     const stop = store.subscribe((stored) => {
-      if (stored.suffix !== behind) told.push(stored);
+      if (stored.suffix !== behind) reported.push(stored);
     });
     await store.put('c', suffix, value);
-    expect(told).toContainEqual({ namespace: 'c', suffix });
-    expect(new Set(told.map((stored) => `${stored.namespace}/${stored.suffix}`)).size).toBe(1);
-    const before = told.length;
+    expect(reported).toContainEqual({ namespace: 'c', suffix });
+    expect(new Set(reported.map((stored) => `${stored.namespace}/${stored.suffix}`)).size).toBe(1);
+    const before = reported.length;
     await store.put('c', suffix, value);
     await store.probe();
-    expect(told).toHaveLength(before);
+    expect(reported).toHaveLength(before);
     stop();
     broken();
     await store.put('c', content('untold').suffix, content('untold').value);
-    expect(told).toHaveLength(before);
+    expect(reported).toHaveLength(before);
   });
 }
 
-function providers(of: () => Bench): void {
+function providers(of: () => BackendFixture): void {
   it('finds each provider of a CID once, and none for another CID', async () => {
     const { store, self } = of();
     const soon = { timeoutMs: 2_000 };

@@ -110,7 +110,7 @@ describe('the validating datastore', () => {
   const rules = createRules([signed, plain]);
   const value = (author: number): Uint8Array => new Uint8Array(50).fill(author);
 
-  async function scene(maxBytes: number) {
+  async function setup(maxBytes: number) {
     const disk = await openDisk();
     const counters = new Counters();
     const deps = { rules, clock: testClock(), log: quietLogger, counters };
@@ -132,7 +132,7 @@ describe('the validating datastore', () => {
   }
 
   it("charges the record's writer, whoever sent it", async () => {
-    const { disk, counters, datastore, put, many } = await scene(4_000);
+    const { disk, counters, datastore, put, many } = await setup(4_000);
     const taken = await many(B, 's', 'flood', 1);
     expect(taken).toBeLessThan(60);
     expect(await datastore.usedBytes()).toBeLessThanOrEqual(2_000);
@@ -148,7 +148,7 @@ describe('the validating datastore', () => {
   });
 
   it('charges the sender if a record names no writer', async () => {
-    const { disk, datastore, put, many } = await scene(4_000);
+    const { disk, datastore, put, many } = await setup(4_000);
     expect(await many(A, 'p', 'flood', 0)).toBeLessThan(60);
     expect(await datastore.usedBytes()).toBeLessThanOrEqual(2_000);
     await put(B, 'p', 'honest', 0);
@@ -158,7 +158,7 @@ describe('the validating datastore', () => {
   });
 
   it('does not charge a member for the unsigned records that it replicates', async () => {
-    const { disk, datastore, put } = await scene(4_000);
+    const { disk, datastore, put } = await setup(4_000);
     const replicate = (from: PeerId, n: number) =>
       datastore.sentBy(from, () => datastore.store(rules.key('p', `${n}`), value(0)), 60_000);
     // Several relaying members together get no more space than one.
@@ -174,7 +174,7 @@ describe('the validating datastore', () => {
   it.each(['s', 'p'])(
     'remembers across a restart which writers are over quota (%s)',
     async (namespace) => {
-      const { disk, put } = await scene(4_000);
+      const { disk, put } = await setup(4_000);
       await expect(async () => {
         for (let n = 0; n < 60; n++) await put(A, namespace, `${n}`, 1);
       }).rejects.toThrow('no more records of peer a');

@@ -8,14 +8,14 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { compareText, sha256, toHex } from '../../src/base/bytes.ts';
 import { UNCERTAIN } from '../../src/dht/store.ts';
 import {
-  answer,
   cluster,
   content,
   contentKey,
-  inside,
+  internals,
   mesh,
   type Node,
   onDisk,
+  overrideHandler,
   plant,
   RULES,
   sequence,
@@ -89,18 +89,18 @@ describe('a put', () => {
   it('does not count non-members', async () => {
     const members: PeerId[] = [];
     const one = await storeNode(() => members);
-    const stranger = await storeNode(() => members);
+    const nonMember = await storeNode(() => members);
     const away = five[0]!.id;
     members.push(one.id, away);
-    await mesh([one, stranger]);
+    await mesh([one, nonMember]);
     const { suffix, value } = content('no stranger');
     const outcome = await one.store.put('c', suffix, value);
     expect(outcome).toEqual({ ack: 'local', holders: [one.id], pending: 1 });
-    expect(await onDisk(stranger, RULES.key('c', suffix))).toBeUndefined();
+    expect(await onDisk(nonMember, RULES.key('c', suffix))).toBeUndefined();
     const theirs = content('of a stranger');
-    await plant(stranger, RULES.key('c', theirs.suffix), theirs.value);
+    await plant(nonMember, RULES.key('c', theirs.suffix), theirs.value);
     expect(await one.store.get('c', theirs.suffix, { timeoutMs: 1_000 })).toBeUndefined();
-    await stopped([one, stranger]);
+    await stopped([one, nonMember]);
   });
 
   it('replicates the union of the stored value and the new one', async () => {
@@ -177,7 +177,7 @@ describe('a get', () => {
   it('treats a failing peer as unresponsive, not as lacking the record', async () => {
     const nodes = await cluster(3);
     for (const node of nodes.slice(1)) {
-      answer(node, 'GET_VALUE', () => Promise.reject(new Error('broken')));
+      overrideHandler(node, 'GET_VALUE', () => Promise.reject(new Error('broken')));
     }
     const { suffix } = content('nowhere');
     expect(await nodes[0]!.store.get('c', suffix, { timeoutMs: 1_000 })).toEqual(UNCERTAIN);
@@ -210,13 +210,13 @@ describe('a get', () => {
       const id = sha256(node.libp2p.peerId.toMultihash().bytes);
       return toHex(sha256(key).map((byte, n) => byte ^ id[n]!));
     };
-    const [asker, ...others] = all;
+    const [requester, ...others] = all;
     const [middle, ...holders] = others.sort((a, b) => compareText(distance(b), distance(a)));
     await mesh([middle!, ...holders]);
     for (const node of holders) await plant(node, key, value);
-    await asker!.libp2p.dial(middle!.libp2p.getMultiaddrs());
-    await until(() => inside(asker!.dht).routingTable.size > 0);
-    expect((await asker!.store.get('c', suffix))?.value).toEqual(value);
+    await requester!.libp2p.dial(middle!.libp2p.getMultiaddrs());
+    await until(() => internals(requester!.dht).routingTable.size > 0);
+    expect((await requester!.store.get('c', suffix))?.value).toEqual(value);
     await stopped(all);
   });
 
@@ -226,7 +226,7 @@ describe('a get', () => {
     const key = RULES.key('c', suffix);
     await plant(nodes[4]!, key, value);
     const record = new Libp2pRecord(key, value, new Date()).serialize();
-    answer(nodes[4]!, 'GET_VALUE', async (message) => {
+    overrideHandler(nodes[4]!, 'GET_VALUE', async (message) => {
       await new Promise((done) => setTimeout(done, 500));
       return { ...message, record, closer: [] };
     });
@@ -274,15 +274,15 @@ describe('a malicious member', () => {
   it('that responds to everything with garbage changes no result', async () => {
     const nodes = await cluster(5);
     const liar = nodes[2]!;
-    const rubbish = new Libp2pRecord(RULES.key('n', 'z'), sequence('z', 1), new Date()).serialize();
+    const garbage = new Libp2pRecord(RULES.key('n', 'z'), sequence('z', 1), new Date()).serialize();
     let turn = 0;
-    answer(liar, 'GET_VALUE', async (message) => {
+    overrideHandler(liar, 'GET_VALUE', async (message) => {
       const forged = new Libp2pRecord(message.key!, new Uint8Array(500), new Date()).serialize();
-      const records = [rubbish, forged, new Uint8Array([255, 1, 2]), new Uint8Array(300_000)];
+      const records = [garbage, forged, new Uint8Array([255, 1, 2]), new Uint8Array(300_000)];
       return { ...message, record: records[turn++ % records.length]! };
     });
     // Acknowledge writes without storing them.
-    answer(liar, 'PUT_VALUE', async (message) => message);
+    overrideHandler(liar, 'PUT_VALUE', async (message) => message);
 
     for (let i = 0; i < 4; i++) {
       const { suffix, value } = content(`among rubbish ${i}`);
@@ -307,7 +307,7 @@ describe('a malicious member', () => {
     const nodes = await cluster(5, slow);
     const silent = nodes[3]!;
     for (const type of ['PUT_VALUE', 'GET_VALUE', 'FIND_NODE'] as const) {
-      answer(silent, type, stall);
+      overrideHandler(silent, type, stall);
     }
     for (let i = 0; i < 2; i++) {
       const { suffix, value } = content(`beside silence ${i}`);
@@ -328,7 +328,7 @@ describe('a malicious member', () => {
   it('in an unresponsive majority delays a call only until its timeout', async () => {
     const nodes = await cluster(3, { timeoutMs: 300, requestMs: 200 });
     for (const node of nodes.slice(1)) {
-      for (const type of ['PUT_VALUE', 'GET_VALUE'] as const) answer(node, type, stall);
+      for (const type of ['PUT_VALUE', 'GET_VALUE'] as const) overrideHandler(node, type, stall);
     }
     const { suffix, value } = content('silence all round');
     const outcome = await nodes[0]!.store.put('c', suffix, value);
@@ -342,8 +342,8 @@ describe('a malicious member', () => {
 describe('anti-entropy', () => {
   it('replicates a record that was written alone to members that join later', async () => {
     const members: PeerId[] = [];
-    const pace = { retryMs: 50, republishSoonMs: 60_000 };
-    const nodes = await Promise.all([0, 1, 2].map(() => storeNode(() => members, pace)));
+    const timing = { retryMs: 50, republishSoonMs: 60_000 };
+    const nodes = await Promise.all([0, 1, 2].map(() => storeNode(() => members, timing)));
     members.push(...nodes.map(({ id }) => id));
     await nodes[0]!.store.start();
     const { suffix, value } = content('written alone');
@@ -361,7 +361,7 @@ describe('anti-entropy', () => {
     const nodes = await cluster(3, { republishSoonMs: 20 });
     const own = content('journalled');
     const held = content('held');
-    const lost = content('journalled, and lost by the guard');
+    const lost = content('journalled, and lost by the datastore');
     await nodes[0]!.store.put('c', own.suffix, own.value);
     await nodes[0]!.store.put('c', lost.suffix, lost.value);
     for (const { suffix } of [own, lost]) {
@@ -380,8 +380,8 @@ describe('anti-entropy', () => {
 
   it('soon sends a new member its replicas', async () => {
     const members: PeerId[] = [];
-    const pace = { republishSoonMs: 20 };
-    const nodes = await Promise.all([0, 1].map(() => storeNode(() => members, pace)));
+    const timing = { republishSoonMs: 20 };
+    const nodes = await Promise.all([0, 1].map(() => storeNode(() => members, timing)));
     members.push(nodes[0]!.id);
     const { suffix, value } = content('before it came');
     await nodes[0]!.store.put('c', suffix, value, { require: 'quorum' });

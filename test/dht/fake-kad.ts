@@ -90,8 +90,8 @@ export class FakeNetwork {
     if (ms > 0) await this.#pass(ms, signal);
     // A member that went down during the request does not respond.
     const isThere = mode === 'up' && this.mode === 'up' && !signal.aborted;
-    const answer = isThere ? this.#answer(to.toString() as PeerId, message) : 'error';
-    if (answer !== 'error') yield { name: 'PEER_RESPONSE', record: answer, providers: [] };
+    const response = isThere ? this.#respond(to.toString() as PeerId, message) : 'error';
+    if (response !== 'error') yield { name: 'PEER_RESPONSE', record: response, providers: [] };
     else yield { name: 'QUERY_ERROR', error: new BzzzError('PEER_UNREACHABLE', 'cut off') };
   }
 
@@ -106,7 +106,7 @@ export class FakeNetwork {
     });
   }
 
-  #answer(to: PeerId, { type, key, record }: Message): Libp2pRecord | undefined | 'error' {
+  #respond(to: PeerId, { type, key, record }: Message): Libp2pRecord | undefined | 'error' {
     const values = this.held.get(to);
     if (values === undefined) throw new Error(`nobody is ${to}`);
     const rule = this.#rules.of(key);
@@ -127,7 +127,7 @@ export class FakeNetwork {
 }
 
 /** An in-memory datastore without quotas. */
-export function memoryGuard(
+export function memoryDatastore(
   rules: Rules,
   held = new Map<string, Uint8Array>(),
 ): ValidatingDatastore {

@@ -11,7 +11,6 @@ import { utf8Bytes } from '../../src/base/bytes.ts';
 import { UNCERTAIN } from '../../src/dht/store.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import {
-  answer,
   type BareNode,
   bareNode,
   barePut,
@@ -20,6 +19,7 @@ import {
   mesh,
   type Node,
   onDisk,
+  overrideHandler,
   plant,
   RULES,
   sendPut,
@@ -91,7 +91,7 @@ describe('a rejected write', () => {
   it('validated: does not count the peer as a holder, and fails with no acknowledgements', async () => {
     const lonely = await cluster(3);
     for (const node of lonely.slice(1)) {
-      answer(node, 'PUT_VALUE', () => Promise.reject(new Error('disk full')));
+      overrideHandler(node, 'PUT_VALUE', () => Promise.reject(new Error('disk full')));
     }
     const { suffix, value } = content('refused');
     const outcome = await lonely[0]!.store.put('c', suffix, value);
@@ -177,9 +177,9 @@ describe("a record whose key differs from the message's key", () => {
     const liar = new Libp2pRecord(RULES.key('c', other.suffix), other.value, new Date());
     const forged = new Libp2pRecord(target, other.value, new Date());
     const five = await cluster(5);
-    answer(five[1]!, 'GET_VALUE', async (m) => ({ ...m, record: liar.serialize() }));
-    answer(five[2]!, 'GET_VALUE', async (m) => ({ ...m, record: forged.serialize() }));
-    answer(five[3]!, 'GET_VALUE', async (m) => ({ ...m, record: liar.serialize() }));
+    overrideHandler(five[1]!, 'GET_VALUE', async (m) => ({ ...m, record: liar.serialize() }));
+    overrideHandler(five[2]!, 'GET_VALUE', async (m) => ({ ...m, record: forged.serialize() }));
+    overrideHandler(five[3]!, 'GET_VALUE', async (m) => ({ ...m, record: liar.serialize() }));
     await plant(five[4]!, target, value);
     const found = await five[0]!.store.get('c', suffix);
     expect(found).toEqual({ value, source: 'dht', holders: [five[4]!.id] });
@@ -187,7 +187,7 @@ describe("a record whose key differs from the message's key", () => {
     expect(merged?.value).toEqual(value);
     // This also holds if the value is not bound to its key.
     const swapped = pack(RULES.key('u', 'theirs'), Uint8Array.of(7));
-    answer(five[1]!, 'GET_VALUE', async (m) => ({ ...m, record: swapped }));
+    overrideHandler(five[1]!, 'GET_VALUE', async (m) => ({ ...m, record: swapped }));
     await plant(five[4]!, RULES.key('u', 'asked'), Uint8Array.of(1));
     const union = await five[0]!.store.get('u', 'asked', { merge: true });
     expect(union?.value).toEqual(Uint8Array.of(1));
@@ -198,14 +198,14 @@ describe("a record whose key differs from the message's key", () => {
 
 describe('a failed read repair', () => {
   const at = utf8Bytes('/ucxl/n/fix');
-  const scene = async (nodes: readonly BareNode[]): Promise<void> => {
+  const setup = async (nodes: readonly BareNode[]): Promise<void> => {
     for (const node of nodes.slice(1, 4)) await plant(node, at, sequence('fix', 20));
     await plant(nodes[4]!, at, sequence('fix', 1));
-    answer(nodes[4]!, 'PUT_VALUE', () => Promise.reject(new Error('disk full')));
+    overrideHandler(nodes[4]!, 'PUT_VALUE', () => Promise.reject(new Error('disk full')));
   };
 
   it('bare: makes the read throw although the value is known', async () => {
-    await scene(bare);
+    await setup(bare);
     await expect(bare[0]!.libp2p.contentRouting.get(at)).rejects.toThrow();
     const seen: number[] = [];
     const read = async (): Promise<void> => {
@@ -220,7 +220,7 @@ describe('a failed read repair', () => {
 
   it('validated: does not affect the reader', async () => {
     const five = await cluster(5);
-    await scene(five);
+    await setup(five);
     const found = await five[0]!.store.get('n', 'fix', { merge: true });
     expect(found?.value && seqOf(found.value)).toBe(20);
     await Promise.all(five.map((node) => node.stop()));

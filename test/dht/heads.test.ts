@@ -7,11 +7,11 @@ import type { NetworkEvent } from '../../src/dht/backends/dht-store.ts';
 import { nearest } from '../../src/dht/replica-set.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import {
-  answer,
   cluster,
   content,
   type Node,
   onDisk,
+  overrideHandler,
   plant,
   RULES,
   seqOf,
@@ -42,7 +42,7 @@ function around(suffix: string): { home: Node[]; far: Node[]; key: Uint8Array } 
 async function silent<T>(who: readonly Node[], work: () => Promise<T>): Promise<T> {
   const restore = who.flatMap((node) =>
     (['GET_VALUE', 'PUT_VALUE'] as const).map((type) =>
-      answer(node, type, () => new Promise(() => {})),
+      overrideHandler(node, type, () => new Promise(() => {})),
     ),
   );
   try {
@@ -54,10 +54,10 @@ async function silent<T>(who: readonly Node[], work: () => Promise<T>): Promise<
 
 describe('a head', () => {
   it('written outside its replica set is stored only in that set', async () => {
-    const { home, far, key } = around('placed');
+    const { home: replicaSet, far, key } = around('placed');
     const outcome = await far[3]!.store.put('n', 'placed', sequence('placed', 1));
     expect(outcome).toMatchObject({ ack: 'quorum', pending: 0 });
-    expect([...outcome.holders].sort()).toEqual(home.map(({ id }) => id).sort());
+    expect([...outcome.holders].sort()).toEqual(replicaSet.map(({ id }) => id).sort());
     for (const node of far) expect(await onDisk(node, key)).toBeUndefined();
   });
 
@@ -69,10 +69,10 @@ describe('a head', () => {
       [1, 2],
     ].entries()) {
       const suffix = `newest-${i}`;
-      const { home, far, key } = around(suffix);
-      for (const node of home) await plant(node, key, sequence(suffix, 1));
-      for (const n of pair) await plant(home[n]!, key, sequence(suffix, 9));
-      for (const away of home) {
+      const { home: replicaSet, far, key } = around(suffix);
+      for (const node of replicaSet) await plant(node, key, sequence(suffix, 1));
+      for (const n of pair) await plant(replicaSet[n]!, key, sequence(suffix, 9));
+      for (const away of replicaSet) {
         const found = await silent([away], () => far[0]!.store.get('n', suffix, { merge: true }));
         expect(found?.majority).toBe(true);
         expect(found?.value && seqOf(found.value)).toBe(9);
@@ -81,10 +81,10 @@ describe('a head', () => {
   });
 
   it('is not reported as the newest unless a majority of its replica set responded', async () => {
-    const { home, far, key } = around('split');
-    await plant(home[0]!, key, sequence('split', 1));
-    for (const node of home.slice(1)) await plant(node, key, sequence('split', 2));
-    const [, ...away] = home;
+    const { home: replicaSet, far, key } = around('split');
+    await plant(replicaSet[0]!, key, sequence('split', 1));
+    for (const node of replicaSet.slice(1)) await plant(node, key, sequence('split', 2));
+    const [, ...away] = replicaSet;
     const found = await silent(away, () => far[0]!.store.get('n', 'split', { merge: true }));
     // Responses from outside the replica set do not count, however many there are.
     expect(found).toMatchObject({ majority: false });
@@ -92,11 +92,15 @@ describe('a head', () => {
   });
 
   it('is read from the first valid replica without `merge`, however many are silent', async () => {
-    const { home, far, key } = around('fast');
-    await plant(home[2]!, key, sequence('fast', 3));
+    const { home: replicaSet, far, key } = around('fast');
+    await plant(replicaSet[2]!, key, sequence('fast', 3));
     const started = steadyClock.now();
-    const found = await silent(home.slice(0, 2), () => far[2]!.store.get('n', 'fast'));
-    expect(found).toEqual({ value: sequence('fast', 3), source: 'dht', holders: [home[2]!.id] });
+    const found = await silent(replicaSet.slice(0, 2), () => far[2]!.store.get('n', 'fast'));
+    expect(found).toEqual({
+      value: sequence('fast', 3),
+      source: 'dht',
+      holders: [replicaSet[2]!.id],
+    });
     expect(steadyClock.now() - started).toBeLessThan(QUICK.requestMs);
   });
 });
@@ -172,15 +176,15 @@ describe('the network', () => {
 // This must come last, because it stops its reader node.
 describe('a stale head', () => {
   it('is repaired in the background after a read', async () => {
-    const { home, far, key } = around('stale');
-    for (const node of home.slice(0, 2)) await plant(node, key, sequence('stale', 1));
-    await plant(home[2]!, key, sequence('stale', 7));
+    const { home: replicaSet, far, key } = around('stale');
+    for (const node of replicaSet.slice(0, 2)) await plant(node, key, sequence('stale', 1));
+    await plant(replicaSet[2]!, key, sequence('stale', 7));
     const reader = far[1]!;
     await reader.store.start();
     const found = await reader.store.get('n', 'stale', { merge: true, timeoutMs: 30_000 });
     expect(found?.value && seqOf(found.value)).toBe(7);
     await until(async () => {
-      const held = await Promise.all(home.map((node) => onDisk(node, key)));
+      const held = await Promise.all(replicaSet.map((node) => onDisk(node, key)));
       return held.every((value) => value !== undefined && seqOf(value) === 7);
     });
     await reader.store.stop();

@@ -8,7 +8,7 @@ import { expect, it } from 'vitest';
 import { outcomeOf, quorumSizes } from '../../src/dht/quorum.ts';
 import type { PutOutcome } from '../../src/dht/store.ts';
 import { type Mode, OTHERS, SELF } from './fake-kad.ts';
-import { type Lab, lab, settle } from './hybrid-support.ts';
+import { type HybridFixture, hybridFixture, settle } from './hybrid-support.ts';
 import { seqOf, sequence } from './support.ts';
 
 type Command =
@@ -50,20 +50,20 @@ const command: fc.Arbitrary<Command> = fc.oneof(
 
 /** One run: successive instances of the store on the same disk and network. */
 class History {
-  at: Lab;
+  at: HybridFixture;
   /** For each key, the highest sequence number written and the highest acknowledged. */
   readonly #given = KEYS.map(() => 0);
   readonly #acked = KEYS.map(() => 0);
-  #life = 0;
+  #incarnation = 0;
 
-  constructor(at: Lab) {
+  constructor(at: HybridFixture) {
     this.at = at;
   }
 
   async run(step: Command): Promise<void> {
     if (step.do === 'mode') this.at.network.mode = step.mode;
     if (step.do === 'latency') this.at.network.latencyMs = step.ms;
-    if (step.do === 'turn') await this.at.turn(step.ms, 250);
+    if (step.do === 'turn') await this.at.advance(step.ms, 250);
     if (step.do === 'crash') await this.#crash();
     if (step.do === 'put') await this.#put(step);
   }
@@ -71,18 +71,18 @@ class History {
   async #put({ key, wait, hasty }: Extract<Command, { readonly do: 'put' }>): Promise<void> {
     const name = KEYS[key]!;
     const seq = ++this.#given[key]!;
-    const life = this.#life;
+    const incarnation = this.#incarnation;
     const options = hasty ? { timeoutMs: 40 } : {};
     const put = this.at.store.put('n', name, sequence(name, seq), options);
-    const judged = put.then((outcome) => {
+    const verified = put.then((outcome) => {
       // Ignore results from an instance that has crashed.
-      if (life === this.#life) this.#judge(key, seq, outcome);
+      if (incarnation === this.#incarnation) this.#verify(key, seq, outcome);
     });
-    if (!wait) return void judged;
-    for (let i = 0; i < 40 && (await pending(judged)); i++) await this.at.turn(100);
+    if (!wait) return void verified;
+    for (let i = 0; i < 40 && (await pending(verified)); i++) await this.at.advance(100);
   }
 
-  #judge(key: number, seq: number, outcome: PutOutcome): void {
+  #verify(key: number, seq: number, outcome: PutOutcome): void {
     const name = `n/${KEYS[key]}`;
     this.#acked[key] = Math.max(this.#acked[key]!, seq);
     const stored = this.at.map.get(`journal!${name}`);
@@ -96,9 +96,9 @@ class History {
 
   /** Discards everything in memory. The disk and the network survive. */
   async #crash(): Promise<void> {
-    this.#life++;
+    this.#incarnation++;
     const { mode } = this.at.network;
-    this.at = await lab({}, this.at);
+    this.at = await hybridFixture({}, this.at);
     this.at.network.mode = mode;
     await this.checkJournal();
   }
@@ -114,7 +114,7 @@ class History {
   async heal(): Promise<void> {
     this.at.network.mode = 'up';
     this.at.network.latencyMs = 0;
-    await this.at.turn(120_000, 1_000);
+    await this.at.advance(120_000, 1_000);
     await this.checkJournal();
     expect([this.at.store.hasFallenBack, this.at.dht.backlog]).toEqual([false, 0]);
     expect(this.at.events.filter(({ type }) => type === 'dead_letter')).toEqual([]);
@@ -137,7 +137,7 @@ it('under random faults, acknowledged writes are accurate, durable and eventuall
   const schedule = fc.array(command, { minLength: 5, maxLength: 60 });
   await fc.assert(
     fc.asyncProperty(schedule, async (steps) => {
-      const history = new History(await lab());
+      const history = new History(await hybridFixture());
       for (const step of steps) await history.run(step);
       await history.heal();
     }),

@@ -5,7 +5,7 @@ import { HybridStore } from '../../src/dht/backends/hybrid-store.ts';
 import { LocalRecords } from '../../src/dht/backends/local-records.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { quietLogger } from '../support/world.ts';
-import { answer, cluster, content, onDisk, RULES, stopAll, until } from './support.ts';
+import { cluster, content, onDisk, overrideHandler, RULES, stopAll, until } from './support.ts';
 
 afterAll(stopAll);
 
@@ -33,7 +33,7 @@ it('falls back and recovers repeatedly, and eventually replicates every record',
   const recoveries: number[] = [];
   for (let round = 0; round < ROUNDS; round++) {
     const restore = others.flatMap((other) =>
-      TYPES.map((type) => answer(other, type, () => new Promise(() => {}))),
+      TYPES.map((type) => overrideHandler(other, type, () => new Promise(() => {}))),
     );
     while (!store.hasFallenBack) {
       const outcomes = await Promise.all([0, 1, 2, 3].map((i) => put(`${round} ${i}`)));

@@ -14,10 +14,10 @@ import {
   testClock,
   testRandom,
 } from '../support/world.ts';
-import { FakeNetwork, MEMBERS, memoryGuard, SELF } from './fake-kad.ts';
+import { FakeNetwork, MEMBERS, memoryDatastore, SELF } from './fake-kad.ts';
 import { RULES } from './support.ts';
 
-export interface Lab {
+export interface HybridFixture {
   readonly clock: TestClock;
   readonly network: FakeNetwork;
   readonly dht: DhtStore;
@@ -28,7 +28,7 @@ export interface Lab {
   /** The contents of the datastore. */
   readonly held: Map<string, Uint8Array>;
   /** Advances the clock by `ms` in steps, running pending work after each. */
-  turn(ms: number, step?: number): Promise<void>;
+  advance(ms: number, step?: number): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -38,11 +38,11 @@ export async function settle(): Promise<void> {
 }
 
 /** @param before a killed fixture whose disk and network are reused. */
-export async function lab(
+export async function hybridFixture(
   options: HybridOptions = {},
-  before?: Pick<Lab, 'map' | 'held' | 'network'>,
+  before?: Pick<HybridFixture, 'map' | 'held' | 'network'>,
   wrap: (disk: KeyValue) => KeyValue = (disk) => disk,
-): Promise<Lab> {
+): Promise<HybridFixture> {
   const clock = testClock();
   const network = new FakeNetwork(clock, RULES);
   for (const [peer, values] of before?.network.held ?? []) {
@@ -57,7 +57,7 @@ export async function lab(
     counters: new Counters(),
     self: SELF,
     random: testRandom('hybrid'),
-    datastore: memoryGuard(RULES, held),
+    datastore: memoryDatastore(RULES, held),
     members: () => MEMBERS,
   };
   const journal = new Journal({ ...shared, disk: wrap(memoryKeyValue(map)).sub('journal') });
@@ -79,7 +79,7 @@ export async function lab(
     events,
     map,
     held,
-    async turn(ms, step = 100) {
+    async advance(ms, step = 100) {
       await settle();
       for (let at = 0; at < ms; at += step) {
         clock.advance(Math.min(step, ms - at));

@@ -4,33 +4,34 @@ import { encode } from '../../src/base/codec.ts';
 import { REFUSED_AFTER } from '../../src/dht/anti-entropy/replicate.ts';
 import { UNCERTAIN } from '../../src/dht/store.ts';
 import { type Mode, OTHERS, SELF } from './fake-kad.ts';
-import { type Lab, lab, settle } from './hybrid-support.ts';
+import { type HybridFixture, hybridFixture, settle } from './hybrid-support.ts';
 import { content, seqOf, sequence } from './support.ts';
 
 const LOCAL = { ack: 'local', holders: [SELF], pending: 4 };
 
-const put = (at: Lab, text: string, options = {}) => {
+const put = (at: HybridFixture, text: string, options = {}) => {
   const { suffix, value } = content(text);
   return at.store.put('c', suffix, value, options);
 };
 const nameOf = (text: string): string => `c/${content(text).suffix}`;
-const copiesOf = (at: Lab, text: string): number => at.network.valuesOf(nameOf(text)).length;
+const replicasOf = (at: HybridFixture, text: string): number =>
+  at.network.valuesOf(nameOf(text)).length;
 /** Opens the breaker with three consecutive failures. */
-async function breakIt(at: Lab, mode: Mode = 'down'): Promise<void> {
+async function openBreaker(at: HybridFixture, mode: Mode = 'down'): Promise<void> {
   at.network.mode = 'down';
   for (let i = 0; i < 3; i++) await put(at, `break ${at.clock.now()} ${i}`);
   await settle();
   at.network.mode = mode;
 }
-const names = (at: Lab) => at.events.map(({ type }) => type);
+const names = (at: HybridFixture) => at.events.map(({ type }) => type);
 
 describe('while the network works, the hybrid store', () => {
   it('replicates every write, and serves reads from the disk first', async () => {
-    const at = await lab();
+    const at = await hybridFixture();
     const outcome = await put(at, 'a', { require: 'quorum' });
     expect(outcome).toMatchObject({ ack: 'quorum', pending: 0 });
     expect(new Set(outcome.holders)).toEqual(new Set([SELF, ...OTHERS]));
-    expect(copiesOf(at, 'a')).toBe(4);
+    expect(replicasOf(at, 'a')).toBe(4);
     const found = await at.store.get('c', content('a').suffix);
     expect(found).toMatchObject({ source: 'local', holders: [SELF] });
     const [holder] = OTHERS;
@@ -44,24 +45,24 @@ describe('while the network works, the hybrid store', () => {
   });
 
   it("applies a call's own timeout independently of the breaker", async () => {
-    const at = await lab();
+    const at = await hybridFixture();
     at.network.mode = 'silent';
     const waiting = put(at, 'a', { timeoutMs: 500 });
-    await at.turn(500);
+    await at.advance(500);
     expect(await waiting).toEqual(LOCAL);
     expect(at.store.hasFallenBack).toBe(false);
     expect(at.dht.belowQuorum).toBe(1);
     at.network.mode = 'up';
-    await at.turn(6_000);
+    await at.advance(6_000);
     expect(at.dht.belowQuorum).toBe(0);
-    expect(copiesOf(at, 'a')).toBe(4);
+    expect(replicasOf(at, 'a')).toBe(4);
     await at.stop();
   });
 });
 
 describe('when the network fails, the hybrid store', () => {
   it('falls back at the configured threshold, and emits one event', async () => {
-    const at = await lab({ thresholdErrors: 5 });
+    const at = await hybridFixture({ thresholdErrors: 5 });
     at.network.mode = 'down';
     for (let i = 0; i < 4; i++) await put(at, `${i}`);
     expect(at.store.hasFallenBack).toBe(false);
@@ -75,8 +76,8 @@ describe('when the network fails, the hybrid store', () => {
   });
 
   it('returns immediately, and claims no replica that was not read back (A7)', async () => {
-    const at = await lab();
-    await breakIt(at, 'silent');
+    const at = await hybridFixture();
+    await openBreaker(at, 'silent');
     const before = at.network.stores.length;
     const started = at.clock.now();
     expect(await put(at, 'a')).toEqual(LOCAL);
@@ -92,10 +93,10 @@ describe('when the network fails, the hybrid store', () => {
   });
 
   it('briefly tries the network for records that are not on the disk', async () => {
-    const at = await lab();
-    await breakIt(at, 'silent');
+    const at = await hybridFixture();
+    await openBreaker(at, 'silent');
     const missing = at.store.get('c', content('nowhere').suffix, { timeoutMs: 60_000 });
-    await at.turn(1_000, 100);
+    await at.advance(1_000, 100);
     expect(await missing).toEqual(UNCERTAIN);
     // The breaker is still open, but a response is used if one arrives.
     at.network.mode = 'up';
@@ -107,12 +108,12 @@ describe('when the network fails, the hybrid store', () => {
   });
 
   it('aborts waiting calls long before their timeout', async () => {
-    const at = await lab();
+    const at = await hybridFixture();
     at.network.mode = 'silent';
     const puts = [1, 2, 3, 4].map((i) => put(at, `waiting ${i}`, { timeoutMs: 60_000 }));
     await settle();
     const started = at.clock.now();
-    await breakIt(at);
+    await openBreaker(at);
     expect(await Promise.all(puts)).toEqual([LOCAL, LOCAL, LOCAL, LOCAL]);
     expect(at.clock.now()).toBe(started);
     const reason = 'nobody answered a write';
@@ -122,38 +123,38 @@ describe('when the network fails, the hybrid store', () => {
   });
 
   it('detects the failure by probing when there are no calls', async () => {
-    const at = await lab();
+    const at = await hybridFixture();
     at.network.mode = 'down';
-    await at.turn(29_000, 1_000);
+    await at.advance(29_000, 1_000);
     expect(at.store.hasFallenBack).toBe(false);
-    await at.turn(3_500);
+    await at.advance(3_500);
     expect(at.store.hasFallenBack).toBe(true);
     await at.stop();
   });
 
   it('probes again after being stopped in the middle of a probe', async () => {
-    const at = await lab();
-    await breakIt(at, 'silent');
+    const at = await hybridFixture();
+    await openBreaker(at, 'silent');
     // The back-off has expired and a probe is running when the backend is switched.
-    await at.turn(1_500);
+    await at.advance(1_500);
     await at.store.stop();
     at.network.mode = 'up';
-    await at.turn(5_000);
+    await at.advance(5_000);
     expect(at.store.hasFallenBack).toBe(true);
     // The other backend has no breaker, so the backlog is replicated.
     expect(at.dht.backlog).toBe(0);
     await at.store.start();
-    await at.turn(1_500);
+    await at.advance(1_500);
     expect(at.store.hasFallenBack).toBe(false);
     expect((await put(at, 'after')).ack).toBe('quorum');
     await at.stop();
   });
 
   it('does not fall back because of a full local disk while the others respond', async () => {
-    const at = await lab();
+    const at = await hybridFixture();
     const probe = at.dht.probe.bind(at.dht);
     at.dht.probe = async () => ({ ...(await probe()), status: 'degraded' });
-    await at.turn(120_000, 1_000);
+    await at.advance(120_000, 1_000);
     expect(at.store.hasFallenBack).toBe(false);
     await at.stop();
   });
@@ -161,15 +162,15 @@ describe('when the network fails, the hybrid store', () => {
 
 describe('when the network recovers, the hybrid store replicates', () => {
   it('everything written in the meantime, with the newest values', async () => {
-    const at = await lab();
-    await breakIt(at);
+    const at = await hybridFixture();
+    await openBreaker(at);
     for (const seq of [1, 2, 3]) await at.store.put('n', 'x', sequence('x', seq));
     await at.store.put('u', 's', Uint8Array.of(1));
     await at.store.put('u', 's', Uint8Array.of(2));
-    await at.turn(700);
+    await at.advance(700);
     expect(at.network.valuesOf('n/x')).toEqual([]);
     at.network.mode = 'up';
-    await at.turn(1_000);
+    await at.advance(1_000);
     expect(at.store.hasFallenBack).toBe(false);
     expect(at.dht.backlog).toBe(0);
     expect(at.network.valuesOf('n/x').map(seqOf)).toEqual([3, 3, 3, 3]);
@@ -180,66 +181,66 @@ describe('when the network recovers, the hybrid store replicates', () => {
   });
 
   it('a write that arrived while an older value of the record was being replicated', async () => {
-    const at = await lab();
-    await breakIt(at);
+    const at = await hybridFixture();
+    await openBreaker(at);
     await at.store.put('u', 's', Uint8Array.of(1));
     at.network.mode = 'up';
     at.network.latencyMs = 300;
-    while (!at.network.stores.includes('u/s')) await at.turn(50, 50);
+    while (!at.network.stores.includes('u/s')) await at.advance(50, 50);
     // This put times out before any peer responds.
     const hasty = at.store.put('u', 's', Uint8Array.of(2), { timeoutMs: 50 });
-    await at.turn(50, 50);
+    await at.advance(50, 50);
     expect(await hasty).toMatchObject({ ack: 'local', holders: [SELF] });
-    await at.turn(10_000);
+    await at.advance(10_000);
     expect(at.network.valuesOf('u/s')).toEqual(OTHERS.map(() => Uint8Array.of(1, 2)));
     expect(at.dht.backlog).toBe(0);
     await at.stop();
   });
 
   it('the writes of a killed run, however late the others return (A7, P2)', async () => {
-    const first = await lab();
-    await breakIt(first, 'silent');
+    const first = await hybridFixture();
+    await openBreaker(first, 'silent');
     for (const text of ['a', 'b']) await put(first, text);
     for (const awayMs of [0, 90_000]) {
-      const next = await lab({}, first);
+      const next = await hybridFixture({}, first);
       next.network.mode = awayMs === 0 ? 'up' : 'gone';
-      await next.turn(awayMs, 1_000);
+      await next.advance(awayMs, 1_000);
       expect(next.store.hasFallenBack).toBe(awayMs > 0);
       next.network.mode = 'up';
-      await next.turn(12_000);
-      expect([copiesOf(next, 'a'), copiesOf(next, 'b')]).toEqual([4, 4]);
+      await next.advance(12_000);
+      expect([replicasOf(next, 'a'), replicasOf(next, 'b')]).toEqual([4, 4]);
       await next.stop();
     }
     await first.stop();
   });
 
   it('the records in the queue of version 0.1, without touching that queue (A7)', async () => {
-    const first = await lab();
-    await breakIt(first, 'silent');
+    const first = await hybridFixture();
+    await openBreaker(first, 'silent');
     await put(first, 'queued');
     const row = encode({ v: 1, kind: 'put', name: nameOf('queued'), attempts: 2 });
     first.map.set('hybrid!queue!q000000000007', row);
     // Version 0.1 did not put offline writes into the datastore.
     first.held.clear();
-    const next = await lab({}, first);
-    await next.turn(12_000);
-    expect(copiesOf(next, 'queued')).toBe(4);
+    const next = await hybridFixture({}, first);
+    await next.advance(12_000);
+    expect(replicasOf(next, 'queued')).toBe(4);
     expect(next.map.get('hybrid!queue!q000000000007')).toEqual(row);
     await Promise.all([first, next].map((one) => one.stop()));
   });
 
   it('records that overflowed the backlog, and reports the overflow once (P3)', async () => {
-    const at = await lab();
-    await breakIt(at);
+    const at = await hybridFixture();
+    await openBreaker(at);
     const texts = Array.from({ length: 1_100 }, (_, i) => `${i}`);
     for (const text of texts) await put(at, text);
     expect(at.dht.backlog).toBe(1_024);
     expect(at.events.filter(({ type }) => type === 'queue_full')).toHaveLength(1);
     at.network.mode = 'up';
-    await at.turn(2_000);
+    await at.advance(2_000);
     expect(names(at)).toEqual(['fallback', 'queue_full', 'recovery']);
-    await at.turn(40_000);
-    expect(texts.filter((text) => copiesOf(at, text) < 4)).toEqual([]);
+    await at.advance(40_000);
+    expect(texts.filter((text) => replicasOf(at, text) < 4)).toEqual([]);
     expect(names(at).slice(3)).toEqual(['replayed']);
     await at.stop();
   });
@@ -249,11 +250,11 @@ describe('a record that the other members do not store', () => {
   it.each(['refused', 'forgotten'] as const)(
     'is reported once as a dead letter when it is %s',
     async (how) => {
-      const at = await lab();
+      const at = await hybridFixture();
       at.network[how].add(nameOf('lost'));
       expect(await put(at, 'lost')).toMatchObject(LOCAL);
       expect((await put(at, 'good')).ack).toBe('quorum');
-      await at.turn(400_000, 1_000);
+      await at.advance(400_000, 1_000);
       expect(at.events).toEqual([
         {
           type: 'dead_letter',
@@ -271,49 +272,49 @@ describe('a record that the other members do not store', () => {
       // The record is not lost: it stays in the journal and is replicated once the others accept it.
       expect(await at.store.get('c', content('lost').suffix)).toBeDefined();
       at.network[how].clear();
-      await at.turn(61_000, 1_000);
-      expect(copiesOf(at, 'lost')).toBe(4);
+      await at.advance(61_000, 1_000);
+      expect(replicasOf(at, 'lost')).toBe(4);
       await at.stop();
     },
   );
 
   it('is not reported as a dead letter while the network is failing', async () => {
-    const at = await lab();
-    await breakIt(at);
+    const at = await hybridFixture();
+    await openBreaker(at);
     await put(at, 'patient');
     for (let i = 0; i < 20; i++) {
       at.network.mode = 'up';
       at.network.latencyMs = 400;
-      await at.turn(2_600, 200);
-      await breakIt(at);
+      await at.advance(2_600, 200);
+      await openBreaker(at);
     }
     expect(names(at)).not.toContain('dead_letter');
     at.network.mode = 'up';
-    await at.turn(30_000);
-    expect(copiesOf(at, 'patient')).toBe(4);
+    await at.advance(30_000);
+    expect(replicasOf(at, 'patient')).toBe(4);
     await at.stop();
   });
 });
 
 it('over 100 failures, falls back within 100 ms of detection and recovers within 5 s', async () => {
-  const at = await lab();
+  const at = await hybridFixture();
   at.network.latencyMs = 20;
   const recoveries: number[] = [];
   for (let round = 0; round < 100; round++) {
     const mode = (['down', 'silent', 'gone'] as const)[round % 3]!;
-    await breakIt(at, mode);
+    await openBreaker(at, mode);
     expect(at.store.hasFallenBack).toBe(true);
     expect(await put(at, `round ${round}`)).toEqual(LOCAL);
     // The network recovers at varying points in the back-off, including during a hanging probe.
-    await at.turn(137 + ((round * 617) % 7_000), 137);
+    await at.advance(137 + ((round * 617) % 7_000), 137);
     expect(at.store.hasFallenBack).toBe(true);
     at.network.mode = 'up';
     const healthy = at.clock.now();
-    while (at.store.hasFallenBack) await at.turn(50, 50);
+    while (at.store.hasFallenBack) await at.advance(50, 50);
     recoveries.push(at.clock.now() - healthy);
-    await at.turn(1_000);
+    await at.advance(1_000);
     expect(at.dht.belowQuorum).toBe(0);
-    expect(copiesOf(at, `round ${round}`)).toBe(4);
+    expect(replicasOf(at, `round ${round}`)).toBe(4);
   }
   const fallbacks = at.events.flatMap((event) => (event.type === 'fallback' ? [event.ms] : []));
   expect(fallbacks).toHaveLength(100);

@@ -5,10 +5,10 @@ import type { KeyValue } from '../../src/base/ports.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { Journal } from '../../src/dht/storage/journal.ts';
 import { memoryKeyValue, quietLogger, testRandom } from '../support/world.ts';
-import { AGEING, content, RULES } from './support.ts';
+import { content, EVICTABLE, RULES } from './support.ts';
 
 const value = utf8Bytes('value');
-const keyOf = (name: string): Uint8Array => RULES.key(AGEING.name, name);
+const keyOf = (name: string): Uint8Array => RULES.key(EVICTABLE.name, name);
 const shared = { rules: RULES, random: testRandom('x'), log: quietLogger };
 const open = (disk: KeyValue, more: object = {}): Journal =>
   new Journal({ ...shared, disk, counters: new Counters(), ...more });

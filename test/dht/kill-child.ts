@@ -17,7 +17,7 @@ import { openStore } from '../../src/storage/store.ts';
 import { systemClock, systemRandom } from '../../src/system/system.ts';
 import { allOfToday, quietLogger } from '../support/world.ts';
 import { FakeNetwork, MEMBERS, SELF } from './fake-kad.ts';
-import { KILL_RULES, proven } from './kill-records.ts';
+import { checksummed, KILL_RULES } from './kill-records.ts';
 
 flushCompileCache();
 
@@ -38,8 +38,8 @@ const local = new LocalRecords({ ...shared, journal });
 async function hybrid(): Promise<RecordStore> {
   const network = new FakeNetwork(systemClock, KILL_RULES);
   network.mode = 'gone';
-  const { supports: understands } = allOfToday;
-  const dht = new DhtStore({}, { ...shared, journal, kad: network.kad, supports: understands });
+  const { supports } = allOfToday;
+  const dht = new DhtStore({}, { ...shared, journal, kad: network.kad, supports });
   const store = new HybridStore({ thresholdErrors: 1 }, { ...base, dht, local });
   await dht.start();
   await store.start();
@@ -49,14 +49,14 @@ async function hybrid(): Promise<RecordStore> {
 const store = backend === 'hybrid' ? await hybrid() : local;
 const acknowledged = openSync(join(folder, 'acknowledged'), 'a');
 // A first write warms up the code and opens the breaker.
-await store.put('p', 'first', proven('first', 0));
+await store.put('p', 'first', checksummed('first', 0));
 console.log('writing');
 /** Four writers run concurrently, and every fifth write goes to a shared key. */
 const write = async (writer: number): Promise<never> => {
   for (let n = 0; ; n++) {
     const suffix = n % 5 === 0 ? 'common' : `r${round}-w${writer}-${n}`;
     const version = n % 5 === 0 ? Number(round) * 10_000 + n * 4 + writer : n;
-    await store.put('p', suffix, proven(suffix, version));
+    await store.put('p', suffix, checksummed(suffix, version));
     writeSync(acknowledged, `${suffix} ${version}\n`);
   }
 };

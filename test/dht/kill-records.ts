@@ -8,7 +8,7 @@ import { createRules } from '../../src/dht/rules.ts';
 import type { Namespace } from '../../src/dht/store.ts';
 
 /** The larger of two values wins. */
-const PROVEN: Namespace = {
+const CHECKSUMMED: Namespace = {
   name: 'p',
   maxBytes: 131_072,
   validate(_suffix, value) {
@@ -18,10 +18,10 @@ const PROVEN: Namespace = {
   },
   merge: (_suffix, a, b) => (compareBytes(a.subarray(32), b.subarray(32)) >= 0 ? a : b),
 };
-export const KILL_RULES = createRules([PROVEN]);
+export const KILL_RULES = createRules([CHECKSUMMED]);
 
 /** Returns up to 20 KB that depend only on the name and the version. */
-export function proven(suffix: string, version: number): Uint8Array {
+export function checksummed(suffix: string, version: number): Uint8Array {
   const text = `${String(version).padStart(6, '0')} ${suffix} `;
   const body = utf8Bytes(text.repeat(1 + ((version * 7_919 + suffix.length * 31) % 700)));
   const value = new Uint8Array(32 + body.length);

@@ -12,7 +12,7 @@ import { openStore } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { COMPILE_CACHE } from '../support/compile-cache.ts';
 import { quietLogger } from '../support/world.ts';
-import { KILL_RULES, proven, versionOf } from './kill-records.ts';
+import { checksummed, KILL_RULES, versionOf } from './kill-records.ts';
 
 const ROUNDS = 12;
 let folder: string;
@@ -67,7 +67,7 @@ async function check(): Promise<number> {
       expect(value, suffix).toBeDefined();
       const stands = versionOf(value!);
       expect(stands, suffix).toBeGreaterThanOrEqual(version);
-      expect(value, suffix).toEqual(proven(suffix, stands));
+      expect(value, suffix).toEqual(checksummed(suffix, stands));
     }
     // Unacknowledged writes must be either complete or absent.
     const listed = new Set<string>();

@@ -8,10 +8,10 @@ import { Counters } from '../../src/dht/counters.ts';
 import { Journal } from '../../src/dht/storage/journal.ts';
 import { UNCERTAIN } from '../../src/dht/store.ts';
 import { memoryKeyValue, quietLogger, testClock, testRandom } from '../support/world.ts';
-import { content, contentKey, NOTHING_HELD, openDisk, RULES, sequence } from './support.ts';
+import { content, contentKey, EMPTY_DATASTORE, openDisk, RULES, sequence } from './support.ts';
 
 const self = 'self' as PeerId;
-const make = (disk: KeyValue = memoryKeyValue(), datastore = NOTHING_HELD) => {
+const make = (disk: KeyValue = memoryKeyValue(), datastore = EMPTY_DATASTORE) => {
   const counters = new Counters();
   const shared = { rules: RULES, random: testRandom('x'), log: quietLogger, counters };
   const journal = new Journal({ disk, ...shared });

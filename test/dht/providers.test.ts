@@ -16,7 +16,7 @@ import {
   type BareNode,
   bareNode,
   cluster,
-  inside,
+  internals,
   type Message,
   mesh,
   type Node,
@@ -36,12 +36,12 @@ const SLOW = { timeout: 10_000 };
 const cidOf = (text: string): string => contentCid(utf8Bytes(text)).toString();
 /** A valid CID with SHA-512 (0x13), which kad-dht silently drops. */
 const sha512Cid = CID.createV1(raw.code, createDigest(0x13, new Uint8Array(64).fill(7)));
-const PATIENT: ProvidersOptions = { requestMs: 10_000, timeoutMs: 20_000 };
+const LONG_TIMEOUTS: ProvidersOptions = { requestMs: 10_000, timeoutMs: 20_000 };
 
 function providersOf(
   node: Node,
   members: () => readonly PeerId[],
-  options: ProvidersOptions = PATIENT,
+  options: ProvidersOptions = LONG_TIMEOUTS,
 ): Providers {
   const { id: self, dht: kad, counters } = node;
   return new Providers({ self, members, kad, clock: steadyClock, counters }, options);
@@ -77,11 +77,11 @@ async function bareFind(
 
 /** Returns the number of peers that plain kad-dht claims to have notified. */
 async function bareProvide(node: BareNode, cid: CID): Promise<number> {
-  let told = 0;
+  let reported = 0;
   for await (const event of node.dht.provide(cid, { signal: AbortSignal.timeout(10_000) })) {
-    if (event.name === 'PEER_RESPONSE' && event.messageName === 'ADD_PROVIDER') told++;
+    if (event.name === 'PEER_RESPONSE' && event.messageName === 'ADD_PROVIDER') reported++;
   }
-  return told;
+  return reported;
 }
 
 let five: readonly Node[];
@@ -198,12 +198,12 @@ describe('a provider that left the peer store', () => {
     expect((await bareFind(bare[2]!, cid))?.length).toBe(2);
     // Peer stores forget peers that they have not seen for six hours.
     await bare[2]!.libp2p.peerStore.delete(bare[0]!.libp2p.peerId);
-    const { network } = inside(bare[1]!.dht);
-    const question = { type: 'GET_PROVIDERS', key: cid.multihash.bytes };
+    const { network } = internals(bare[1]!.dht);
+    const request = { type: 'GET_PROVIDERS', key: cid.multihash.bytes };
     const path = { index: -1, queued: 0, running: 0, total: 0 };
     const options = { signal: AbortSignal.timeout(5_000), path };
     const events: string[] = [];
-    for await (const { name } of network.sendRequest(bare[2]!.libp2p.peerId, question, options)) {
+    for await (const { name } of network.sendRequest(bare[2]!.libp2p.peerId, request, options)) {
       events.push(name);
     }
     expect(events).toContain('QUERY_ERROR');
@@ -216,9 +216,9 @@ describe('a provider that left the peer store', () => {
     await all[1]!.provide(cid);
     await five[2]!.libp2p.peerStore.delete(peerIdFromString(members[0]!));
     // This node has no local records and is connected only to that peer.
-    const asker = await storeNode(() => members);
-    await mesh([five[2]!, asker]);
-    const found = await collect(providersOf(asker, () => members).find(cid));
+    const requester = await storeNode(() => members);
+    await mesh([five[2]!, requester]);
+    const found = await collect(providersOf(requester, () => members).find(cid));
     expect(found).toContain(members[1]);
   });
 });
@@ -228,7 +228,7 @@ describe('responses from peers', () => {
     const three = await cluster(3);
     const ids = three.map(({ id }) => id);
     const strange = peerIdFromString('12D3KooWGRUaGPZ4kXnRYQ3v8eGvnn9h3mQX5bWjyGvTUFKE4Vwz');
-    const rubbish = async (message: Message): Promise<Message> => ({
+    const garbage = async (message: Message): Promise<Message> => ({
       ...message,
       providers: [{ id: strange.toMultihash().bytes, multiaddrs: [] }],
     });
@@ -236,7 +236,7 @@ describe('responses from peers', () => {
       (node.dht as unknown as { rpc: { handlers: Record<string, { handle: unknown }> } }).rpc
         .handlers;
     await providersOf(three[2]!, () => ids).provide(cidOf('x'));
-    handlersOf(three[1]!).GET_PROVIDERS!.handle = (_peer: unknown, m: Message) => rubbish(m);
+    handlersOf(three[1]!).GET_PROVIDERS!.handle = (_peer: unknown, m: Message) => garbage(m);
     const before = steadyClock.now();
     const options = { requestMs: 400, timeoutMs: 2_000 };
     const own = providersOf(three[0]!, () => ids, options);

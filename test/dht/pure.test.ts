@@ -28,17 +28,17 @@ describe('a quorum', () => {
     [9, 5, 3, 3],
   ])(
     'of %i members has %i replicas, a write quorum of %i and a read quorum of %i',
-    (members, r, q, blocking) => {
-      expect(quorumSizes(5, members)).toEqual({ replicas: r, quorum: q, readQuorum: blocking });
+    (members, r, q, readQuorum) => {
+      expect(quorumSizes(5, members)).toEqual({ replicas: r, quorum: q, readQuorum });
     },
   );
 
   it('for writes intersects every read quorum', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.integer({ min: 1, max: 9 }), (r, members) => {
-        const need = quorumSizes(r, members);
-        expect(need.quorum + need.readQuorum).toBe(need.replicas + 1);
-        expect(2 * need.quorum).toBeGreaterThan(need.replicas);
+        const sizes = quorumSizes(r, members);
+        expect(sizes.quorum + sizes.readQuorum).toBe(sizes.replicas + 1);
+        expect(2 * sizes.quorum).toBeGreaterThan(sizes.replicas);
       }),
     );
   });

@@ -11,10 +11,10 @@ import { mesh, type Node, RULES, sendPut, sequence, stopAll, storeNode } from '.
 afterAll(stopAll);
 
 it('reports the sender of an invalid record, but not of a valid one', async () => {
-  const told: PeerId[] = [];
+  const reported: PeerId[] = [];
   const nodes: Node[] = [];
   const members = () => nodes.map(({ id }) => id);
-  nodes.push(await storeNode(members, { refused: (by) => void told.push(by) }));
+  nodes.push(await storeNode(members, { refused: (by) => void reported.push(by) }));
   nodes.push(await storeNode(members));
   await mesh(nodes);
   const [reader, writer] = nodes as [Node, Node];
@@ -22,7 +22,7 @@ it('reports the sender of an invalid record, but not of a valid one', async () =
   const send = (value: Uint8Array) =>
     sendPut(writer, reader, key, new Libp2pRecord(key, value, new Date()).serialize());
   expect(await send(sequence('roll', 1))).toBe('stored');
-  expect(told).toEqual([]);
+  expect(reported).toEqual([]);
   expect(await send(utf8Bytes('forged'))).toBe('refused');
-  expect(told).toEqual([writer.id]);
+  expect(reported).toEqual([writer.id]);
 });

@@ -17,7 +17,7 @@ import {
 import { nearest } from '../../src/dht/replica-set.ts';
 import { testSigner } from '../support/world.ts';
 
-const PACE: RepairTiming = { graceMs: 10, orderMs: 20, rankMs: 30, ranks: 3 };
+const TIMING: RepairTiming = { graceMs: 10, orderMs: 20, rankMs: 30, ranks: 3 };
 const peers: readonly PeerId[] = await Promise.all(
   Array.from({ length: 9 }, async (_, i) => (await testSigner(`repair ${i}`)).peerId),
 );
@@ -34,7 +34,7 @@ const brief = (effect: RepairEffect): object =>
 function machine(members: readonly PeerId[] = [a, b, c]) {
   let state = initialRepairState(members);
   const feed = (event: RepairEvent): readonly object[] => {
-    const step = repairStep(PACE, state, event);
+    const step = repairStep(TIMING, state, event);
     state = step.state;
     return step.effects.map(brief);
   };
@@ -174,7 +174,7 @@ describe('under any sequence of membership changes', () => {
           before = next;
           passes += tick(now, present, leader).filter((effect) => 'rank' in effect).length;
         }
-        expect(passes).toBeLessThanOrEqual(changes * PACE.ranks);
+        expect(passes).toBeLessThanOrEqual(changes * TIMING.ranks);
       }),
     );
   });
@@ -183,13 +183,13 @@ describe('under any sequence of membership changes', () => {
 describe('the repair rank for a record', () => {
   const keys = Array.from({ length: 300 }, (_, i) => utf8Bytes(`/ucxl/c/${i}`));
   /** Returns each surviving node's rank, as that node computes it. */
-  const turns = (key: Uint8Array, dead: readonly PeerId[], copies = 5) => {
+  const ranks = (key: Uint8Array, dead: readonly PeerId[], replicas = 5) => {
     const alive = peers.filter((peer) => !dead.includes(peer));
     return alive.map((self) => {
       const present = new Set(alive.filter((peer) => peer !== self));
       const before = new Set(peers.filter((peer) => peer !== self));
       const pass = { rank: 0, since: 0, changed: new Set(dead), before };
-      return repairRank(key, pass, { self, present, replicas: copies });
+      return repairRank(key, pass, { self, present, replicas });
     });
   };
   /** Returns the surviving members of the replica set. */
@@ -199,13 +199,13 @@ describe('the repair rank for a record', () => {
   it('is 0 on exactly one node when up to four of nine have failed', () => {
     for (const count of [1, 2, 4]) {
       for (const key of keys) {
-        const all = turns(key, peers.slice(0, count));
+        const all = ranks(key, peers.slice(0, count));
         const alive = peers.slice(count);
         const holders = left(key, peers.slice(0, count));
         const turning = alive.filter((_, i) => all[i] !== undefined);
         if (turning.length === 0) continue;
         expect(turning.sort()).toEqual([...holders].sort());
-        expect(all.filter((turn) => turn === 0)).toHaveLength(1);
+        expect(all.filter((rank) => rank === 0)).toHaveLength(1);
       }
     }
   });
@@ -224,7 +224,7 @@ describe('the repair rank for a record', () => {
   });
 
   it('exists only for records that lost a holder', () => {
-    const touched = keys.filter((key) => turns(key, [a]).some((turn) => turn !== undefined));
+    const touched = keys.filter((key) => ranks(key, [a]).some((rank) => rank !== undefined));
     for (const key of keys) expect(touched.includes(key)).toBe(left(key, []).includes(a));
     // Five of the nine nodes hold each record.
     expect(touched.length).toBeGreaterThan(300 * 0.4);
@@ -235,15 +235,15 @@ describe('the repair rank for a record', () => {
     const dead = peers.slice(0, 4);
     const firsts = [0, 0, 0, 0, 0];
     for (const key of keys)
-      for (const [i, t] of turns(key, dead).entries()) if (t === 0) firsts[i]!++;
+      for (const [i, t] of ranks(key, dead).entries()) if (t === 0) firsts[i]!++;
     expect(Math.min(...firsts)).toBeGreaterThan(30);
     expect(Math.max(...firsts)).toBeLessThan(110);
   });
 
   it('goes to replicas outside the replica set if the whole set has failed', () => {
     const key = keys[0]!;
-    const home = nearest(key, peers, 5);
-    const others = peers.filter((peer) => !home.includes(peer));
-    expect(turns(key, home)).toEqual(others.map(() => 0));
+    const replicaSet = nearest(key, peers, 5);
+    const others = peers.filter((peer) => !replicaSet.includes(peer));
+    expect(ranks(key, replicaSet)).toEqual(others.map(() => 0));
   });
 });

@@ -2,11 +2,20 @@
  * On real nodes, lost replicas are restored after holders fail, with a bounded number of requests.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { cluster, content, inside, type Node, onDisk, RULES, stopAll, until } from './support.ts';
+import {
+  cluster,
+  content,
+  internals,
+  type Node,
+  onDisk,
+  RULES,
+  stopAll,
+  until,
+} from './support.ts';
 
-const PACE = { repairAfterMs: 400, repairRankMs: 2_000, republishSoonMs: 600_000 };
+const TIMING = { repairAfterMs: 400, repairRankMs: 2_000, republishSoonMs: 600_000 };
 /** Generous, because all nodes share the same cores, possibly with other tests. */
-const PATIENCE_MS = 60_000;
+const WAIT_MS = 60_000;
 const RECORDS = Array.from({ length: 40 }, (_, i) => content(`repair ${i}`));
 const KEYS = RECORDS.map(({ suffix }) => RULES.key('c', suffix));
 
@@ -16,7 +25,7 @@ interface Counts {
 }
 /** Counts the requests that a node serves from now on, by type. */
 function counted(node: Node): Counts {
-  const { handlers } = inside(node.dht).rpc;
+  const { handlers } = internals(node.dht).rpc;
   const counts = { GET_VALUE: 0, PUT_VALUE: 0 };
   for (const type of ['GET_VALUE', 'PUT_VALUE'] as const) {
     const honest = handlers[type]!;
@@ -34,7 +43,7 @@ function counted(node: Node): Counts {
 function evicting(nodes: readonly Node[]): void {
   for (const { libp2p, dht } of nodes) {
     libp2p.addEventListener('peer:disconnect', ({ detail }) => {
-      void inside(dht).routingTable.remove(detail);
+      void internals(dht).routingTable.remove(detail);
     });
   }
 }
@@ -48,25 +57,25 @@ const replication = (nodes: readonly Node[], keys = KEYS): Promise<readonly numb
     }),
   );
 
-async function scene(): Promise<readonly Node[]> {
-  const nodes = await cluster(9, PACE);
+async function setup(): Promise<readonly Node[]> {
+  const nodes = await cluster(9, TIMING);
   evicting(nodes);
   for (const [i, { suffix, value }] of RECORDS.entries()) {
     const { ack } = await nodes[i % 9]!.store.put('c', suffix, value, { require: 'quorum' });
     expect(ack).toBe('quorum');
   }
-  await until(async () => Math.min(...(await replication(nodes))) === 5, PATIENCE_MS);
+  await until(async () => Math.min(...(await replication(nodes))) === 5, WAIT_MS);
   return nodes;
 }
 const end = (nodes: readonly Node[]) => Promise.all(nodes.map((node) => node.stop()));
 
 /** Waits until there have been no requests for longer than the interval between ranks. */
-async function atRest(total: () => number): Promise<void> {
+async function untilIdle(total: () => number): Promise<void> {
   let [before, since] = [total(), performance.now()];
   await until(() => {
     if (total() !== before) [before, since] = [total(), performance.now()];
-    return performance.now() - since > PACE.repairRankMs + 1_000;
-  }, PATIENCE_MS);
+    return performance.now() - since > TIMING.repairRankMs + 1_000;
+  }, WAIT_MS);
 }
 const sum = (counts: readonly Counts[]) => ({
   writes: () => counts.reduce((total, { PUT_VALUE }) => total + PUT_VALUE, 0),
@@ -79,9 +88,9 @@ describe('when four of nine nodes fail at once', () => {
   let nodes: readonly Node[];
   let alive: readonly Node[];
   beforeAll(async () => {
-    nodes = await scene();
+    nodes = await setup();
     alive = nodes.slice(4);
-  }, PATIENCE_MS);
+  }, WAIT_MS);
 
   it('every survivor can read every record before any repair', async () => {
     await end(nodes.slice(0, 4));
@@ -99,8 +108,8 @@ describe('when four of nine nodes fail at once', () => {
     expect(missing).toBeGreaterThan(40);
     const { writes, all } = sum(alive.map(counted));
     for (const node of alive) await node.store.start();
-    await until(async () => Math.min(...(await replication(alive))) === 5, PATIENCE_MS);
-    await atRest(all);
+    await until(async () => Math.min(...(await replication(alive))) === 5, WAIT_MS);
+    await untilIdle(all);
     // A node stores its own missing replica without sending a request.
     expect(writes()).toBeLessThanOrEqual(missing * 1.2);
     // Three ranks check each record on four other nodes, and each missing replica is written and
@@ -113,18 +122,18 @@ describe('when four of nine nodes fail at once', () => {
 
 describe('when five of nine nodes fail at once', () => {
   it('the four survivors replicate every surviving record and then go idle', async () => {
-    const nodes = await scene();
+    const nodes = await setup();
     const alive = nodes.slice(5);
     // Some records may lose all five holders. Which ones depends on the peer ids, which differ in
     // each run.
-    const copies = await replication(alive);
-    const kept = KEYS.filter((_, i) => copies[i]! > 0);
+    const replicas = await replication(alive);
+    const kept = KEYS.filter((_, i) => replicas[i]! > 0);
     expect(kept.length).toBeGreaterThan(RECORDS.length / 4);
     for (const node of nodes) await node.store.start();
     const { all } = sum(alive.map(counted));
     await end(nodes.slice(0, 5));
-    await until(async () => Math.min(...(await replication(alive, kept))) === 4, PATIENCE_MS);
-    await atRest(all);
+    await until(async () => Math.min(...(await replication(alive, kept))) === 4, WAIT_MS);
+    await untilIdle(all);
     // The same bound as above with three other nodes, once for each moment at which a failure was
     // detected.
     expect(all()).toBeLessThan(RECORDS.length * 3 * 9);

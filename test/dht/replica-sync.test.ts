@@ -16,13 +16,13 @@ import { content, RULES } from './support.ts';
 
 const RECORDS = 600;
 /** The maximum number of records that may be checked before yielding to other work. */
-const AT_ONCE = 256;
+const MAX_BATCH = 256;
 
 /**
  * Creates a `ReplicaSync` over many records that are only in the journal, and counts how many it
  * checks.
  */
-async function scene() {
+async function setup() {
   const disk = memoryKeyValue();
   for (let i = 0; i < RECORDS; i++) {
     const { suffix, value } = content(`${i}`);
@@ -30,7 +30,7 @@ async function scene() {
   }
   const clock = testClock();
   const base = { rules: RULES, log: quietLogger, counters: new Counters(), clock };
-  const journal = new Journal({ ...base, disk, random: testRandom('upkeep') });
+  const journal = new Journal({ ...base, disk, random: testRandom('replica sync') });
   const count = { looked: 0 };
   const isStored = async (): Promise<boolean> => {
     count.looked++;
@@ -39,8 +39,8 @@ async function scene() {
   const page = async () => ({ keys: [], next: undefined });
   const datastore = { isStored, page, space: { isNearlyFull: false } };
   const deps = { ...base, journal, datastore, untilNetworkResumes: () => undefined };
-  const upkeep = new ReplicaSync(deps as unknown as ReplicaSyncDeps);
-  return { upkeep, count, clock, base };
+  const replicaSync = new ReplicaSync(deps as unknown as ReplicaSyncDeps);
+  return { replicaSync, count, clock, base };
 }
 
 const turns = async (): Promise<void> => {
@@ -48,20 +48,20 @@ const turns = async (): Promise<void> => {
 };
 
 it('republishing checks the journal in batches', async () => {
-  const { upkeep, count } = await scene();
+  const { replicaSync, count } = await setup();
   const { signal } = new AbortController();
   let most = 0;
   for (let from: string | undefined = ''; from !== undefined; ) {
     const before = count.looked;
-    from = await upkeep.republish(from, signal);
+    from = await replicaSync.republish(from, signal);
     most = Math.max(most, count.looked - before);
   }
   expect(count.looked).toBe(RECORDS);
-  expect(most).toBeLessThanOrEqual(AT_ONCE);
+  expect(most).toBeLessThanOrEqual(MAX_BATCH);
 });
 
 it('a repair checks the journal in batches, with a pause after each', async () => {
-  const { upkeep, count, clock, base } = await scene();
+  const { replicaSync, count, clock, base } = await setup();
   const [self, gone] = (await Promise.all(
     ['self', 'gone'].map(async (name) => (await testSigner(name)).peerId),
   )) as [PeerId, PeerId];
@@ -75,8 +75,8 @@ it('a repair checks the journal in batches, with a pause after each', async () =
       replicas: () => 2,
       arrivedAt: () => undefined,
       ensure: async () => 1,
-      page: (after) => upkeep.page(after),
-      journalled: () => upkeep.journalled(),
+      page: (after) => replicaSync.page(after),
+      journalled: () => replicaSync.journalled(),
     },
   );
   repairer.start();
@@ -89,7 +89,7 @@ it('a repair checks the journal in batches, with a pause after each', async () =
     expect(before).toBeLessThan(RECORDS);
     clock.advance(100);
     await turns();
-    expect(count.looked - before).toBeLessThanOrEqual(AT_ONCE);
+    expect(count.looked - before).toBeLessThanOrEqual(MAX_BATCH);
   }
   expect(before).toBeGreaterThan(0);
   await repairer.stop();

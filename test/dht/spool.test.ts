@@ -15,10 +15,10 @@ import {
   drain,
   inParts,
   MIB,
-  noise,
+  randomContent,
 } from './blocks-support.ts';
 
-const message = noise('a message', 3 * MIB + 5);
+const message = randomContent('a message', 3 * MIB + 5);
 const anybody = (): boolean => true;
 const nothing = (): void => {};
 const signal = new AbortController().signal;
@@ -111,13 +111,13 @@ describe('the spool', () => {
     // A file left by a process that was killed while opening it.
     await writeFile(join(dir, 'spool'), '');
     const both = await Promise.all(
-      ['a', 'b'].map((name) => spool.add(inParts(noise(name, 2 * MIB)), anybody, nothing)),
+      ['a', 'b'].map((name) => spool.add(inParts(randomContent(name, 2 * MIB)), anybody, nothing)),
     );
     expect(readdirSync(dir)).toEqual([]);
     expect(existsSync(join(dir, 'spool'))).toBe(false);
     const hashes = await Promise.all(both.map((one) => drain(one.read())));
     expect(hashes.map(({ hash }) => hash)).toEqual(
-      ['a', 'b'].map((name) => digest(noise(name, 2 * MIB))),
+      ['a', 'b'].map((name) => digest(randomContent(name, 2 * MIB))),
     );
     await Promise.all(both.map((one) => one.release()));
     expect(await codeOf(drain(both[0]!.read()))).toBe('DISK_FAILED');

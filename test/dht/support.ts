@@ -82,7 +82,7 @@ export const UNION: Namespace = {
 };
 
 /** Arbitrary values from one writer. A full store evicts the oldest. */
-export const AGEING: Namespace = {
+export const EVICTABLE: Namespace = {
   name: 'a',
   maxBytes: 100,
   validate: () => {},
@@ -92,13 +92,13 @@ export const AGEING: Namespace = {
 };
 
 /** An empty datastore. */
-export const NOTHING_HELD: Pick<ValidatingDatastore, 'load' | 'onStored'> = {
+export const EMPTY_DATASTORE: Pick<ValidatingDatastore, 'load' | 'onStored'> = {
   load: async () => undefined,
   onStored: () => () => {},
 };
 
 /** Records that hosts of the first release cannot read. */
-export const NEWER: Namespace = {
+export const TAGGED: Namespace = {
   name: 'w',
   maxBytes: 100,
   validate: () => {},
@@ -106,7 +106,7 @@ export const NEWER: Namespace = {
   requiredTag: () => 'keys/2',
 };
 
-export const NAMESPACES = [CONTENT, SEQUENCE, UNION, AGEING, NEWER];
+export const NAMESPACES = [CONTENT, SEQUENCE, UNION, EVICTABLE, TAGGED];
 export const RULES = createRules(NAMESPACES);
 export const content = (text: string): { suffix: string; value: Uint8Array } => {
   const value = encode({ text });
@@ -114,7 +114,7 @@ export const content = (text: string): { suffix: string; value: Uint8Array } => 
 };
 
 /** Private members of the class that implements `KadDHT`, which tests use. */
-interface Inside {
+interface KadInternals {
   readonly routingTable: { readonly size: number; remove(peer: Libp2pPeerId): Promise<void> };
   readonly network: {
     sendRequest(to: Libp2pPeerId, message: object, options: object): AsyncIterable<QueryEvent>;
@@ -133,7 +133,7 @@ export interface Message {
   readonly closer: readonly unknown[];
   readonly providers: readonly unknown[];
 }
-export const inside = (dht: KadDHT): Inside => dht as unknown as Inside;
+export const internals = (dht: KadDHT): KadInternals => dht as unknown as KadInternals;
 
 export interface BareNode {
   readonly id: PeerId;
@@ -240,7 +240,7 @@ async function start(
 }
 
 /** kad-dht's own minimum timeout is too short for a machine that runs all nodes and other tests. */
-const UNHURRIED = { minTimeout: 60_000, maxTimeout: 60_000 };
+const LONG_KAD_TIMEOUT = { minTimeout: 60_000, maxTimeout: 60_000 };
 
 /** Starts plain kad-dht with LAN settings and a selector that prefers the higher `seq`. */
 export async function bareNode(): Promise<BareNode> {
@@ -248,7 +248,7 @@ export async function bareNode(): Promise<BareNode> {
   const { validators: _v, selectors: _s, ...lan } = kadInit('bare', NAMESPACES);
   const init: KadDHTInit = {
     ...lan,
-    networkDialTimeout: UNHURRIED,
+    networkDialTimeout: LONG_KAD_TIMEOUT,
     validators: { ucxl: (_key, value) => void seqOf(value) },
     selectors: {
       ucxl: (_key, records) =>
@@ -259,7 +259,7 @@ export async function bareNode(): Promise<BareNode> {
 }
 
 /** Timeouts that even a busy machine does not reach. Tests of timeouts set their own. */
-const PATIENT: DhtOptions = { timeoutMs: 20_000, requestMs: 10_000, graceMs: 10_000 };
+const LONG_TIMEOUTS: DhtOptions = { timeoutMs: 20_000, requestMs: 10_000, graceMs: 10_000 };
 
 /** Starts a node with the record store. `members` returns the current roster. */
 export async function storeNode(
@@ -274,7 +274,7 @@ export async function storeNode(
   const counters = new Counters();
   const deps = { rules: RULES, clock: steadyClock, log: quietLogger, counters };
   const datastore = new ValidatingDatastore(disk.store.db, options.datastore ?? {}, deps);
-  const init = { ...kadInit('ours', NAMESPACES, counters), networkDialTimeout: UNHURRIED };
+  const init = { ...kadInit('ours', NAMESPACES, counters), networkDialTimeout: LONG_KAD_TIMEOUT };
   const bare = await start(init, disk, datastore);
   const journal = new Journal({
     ...deps,
@@ -282,7 +282,7 @@ export async function storeNode(
     random: systemRandom,
   });
   const store = new DhtStore(
-    { ...PATIENT, ...options },
+    { ...LONG_TIMEOUTS, ...options },
     {
       ...deps,
       self: bare.id,
@@ -307,7 +307,7 @@ export async function mesh(all: readonly BareNode[]): Promise<void> {
   for (const [i, node] of all.entries()) {
     for (const other of all.slice(0, i)) await node.libp2p.dial(other.libp2p.getMultiaddrs());
   }
-  await until(() => all.every((n) => inside(n.dht).routingTable.size >= all.length - 1));
+  await until(() => all.every((n) => internals(n.dht).routingTable.size >= all.length - 1));
 }
 
 /** Starts a cluster of `n` nodes, without starting anti-entropy. */
@@ -357,12 +357,12 @@ export async function onDisk(node: BareNode, key: Uint8Array): Promise<Uint8Arra
  * Replaces a node's handler for one message type.
  * @returns a function that restores the original.
  */
-export function answer(
+export function overrideHandler(
   node: BareNode,
   type: 'PUT_VALUE' | 'GET_VALUE' | 'FIND_NODE',
   handle: (message: Message) => Promise<Message | undefined>,
 ): () => void {
-  const { handlers } = inside(node.dht).rpc;
+  const { handlers } = internals(node.dht).rpc;
   const before = handlers[type]!;
   handlers[type] = { handle: (_peer, message) => handle(message) };
   return () => {
@@ -380,7 +380,7 @@ export async function sendPut(
   const path = { index: -1, queued: 0, running: 0, total: 0 };
   const options = { signal: AbortSignal.timeout(15_000), path };
   const message = { type: 'PUT_VALUE', key, record };
-  for await (const event of inside(from.dht).network.sendRequest(
+  for await (const event of internals(from.dht).network.sendRequest(
     to.libp2p.peerId,
     message,
     options,

@@ -15,7 +15,7 @@ import { testClock } from '../support/world.ts';
 const SELF = 'self' as PeerId;
 
 /** A fake backend on a shared disk. After `hold`, calls block until they are released. */
-class Paper implements RecordStore {
+class FakeBackend implements RecordStore {
   readonly asked: string[] = [];
   failWith: BzzzError | undefined;
   closed = false;
@@ -23,8 +23,8 @@ class Paper implements RecordStore {
   readonly #disk: Map<string, Uint8Array>;
   readonly #word: Backend;
 
-  constructor(word: Backend, disk: Map<string, Uint8Array>) {
-    this.#word = word;
+  constructor(statement: Backend, disk: Map<string, Uint8Array>) {
+    this.#word = statement;
     this.#disk = disk;
   }
 
@@ -92,27 +92,27 @@ HYBRID.arms.add('mock', 7, true);
 HYBRID.arms.add('real', 15, true);
 HYBRID.arms.add('real', 25, false);
 
-function world(backend: Backend = 'hybrid', percent = 100) {
+function setup(backend: Backend = 'hybrid', percent = 100) {
   const disk = new Map<string, Uint8Array>();
   const backends = {
-    mock: new Paper('mock', disk),
-    real: new Paper('real', disk),
-    hybrid: new Paper('hybrid', disk),
+    mock: new FakeBackend('mock', disk),
+    real: new FakeBackend('real', disk),
+    hybrid: new FakeBackend('hybrid', disk),
   };
   const choice = new Switch('dht', { backend, percent });
   const meter = new BackendMeter('dht', () => HYBRID);
   const clock = testClock();
-  const told: boolean[] = [];
+  const reported: boolean[] = [];
   const store = new SwitchedStore({
     backends,
     choice,
     meter,
     clock,
-    network: (inUse) => void told.push(inUse),
+    network: (inUse) => void reported.push(inUse),
   });
   const set = (to: Backend, share = 100) =>
     choice.apply({ kind: 'set', choice: { backend: to, percent: share } });
-  return { disk, backends, choice, meter, clock, told, store, set };
+  return { disk, backends, choice, meter, clock, told: reported, store, set };
 }
 
 const bytes = Uint8Array.of(1, 2, 3);
@@ -122,7 +122,7 @@ const settled = () => new Promise((done) => setImmediate(done));
 describe('the switched record store', () => {
   it('routes every call to the selected backend', async () => {
     for (const backend of ['mock', 'real', 'hybrid'] as const) {
-      const w = world('hybrid');
+      const w = setup('hybrid');
       w.set(backend);
       await w.store.put('i', 'a', bytes);
       expect((await w.store.get('i', 'a'))?.value).toEqual(bytes);
@@ -144,7 +144,7 @@ describe('the switched record store', () => {
   });
 
   it('finishes a call on the backend on which it started', async () => {
-    const w = world('hybrid');
+    const w = setup('hybrid');
     const release = w.backends.hybrid.hold();
     const put = w.store.put('i', 'a', bytes);
     await settled();
@@ -160,7 +160,7 @@ describe('the switched record store', () => {
   });
 
   it('fails no call and loses no write in 100 switches under load (A7)', async () => {
-    const w = world('hybrid');
+    const w = setup('hybrid');
     const words = ['mock', 'real', 'hybrid'] as const;
     const written = new Set<string>();
     let failed = 0;
@@ -193,7 +193,7 @@ describe('the switched record store', () => {
   });
 
   it('requests replication of local writes, including those that finish after the switch (A7)', async () => {
-    const w = world('mock');
+    const w = setup('mock');
     expect(w.store.usesNetwork).toBe(false);
     const release = w.backends.mock.hold();
     const late = w.store.put('i', 'late', bytes);
@@ -212,7 +212,7 @@ describe('the switched record store', () => {
   });
 
   it('waits only for writes from before the switch, and not at all after switching back', async () => {
-    const w = world('mock');
+    const w = setup('mock');
     const release = w.backends.mock.hold();
     const before = w.store.put('i', 'before', bytes);
     await settled();
@@ -241,7 +241,7 @@ describe('the switched record store', () => {
   });
 
   it('requests replication when the percentage grows, but not when it shrinks', () => {
-    const w = world('hybrid', 30);
+    const w = setup('hybrid', 30);
     w.set('hybrid', 60);
     expect(w.told).toEqual([true]);
     w.set('hybrid', 20);
@@ -249,7 +249,7 @@ describe('the switched record store', () => {
   });
 
   it('routes keys by percentage, and each key consistently', async () => {
-    const w = world('real', 30);
+    const w = setup('real', 30);
     for (let round = 0; round < 2; round++) {
       for (let n = 0; n < 1_000; n++) await w.store.put('i', `${n}`, bytes);
     }
@@ -266,7 +266,7 @@ describe('the switched record store', () => {
   });
 
   it('reports the documented metrics for the backend that served each call', async () => {
-    const w = world('hybrid');
+    const w = setup('hybrid');
     const timed = async (work: Promise<unknown>, ms: number) => {
       w.clock.advance(ms);
       return work.catch((thrown: unknown) => thrown);
@@ -312,7 +312,7 @@ describe('the switched record store', () => {
   });
 
   it('releases the backend when a consumer stops iterating over providers', async () => {
-    const w = world('real');
+    const w = setup('real');
     for await (const peer of w.store.findProviders('cid')) {
       expect(peer).toBe(SELF);
       break;
@@ -322,7 +322,7 @@ describe('the switched record store', () => {
   });
 
   it('closes all backends, and subscribes to one', async () => {
-    const w = world();
+    const w = setup();
     w.store.subscribe(() => {})();
     expect(w.backends.mock.asked).toEqual(['subscribe', 'unsubscribe']);
     await w.store.close();

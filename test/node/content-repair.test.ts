@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { Content } from '../../src/node/records/content.ts';
 import { systemRandom } from '../../src/system/system.ts';
-import { CLUSTER_ID, MIB, noise, PROTOCOL } from '../dht/blocks-support.ts';
-import { cluster, inside, type Node } from '../dht/support.ts';
+import { CLUSTER_ID, MIB, PROTOCOL, randomContent } from '../dht/blocks-support.ts';
+import { cluster, internals, type Node } from '../dht/support.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { quietLogger } from '../support/world.ts';
 
@@ -43,13 +43,13 @@ it('is brought to others when holders die, without a leader', async () => {
   for (const node of nodes) contents.set(node, await contentOf(node, nodes));
   const blocksOf = (node: Node) => contents.get(node)!.blocks;
   const writer = nodes[0]!;
-  const { root } = await blocksOf(writer).add([noise('leaderless', MIB)]);
+  const { root } = await blocksOf(writer).add([randomContent('leaderless', MIB)]);
   expect(await blocksOf(writer).ensure(root)).toMatchObject({ ack: 'quorum', pending: 0 });
   // The pass that follows a start is over: what comes from here on follows from the deaths.
   await new Promise((resolve) => setTimeout(resolve, 1_000));
   for (const { libp2p, dht, store } of nodes) {
     libp2p.addEventListener('peer:disconnect', ({ detail }) => {
-      void inside(dht).routingTable.remove(detail);
+      void internals(dht).routingTable.remove(detail);
     });
     await store.start();
   }

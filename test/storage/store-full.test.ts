@@ -13,7 +13,7 @@ import { Counters } from '../../src/dht/counters.ts';
 import { Journal } from '../../src/dht/storage/journal.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
-import { contentKey, NOTHING_HELD, RULES } from '../dht/support.ts';
+import { contentKey, EMPTY_DATASTORE, RULES } from '../dht/support.ts';
 import { mountDisk, unmountDisk, whyNoDisk } from '../support/small-disk.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { quietLogger } from '../support/world.ts';
@@ -46,7 +46,7 @@ describe.skipIf(reason !== undefined)('a store on a full disk', () => {
     const self = 'self' as PeerId;
     const members = (): readonly PeerId[] => [self, 'other' as PeerId];
     const deps = { ...shared, self, members, journal, counters, clock: steadyClock };
-    return new LocalRecords({ ...deps, datastore: NOTHING_HELD });
+    return new LocalRecords({ ...deps, datastore: EMPTY_DATASTORE });
   };
   /**
    * Writes `count` records of up to 20 KB from eight concurrent writers.

@@ -9,14 +9,14 @@ import { LIMITS } from '../../../src/base/limits.ts';
 import { encodeBlockList } from '../../../src/dht/blocks/list.ts';
 import { LargeMessages } from '../../../src/mpc/protocols/sign/large-messages.ts';
 import { SUITE_TABLE, suiteOf } from '../../../src/mpc/suites/index.ts';
-import { inParts, noise } from '../../dht/blocks-support.ts';
+import { inParts, randomContent } from '../../dht/blocks-support.ts';
 import { MemorySpools } from '../../support/memory-spool.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
 import { quietLogger } from '../../support/world.ts';
 import { keyInfo, peer } from '../protocols/sign/net.ts';
 
 it('a large message gets a separate challenge for each key, in either order', async () => {
-  const bytes = noise('two keys', 2_000_000);
+  const bytes = randomContent('two keys', 2_000_000);
   const spool = new MemorySpools().join(peer(1));
   const deps = { spool, clock: steadyClock, logger: quietLogger, suites: SUITE_TABLE };
   const large = new LargeMessages(deps);
@@ -45,7 +45,7 @@ it("one member's transfers are limited and do not delay another member's", async
   const parts = { groupKey: new Uint8Array(32), commitments: [], verifyingShares: [] };
   const key = keyInfo(2, 3, suiteOf('ed25519'), parts);
   const list = (n: number) => {
-    const chunks = Array<string>(8).fill(contentPin(noise(`piece ${n}`, 8)));
+    const chunks = Array<string>(8).fill(contentPin(randomContent(`piece ${n}`, 8)));
     return encodeBlockList({ size: 8 * LIMITS.chunkBytes, chunks });
   };
   const startedFor = async (n: number) => {

@@ -6,7 +6,7 @@ import { verify } from 'node:crypto';
 import { afterEach, describe, expect, it } from 'vitest';
 import { fromHex, sha256, toHex } from '../../../src/base/bytes.ts';
 import type { SignResponse } from '../../../src/mpc/api/responses.ts';
-import { inParts, noise } from '../../dht/blocks-support.ts';
+import { inParts, randomContent } from '../../dht/blocks-support.ts';
 import {
   type ClusterOptions,
   forever,
@@ -17,7 +17,7 @@ import {
 } from './cluster.ts';
 
 const MIB = 1_048_576;
-const message = noise('a large message', 3 * MIB + 17);
+const message = randomContent('a large message', 3 * MIB + 17);
 
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
@@ -201,7 +201,9 @@ describe('a message above 1 MiB is refused', () => {
 
   it('by each holder if it is actually short, which would bypass format detection', async () => {
     await keyOf(3, 2, [0, 1, 2]);
-    await expect(ask(0, noise('a hash', 64))).rejects.toMatchObject({ code: 'BAD_MESSAGE' });
+    await expect(ask(0, randomContent('a hash', 64))).rejects.toMatchObject({
+      code: 'BAD_MESSAGE',
+    });
     await nothingLeft();
   });
 
@@ -213,7 +215,7 @@ describe('a message above 1 MiB is refused', () => {
     await until('the message is here', () => {
       return cluster.spools.usedBytes(cluster.node(1).peerId) === message.length;
     });
-    const other = noise('another one', 2 * MIB);
+    const other = randomContent('another one', 2 * MIB);
     await expect(ask(0, other)).rejects.toMatchObject({ code: 'BUSY' });
     await expect(ask(1, other)).rejects.toMatchObject({ code: 'BUSY' });
     held.resolve();

@@ -5,7 +5,7 @@
 import { afterEach, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { maxAgeWarnings } from '../../../src/mpc/policy/max-age.ts';
-import { inParts, noise } from '../../dht/blocks-support.ts';
+import { inParts, randomContent } from '../../dht/blocks-support.ts';
 import { forever, keyEverywhere, TestCluster, until } from './cluster.ts';
 
 const DAY_MS = 86_400_000;
@@ -76,7 +76,7 @@ it('is enforced by the holders even if the requesting host does not enforce it',
   days = [40, 40, 0, 0];
   await expect(sign(3, 'two refuse')).rejects.toMatchObject(OVERDUE);
   await expect(sign(2, 'a holder asks')).rejects.toMatchObject(OVERDUE);
-  const message = inParts(noise('large', 2_000_000));
+  const message = inParts(randomContent('large', 2_000_000));
   const large = party(3).sign({ key: 'release', message, fresh: false }, forever());
   await expect(large).rejects.toMatchObject(OVERDUE);
 });

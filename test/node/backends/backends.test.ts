@@ -7,14 +7,14 @@ import { quietLogger } from '../../support/world.ts';
 
 const NONE = { fallbacks: 0, recoveries: 0 };
 
-function world() {
+function setup() {
   const events: [string, unknown][] = [];
-  const arm = { now: 'real' as 'mock' | 'real' };
+  const hybridBackend = { now: 'real' as 'mock' | 'real' };
   const one = (name: string) => ({
     choice: new Switch(name, { backend: 'hybrid', percent: 100 }),
     meter: new BackendMeter(name, () => NONE),
     get hybridBackend() {
-      return arm.now;
+      return hybridBackend.now;
     },
   });
   const backends = new Backends({
@@ -22,14 +22,14 @@ function world() {
     emit: (kind, data) => void events.push([kind, data]),
     log: quietLogger,
   });
-  return { backends, events, arm };
+  return { backends, events, arm: hybridBackend };
 }
 
 const all = (backend: 'mock' | 'real' | 'hybrid') => ({ backend, percent: 100 });
 
 describe('the backends of a node', () => {
   it('emit an event for each change, saying who made it', () => {
-    const { backends, events } = world();
+    const { backends, events } = setup();
     backends.set('dht', { backend: 'real', percent: 30 }, 'configuration');
     backends.isolate('discovery');
     backends.rollback('dht');
@@ -74,7 +74,7 @@ describe('the backends of a node', () => {
   });
 
   it('roll back the most recent change if no component is named', () => {
-    const { backends } = world();
+    const { backends } = setup();
     backends.set('dht', all('mock'));
     backends.set('discovery', all('mock'));
     backends.set('dht', all('real'));
@@ -85,8 +85,8 @@ describe('the backends of a node', () => {
   });
 
   it('report the selected and the active backend', () => {
-    const { backends, arm } = world();
-    arm.now = 'mock';
+    const { backends, arm: hybridBackend } = setup();
+    hybridBackend.now = 'mock';
     expect(backends.set('dht', { backend: 'real', percent: 40 })).toEqual({
       component: 'dht',
       backend: 'real',
@@ -105,7 +105,7 @@ describe('the backends of a node', () => {
   });
 
   it('reject an unknown component and list the known ones', () => {
-    const { backends } = world();
+    const { backends } = setup();
     for (const act of [
       () => backends.set('dhd', all('mock')),
       () => backends.isolate('dhd'),

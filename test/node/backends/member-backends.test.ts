@@ -10,7 +10,7 @@ import { writeVersion } from '../../../src/node/records/sync-backends.ts';
 import { testClock } from '../../support/world.ts';
 
 /** Creates the backends of one of three members. */
-function world(backend: Backend) {
+function setup(backend: Backend) {
   const others = new Set(['b', 'c'] as PeerId[]);
   const events: string[] = [];
   let changed = (): void => {};
@@ -47,7 +47,7 @@ describe('without a majority of the members', () => {
     ['real', 'failed', '0 of 2 other members are connected: never'],
     ['hybrid', 'degraded', '0 of 2 other members are connected: later'],
   ] as const)('%s is %s', (backend, status, reason) => {
-    const { backends, lose } = world(backend);
+    const { backends, lose } = setup(backend);
     expect(backends.health).toMatchObject({ component: 'sync', backend, status: 'healthy' });
     lose();
     expect(backends.health.status).toBe(status);
@@ -55,7 +55,7 @@ describe('without a majority of the members', () => {
   });
 
   it('hybrid falls back, recovers when a member returns, and emits each event once', () => {
-    const { backends, events, lose, meet } = world('hybrid');
+    const { backends, events, lose, meet } = setup('hybrid');
     lose();
     lose();
     expect(backends.hybridBackend).toBe('mock');
@@ -66,7 +66,7 @@ describe('without a majority of the members', () => {
   });
 
   it('no other backend falls back', () => {
-    const { events, lose, meet } = world('real');
+    const { events, lose, meet } = setup('real');
     lose();
     meet();
     expect(events).toEqual([]);
@@ -75,7 +75,7 @@ describe('without a majority of the members', () => {
 
 describe('requests', () => {
   it("are counted for the backend that served them, and callers' mistakes are not errors", async () => {
-    const { backends } = world('hybrid');
+    const { backends } = setup('hybrid');
     const fail = (code: 'NOT_FOUND' | 'NO_QUORUM') =>
       backends.serve('x', () => Promise.reject(new BzzzError(code, '')), Boolean);
     await backends.serve('x', async () => true, Boolean);
@@ -94,7 +94,7 @@ describe('requests', () => {
 
 describe('writing a version', () => {
   const write = async (backend: Backend, options: object, isCutOff = false) => {
-    const { backends, lose } = world(backend);
+    const { backends, lose } = setup(backend);
     if (isCutOff) lose();
     const seen: object[] = [];
     await writeVersion(backends, 'ucxl://x', options, async (how) => {

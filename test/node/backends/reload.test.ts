@@ -15,7 +15,7 @@ type Env = Record<string, string>;
 const read = (env: Env): Promise<EffectiveConfig> =>
   loadConfig({ env: { HOME: '/nowhere', ...env }, terminal: false });
 
-async function world(first: Env = {}) {
+async function setup(first: Env = {}) {
   const effective = await read(first);
   const { config } = effective;
   const env: { now: Env; error?: BzzzError } = { now: first };
@@ -62,18 +62,18 @@ async function world(first: Env = {}) {
     },
   });
   const chosen = () => backends.list().map(({ backend, percent }) => `${backend} ${percent}`);
-  const told: string[] = [];
+  const reported: string[] = [];
   const emit = events.emit.bind(events);
   events.emit = (kind, data) => {
-    told.push(kind);
+    reported.push(kind);
     emit(kind, data);
   };
-  return { env, hybrid, backends, liveSettings, reloading, chosen, told, other };
+  return { env, hybrid, backends, liveSettings, reloading, chosen, told: reported, other };
 }
 
 describe('reloading the configuration', () => {
   it('applies backends, rollout percentage, thresholds and intervals', async () => {
-    const w = await world();
+    const w = await setup();
     w.env.now = {
       BZZZ_DHT_BACKEND: 'dht',
       BZZZ_ROLLOUT_PERCENT: '30',
@@ -110,7 +110,7 @@ describe('reloading the configuration', () => {
   });
 
   it('applies the settings of other components, and announces the shared ones to other hosts', async () => {
-    const w = await world();
+    const w = await setup();
     w.env.now = {
       BZZZ_LOG_LEVEL: 'debug',
       BZZZ_CACHE_MAX_BYTES: '1MiB',
@@ -130,7 +130,7 @@ describe('reloading the configuration', () => {
   });
 
   it('also applies the legacy switch and the fallback setting', async () => {
-    const w = await world();
+    const w = await setup();
     for (const [env, backend] of [
       [{ BZZZ_USE_REAL_DHT: 'false' }, 'mock 100'],
       [{ BZZZ_FALLBACK_ON_ERROR: 'false' }, 'real 100'],
@@ -143,7 +143,7 @@ describe('reloading the configuration', () => {
   });
 
   it('reports settings that need a restart on every reload, and does not apply them', async () => {
-    const w = await world();
+    const w = await setup();
     w.env.now = { BZZZ_REPLICATION: '3', BZZZ_ROLLOUT_PERCENT: '5' };
     const changed = { applied: ['dht.rollout_percent'], needRestart: ['dht.replication'] };
     expect(await w.reloading.reload()).toEqual(changed);
@@ -152,7 +152,7 @@ describe('reloading the configuration', () => {
   });
 
   it("keeps an operator's backend switch unless the setting itself changed", async () => {
-    const w = await world();
+    const w = await setup();
     w.backends.isolate('dht');
     w.env.now = { BZZZ_FALLBACK_BACKOFF: '5s' };
     await w.reloading.reload();
@@ -163,7 +163,7 @@ describe('reloading the configuration', () => {
   });
 
   it('changes nothing and reports an error if the configuration is invalid', async () => {
-    const w = await world();
+    const w = await setup();
     w.env.error = new BzzzError('BAD_CONFIG', 'dht.backend = paper');
     expect(await w.reloading.reload()).toBeUndefined();
     expect(w.told).toEqual(['config.refused']);
@@ -176,7 +176,7 @@ describe('reloading the configuration', () => {
   });
 
   it('serializes reloads however fast the signals arrive', async () => {
-    const w = await world();
+    const w = await setup();
     w.env.now = { BZZZ_DHT_BACKEND: 'mock' };
     const first = w.reloading.reload();
     const second = w.reloading.reload();

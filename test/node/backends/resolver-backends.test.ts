@@ -7,7 +7,7 @@ import { testClock } from '../../support/world.ts';
 
 const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
 /** Creates the resolver backends of one of five hosts. */
-function world(backend: Backend, isHeard = true) {
+function setup(backend: Backend, isHeard = true) {
   const asked: string[] = [];
   const opened: unknown[] = [];
   const found = { error: undefined as BzzzError | undefined };
@@ -43,13 +43,13 @@ function world(backend: Backend, isHeard = true) {
 
 describe('on dht', () => {
   it('a read first queries a majority', async () => {
-    const { reads, asked, opened } = world('real');
+    const { reads, asked, opened } = setup('real');
     await reads.open(PAGE);
     expect([asked, opened]).toEqual([[PAGE], [{}]]);
   });
 
   it('a read fails without a majority, and the error says how to read anyway', async () => {
-    const { reads, opened } = world('real', false);
+    const { reads, opened } = setup('real', false);
     await expect(reads.open(PAGE)).rejects.toMatchObject({
       code: 'NO_QUORUM',
       why: expect.stringContaining('BZZZ_RESOLVER_BACKEND'),
@@ -65,7 +65,7 @@ it.each([
 ] as const)(
   'on %s a read queries no peer first, and NOT_FOUND gives the right reason',
   async (backend, how, why) => {
-    const { reads, asked, opened, found } = world(backend);
+    const { reads, asked, opened, found } = setup(backend);
     found.error = new BzzzError('NOT_FOUND', 'nothing', { why: 'nobody has it' });
     await expect(reads.open(PAGE)).rejects.toMatchObject({
       code: 'NOT_FOUND',

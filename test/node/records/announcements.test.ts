@@ -20,8 +20,8 @@ const { view } = chainWith([ben, cyd, dov, eve].map((who) => admit(who)));
 const { clusterId } = view;
 const kind = announcementKind(clusterId, 'lab');
 
-function wordOf(who: Signer, seq = 1, boot = 1): Uint8Array {
-  const word: Announcement = {
+function announcementOf(who: Signer, seq = 1, boot = 1): Uint8Array {
+  const announcement: Announcement = {
     v: 1,
     peerId: who.peerId,
     boot,
@@ -37,7 +37,7 @@ function wordOf(who: Signer, seq = 1, boot = 1): Uint8Array {
     configHash: '',
     version: '0.0.0',
   };
-  return signAnnouncement(clusterId, who, word);
+  return signAnnouncement(clusterId, who, announcement);
 }
 
 const at = (who: Signer) => parseConcrete(`${formatOf(who)}`);
@@ -50,48 +50,48 @@ const formatOf = (who: Signer): string => {
  * Creates the hosts of one cluster, each with its own announcement cache. Hosts in `old` do not
  * support the lookup.
  */
-function world(old: readonly Signer[] = []) {
+function setup(old: readonly Signer[] = []) {
   const net = new MemoryNet();
   const clock = testClock();
   const host = (who: Signer) => {
-    const book = new AnnouncementTable();
-    const hear = (sealed: Uint8Array, ageMs = 0) =>
-      book.add(
-        { announcement: verifyAnnouncement(clusterId, sealed), signed: sealed, ageMs },
+    const cache = new AnnouncementTable();
+    const receive = (signed: Uint8Array, ageMs = 0) =>
+      cache.add(
+        { announcement: verifyAnnouncement(clusterId, signed), signed, ageMs },
         clock.now(),
       );
-    hear(wordOf(who));
+    receive(announcementOf(who));
     const words = new AnnouncementLookup({
       self: who.peerId,
       clock,
       log: quietLogger,
       roster: () => view,
       direct: net.join(who.peerId).direct,
-      announcer: { entry: (peer) => book.get(peer) },
+      announcer: { entry: (peer) => cache.get(peer) },
       tags: { supports: (peer) => !old.some(({ peerId }) => peerId === peer) },
     });
     const roster = { view, self: who.peerId };
     const places = new Announcements({ kind, lookup: words, roster, clock });
     const open = (whose: Signer, backend: Backend = 'hybrid') => places.open(at(whose), backend);
-    return { hear, words, places, open, leave: () => net.leave(who.peerId) };
+    return { hear: receive, words, places, open, leave: () => net.leave(who.peerId) };
   };
   return { host, clock, net };
 }
 
 describe('the announcement record kind', () => {
   it("accepts a member's signed announcement only at that member's address", () => {
-    expect(kind.verify(at(ben), wordOf(ben))).toEqual({
+    expect(kind.verify(at(ben), announcementOf(ben))).toEqual({
       writer: ben.peerId,
       type: 'application/vnd.bzzz.announcement+cbor',
     });
-    expect(() => kind.verify(at(ben), wordOf(cyd))).toThrow(/is not the address of what/);
+    expect(() => kind.verify(at(ben), announcementOf(cyd))).toThrow(/is not the address of what/);
     const elsewhere = parseConcrete(formatOf(ben).replace('lab', 'den'));
     expect(kind.matches(elsewhere)).toBe(false);
-    expect(() => kind.verify(elsewhere, wordOf(ben))).toThrow(/is not the address of what/);
+    expect(() => kind.verify(elsewhere, announcementOf(ben))).toThrow(/is not the address of what/);
   });
 
   it('rejects an announcement that has any byte changed or is too long', () => {
-    const good = wordOf(ben);
+    const good = announcementOf(ben);
     for (let i = 0; i < good.length; i++) {
       const bad = Uint8Array.from(good, (byte, j) => (i === j ? byte ^ 1 : byte));
       expect(() => kind.verify(at(ben), bad), `byte ${i}`).toThrow();
@@ -102,9 +102,9 @@ describe('the announcement record kind', () => {
 
 describe('the latest announcement', () => {
   it('is returned with its age, and is stale if the member is silent', async () => {
-    const { host, clock } = world();
-    const { hear, open } = host(ada);
-    hear(wordOf(ben, 7), 2_000);
+    const { host, clock } = setup();
+    const { hear: receive, open } = host(ada);
+    receive(announcementOf(ben, 7), 2_000);
     clock.advance(10_000);
     expect(await open(ben)).toMatchObject({
       address: formatOf(ben),
@@ -121,14 +121,14 @@ describe('the latest announcement', () => {
   });
 
   it('is fetched from the member itself if none was received recently', async () => {
-    const { host, clock } = world();
-    const { open, hear } = host(ada);
-    hear(wordOf(ben, 7));
+    const { host, clock } = setup();
+    const { open, hear: receive } = host(ada);
+    receive(announcementOf(ben, 7));
     const itself = host(ben);
-    itself.hear(wordOf(ben, 8));
+    itself.hear(announcementOf(ben, 8));
     expect(await open(ben)).toMatchObject({ source: 'cache' });
     clock.advance(40_000);
-    itself.hear(wordOf(ben, 9));
+    itself.hear(announcementOf(ben, 9));
     expect(await open(ben)).toMatchObject({
       source: 'sync',
       stale: false,
@@ -137,11 +137,11 @@ describe('the latest announcement', () => {
   });
 
   it('is fetched from another host if the member is offline', async () => {
-    const { host, clock } = world();
+    const { host, clock } = setup();
     const { open } = host(ada);
     await expect(open(ben)).rejects.toMatchObject({ code: 'NOT_FOUND' });
-    host(cyd).hear(wordOf(ben, 3), 60_000);
-    host(dov).hear(wordOf(ben, 2), 1);
+    host(cyd).hear(announcementOf(ben, 3), 60_000);
+    host(dov).hear(announcementOf(ben, 2), 1);
     clock.advance(1);
     const found = await open(ben);
     expect(found).toMatchObject({ stale: true, source: 'sync', holders: [cyd.peerId] });
@@ -149,23 +149,23 @@ describe('the latest announcement', () => {
   });
 
   it('needs a majority on the backend dht, unless the member itself responds', async () => {
-    const { host } = world([dov, eve]);
-    const { open, hear } = host(ada);
-    hear(wordOf(ben, 5));
+    const { host } = setup([dov, eve]);
+    const { open, hear: receive } = host(ada);
+    receive(announcementOf(ben, 5));
     for (const who of [cyd, dov, eve]) host(who);
     await expect(open(ben, 'real')).rejects.toMatchObject({ code: 'NO_QUORUM' });
-    host(ben).hear(wordOf(ben, 6));
+    host(ben).hear(announcementOf(ben, 6));
     expect(await open(ben, 'real')).toMatchObject({ holders: [ben.peerId], source: 'sync' });
   });
 
   it('is not found for a non-member', async () => {
-    const { open } = world().host(ada);
+    const { open } = setup().host(ada);
     await expect(open(fay)).rejects.toThrow(/nothing found/);
   });
 
   it('of every known member is found by a pattern', () => {
-    const { hear, places } = world().host(ada);
-    hear(wordOf(ben));
+    const { hear: receive, places } = setup().host(ada);
+    receive(announcementOf(ben));
     const wanted = { agent: 'any', role: 'node', project: 'lab', task: 'registry', path: '**' };
     expect(places.find(wanted).map(({ address }) => address)).toEqual([ada, ben].map(formatOf));
     expect(places.find({ ...wanted, task: 'notes' })).toEqual([]);
