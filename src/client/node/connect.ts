@@ -66,10 +66,10 @@ function localSockets(): readonly string[] {
  */
 export function connect(options: ConnectOptions = {}): Connector {
   const { endpoints = [], tokens = [], backend, outbox } = options;
-  const ended = new AbortController();
+  const closed = new AbortController();
   // Node 20 warns of a leak when more than ten calls listen to the signal.
-  setMaxListeners(0, ended.signal);
-  const platform = { clock: hostClock, idleClock, random: hostRandom, ended };
+  setMaxListeners(0, closed.signal);
+  const platform = { clock: hostClock, idleClock, random: hostRandom, closed };
   if (backend === 'mock') {
     return new Client(options, {
       ...platform,
