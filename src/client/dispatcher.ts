@@ -314,8 +314,8 @@ export class Dispatcher {
       const stopListening = onAbort(() => timeout.abort(), stopped.signal);
       try {
         const request = { method: 'GET', path: '/livez', signal: timeout.signal } as const;
-        const { chunks: parts } = await host.send({ ...request, isRepeatable: true });
-        for await (const _ of parts);
+        const { chunks } = await host.send({ ...request, isRepeatable: true });
+        for await (const _ of chunks);
         timer();
         schedule();
       } catch {

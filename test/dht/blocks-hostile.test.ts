@@ -131,13 +131,13 @@ describe('a block provider', () => {
   });
 
   it.each([
-    ['no CBOR', () => Uint8Array.of(1, 2, 3)],
-    ['another answer', (): BlockResponse => ({ t: 'held' })],
+    ['invalid CBOR', () => Uint8Array.of(1, 2, 3)],
+    ['the wrong response type', (): BlockResponse => ({ t: 'held' })],
     ['a frame without bytes', () => encodeBlockFrame({ t: 'data', i: 0, from: 0, bytes: EMPTY })],
     ['a gap', (f: BlockResponse) => (f.t === 'data' ? { ...f, from: f.from + 1 } : f)],
-    ['another piece', (f: BlockResponse) => (f.t === 'data' ? { ...f, i: 3 } : f)],
+    ['the wrong block', (f: BlockResponse) => (f.t === 'data' ? { ...f, i: 3 } : f)],
     [
-      'more than the piece',
+      'more than the block',
       (f: BlockResponse, n: number) => (f.t === 'data' && n > 3 ? { ...f, bytes: BIG } : f),
     ],
   ] as const)('that sends %s is dropped', async (_what, change) => {
@@ -160,10 +160,10 @@ describe('a block provider', () => {
 
 describe('a request for blocks', () => {
   it.each([
-    ['rubbish', encodeFrame(Uint8Array.of(9, 9, 9))],
+    ['garbage', encodeFrame(Uint8Array.of(9, 9, 9))],
     ['a huge length', Uint8Array.of(255, 255, 255, 255)],
     [
-      'more pieces than may be asked for',
+      'too many blocks',
       encodeFrame(
         encodeBlockFrame({
           t: 'want',
@@ -171,7 +171,7 @@ describe('a request for blocks', () => {
         }),
       ),
     ],
-    ['a list that is none', encodeFrame(encodeBlockFrame({ t: 'hold', list: EMPTY }))],
+    ['an invalid block list', encodeFrame(encodeBlockFrame({ t: 'hold', list: EMPTY }))],
   ])('with %s resets its stream, and other requests are still served', async (_what, frame) => {
     const at = await setup({}, 300_000);
     const { bad: server, reader } = at;

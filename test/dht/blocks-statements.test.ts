@@ -29,7 +29,7 @@ it("limits the statements of former and fake members to one member's quota", asy
     clusterId: CLUSTER_ID,
     store,
     statements,
-    standing: (peer) => ([signer.peerId, member].includes(peer) ? 'member' : 'stranger'),
+    statusOf: (peer) => ([signer.peerId, member].includes(peer) ? 'member' : 'stranger'),
     localRemovals: new LocalRemovals({ ...common, clock: testClock() }),
     supportsRemoval: () => true,
     client: () => ({ sendStatement: async () => true }),

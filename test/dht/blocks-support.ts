@@ -88,7 +88,7 @@ export async function blockCluster(
           supports: older.has(self) ? () => false : supports,
           loadFor: (peer, cid) => blockNode.spool.load(peer, cid),
           wasStoredHere: async (root) => stored(self, root),
-          standing: (peer) => (removed.has(peer) ? 'removed' : 'member'),
+          statusOf: (peer) => (removed.has(peer) ? 'removed' : 'member'),
         },
       );
       await blocks.start();

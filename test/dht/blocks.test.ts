@@ -32,7 +32,7 @@ describe('large content', () => {
   it.each([
     ['1 MiB', MIB],
     ['20 MiB', 20 * MIB],
-    ['one byte over a piece', LIMITS.chunkBytes + 1],
+    ['one byte over a block', LIMITS.chunkBytes + 1],
   ])('of %s is stored on five members, and read by a sixth', async (name, size) => {
     const bytes = randomContent(name, size);
     const writer = seven[0]!;

@@ -38,7 +38,7 @@ describe('record keys', () => {
     ['a prototype name', '/ucxl/__proto__/x', 'key'],
     ['a probe under ucxl', '/ucxl/probe/x', 'key'],
     ['a control character', '/ucxl/c/a\u0000', 'key'],
-    ['a line feed behind it', '/ucxl/c/a\n', 'key'],
+    ['a trailing line feed', '/ucxl/c/a\n', 'key'],
     ['200 characters', `/ucxl/c/${'a'.repeat(200)}`, 'key'],
   ])('are rejected: %s', (_what, key, expected) => {
     expect(refusal(() => RULES.of(utf8Bytes(key)))).toBe(expected);

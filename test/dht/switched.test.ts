@@ -87,10 +87,10 @@ class FakeBackend implements RecordStore {
 }
 
 /** The hybrid backend's own counts. */
-const HYBRID = { arms: new RequestCounts(), fallbacks: 2, recoveries: 1 };
-HYBRID.arms.add('mock', 7, true);
-HYBRID.arms.add('real', 15, true);
-HYBRID.arms.add('real', 25, false);
+const HYBRID = { byBackend: new RequestCounts(), fallbacks: 2, recoveries: 1 };
+HYBRID.byBackend.add('mock', 7, true);
+HYBRID.byBackend.add('real', 15, true);
+HYBRID.byBackend.add('real', 25, false);
 
 function setup(backend: Backend = 'hybrid', percent = 100) {
   const disk = new Map<string, Uint8Array>();
@@ -260,8 +260,8 @@ describe('the switched record store', () => {
     expect(real.length / 2_000).toBeLessThan(0.35);
     const { mock_requests, real_requests } = w.meter.metrics();
     expect([mock_requests, real_requests]).toEqual([
-      mock.length + HYBRID.arms.count('mock').requests,
-      real.length + HYBRID.arms.count('real').requests,
+      mock.length + HYBRID.byBackend.count('mock').requests,
+      real.length + HYBRID.byBackend.count('real').requests,
     ]);
   });
 

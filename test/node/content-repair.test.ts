@@ -30,7 +30,7 @@ async function contentOf(node: Node, members: readonly Node[]): Promise<Content>
       supports: () => true,
       wasStoredHere: async () => false,
       openSpoolFile: () => Promise.reject(new Error('nothing is signed here')),
-      standing: () => 'member',
+      statusOf: () => 'member',
     },
   );
   await content.start();

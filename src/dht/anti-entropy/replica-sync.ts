@@ -141,9 +141,9 @@ export class ReplicaSync {
   }
 
   async #syncAll(keys: readonly Uint8Array[], signal: AbortSignal): Promise<void> {
-    const { counters, rules, replicator, datastore, untilNetworkResumes: networkBack } = this.#deps;
+    const { counters, rules, replicator, datastore, untilNetworkResumes } = this.#deps;
     for (const key of keys) {
-      this.#isInterrupted ||= networkBack() !== undefined;
+      this.#isInterrupted ||= untilNetworkResumes() !== undefined;
       if (signal.aborted || this.#isInterrupted) return;
       const rule = rules.of(key);
       // A member with a full store may have evicted the record, so leave the retry to the next

@@ -73,7 +73,7 @@ export interface BlocksDeps extends Env {
   readonly wasStoredHere: OwnContentsDeps['wasStoredHere'];
   /** The cluster's members, or only this node while it must not contact others. */
   readonly members: () => readonly PeerId[];
-  readonly standing: RetentionDeps['standing'];
+  readonly statusOf: RetentionDeps['statusOf'];
   readonly net: BlockNet;
   /** A namespace of the embedded database that nothing else uses. */
   readonly disk: KeyValue;

@@ -43,7 +43,7 @@ export interface FetcherDeps {
 const PARALLEL_CONTENTS = 4;
 const WAITING_CONTENTS = 64;
 /** Maximum number of members to try if the expected holders do not respond. */
-const MAX_PEERS_ASKED = 20;
+const MAX_PEERS = 20;
 /** Interval between progress messages to the member that sent the hold request. */
 const PROGRESS_MS = 1_000;
 
@@ -154,6 +154,6 @@ export class ContentFetcher {
     const order = holderOrder(root, members()).filter((peer) => peer !== self);
     yield* order.slice(0, replication);
     for await (const peer of providers.find(root, signal)) if (peer !== self) yield peer;
-    yield* order.slice(replication, MAX_PEERS_ASKED);
+    yield* order.slice(replication, MAX_PEERS);
   }
 }

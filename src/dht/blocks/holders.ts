@@ -83,7 +83,7 @@ export class Holders {
       clock: this.#deps.clock,
       signal,
       stragglers: 'finish',
-      request: (peer, until) => this.#ask(peer, search, verify, until),
+      request: (peer, until) => this.#recruit(peer, search, verify, until),
       counts: (response) => response === 'held',
       decide(soFar) {
         const count = [...soFar.values()].filter((response) => response === 'held').length;
@@ -97,7 +97,7 @@ export class Holders {
     return { held: peersWith('held'), gone: peersWith('gone') };
   }
 
-  async #ask(
+  async #recruit(
     peer: PeerId,
     { list }: HolderSearch,
     verify: HolderCheck,

@@ -25,7 +25,7 @@ import type { BlockStore, Pin } from './store.ts';
 
 export interface RetentionDeps extends Pick<StatementStoreDeps, 'clusterId'> {
   readonly self: PeerId;
-  readonly standing: (peer: PeerId) => MemberStatus;
+  readonly statusOf: (peer: PeerId) => MemberStatus;
   /** Whether a member supports the feature tag `rm/1`, that is, sends and accepts statements. */
   readonly supportsRemoval: (peer: PeerId) => boolean;
   readonly store: BlockStore;
@@ -207,11 +207,11 @@ export class Retention {
    * Content beyond that quota counts as relayed for an unknown author.
    */
   #accepts({ root, by, keep }: KeepStatement, size: number): boolean {
-    const { standing, store, statements } = this.#deps;
+    const { statusOf, store, statements } = this.#deps;
     const pin = store.pinned(root);
     if (!this.#isMember(by)) {
       const isNonMember = (peer: PeerId): boolean => !this.#isMember(peer);
-      if (keep) return standing(by) === 'removed' && store.hasShareForAll(isNonMember, size);
+      if (keep) return statusOf(by) === 'removed' && store.hasShareForAll(isNonMember, size);
       return pin !== undefined && statements.countRemovals(isNonMember) < LIMITS.removalStatements;
     }
     // Content that several members store counts against each of their quotas.
@@ -219,6 +219,6 @@ export class Retention {
   }
 
   #isMember(peer: PeerId): boolean {
-    return this.#deps.standing(peer) === 'member';
+    return this.#deps.statusOf(peer) === 'member';
   }
 }

@@ -9,7 +9,7 @@ import type { Clock } from '../../base/ports.ts';
 import { type BlockClient, partialBlock } from './client.ts';
 import { chunkSize, decodeBlockList } from './list.ts';
 
-/** The members, grouped by what they did with the unpinned content. */
+/** The members, grouped by group they did with the unpinned content. */
 export interface UnpinResult {
   /** Members that deleted it, possibly including this node. */
   readonly gone: readonly PeerId[];
@@ -54,9 +54,9 @@ export async function notifyMembers(
   const out = { gone: [], kept: [], old: [], away: [], held: [] } as {
     [K in keyof UnpinResult]: PeerId[];
   };
-  const ask = async (peer: PeerId): Promise<keyof UnpinResult | undefined> => {
+  const notify = async (peer: PeerId): Promise<keyof UnpinResult | undefined> => {
     const limit = deadline(deps.clock, NOTIFY_MS, signal);
-    const presumed = (what: keyof UnpinResult) => (holders.has(peer) ? what : undefined);
+    const presumed = (group: keyof UnpinResult) => (holders.has(peer) ? group : undefined);
     try {
       if (request.statement === undefined || !deps.supportsRemoval(peer)) {
         if (request.list === undefined) return presumed('old');
@@ -75,9 +75,9 @@ export async function notifyMembers(
     }
   };
   const responses = await Promise.all(
-    members.map(async (peer) => [peer, await ask(peer)] as const),
+    members.map(async (peer) => [peer, await notify(peer)] as const),
   );
-  for (const [peer, what] of responses) if (what !== undefined) out[what].push(peer);
+  for (const [peer, group] of responses) if (group !== undefined) out[group].push(peer);
   return out;
 }
 

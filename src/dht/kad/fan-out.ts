@@ -44,7 +44,7 @@ export function fanOut<T>(options: FanOutOptions<T>): Promise<ReadonlyMap<PeerId
   return new Promise((resolve) => {
     const limit = deadline(clock, options.timeoutMs, options.signal);
     const responses = new Map<PeerId, T>();
-    let asked = 0;
+    let next = 0;
     let running = 0;
     let counted = 0;
     let isFinished = false;
@@ -59,7 +59,7 @@ export function fanOut<T>(options: FanOutOptions<T>): Promise<ReadonlyMap<PeerId
     };
     const refill = (): void => {
       while (!isFinished && running + counted < width) {
-        const peer = peers[asked++];
+        const peer = peers[next++];
         if (peer === undefined) break;
         running++;
         void query(peer);

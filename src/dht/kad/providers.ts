@@ -134,7 +134,7 @@ export class Providers {
     };
     take(await this.#knownProviders(target));
     const limit = deadline(clock, this.#options.timeoutMs, signal);
-    const asked = fanOut<void>({
+    const search = fanOut<void>({
       peers: this.#nearest(target),
       width: this.#options.replication,
       timeoutMs: this.#options.timeoutMs,
@@ -152,7 +152,7 @@ export class Providers {
     } finally {
       limit.abort();
       limit.end();
-      await asked;
+      await search;
     }
   }
 
@@ -164,19 +164,21 @@ export class Providers {
   }
 
   #membersAmong(peers: Iterable<Libp2pPeerId>): readonly PeerId[] {
-    const inside = new Set(this.#deps.members());
-    return [...peers].map((peer) => peer.toString() as PeerId).filter((peer) => inside.has(peer));
+    const memberSet = new Set(this.#deps.members());
+    return [...peers]
+      .map((peer) => peer.toString() as PeerId)
+      .filter((peer) => memberSet.has(peer));
   }
 
   /** Returns the locally known providers, both for this node's lookups and for peers' requests. */
   async #knownProviders(cid: CID): Promise<Libp2pPeerId[]> {
     const { members, clock, self } = this.#deps;
-    const inside = new Set<string>(members());
+    const memberSet = new Set<string>(members());
     const named: Libp2pPeerId[] = [];
     for (const [peer, written] of await this.#kad.providers.loadProviders(cid)) {
       const id = peer.toString();
       if (clock.wallMs() - written.getTime() >= TTL_MS && id !== self) continue;
-      const known = inside.has(id) || id === self;
+      const known = memberSet.has(id) || id === self;
       if (known && (await this.#kad.components.peerStore.has(peer))) named.push(peer);
     }
     return named;

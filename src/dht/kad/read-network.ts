@@ -84,7 +84,7 @@ export async function readNetwork(
   const countResponses = (all: ReadonlyMap<PeerId, PeerReplica>) => {
     const responded = [...all].filter(([, replica]) => hasResponded(replica));
     const inSet = own + responded.filter(([peer]) => replicaSet.has(peer)).length;
-    return { answered: responded.length, inSet };
+    return { responded: responded.length, inSet };
   };
   const responses = await fanOut<PeerReplica>({
     peers: replicas.candidates(key),
@@ -99,7 +99,7 @@ export async function readNetwork(
     // Without `merge`, no response counts, so farther members are tried until one has a replica.
     counts: (replica) => merge && hasResponded(replica),
     decide(all): FanOutDecision {
-      const { answered: responded, inSet } = countResponses(all);
+      const { responded, inSet } = countResponses(all);
       if (!merge) {
         if ([...all.values()].some(({ kind }) => kind === 'valid')) return 'done';
         return inSet >= sizes.readQuorum ? 'enough' : 'more';
@@ -110,7 +110,7 @@ export async function readNetwork(
     onError: () => counters.add('peerError'),
   });
   const { value, holders, repair } = union(request, responses, deps.rules);
-  const { answered: responded, inSet } = countResponses(responses);
+  const { responded, inSet } = countResponses(responses);
   const result: ReadResult = {
     value,
     holders,

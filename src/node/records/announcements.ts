@@ -128,11 +128,11 @@ export class Announcements {
   find(wanted: Address): readonly FoundAnnouncement[] {
     const { lookup, roster } = this.#deps;
     return lookup.known().flatMap((found) => {
-      const { announcement, signed: sealed } = found.entry;
+      const { announcement, signed } = found.entry;
       const address = registryAddress(roster.view.clusterName, announcement.peerId);
       if (!matchesPattern(wanted, address)) return [];
       // The announcement was verified when it was received.
-      const pin = contentPin(sealed);
+      const pin = contentPin(signed);
       const writer = announcement.peerId;
       return [{ address: series(address), pin, writer, time: this.#time(found) }];
     });

@@ -85,7 +85,7 @@ export interface RecordsDeps extends Env {
    * Looks up a signing result that is not published yet, so that peers can already read it.
    * @param seriesId the `seriesId` of its address.
    */
-  readonly unpublished: (place: string) => Unpublished | undefined;
+  readonly unpublished: (seriesId: string) => Unpublished | undefined;
 }
 
 interface Unpublished {
@@ -141,12 +141,12 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
   const unpublished = ({ namespace, suffix }: Rule): Uint8Array | undefined => {
     const found = deps.unpublished(suffix);
     if (found === undefined) return undefined;
-    const { location: place, value } = prepareRecord(
+    const { location, value } = prepareRecord(
       recordRules,
       parseConcrete(found.address),
       found.record,
     );
-    return place.namespace === namespace.name ? value : undefined;
+    return location.namespace === namespace.name ? value : undefined;
   };
   const elsewhere = async ({ namespace, suffix }: Rule): Promise<Uint8Array | undefined> =>
     namespace.name === NAMESPACES.content ? deps.versions.contents.get(suffix) : undefined;
@@ -204,7 +204,7 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
           },
           protocol: protocolNames(roster.view.tag).blocks,
           members: () => backends.members(),
-          standing: (peer) => roster.view.statusOf(peer),
+          statusOf: (peer) => roster.view.statusOf(peer),
         },
       );
       backends.choice.onChange(() => content.membersChanged());
@@ -269,8 +269,8 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
       });
       const keep: Records['keep'] = async (address, record) => {
         const target = parseConcrete(address);
-        const place = recordLocation(recordRules, requireKind(recordRules, target), target);
-        const key = rules.key(place.namespace, place.suffix);
+        const location = recordLocation(recordRules, requireKind(recordRules, target), target);
+        const key = rules.key(location.namespace, location.suffix);
         const stored = await datastore.stored(key);
         if (stored !== undefined)
           return decodeCandidates(stored).candidates.map(({ body }) => body);

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { prometheusText } from '../../../src/status/metrics.ts';
 import { SAMPLE } from '../../support/metrics/sample.ts';
 
-const INPUT = { ...SAMPLE, figures: [] };
+const INPUT = { ...SAMPLE, simple: [] };
 
 describe('the Prometheus text', () => {
   it('contains every documented metric', async () => {
@@ -59,13 +59,13 @@ describe('the Prometheus text', () => {
   });
 
   it('renders metrics with and without labels, and omits unknown values', () => {
-    const figure = { type: 'gauge', name: 'bzzz_x', help: 'X' } as const;
+    const metric = { type: 'gauge', name: 'bzzz_x', help: 'X' } as const;
     const text = prometheusText({
       ...INPUT,
       simple: [
-        { ...figure, samples: 3 },
-        { ...figure, name: 'bzzz_y', label: 'peer', samples: new Map([['a"b', 0.5]]) },
-        { ...figure, name: 'bzzz_z', samples: undefined },
+        { ...metric, samples: 3 },
+        { ...metric, name: 'bzzz_y', label: 'peer', samples: new Map([['a"b', 0.5]]) },
+        { ...metric, name: 'bzzz_z', samples: undefined },
       ],
     });
     expect(text).toContain('# TYPE bzzz_x gauge\nbzzz_x 3\n');
