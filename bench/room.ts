@@ -51,8 +51,8 @@ async function open(store: Store) {
     hasCapacity: () => guard.space.hasCapacity,
   });
   guard.beforeEviction((dropped) => journal.drop(dropped));
-  const outbox = await Outbox.open({ kv: root.sub('results'), logger: quietLogger });
-  const answers = new SignatureStore({ kv: root.sub('answers'), logger: quietLogger });
+  const outbox = await Outbox.open({ kv: root.sub('results'), log: quietLogger });
+  const answers = new SignatureStore({ kv: root.sub('answers'), log: quietLogger });
   await guard.usedBytes();
   return { guard, rules, counters, journal, outbox, answers };
 }

@@ -114,7 +114,7 @@ export async function assemble<N extends Assembled>(
   });
   const emit: EventLog['emit'] = (kind, data) => events.emit(kind, data);
   const liveSettings: LiveSettings = { current: config };
-  const outbox = await Outbox.open({ kv: store.root.sub('results'), logger: logOf('mpc') });
+  const outbox = await Outbox.open({ kv: store.root.sub('results'), log: logOf('mpc') });
   const plan = planRecords(recordsOptions(config), {
     store,
     roster,
@@ -184,14 +184,14 @@ export async function assemble<N extends Assembled>(
     self,
     clusterId,
     roster: () => roster.view,
-    logger: logOf('keys'),
+    log: logOf('keys'),
   });
   const sessions = await SessionStore.open({
     kv: store.root.sub('sessions'),
     clusterId,
     signer,
     clock,
-    logger: logOf('sessions'),
+    log: logOf('sessions'),
   });
   const tokens = await TokenBook.open({
     kv: store.root.sub('tokens'),
@@ -239,7 +239,7 @@ export async function assemble<N extends Assembled>(
       answers: store.root.sub('answers'),
       spool: records.content.spool,
       roster: () => roster.view,
-      logger: logOf('mpc'),
+      log: logOf('mpc'),
       pool: createPool(
         announcementView(() => node, network),
         () => roster.view,
@@ -309,7 +309,7 @@ function policyProgramOf(
 ): Pick<PartyDeps, 'policyProgram'> {
   if (path === undefined) return {};
   return {
-    policyProgram: policyGate(policyProgram(path, { clock, log: logger }), { clock, logger }),
+    policyProgram: policyGate(policyProgram(path, { clock, log: logger }), { clock, log: logger }),
   };
 }
 

@@ -16,7 +16,7 @@ import type { KeyStates } from './key-states.ts';
 /** Maximum number of pages in one pull. Enough for a full keyring of maximum-size certificates. */
 const MAX_PAGES = (4 * LIMITS.keys * LIMITS.recordBytes) / CERTS_RESPONSE_BYTES;
 
-type ExchangeDeps = Pick<PartyDeps, 'direct' | 'keyring' | 'tags' | 'logger' | 'emit'>;
+type ExchangeDeps = Pick<PartyDeps, 'direct' | 'keyring' | 'tags' | 'log' | 'emit'>;
 
 export interface ExchangeHooks {
   readonly states: Pick<KeyStates, 'received'>;
@@ -67,19 +67,19 @@ export class CertificateExchange {
   pull(peer: PeerId): Promise<void> {
     const running = this.#running.get(peer);
     if (running !== undefined) return running;
-    const { logger } = this.#deps;
+    const { log } = this.#deps;
     this.#pulledWith.set(peer, this.#versionOf(peer));
     const pull: Pull = { peer, seen: new Set() };
     const work = this.#pull(pull)
       .catch((error: unknown) => {
         const { code, message } = toBzzzError(error);
-        logger.debug({ peer, code }, `no certificates: ${message}`);
+        log.debug({ peer, code }, `no certificates: ${message}`);
       })
       .finally(() => {
         this.#running.delete(peer);
         this.announced(peer);
         if (pull.refused !== undefined)
-          logger.info({ peer, ...pull.refused }, 'refused keys that a member sent');
+          log.info({ peer, ...pull.refused }, 'refused keys that a member sent');
       });
     this.#running.set(peer, work);
     return work;
@@ -164,13 +164,13 @@ export class CertificateExchange {
 
   /** @throws BAD_MESSAGE, which aborts the pull. No honest host sends a malformed certificate. */
   async #learn(certificate: Uint8Array, pull: Pull): Promise<void> {
-    const { keyring, logger, emit } = this.#deps;
+    const { keyring, log, emit } = this.#deps;
     const { peer: from, seen } = pull;
     try {
       const { entry, added } = await keyring.add(certificate, { from });
       const { keyId, name, epoch } = entry.key;
       if (added) {
-        logger.info({ keyId, name, epoch, peer: from }, 'learned a key');
+        log.info({ keyId, name, epoch, peer: from }, 'learned a key');
         emit('key.learned', { keyId, name, epoch, from });
       }
       seen.add(keyId);
@@ -179,7 +179,7 @@ export class CertificateExchange {
     } catch (thrown) {
       const { code, message, details } = toBzzzError(thrown);
       if (code === 'BAD_MESSAGE') {
-        logger.warn(
+        log.warn(
           { peer: from, code, hint: FAULTY_MEMBER_HINT },
           `a member sent an invalid certificate: ${message}`,
         );

@@ -18,7 +18,7 @@ export interface Report {
   readonly history: KeyHistory | undefined;
 }
 
-type ConflictDeps = Pick<PartyDeps, 'roster' | 'logger' | 'emit'>;
+type ConflictDeps = Pick<PartyDeps, 'roster' | 'log' | 'emit'>;
 
 export class Conflicts {
   readonly #deps: ConflictDeps;
@@ -61,8 +61,8 @@ export class Conflicts {
     );
     if (this.#announced.get(keyId) === entry.configHash) return;
     this.#announced.set(keyId, entry.configHash);
-    const { logger, emit } = this.#deps;
-    logger.warn(
+    const { log, emit } = this.#deps;
+    log.warn(
       { keyId, name, peer, hint: `\`bzzz key show ${name}\` compares the configurations` },
       'a holder has another configuration of a key; this host keeps its own',
     );

@@ -29,7 +29,7 @@ export async function compareWithAll(
     peers.map((peer) =>
       states.compare(keyId, peer, { wantsConsents: true }).catch((thrown: unknown) => {
         const { code, message } = toBzzzError(thrown);
-        deps.logger.info({ peer, keyId, code }, `could not compare the state of a key: ${message}`);
+        deps.log.info({ peer, keyId, code }, `could not compare the state of a key: ${message}`);
         return undefined;
       }),
     ),
@@ -67,7 +67,7 @@ export async function trustKey(
   await services.shares.update(await deps.keyring.trust(newest));
   // Compare again, which also clears the conflict on the other hosts.
   await compareWithAll(keyId, services);
-  deps.logger.warn(
+  deps.log.warn(
     {
       keyId,
       name,

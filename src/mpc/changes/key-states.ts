@@ -30,7 +30,7 @@ const REQUEST_MS = 15_000;
 
 type KeyStateDeps = Pick<
   PartyDeps,
-  'direct' | 'keyring' | 'tags' | 'roster' | 'clock' | 'signer' | 'logger' | 'emit'
+  'direct' | 'keyring' | 'tags' | 'roster' | 'clock' | 'signer' | 'log' | 'emit'
 >;
 
 /** The outcome of a comparison with one peer. */
@@ -256,7 +256,7 @@ export class KeyStates {
    * honest.
    */
   async #confirm({ key, configHash: own }: KeyEntry, report: Report): Promise<void> {
-    const { keyring, logger } = this.#deps;
+    const { keyring, log } = this.#deps;
     const { keyId, name } = key;
     const hashes = this.#confirmations.get(keyId) ?? new Map<PeerId, string>();
     this.#confirmations.set(keyId, hashes.set(report.peer, report.configHash));
@@ -266,7 +266,7 @@ export class KeyStates {
       return;
     this.#confirmations.delete(keyId);
     await keyring.confirm(keyId);
-    logger.info({ keyId, name }, 'the other holders confirmed a restored key');
+    log.info({ keyId, name }, 'the other holders confirmed a restored key');
   }
 
   #changed(entry: KeyEntry): void {
@@ -293,7 +293,7 @@ export class KeyStates {
    * connects.
    */
   async #compareDue(peer: PeerId): Promise<void> {
-    const { direct, logger } = this.#deps;
+    const { direct, log } = this.#deps;
     if (this.#busy.has(peer)) return;
     this.#busy.add(peer);
     for (let keyIds = this.#due.get(peer); keyIds !== undefined; keyIds = this.#due.get(peer)) {
@@ -302,7 +302,7 @@ export class KeyStates {
         if (this.#unsubscribe === undefined || !direct.connected().includes(peer)) break;
         await this.compare(keyId, peer).catch((thrown: unknown) => {
           const { code, message } = toBzzzError(thrown);
-          logger.debug({ peer, keyId, code }, `could not compare the state of a key: ${message}`);
+          log.debug({ peer, keyId, code }, `could not compare the state of a key: ${message}`);
         });
       }
     }

@@ -79,7 +79,7 @@ export interface KeyChangeManagerDeps {
   readonly roster: () => RosterView;
   readonly clock: Clock;
   readonly signer: Signer;
-  readonly logger: Logger;
+  readonly log: Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   /** Pulls the key certificates that this host lacks from a peer. */
   readonly learnKeys: (from: PeerId) => Promise<void>;
@@ -349,7 +349,7 @@ export class KeyChangeManager {
   }
 
   async #receive(from: PeerId, all: readonly ChangeMessage[]): Promise<void> {
-    const { keyring, learnKeys, logger } = this.#deps;
+    const { keyring, learnKeys, log } = this.#deps;
     const changes = all.map((received) => [decodeChange(received.body), received] as const);
     // A change that skips a number means that the sender has a newer certificate, so pull it first.
     const isNew = ([{ keyId, number }]: (typeof changes)[number]): boolean =>
@@ -361,7 +361,7 @@ export class KeyChangeManager {
       } catch (thrown) {
         // One rejected change must not block the others.
         const { code, message } = toBzzzError(thrown);
-        logger.info({ from, change: change.id, code }, `a change of a key is not kept: ${message}`);
+        log.info({ from, change: change.id, code }, `a change of a key is not kept: ${message}`);
       }
     }
   }
@@ -415,7 +415,7 @@ export class KeyChangeManager {
   }
 
   #send(peer: PeerId, pending: readonly PendingChange[]): void {
-    const { direct, tags, logger } = this.#deps;
+    const { direct, tags, log } = this.#deps;
     if (!tags.supports(peer, 'keys/2')) return;
     const changes = this.#messagesFor(pending);
     for (let at = 0; at < changes.length; at += CHANGES_PER_MESSAGE) {
@@ -425,7 +425,7 @@ export class KeyChangeManager {
         .then((response) => this.#receive(peer, decodeChanges(response)))
         .catch((thrown: unknown) => {
           const { code, message } = toBzzzError(thrown);
-          logger.debug({ peer, code }, `a change of a key was not told: ${message}`);
+          log.debug({ peer, code }, `a change of a key was not told: ${message}`);
         });
     }
   }
@@ -520,7 +520,7 @@ export class KeyChangeManager {
 
   #failed(id: ChangeId, lastError: ErrorShape): void {
     this.#rotation.failed(id, lastError, this.#deps.clock.now());
-    this.#deps.logger.info(
+    this.#deps.log.info(
       { change: id, code: lastError.code },
       `no new shares: ${lastError.message}`,
     );
@@ -541,7 +541,7 @@ export class KeyChangeManager {
   #background(what: string, work: Promise<unknown>): void {
     work.catch((thrown: unknown) => {
       const { code, message } = toBzzzError(thrown);
-      this.#deps.logger.warn({ what, code, hint: REPORT_IT }, `could not ${what}: ${message}`);
+      this.#deps.log.warn({ what, code, hint: REPORT_IT }, `could not ${what}: ${message}`);
     });
   }
 }

@@ -221,7 +221,7 @@ function consentsOf(
       .filter(({ by, untilMs }) => by === peer && untilMs > deps.clock.wallMs());
   } catch (thrown) {
     const { code, message } = toBzzzError(thrown);
-    deps.logger.info({ peer, code }, `ignored the consents of a member: ${message}`);
+    deps.log.info({ peer, code }, `ignored the consents of a member: ${message}`);
     return [];
   }
 }
@@ -250,5 +250,5 @@ async function distribute(
   );
   const missed = reports.filter((_, i) => offers[i]?.status === 'rejected').map(({ peer }) => peer);
   if (missed.length > 0)
-    deps.logger.info({ keyId, missed }, 'some members did not get the resolution of a fork');
+    deps.log.info({ keyId, missed }, 'some members did not get the resolution of a fork');
 }

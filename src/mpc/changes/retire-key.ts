@@ -25,7 +25,7 @@ export async function stopKey(
   const { keyId, name } = entry.key;
   await shares.stop(entry, reason);
   for (const kind of kinds) kind.onKeyStopped?.(keyId);
-  deps.logger.warn({ keyId, name }, 'a key was stopped on this host');
+  deps.log.warn({ keyId, name }, 'a key was stopped on this host');
   deps.emit('key.stopped', { keyId, name });
 }
 
@@ -60,7 +60,7 @@ export async function startKey(
   for (const { sessionId } of retirements) {
     await changes.deny(sessionId as ChangeId, 'the key was started again');
   }
-  deps.logger.info({ keyId, name }, 'a key is in use on this host again');
+  deps.log.info({ keyId, name }, 'a key is in use on this host again');
   deps.emit('key.started', { keyId, name });
 }
 

@@ -25,7 +25,7 @@ const MAX_STATEMENTS = 4_096;
 
 type RetirementDeps = Pick<
   PartyDeps,
-  'direct' | 'tags' | 'roster' | 'keyring' | 'signer' | 'clock' | 'logger' | 'emit'
+  'direct' | 'tags' | 'roster' | 'keyring' | 'signer' | 'clock' | 'log' | 'emit'
 >;
 
 /** Sends and receives retirement statements. */
@@ -81,13 +81,13 @@ export class Retirements {
     if (retirement === undefined || this.#reported.has(keyId)) return;
     this.#reported.add(keyId);
     const { by } = retirement;
-    this.#deps.logger.warn({ keyId, name, by }, 'a key was retired');
+    this.#deps.log.warn({ keyId, name, by }, 'a key was retired');
     this.#deps.emit('key.retired', { keyId, name, by });
   }
 
   /** Sends a retirement statement to hosts of the first release, if this host may sign one. */
   async sendToOldHosts(entry: KeyEntry): Promise<void> {
-    const { keyring, clock, signer, direct, tags, logger } = this.#deps;
+    const { keyring, clock, signer, direct, tags, log } = this.#deps;
     if (entry.retirement === undefined || !mayRetire(entry, signer.peerId)) return;
     const envelope = signRetirement(entry, clock.wallMs(), this.#clusterId, signer);
     await keyring.addRetirementStatement(entry.key.keyId, envelope);
@@ -95,7 +95,7 @@ export class Retirements {
       if (tags.supports(peer, 'keys/2')) continue;
       direct.send(peer, TOPICS.retire, envelope).catch((error: unknown) => {
         const { code } = toBzzzError(error);
-        logger.debug({ peer, code }, 'a retirement was not heard; it is learned on connect');
+        log.debug({ peer, code }, 'a retirement was not heard; it is learned on connect');
       });
     }
   }

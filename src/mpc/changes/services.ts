@@ -107,7 +107,7 @@ export class KeyServices implements Services {
   readonly background = (what: string, work: Promise<unknown>): void => {
     work.catch((thrown: unknown) => {
       const { code, message } = toBzzzError(thrown);
-      this.deps.logger.warn({ what, code, hint: REPORT_IT }, `could not ${what}: ${message}`);
+      this.deps.log.warn({ what, code, hint: REPORT_IT }, `could not ${what}: ${message}`);
     });
   };
 }

@@ -42,7 +42,7 @@ export interface ChangeStoreDeps {
   readonly kv: KeyValue;
   readonly clusterId: ClusterId;
   readonly keyring: Keyring;
-  readonly logger: Logger;
+  readonly log: Logger;
   readonly clock: Clock;
 }
 
@@ -139,7 +139,7 @@ export class ChangeStore {
   }
 
   #load(row: string, bytes: Uint8Array): void {
-    const { keyring, logger } = this.#deps;
+    const { keyring, log } = this.#deps;
     try {
       const stored = decode('change', rowSchema, bytes, MAX_CHANGE_BYTES + 64 * MAX_VOTE_BYTES);
       const change: DecodedChange = decodeChange(stored.body);
@@ -155,7 +155,7 @@ export class ChangeStore {
       this.#pending.set(change.id, withVotes(empty, this.openVotes(stored, empty)));
     } catch (error) {
       // Not fatal: the other hosts have the change too, and will send it again.
-      logger.warn(
+      log.warn(
         { row, error: errorText(error), hint: CHECK_DISK },
         'a question about a key was damaged on the disk, and is left out',
       );

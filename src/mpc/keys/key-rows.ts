@@ -67,7 +67,7 @@ type Writes = Parameters<KeyValue['batch']>[0];
 export interface RowDeps extends HistoryDeps {
   readonly kv: KeyValue;
   readonly self: PeerId;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 /**
@@ -133,11 +133,11 @@ export interface StoredKeys {
 
 /** Loads all keys and migrates rows from earlier releases. Logs and skips corrupt rows. */
 export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
-  const { kv, self, logger } = deps;
+  const { kv, self, log } = deps;
   const stored = new Map<string, KeyEntry>();
   const damaged = new Set<string>();
   for await (const [row, bytes] of kv.entries(STATE)) {
-    const entry = skipIfCorrupt(row, logger, () => readState(bytes, deps));
+    const entry = skipIfCorrupt(row, log, () => readState(bytes, deps));
     if (entry === undefined) damaged.add(row.slice(STATE.length));
     else stored.set(entry.key.keyId, entry);
   }
@@ -147,7 +147,7 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   for (const prefix of [CERTIFICATE.version3, CERTIFICATE.first]) {
     for await (const [row, bytes] of kv.entries(prefix)) {
       const known = entries.get(row.slice(prefix.length));
-      const entry = skipIfCorrupt(row, logger, () => readCertificate(bytes, known, deps));
+      const entry = skipIfCorrupt(row, log, () => readCertificate(bytes, known, deps));
       if (entry !== undefined) entries.set(entry.key.keyId, entry);
     }
   }
@@ -162,10 +162,7 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   if (writes.length > 0) {
     await kv.batch(writes, { sync: true }).catch((error: unknown) => {
       // A full disk must not stop the daemon. The next startup derives the same entries again.
-      logger.error(
-        { error: errorText(error), hint: CHECK_DISK },
-        'could not store the state of keys',
-      );
+      log.error({ error: errorText(error), hint: CHECK_DISK }, 'could not store the state of keys');
     });
   }
   const forgotten = new Set<string>();
@@ -173,12 +170,12 @@ export async function loadKeys(deps: RowDeps): Promise<StoredKeys> {
   return { entries: all, forgotten, damaged };
 }
 
-function skipIfCorrupt(row: string, logger: Logger, read: () => KeyEntry): KeyEntry | undefined {
+function skipIfCorrupt(row: string, log: Logger, read: () => KeyEntry): KeyEntry | undefined {
   try {
     return read();
   } catch (error) {
     // Not fatal: any member can send the certificate again, and the other keys still work.
-    logger.error(
+    log.error(
       { row, error: errorText(error), hint: CHECK_DISK },
       'what this host knows of a key was damaged on the disk; it asks the other members',
     );

@@ -68,7 +68,7 @@ export interface KeyringDeps {
   readonly clusterId: ClusterId;
   readonly roster: () => Membership;
   readonly wallMs: () => number;
-  readonly logger: Logger;
+  readonly log: Logger;
   /** Overrides for tests and simulators. */
   readonly certificates?: CertificateDeps;
 }

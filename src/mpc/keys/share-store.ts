@@ -51,7 +51,7 @@ export interface ShareStoreDeps {
   readonly clock: Clock;
   /** How long a delegate's share is kept. @default 15 minutes */
   readonly delegateMs: number | undefined;
-  readonly logger: Logger;
+  readonly log: Logger;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
 }
 
@@ -391,9 +391,9 @@ export class ShareStore {
     const before = this.#statuses.get(keyId);
     this.#statuses.set(keyId, status);
     if (before === status || (status !== 'stale' && status !== 'lost')) return;
-    const { logger, emit, self } = this.#deps;
+    const { log, emit, self } = this.#deps;
     const condition = status === 'lost' ? 'is gone' : `is older than its epoch ${epoch}`;
-    logger.error(
+    log.error(
       { keyId, name, epoch, hint: `\`bzzz key repair ${name} ${self}\` rebuilds it` },
       `the share of key ${name} ${condition}`,
     );

@@ -93,9 +93,9 @@ const BUSY = { ok: false, reason: 'too many requests wait for the policy program
 /** Wraps a program with a bounded queue, logs its decisions, and turns failures into denials. */
 export function policyGate(
   hook: PolicyHook,
-  deps: { readonly clock: Clock; readonly logger: Logger },
+  deps: { readonly clock: Clock; readonly log: Logger },
 ): PolicyHook {
-  const { clock, logger } = deps;
+  const { clock, log } = deps;
   const semaphore = new Semaphore(MAX_RUNNING, MAX_WAITING);
   const decide = async (input: PolicyInput): Promise<PolicyDecision> => {
     const timeout = new AbortController();
@@ -118,7 +118,7 @@ export function policyGate(
     const { name } = input.key;
     const elapsedMs = Math.round(clock.now() - startedAt);
     const outcome = decision.ok ? { ok: true } : { ok: false, reason: decision.reason };
-    logger.info(
+    log.info(
       { sessionId, key: name, requester, messageHash, elapsedMs, ...outcome },
       'policy program',
     );

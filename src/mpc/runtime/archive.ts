@@ -39,7 +39,7 @@ const END_EVENTS: ReadonlySet<EventKind> = new Set<EventKind>([
 ]);
 
 export interface SessionArchiveDeps
-  extends Pick<PartyDeps, 'records' | 'sessions' | 'roster' | 'clock' | 'logger' | 'signer'> {
+  extends Pick<PartyDeps, 'records' | 'sessions' | 'roster' | 'clock' | 'log' | 'signer'> {
   readonly clusterId: ClusterId;
   readonly participants: (proposal: Proposal) => Participants | undefined;
 }
@@ -158,7 +158,7 @@ export class SessionArchive {
     sid: SessionId,
     authors: readonly PeerId[],
   ): Promise<readonly (readonly OpenedEvent[])[]> {
-    const { records, roster, clusterId, clock, logger } = this.#deps;
+    const { records, roster, clusterId, clock, log } = this.#deps;
     const { clusterName } = roster();
     const chains: (readonly OpenedEvent[])[] = [];
     const reads = authors.map(async (author) => {
@@ -167,7 +167,7 @@ export class SessionArchive {
         const [bytes] = await records.candidates(address, 'anywhere');
         if (bytes !== undefined) chains.push(openEvents(bytes, clusterId).events);
       } catch (thrown) {
-        logger.debug({ sessionId: sid, author, error: errorText(thrown) }, 'a report was not read');
+        log.debug({ sessionId: sid, author, error: errorText(thrown) }, 'a report was not read');
       }
     });
     const timeout = new AbortController();
@@ -191,7 +191,7 @@ export class SessionArchive {
   }
 
   async #publish(sid: SessionId, role: 'author' | 'witness'): Promise<void> {
-    const { sessions, records, signer, logger } = this.#deps;
+    const { sessions, records, signer, log } = this.#deps;
     const known = sessions.get(sid);
     const events = sessions.ownEvents(sid);
     if (known === undefined || events.length === 0) return;
@@ -205,7 +205,7 @@ export class SessionArchive {
       if (role === 'author') await records.complete(proposal, signed.envelope);
       else await records.publish(proposal, signed.envelope, role);
     } catch (thrown) {
-      logger.warn(
+      log.warn(
         { sessionId: sid, error: errorText(thrown) },
         'what this host saw of a key’s session was not published; other hosts may have it',
       );

@@ -32,7 +32,7 @@ interface Item {
 }
 
 export interface SessionGossipDeps
-  extends Pick<PartyDeps, 'gossip' | 'roster' | 'sessions' | 'clock' | 'logger'> {
+  extends Pick<PartyDeps, 'gossip' | 'roster' | 'sessions' | 'clock' | 'log'> {
   readonly clusterId: ClusterId;
   readonly participants: (proposal: Proposal) => Participants | undefined;
   /** Called with each new event from another host. */
@@ -59,13 +59,13 @@ export class SessionGossip {
   }
 
   start(): void {
-    const { gossip, logger, roster } = this.#deps;
+    const { gossip, log, roster } = this.#deps;
     gossip.subscribe(
       TOPICS.session,
       (from, body) => roster().statusOf(from) === 'member' && body.length <= LIMITS.gossipBytes,
       (from, body) => {
         this.#receive(from, body).catch((error: unknown) => {
-          logger.debug({ from, error: errorText(error) }, 'session news were refused');
+          log.debug({ from, error: errorText(error) }, 'session news were refused');
         });
       },
     );
@@ -110,15 +110,15 @@ export class SessionGossip {
         batch.filter((item) => item.kind === kind).map(({ bytes }) => bytes);
       const body = wire.gossip({ proposals: of('proposal'), events: of('event') });
       this.#deps.gossip.publish(TOPICS.session, body).catch((error: unknown) => {
-        this.#deps.logger.debug({ error: errorText(error) }, 'session news were not sent');
+        this.#deps.log.debug({ error: errorText(error) }, 'session news were not sent');
       });
     }
   }
 
   async #receive(from: PeerId, body: Uint8Array): Promise<void> {
-    const news = wire.readGossip(body);
-    for (const bytes of news.proposals) await this.#guard(from, () => this.#onProposal(bytes));
-    for (const bytes of news.events) await this.#guard(from, () => this.#onEvent(bytes));
+    const batch = wire.readGossip(body);
+    for (const bytes of batch.proposals) await this.#guard(from, () => this.#onProposal(bytes));
+    for (const bytes of batch.events) await this.#guard(from, () => this.#onEvent(bytes));
   }
 
   /** Logs and swallows BAD_MESSAGE, so that one invalid item does not discard its batch. */
@@ -127,7 +127,7 @@ export class SessionGossip {
       await work();
     } catch (error) {
       if (!isBadMessage(error)) throw error;
-      this.#deps.logger.debug({ from, reason: error.message }, 'session news were refused');
+      this.#deps.log.debug({ from, reason: error.message }, 'session news were refused');
     }
   }
 

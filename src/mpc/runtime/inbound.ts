@@ -108,7 +108,7 @@ export class Inbound {
       if (thrown instanceof ForgedProposal) throw thrown;
       const error = toBzzzError(thrown);
       const { code, message } = error;
-      this.#context.deps.logger.info({ from, code }, `refused a proposal: ${message}`);
+      this.#context.deps.log.info({ from, code }, `refused a proposal: ${message}`);
       return wire.proposeResponse(error.toShape());
     }
   }
@@ -134,7 +134,7 @@ export class Inbound {
       if (signed.sid === sid) await this.#accept(from, signed, body);
     } catch (thrown) {
       const { code, message } = toBzzzError(thrown);
-      this.#context.deps.logger.debug({ sessionId: sid, from, code }, `not joined: ${message}`);
+      this.#context.deps.log.debug({ sessionId: sid, from, code }, `not joined: ${message}`);
     } finally {
       if (!this.#registry.has(sid)) this.#early.forget(sid, from);
     }
@@ -223,7 +223,7 @@ export class Inbound {
     } catch (thrown) {
       const error = toBzzzError(thrown);
       if (from === signed.proposal.proposer || followsFromProposal(error)) {
-        const meta = openMeta(body.meta, signed, this.#context.deps.logger);
+        const meta = openMeta(body.meta, signed, this.#context.deps.log);
         await this.#recordRefusal(signed, error.toShape(), meta);
       } else if (isBadMessage(error)) {
         throw new ForgedProposal(error.code, error.message, { cause: error });

@@ -31,11 +31,11 @@ type ProposalHeader = Pick<
 export function timeoutOf(
   requestedMs: number | undefined,
   { sessionTimeoutMs }: PartyOptions,
-  mostMs: number = LIMITS.sessionTtlMs,
+  maxMs: number = LIMITS.sessionTtlMs,
 ): number {
   const ms = requestedMs ?? sessionTimeoutMs;
-  if (Number.isInteger(ms) && ms >= 1 && ms <= mostMs) return ms;
-  throw badRequest(`timeout of ${ms} ms`, `give 1 to ${mostMs} ms`);
+  if (Number.isInteger(ms) && ms >= 1 && ms <= maxMs) return ms;
+  throw badRequest(`timeout of ${ms} ms`, `give 1 to ${maxMs} ms`);
 }
 
 /**

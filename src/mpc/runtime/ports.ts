@@ -88,7 +88,7 @@ export interface PartyDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly signer: Signer;
-  readonly logger: Logger;
+  readonly log: Logger;
   readonly pool: PartyPool;
   readonly reach: ReachPort;
   /** The feature tags of each member, which determine the messages that it may be sent. */

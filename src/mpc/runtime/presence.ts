@@ -18,7 +18,7 @@ export const connectedPeers = ({ signer, direct }: PartyDeps): ReadonlySet<PeerI
 
 /**
  * Waits until `need` of the peers are connected, for at most `LIMITS.connectingMs`.
- * @param mostMs a shorter limit, such as the request's remaining time.
+ * @param maxMs a shorter limit, such as the request's remaining time.
  * @returns the peers that are not connected.
  * @throws INTERRUPTED if the signal aborts.
  */
@@ -27,14 +27,14 @@ export async function waitForPeers(
   need: number,
   deps: PartyDeps,
   signal: AbortSignal,
-  mostMs: number = LIMITS.connectingMs,
+  maxMs: number = LIMITS.connectingMs,
 ): Promise<readonly PeerId[]> {
   const { clock } = deps;
-  const end = clock.now() + Math.min(mostMs, LIMITS.connectingMs);
+  const end = clock.now() + Math.min(maxMs, LIMITS.connectingMs);
   for (;;) {
     throwIfAborted(signal);
-    const here = connectedPeers(deps);
-    const missing = peers.filter((peer) => !here.has(peer));
+    const connected = connectedPeers(deps);
+    const missing = peers.filter((peer) => !connected.has(peer));
     if (peers.length - missing.length >= need || clock.now() >= end) return missing;
     await pause(clock, POLL_MS);
   }

@@ -93,13 +93,13 @@ export function sendCancel(
   reason: string,
   { deps, self }: Pick<Services, 'deps' | 'self'>,
 ): void {
-  const { direct, logger } = deps;
+  const { direct, log } = deps;
   const body = wire.cancel(session.sid, reason);
   for (const peer of session.parties) {
     if (peer === self) continue;
     direct.send(peer, TOPICS.cancel, body).catch((thrown: unknown) => {
       const { code } = toBzzzError(thrown);
-      logger.debug({ sessionId: session.sid, peer, code }, 'a cancellation was not heard');
+      log.debug({ sessionId: session.sid, peer, code }, 'a cancellation was not heard');
     });
   }
 }

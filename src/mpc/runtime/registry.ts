@@ -277,7 +277,7 @@ export class SessionRegistry {
       if (peer === self) continue;
       deps.direct.send(peer, TOPICS.message, body, ttlMs).catch((error: unknown) => {
         const { code } = toBzzzError(error);
-        deps.logger.debug({ sessionId: sid, peer, code }, 'a session message was not heard');
+        deps.log.debug({ sessionId: sid, peer, code }, 'a session message was not heard');
       });
     }
   }

@@ -19,7 +19,7 @@ import { SessionMeter } from './meter.ts';
 import type { PartyDeps } from './ports.ts';
 
 export interface ReportsDeps
-  extends Pick<PartyDeps, 'sessions' | 'keyring' | 'clock' | 'logger' | 'emit'> {
+  extends Pick<PartyDeps, 'sessions' | 'keyring' | 'clock' | 'log' | 'emit'> {
   readonly self: PeerId;
   readonly gossip: SessionGossip;
   /** Logs a warning if `work` fails. */
@@ -98,9 +98,9 @@ export class SessionReports {
     { kind, data }: Extract<CommonEffect, { type: 'event' }>,
     phase?: string,
   ): void {
-    const { self, logger, emit } = this.#deps;
+    const { self, log, emit } = this.#deps;
     if (phase !== undefined) this.meter.enterPhase(sid, signed.proposal.kind, phase);
-    logger.debug({ sessionId: sid, event: kind, ...data }, 'session');
+    log.debug({ sessionId: sid, event: kind, ...data }, 'session');
     emit('session.progress', { sessionId: sid, event: kind, ...data });
     if (kind === 'culprit' && (data.peerId === self || data.party === self)) {
       this.#accuse(sid);
@@ -109,7 +109,7 @@ export class SessionReports {
 
   end(session: ActiveSession, end: Ended<object>): void {
     const { sid, signed } = session;
-    const { self, keyring, logger, emit, gossip } = this.#deps;
+    const { self, keyring, log, emit, gossip } = this.#deps;
     this.meter.end(sid, signed.proposal.kind, end);
     const [own, wasDelayed] = [signed.proposal.proposer === self, this.#cancelDelayed(sid)];
     if (wasDelayed && own) gossip.proposal(signed);
@@ -122,7 +122,7 @@ export class SessionReports {
     }
     const { culprits, silent } = end;
     const { code, message } = end.error;
-    logger.warn({ sessionId: sid, code, culprits, silent }, message);
+    log.warn({ sessionId: sid, code, culprits, silent }, message);
     this.add(sid, end.state, { code, message: message.slice(0, 512), culprits, silent }, session);
     if (culprits.includes(self)) this.#accuse(sid);
   }
@@ -147,7 +147,7 @@ export class SessionReports {
   #accuse(sid: SessionId): void {
     if (this.#accused.has(sid)) return;
     this.#accused.add(sid);
-    this.#deps.logger.error(
+    this.#deps.log.error(
       { sessionId: sid, hint: 'see whether its data directory was copied or restored' },
       'other hosts have proof that this host broke the rules of a session',
     );

@@ -256,7 +256,7 @@ export abstract class Session<K extends MachineTypes> implements ActiveSession {
 
   #onCrash(thrown: unknown): void {
     const error = toBzzzError(thrown);
-    this.context.deps.logger.error(
+    this.context.deps.log.error(
       { sessionId: this.sid, code: error.code, cause: String(error.cause ?? '') },
       `${this.signed.proposal.kind} stopped: ${error.message}`,
     );

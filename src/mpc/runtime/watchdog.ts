@@ -18,7 +18,7 @@ const TICK_MS = 1_000;
 /** Extra time before an observed session expires, because observers learn the outcome by gossip. */
 const OBSERVER_GRACE_MS = 2_000;
 
-type WatchdogDeps = Pick<PartyDeps, 'clock' | 'sessions' | 'logger' | 'emit'>;
+type WatchdogDeps = Pick<PartyDeps, 'clock' | 'sessions' | 'log' | 'emit'>;
 
 export class Watchdog {
   readonly #deps: WatchdogDeps;
@@ -86,8 +86,8 @@ export class Watchdog {
       this.#stalled.delete(session);
     } else if (!this.#stalled.has(session)) {
       this.#stalled.add(session);
-      const { emit, logger } = this.#deps;
-      logger.warn(
+      const { emit, log } = this.#deps;
+      log.warn(
         { sessionId: session.sid, idleMs, hint: '`bzzz session show ID` names who is silent' },
         'a session makes no progress',
       );
@@ -96,7 +96,7 @@ export class Watchdog {
   }
 
   #sweep(sid: SessionId, deadline: Millis, now: Millis): void {
-    const { sessions, logger, emit } = this.#deps;
+    const { sessions, log, emit } = this.#deps;
     const known = sessions.get(sid);
     // An ended machine must not prevent expiry. If this host refused the session and an inquiry
     // resumed it later, the machine's outcome cannot be appended to the event chain.
@@ -112,7 +112,7 @@ export class Watchdog {
         },
         (thrown: unknown) => {
           const { code, message } = toBzzzError(thrown);
-          logger.warn(
+          log.warn(
             { sessionId: sid, code, hint: CHECK_DISK },
             `the end of a session could not be stored: ${message}`,
           );

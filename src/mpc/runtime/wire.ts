@@ -302,7 +302,7 @@ export const wire = {
     encode({ v: 1, ...response }),
   readJoinResponse: (bytes: Uint8Array) => decode('join answer', joinResponseSchema, bytes, 128),
 
-  gossip: (news: Omit<GossipBatch, 'v'>) => encode({ v: 1, ...news }),
+  gossip: (batch: Omit<GossipBatch, 'v'>) => encode({ v: 1, ...batch }),
   readGossip: (bytes: Uint8Array) =>
     decode('session news', gossipSchema, bytes, LIMITS.gossipBytes),
 } as const;

@@ -401,11 +401,11 @@ export class Party {
    * @throws NOT_FOUND if this host has no share; SHARE_CORRUPT.
    */
   async exportShare(name: string): Promise<string> {
-    const { logger, emit, keyring } = this.#deps;
+    const { log, emit, keyring } = this.#deps;
     const { key } = keyring.get(name);
     const share = await openOwnShare(key, this.#services);
     try {
-      logger.warn(
+      log.warn(
         {
           keyId: key.keyId,
           name: key.name,
@@ -421,8 +421,8 @@ export class Party {
   }
 
   /**
-   * Hands a delegate's share to its operator, once, as a key package; it is wiped here.
-   * @throws NOT_FOUND, CONFLICT for the key; what `ShareStore.lend` throws.
+   * Hands a delegate's share to its operator as a key package and wipes it here. This is
+   * {@link lendShare} and {@link settleShare} in one step.
    */
   takeShare(name: string): string {
     const { text, receipt } = this.lendShare(name);
@@ -435,12 +435,12 @@ export class Party {
    * operator confirms or cancels with the receipt.
    */
   lendShare(name: string): { readonly text: string; readonly receipt: string } {
-    const { logger, random, keyring } = this.#deps;
+    const { log, random, keyring } = this.#deps;
     const { key } = keyring.get(name);
     const receipt = toHex(random.bytes(16));
     const share = this.#services.shares.lend(key, receipt);
     try {
-      logger.info({ keyId: key.keyId, name: key.name }, 'a delegate is taking its share');
+      log.info({ keyId: key.keyId, name: key.name }, 'a delegate is taking its share');
       return { text: keyToJson(keyPackageOf(key, share)), receipt };
     } finally {
       wipe(share.signingShare);
@@ -454,11 +454,11 @@ export class Party {
    * @throws CONFLICT if the share has been lent again in the meantime.
    */
   settleShare(name: string, receipt: string, written: boolean): void {
-    const { logger, emit, keyring } = this.#deps;
+    const { log, emit, keyring } = this.#deps;
     const { key } = keyring.get(name);
     this.#services.shares.endLoan(key, receipt, written);
     const of = { keyId: key.keyId, name: key.name };
-    logger.info(of, written ? 'a delegate took its share' : 'a delegate did not take its share');
+    log.info(of, written ? 'a delegate took its share' : 'a delegate did not take its share');
     if (written) emit('key.share-taken', of);
   }
 

@@ -66,14 +66,14 @@ export class ApprovalStore {
   }
 
   /** Loads all decisions. A corrupt row is logged and skipped, so the operator is asked again. */
-  static async open(kv: KeyValue, logger: Logger): Promise<ApprovalStore> {
+  static async open(kv: KeyValue, log: Logger): Promise<ApprovalStore> {
     const store = new ApprovalStore(kv);
     const rows: [string, Row][] = [];
     for await (const [key, bytes] of kv.entries('a/')) {
       try {
         rows.push([key, decode('answer of the operator', rowSchema, bytes, ROW_BYTES)]);
       } catch (error) {
-        logger.warn(
+        log.warn(
           {
             key,
             error: errorText(error),

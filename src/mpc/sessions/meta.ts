@@ -32,7 +32,7 @@ export const signMeta = (meta: string, session: SignedProposal, signer: Signer):
 export function openMeta(
   envelope: Uint8Array | undefined,
   session: SignedProposal,
-  logger: Logger,
+  log: Logger,
 ): string | undefined {
   if (envelope === undefined) return undefined;
   try {
@@ -41,7 +41,7 @@ export function openMeta(
     if (signer === session.proposal.proposer && sid === session.sid) return meta;
     throw new BzzzError('BAD_MESSAGE', 'the note belongs to another host or session');
   } catch (thrown) {
-    logger.info({ sessionId: session.sid, error: errorText(thrown) }, 'ignored an invalid meta');
+    log.info({ sessionId: session.sid, error: errorText(thrown) }, 'ignored an invalid meta');
     return undefined;
   }
 }

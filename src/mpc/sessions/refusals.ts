@@ -45,7 +45,7 @@ export class RefusalStore {
   /**
    * Loads the index of refusals. A corrupt info row is logged and skipped, but its refusal is kept.
    */
-  static async open(kv: KeyValue, logger: Logger): Promise<RefusalStore> {
+  static async open(kv: KeyValue, log: Logger): Promise<RefusalStore> {
     const refusals = new RefusalStore(kv);
     for await (const [key, bytes] of kv.entries('r/')) {
       const row = key.slice(2);
@@ -57,7 +57,7 @@ export class RefusalStore {
         const info = decode('refusal', infoSchema, bytes, 1_024);
         refusals.#add(row.slice(0, -INFO_SUFFIX.length) as SessionId, info);
       } catch (error) {
-        logger.warn(
+        log.warn(
           { key, error: errorText(error), hint: CHECK_DISK },
           'a note about a key was damaged on the disk, and is left out',
         );

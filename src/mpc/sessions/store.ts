@@ -64,7 +64,7 @@ export interface SessionStoreDeps {
   readonly clusterId: ClusterId;
   readonly signer: Signer;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 interface Entry {
@@ -117,9 +117,9 @@ export class SessionStore {
 
   /** Loads all sessions from disk. Corrupt records are logged and skipped. */
   static async open(deps: SessionStoreDeps): Promise<SessionStore> {
-    const { kv, logger } = deps;
-    const refusals = await RefusalStore.open(kv, logger);
-    const store = new SessionStore(deps, refusals, await ApprovalStore.open(kv, logger));
+    const { kv, log } = deps;
+    const refusals = await RefusalStore.open(kv, log);
+    const store = new SessionStore(deps, refusals, await ApprovalStore.open(kv, log));
     for await (const [key, bytes] of deps.kv.entries('s/')) {
       store.#tryLoad(key, () => {
         const record = decode('session record', recordSchema, bytes, LIMITS.recordBytes);
@@ -374,7 +374,7 @@ export class SessionStore {
       load();
     } catch (error) {
       // One corrupt record must not prevent the node from starting.
-      this.#deps.logger.warn(
+      this.#deps.log.warn(
         { key, error: errorText(error), hint: CHECK_DISK },
         'a session was damaged on the disk, and is left out',
       );

@@ -24,7 +24,7 @@ const open = (kv: KeyValue) =>
     kv,
     wallMs: () => 1_000,
     self: SIGNERS[0]?.peerId as never,
-    logger: quietLogger,
+    log: quietLogger,
     clusterId: CLUSTER,
     certificates: certificateDeps,
     roster: () => ({ members: new Map(), statusOf: () => 'removed' }),

@@ -47,7 +47,7 @@ const open = (kv: KeyValue, { self = c, wallMs = (): number => 1_000 } = {}) =>
     clusterId,
     roster: () => roster,
     wallMs,
-    logger: quietLogger,
+    log: quietLogger,
   });
 
 /** Builds a key's next change, with consents from a and b at time 1,000. */

@@ -42,7 +42,7 @@ describe("the policy program's queue", () => {
         new Promise((end, fail) => {
           runs.push({ id: sessionId, end, fail });
         }),
-      { clock, logger },
+      { clock, log: logger },
     );
     return { clock, runs, lines, gate };
   }

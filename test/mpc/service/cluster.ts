@@ -251,7 +251,7 @@ export class TestCluster {
       clock,
       random,
       signer,
-      logger,
+      log: logger,
       pool: createPool(
         {
           parties: () => this.announced(),
@@ -277,16 +277,16 @@ export class TestCluster {
         self: peerId,
         clusterId,
         roster: () => this.roster(),
-        logger,
+        log: logger,
       }),
       sessions: await SessionStore.open({
         kv: kv.sub('sessions'),
         clusterId,
         signer,
         clock,
-        logger,
+        log: logger,
       }),
-      outbox: await Outbox.open({ kv: kv.sub('results'), logger }),
+      outbox: await Outbox.open({ kv: kv.sub('results'), log: logger }),
       answers: kv.sub('answers'),
       spool: this.spools.join(peerId, this.#setup.spoolBytes),
       records: this.records.port(name),

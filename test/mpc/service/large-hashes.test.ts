@@ -18,7 +18,7 @@ import { keyInfo, peer } from '../protocols/sign/net.ts';
 it('a large message gets a separate challenge for each key, in either order', async () => {
   const bytes = randomContent('two keys', 2_000_000);
   const spool = new MemorySpools().join(peer(1));
-  const deps = { spool, clock: steadyClock, logger: quietLogger, suites: SUITE_TABLE };
+  const deps = { spool, clock: steadyClock, log: quietLogger, suites: SUITE_TABLE };
   const large = new LargeMessages(deps);
   const keys = [1, 2].map((fill) => {
     const parts = { groupKey: new Uint8Array(32).fill(fill), commitments: [], verifyingShares: [] };
@@ -40,7 +40,7 @@ it("one member's transfers are limited and do not delay another member's", async
   const started: string[] = [];
   spools.piece = (_to, from) => new Promise(() => started.push(from));
   const spool = spools.join(peer(1));
-  const deps = { spool, clock: steadyClock, logger: quietLogger, suites: SUITE_TABLE };
+  const deps = { spool, clock: steadyClock, log: quietLogger, suites: SUITE_TABLE };
   const large = new LargeMessages(deps);
   const parts = { groupKey: new Uint8Array(32), commitments: [], verifyingShares: [] };
   const key = keyInfo(2, 3, suiteOf('ed25519'), parts);

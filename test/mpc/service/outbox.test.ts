@@ -13,7 +13,7 @@ const row = (i: number) =>
 describe('the outbox', () => {
   it('restores all remaining results after a restart', async () => {
     const disk = new Map<string, Uint8Array>();
-    const deps = { kv: memoryKeyValue(disk), logger: quietLogger };
+    const deps = { kv: memoryKeyValue(disk), log: quietLogger };
     const first = await Outbox.open(deps);
     for (const i of [1, 2, 3]) first.hold(row(i));
     first.drop(row(2).address);
@@ -24,7 +24,7 @@ describe('the outbox', () => {
   });
 
   it('finds a result by its address until it is dropped', async () => {
-    const deps = { kv: memoryKeyValue(new Map()), logger: quietLogger };
+    const deps = { kv: memoryKeyValue(new Map()), log: quietLogger };
     const first = await Outbox.open(deps);
     for (const i of [1, 2]) first.hold(row(i));
     const place = (i: number): string => seriesId(row(i).address);
@@ -37,7 +37,7 @@ describe('the outbox', () => {
 
   it('drops a corrupt row and keeps the others', async () => {
     const disk = new Map<string, Uint8Array>();
-    const deps = { kv: memoryKeyValue(disk), logger: quietLogger };
+    const deps = { kv: memoryKeyValue(disk), log: quietLogger };
     const first = await Outbox.open(deps);
     first.hold(row(1));
     await first.written(row(1).address);
@@ -50,7 +50,7 @@ describe('the outbox', () => {
 
   it('leaves a row from another version untouched', async () => {
     const disk = new Map<string, Uint8Array>();
-    const deps = { kv: memoryKeyValue(disk), logger: quietLogger };
+    const deps = { kv: memoryKeyValue(disk), log: quietLogger };
     const other = encode({ v: 2, role: 'author', results: [] });
     await deps.kv.put('ucxl://0', other);
     expect((await Outbox.open(deps)).takeRecovered()).toEqual([]);

@@ -13,7 +13,7 @@ function setup(takesMs: number, busy: () => boolean, stored: readonly Uint8Array
   const spread: Uint8Array[] = [];
   const publisher = new ResultPublisher({
     clock,
-    logger: quietLogger,
+    log: quietLogger,
     busy,
     done: () => {},
     records: {

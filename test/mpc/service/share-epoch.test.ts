@@ -29,7 +29,7 @@ it('checks a share against the latest epoch even if the caller has an older key 
       activate: async () => undefined,
       activeEpoch: async () => 1,
     },
-    logger: { error: () => undefined },
+    log: { error: () => undefined },
     emit: () => undefined,
   } as unknown as ShareStoreDeps);
   expect(await shares.update(before)).toBe('active');

@@ -83,7 +83,7 @@ it('keeps the most recent signatures across restarts', async () => {
     return { ...answer, requestId: idOf(i), signers } as unknown as ResultRecord;
   };
   const kv = memoryKeyValue();
-  const open = () => new SignatureStore({ kv, logger: quietLogger, limit: 3 });
+  const open = () => new SignatureStore({ kv, log: quietLogger, limit: 3 });
   const first = open();
   for (const i of [1, 2, 3]) await first.add(recordOf(i));
   expect(await first.get(idOf(1))).toMatchObject({ signers, signature: recordOf(1).signature });

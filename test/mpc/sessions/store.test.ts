@@ -31,7 +31,7 @@ beforeEach(() => {
 });
 
 const openStore = (kv: KeyValue = memoryKeyValue(map), signer = signers[1]!) =>
-  SessionStore.open({ kv, clusterId, signer, clock, logger: quietLogger });
+  SessionStore.open({ kv, clusterId, signer, clock, log: quietLogger });
 
 const proposal = (n: number): SignedProposal => {
   const nonce = new Uint8Array(16);

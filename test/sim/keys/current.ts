@@ -27,7 +27,7 @@ async function start(machine: Machine): Promise<Program> {
     clusterId,
     roster: () => ({ members, statusOf: () => 'member' }),
     wallMs: clock.wallMs,
-    logger: quietLogger,
+    log: quietLogger,
     certificates: { ...TOYS, maxBytes: MAX_BYTES },
   });
   const modules = { Keystore, StoppedKeys, ShareStore };

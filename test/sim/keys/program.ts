@@ -93,6 +93,8 @@ export async function openShares(
     suites: TOYS.suites,
     clock,
     delegateMs: undefined,
+    log: quietLogger,
+    // The old release reads the logger under this name.
     logger: quietLogger,
     emit: () => {},
   };

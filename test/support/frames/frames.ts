@@ -46,7 +46,7 @@ async function keysOf(node: TestNode, clusterId: ClusterId) {
       self: node.peerId as PeerId,
       clusterId,
       roster: unused,
-      logger: quietLogger,
+      log: quietLogger,
     });
     return keyring.list().flatMap(({ key, earlierEpochs: history }) => [...history, key]);
   } finally {

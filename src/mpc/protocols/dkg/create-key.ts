@@ -45,9 +45,9 @@ export async function createKey(
       signal,
     );
   } catch (thrown) {
-    const wish = enrollmentRequest(request, thrown, options, deps);
-    if (wish === undefined) throw thrown;
-    return context.enrollments.wait(wish, signal, async (timeoutMs, pool) => {
+    const enrollment = enrollmentRequest(request, thrown, options, deps);
+    if (enrollment === undefined) throw thrown;
+    return context.enrollments.wait(enrollment, signal, async (timeoutMs, pool) => {
       const ready = planKey({ ...request, timeoutMs }, taken, options, { ...deps, pool });
       return runKeygen(ready, signal, context);
     });

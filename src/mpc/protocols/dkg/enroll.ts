@@ -46,7 +46,7 @@ export async function enroll(
   await connected(proposer, Math.min(CONNECT_MS, token.ttlMs), signal, deps);
   const response = await deps.direct.request(proposer, TOPICS.join, wire.join(token.jti));
   const { need, have } = wire.readJoinResponse(response);
-  deps.logger.info({ name, proposer, need, have }, 'joined for a key');
+  deps.log.info({ name, proposer, need, have }, 'joined for a key');
   return { name, suite, threshold, proposer, need, have };
 }
 

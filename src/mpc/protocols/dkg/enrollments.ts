@@ -100,7 +100,7 @@ export function enrollmentRequest(
 
 type EnrollmentDeps = Pick<
   PartyDeps,
-  'direct' | 'reach' | 'pool' | 'roster' | 'signer' | 'random' | 'clock' | 'logger' | 'emit'
+  'direct' | 'reach' | 'pool' | 'roster' | 'signer' | 'random' | 'clock' | 'log' | 'emit'
 >;
 
 export class Enrollments {
@@ -215,10 +215,7 @@ export class Enrollments {
     const [effect] = this.#step(waiting, { type: 'join', peer: from, role });
     if (effect?.type === 'refuse') throw effect.error;
     if (waiting.state !== before) {
-      this.#deps.logger.info(
-        { name: waiting.request.name, peer: from },
-        'a member joined for a key',
-      );
+      this.#deps.log.info({ name: waiting.request.name, peer: from }, 'a member joined for a key');
     }
     const { need, have } = this.#counts(waiting);
     this.#checkComplete(waiting);
@@ -281,7 +278,7 @@ export class Enrollments {
   #end(waiting: Waiting, reason: EndReason): void {
     this.#close(waiting);
     const { name } = waiting.request;
-    this.#deps.logger.info({ name, reason }, 'a key waits for its parties no more');
+    this.#deps.log.info({ name, reason }, 'a key waits for its parties no more');
     if (reason === 'gone') waiting.fail(new BzzzError('INTERRUPTED', 'the request was withdrawn'));
     else if (reason === 'deadline') waiting.fail(this.#shortage(waiting));
     else waiting.fail(new BzzzError('DRAINING', `key ${name} still waited for its parties`));
@@ -311,8 +308,8 @@ export class Enrollments {
 
   #announce(waiting: Waiting): void {
     const { name, token, reason, need, have } = this.#view(waiting);
-    const { logger, emit } = this.#deps;
-    logger.warn(
+    const { log, emit } = this.#deps;
+    log.warn(
       {
         name,
         need,

@@ -34,7 +34,7 @@ interface Imported extends ImportedShare {
   readonly stop: Cancel;
 }
 
-interface ImportDeps extends Pick<PartyDeps, 'direct' | 'clock' | 'signer' | 'logger' | 'roster'> {
+interface ImportDeps extends Pick<PartyDeps, 'direct' | 'clock' | 'signer' | 'log' | 'roster'> {
   readonly imports: KeyValue;
 }
 
@@ -85,7 +85,7 @@ export class ImportManager {
 
   /** Returns the other holders that have not imported their shares or cannot be reached. */
   async missing(config: ImportConfig): Promise<readonly PeerId[]> {
-    const { direct, signer, logger } = this.#deps;
+    const { direct, signer, log } = this.#deps;
     const query = wire.importRequest(fromHex(importDigest(config)) ?? new Uint8Array());
     const others = config.parties.filter((peer) => peer !== signer.peerId);
     const answers = await Promise.all(
@@ -94,7 +94,7 @@ export class ImportManager {
           return wire.readImportResponse(await direct.request(peer, TOPICS.imports, query));
         } catch (thrown) {
           const { code, message } = toBzzzError(thrown);
-          logger.debug({ peer, code }, `a party was not asked about an import: ${message}`);
+          log.debug({ peer, code }, `a party was not asked about an import: ${message}`);
           return false;
         }
       }),
@@ -157,7 +157,7 @@ export class ImportManager {
     for (const { id, imported } of await shares.pending.list()) {
       if (imported === undefined || (await this.#lastAttempt(imported))?.sid === id) continue;
       await shares.dropPending(id);
-      this.#deps.logger.info({ sessionId: id }, 'erased the share of an unfinished import');
+      this.#deps.log.info({ sessionId: id }, 'erased the share of an unfinished import');
     }
   }
 

@@ -46,13 +46,13 @@ async function storeCertificate(
   certificate: Uint8Array,
   { keyId, name }: KeyInfo,
 ): Promise<void> {
-  const { keyring, clock, logger, emit } = context.deps;
+  const { keyring, clock, log, emit } = context.deps;
   const { entry } = await keyring.add(certificate, { createdAtMs: clock.wallMs() });
   await context.shares.update(entry);
   await context.deps.sessions.dropConsent(sid);
   if (proposal.imported !== undefined)
     await context.imports.completed(sid, proposal.imported.groupKey);
-  logger.info({ sessionId: sid, keyId, name }, 'a key was made');
+  log.info({ sessionId: sid, keyId, name }, 'a key was made');
   emit('key.created', { keyId, name, sessionId: sid });
   context.publish(entry, proposal.proposer === context.self ? 'author' : 'witness');
 }

@@ -57,12 +57,12 @@ async function readPersisted(
   signed: SignedProposal<DkgProposal>,
   context: DkgContext,
 ): Promise<PersistedKeygen | undefined> {
-  const { keyring, sessions, logger } = context.deps;
+  const { keyring, sessions, log } = context.deps;
   const { sid, proposal } = signed;
   if (proposal.kind === 'reshare') {
     const entry = keyring.byId(proposal.keyId);
     if (entry === undefined || entry.key.epoch < proposal.keyEpoch) {
-      logger.warn(
+      log.warn(
         { sessionId: sid, hint: 'start the other holders of the key' },
         'a change of a key is not complete: this host waits to hear of its end',
       );
@@ -88,7 +88,7 @@ async function readPersisted(
     return takesPart || mayRefuse(proposal, context) ? { signed } : undefined;
   } catch (thrown) {
     const { code, message } = toBzzzError(thrown);
-    logger.error(
+    log.error(
       {
         sessionId: sid,
         code,
@@ -109,7 +109,7 @@ function mayRefuse(proposal: DkgProposal, { deps, registry }: DkgContext): boole
     checkCommon(proposal, registry.policy);
   } catch (thrown) {
     const { code, message } = toBzzzError(thrown);
-    deps.logger.debug({ proposer: proposal.proposer, code }, `no answer to an inquiry: ${message}`);
+    deps.log.debug({ proposer: proposal.proposer, code }, `no answer to an inquiry: ${message}`);
     return false;
   }
   return deps.sessions.refusals.hasQuota(proposal.proposer);
@@ -180,7 +180,7 @@ async function attested(
  */
 export async function recoverSessions(context: DkgContext): Promise<void> {
   const { deps, shares } = context;
-  const { sessions, keystore, keyring, logger } = deps;
+  const { sessions, keystore, keyring, log } = deps;
   await pruneRefusals(deps);
   for (const { signed, participating, view } of sessions.list()) {
     if (isDkg(signed) && participating && !isTerminal(view.state))
@@ -197,7 +197,7 @@ export async function recoverSessions(context: DkgContext): Promise<void> {
     if (signed !== undefined && isDkg(signed)) await resumeDkgSession(signed, context);
     // Keep the share. The certificate may still arrive, or an inquiry that contains the proposal.
     else if (!sessions.refusals.has(sid))
-      logger.error(
+      log.error(
         {
           sessionId: sid,
           hint: 'nothing to do, unless `bzzz key ls` shows a lost key: `bzzz key repair NAME PEER`',

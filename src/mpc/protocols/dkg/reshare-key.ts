@@ -35,12 +35,12 @@ import { openDkgSession } from './session.ts';
 const ATTEMPTS = 3;
 
 /**
- * Gives a key new shares. To the same holders that is a refresh, which begins at once; to others it
- * waits for the consents of operators, see changes/manager.ts, and goes on without this request.
+ * Gives a key new shares. A refresh starts at once. A reshare first needs the consent of operators,
+ * and continues in the background if the client stops waiting.
  * @returns the key in its new epoch.
- * @throws NOT_FOUND, CONFLICT for the key or while another change is open; what `planChange`,
- * `checkReshare`, `checkReshareFits` and `askTerms` throw, before anything is sent; the refusal of
- * a party; SESSION_FAILED, SESSION_EXPIRED, CANCELLED; INTERRUPTED.
+ * @throws NOT_FOUND or CONFLICT for the key name; CONFLICT while another change is open; the errors
+ * of planning and validation, before anything is sent; a participant's refusal; SESSION_FAILED,
+ * SESSION_EXPIRED, CANCELLED, INTERRUPTED.
  */
 export async function changeKey(
   request: ChangeKeyRequest,
@@ -122,7 +122,7 @@ async function reshareWithRetries(
     if (found.length + skipped.length === 0 || attempt === ATTEMPTS) throw error;
     for (const peer of found) excludedDealers.add(peer);
     for (const peer of skipped) offline.add(peer);
-    deps.logger.warn(
+    deps.log.warn(
       { culprits, left: found, skipped },
       'a change of a key failed at some of its holders; the others try again',
     );

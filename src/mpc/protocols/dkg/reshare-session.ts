@@ -99,7 +99,7 @@ async function storeCertificate(
   link: Uint8Array,
   { keyId, name, epoch, threshold, parties }: KeyInfo,
 ): Promise<void> {
-  const { keyring, logger, emit } = context.deps;
+  const { keyring, log, emit } = context.deps;
   const entry = await offerLink(link, proposal, context);
   await context.shares.update(entry);
   await context.deps.sessions.dropConsent(sid);
@@ -107,13 +107,13 @@ async function storeCertificate(
   if (keyring.bySession(sid) === undefined) {
     // A rival link won, or this host lacks the operators' consents. Other participants may have
     // them.
-    logger.info({ sessionId: sid, keyId, name }, 'the new shares of a key are not in force here');
+    log.info({ sessionId: sid, keyId, name }, 'the new shares of a key are not in force here');
     for (const peer of dkgPeers(proposal)) {
       if (peer !== context.self) context.background('learn keys', context.certificates.pull(peer));
     }
     return;
   }
-  logger.info({ sessionId: sid, keyId, name, epoch }, 'a key has new shares');
+  log.info({ sessionId: sid, keyId, name, epoch }, 'a key has new shares');
   const holders = parties.map(({ peerId }) => peerId);
   emit('key.refreshed', { keyId, name, epoch, threshold, holders, sessionId: sid });
   context.publish(entry, proposal.proposer === context.self ? 'author' : 'witness');

@@ -184,7 +184,7 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
       this.feed({ type: 'cleared' });
     } catch (thrown) {
       const error = toBzzzError(thrown);
-      this.context.deps.logger.info(
+      this.context.deps.log.info(
         { sessionId: this.sid, code: error.code },
         `not attesting: ${error.message}`,
       );
@@ -213,8 +213,8 @@ export abstract class DkgSession<P extends DkgProposal> extends Session<DkgTypes
       return { type: 'stored', name };
     } catch (thrown) {
       const error = toBzzzError(thrown, 'DISK_FAILED');
-      const { logger } = this.context.deps;
-      logger.error({ sessionId: this.sid, store: name, code: error.code }, error.message);
+      const { log } = this.context.deps;
+      log.error({ sessionId: this.sid, store: name, code: error.code }, error.message);
       return { type: 'storeFailed', name, error: error.toShape() };
     }
   }

@@ -73,7 +73,7 @@ export class RepairSession extends Session<Repair> {
 
   async #store(share: KeyShare): Promise<SessionInput> {
     const { shares, deps } = this.context;
-    const { keystore, keyring, suites, logger, emit } = deps;
+    const { keystore, keyring, suites, log, emit } = deps;
     const { key } = this.#start;
     const { keyId, name, epoch } = key;
     const expected = key.verifyingShares[share.index - 1];
@@ -89,12 +89,12 @@ export class RepairSession extends Session<Repair> {
       });
       const entry = keyring.byId(keyId);
       if (entry !== undefined) await shares.update(entry);
-      logger.info({ sessionId: this.sid, keyId, name }, 'a lost share is back');
+      log.info({ sessionId: this.sid, keyId, name }, 'a lost share is back');
       emit('key.repaired', { keyId, name, epoch, sessionId: this.sid });
       return { type: 'stored', name: 'share' };
     } catch (thrown) {
       const error = toBzzzError(thrown, 'DISK_FAILED');
-      logger.error({ sessionId: this.sid, code: error.code }, error.message);
+      log.error({ sessionId: this.sid, code: error.code }, error.message);
       return { type: 'storeFailed', name: 'share', error: error.toShape() };
     }
   }

@@ -100,7 +100,7 @@ export async function admitSigning(
   const message = body.message ?? (await largeMessage(from, signed, body, key, context));
   const request = {
     ...checkSigning(proposal, key, { message, shown }, context.registry.policy),
-    meta: openMeta(body.meta, signed, context.deps.logger),
+    meta: openMeta(body.meta, signed, context.deps.log),
   };
   const participant = ownParticipant(context.self, key.parties);
   if (!rejoining) redeemJoinToken(signed, body, participant, context);

@@ -105,7 +105,7 @@ export class Approvals {
     signed: SignedProposal<SignProposal>,
     reason: string,
   ): Promise<SessionId | undefined> {
-    const { sessions, keyring, clock, logger, emit } = this.#deps;
+    const { sessions, keyring, clock, log, emit } = this.#deps;
     const { proposal } = signed;
     const running = this.#running(proposal).filter(({ approval, signed: { proposal: other } }) =>
       approval?.state === 'waiting'
@@ -122,7 +122,7 @@ export class Approvals {
     const key = keyring.byId(keyId)?.key.name;
     const request = { key, purpose, requester, messageHash: toHex(messageHash) };
     const event = { sessionId: last.sid, state: 'denied', ...request, reason };
-    logger.info(event, 'approval: denied');
+    log.info(event, 'approval: denied');
     emit('session.approval', event);
     return last.sid;
   }

@@ -40,22 +40,22 @@ export class AttemptLatency {
     );
   }
 
-  /** The duration above which a session of this key is unusually slow, but at least `leastMs`. */
-  slowAfterMs(keyId: KeyId, leastMs: number): number {
+  /** The duration above which a session of this key is unusually slow, but at least `minMs`. */
+  slowAfterMs(keyId: KeyId, minMs: number): number {
     const times = this.#times.get(keyId);
-    return times === undefined ? leastMs : Math.max(leastMs, sessionMs(times));
+    return times === undefined ? minMs : Math.max(minMs, sessionMs(times));
   }
 
   /** Returns a function that measures the attempts of one session. */
   reader(keyId: KeyId): LatencyReader {
-    const begun = new Map<unknown, { readonly driver: unknown; readonly at: Millis }>();
+    const begun = new Map<unknown, { readonly coordinator: unknown; readonly at: Millis }>();
     const record = (since: Millis): void =>
       this.#times.set(keyId, addAttempt(this.#times.get(keyId), this.#clock.now() - since));
     return (kind, { attempt, driver: coordinator, author }) => {
-      if (kind === 'package') begun.set(attempt, { driver: coordinator, at: this.#clock.now() });
+      if (kind === 'package') begun.set(attempt, { coordinator, at: this.#clock.now() });
       const gathered = kind === 'gathered' ? begun.get(attempt) : undefined;
       const [only, more] = kind === 'result' ? [...begun.values()] : [];
-      const reported = more === undefined && only?.driver === author ? only : undefined;
+      const reported = more === undefined && only?.coordinator === author ? only : undefined;
       const done = gathered ?? reported;
       if (done === undefined) return;
       record(done.at);

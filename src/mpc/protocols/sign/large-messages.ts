@@ -34,7 +34,7 @@ const LEASE_MS = 15_000;
 export interface LargeDeps {
   readonly spool: Pick<Spool, 'add' | 'fetch'>;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
   readonly suites: Suites;
 }
 
@@ -242,7 +242,7 @@ export class LargeMessages {
       return forKey(this.#find(message).complete, key).message;
     } catch (thrown) {
       const { code } = toBzzzError(thrown);
-      this.#deps.logger.debug({ code }, 'the signature of a large message was not verified');
+      this.#deps.log.debug({ code }, 'the signature of a large message was not verified');
       return undefined;
     }
   }

@@ -53,7 +53,7 @@ type Ports =
   | 'signer'
   | 'random'
   | 'clock'
-  | 'logger'
+  | 'log'
   | 'nextTurn';
 
 /** `boot` is the persistent counter of this daemon's starts. */
@@ -162,7 +162,7 @@ export class NonceExchange {
       if (this.#closed || left >= this.#target(key) || this.#filling.has(name)) continue;
       if ((this.#backoffUntil.get(name) ?? 0) > this.#deps.clock.now()) continue;
       this.#filling.add(name);
-      const work = (peer === self ? this.#drawOwn(key) : this.#ask(key, peer)).catch(
+      const work = (peer === self ? this.#drawOwn(key) : this.#requestBatch(key, peer)).catch(
         (thrown: unknown) => this.#backOff(name, peer, thrown),
       );
       background(
@@ -220,16 +220,16 @@ export class NonceExchange {
 
   #backOff(name: string, peer: PeerId, thrown: unknown): void {
     const { code, message } = toBzzzError(thrown);
-    const { clock, logger } = this.#deps;
+    const { clock, log } = this.#deps;
     const ms = code === 'BAD_MESSAGE' ? INVALID_BACKOFF_MS : BACKOFF_MS;
     if (this.#backoffUntil.size >= NONCE_LIMITS.lists) this.#backoffUntil.clear();
     this.#backoffUntil.set(name, (clock.now() + ms) as Millis);
     if (code === 'BAD_MESSAGE')
-      logger.warn(
+      log.warn(
         { peer, code, hint: 'nothing to do once; if it comes again, update bzzz there' },
         `another holder of a key sent what cannot be used for signatures: ${message}`,
       );
-    else logger.debug({ peer, code }, `no nonce commitments: ${message}`);
+    else log.debug({ peer, code }, `no nonce commitments: ${message}`);
   }
 
   // The coordinator's side.
@@ -242,11 +242,11 @@ export class NonceExchange {
     if (this.#pool.left(keyEpochOf(key), self) < this.#target(key)) await this.#drawOwn(key);
   }
 
-  async #ask(key: KeyInfo, holder: PeerId): Promise<void> {
+  async #requestBatch(key: KeyInfo, holder: PeerId): Promise<void> {
     const { direct, self, boot, clusterId } = this.#deps;
     const { keyId, epoch } = key;
-    const ask = encodeNonceRequest({ keyId, epoch, driverBoot: boot, count: BATCH_PAIRS });
-    const envelope = await direct.request(holder, TOPICS.nonces, ask);
+    const request = encodeNonceRequest({ keyId, epoch, driverBoot: boot, count: BATCH_PAIRS });
+    const envelope = await direct.request(holder, TOPICS.nonces, request);
     const batch = openBatch(envelope, { clusterId, holder, coordinator: self });
     const index = key.parties.find(({ peerId }) => peerId === holder)?.index;
     if (batch.keyId !== keyId || batch.epoch !== epoch || index === undefined) {
@@ -264,7 +264,8 @@ export class NonceExchange {
     );
     await this.#check(key, pairs);
     this.#pool.add(keyEpochOf(key), holder, pairs);
-    if (this.#pool.left(keyEpochOf(key), holder) < this.#target(key)) await this.#ask(key, holder);
+    if (this.#pool.left(keyEpochOf(key), holder) < this.#target(key))
+      await this.#requestBatch(key, holder);
   }
 
   /** @throws BAD_MESSAGE. */
@@ -283,17 +284,20 @@ export class NonceExchange {
    * @throws NOT_FOUND, CONFLICT, REFUSED_BY_POLICY or BUSY, which the coordinator receives.
    */
   async #respond(from: PeerId, body: Uint8Array): Promise<Uint8Array> {
-    const ask = decodeNonceRequest(body);
+    const request = decodeNonceRequest(body);
     const { keyring, boot, signer, clusterId } = this.#deps;
-    const key = keyring.byId(ask.keyId)?.key;
-    if (key === undefined) throw new BzzzError('NOT_FOUND', `key ${ask.keyId} is not known here`);
-    this.#checkRequest(from, ask, key);
-    const name = `${ask.keyId}/${from}`;
+    const key = keyring.byId(request.keyId)?.key;
+    if (key === undefined)
+      throw new BzzzError('NOT_FOUND', `key ${request.keyId} is not known here`);
+    this.#checkRequest(from, request, key);
+    const name = `${request.keyId}/${from}`;
     if (this.#responding.has(name)) throw new BzzzError('BUSY', 'a batch is being drawn already');
     this.#responding.add(name);
     try {
-      const drawn = await this.#draw(key, ask.count, () => this.#checkRequest(from, ask, key));
-      const pairs = this.#issue(key, from, ask.driverBoot, drawn);
+      const drawn = await this.#draw(key, request.count, () =>
+        this.#checkRequest(from, request, key),
+      );
+      const pairs = this.#issue(key, from, request.driverBoot, drawn);
       const { keyId, epoch } = key;
       const batch = {
         keyId,

@@ -37,7 +37,7 @@ export interface HeldResult {
 export interface OutboxDeps {
   /** A namespace for the outbox alone. */
   readonly kv: KeyValue;
-  readonly logger: Logger;
+  readonly log: Logger;
 }
 
 export class Outbox {
@@ -66,13 +66,13 @@ export class Outbox {
         left.push(held);
       } catch (thrown) {
         if (hasOtherVersion(value, VERSION)) {
-          deps.logger.warn(
+          deps.log.warn(
             { address },
             'a signature that another version of bzzz stored is left as it is',
           );
           continue;
         }
-        deps.logger.error(
+        deps.log.error(
           {
             address,
             error: toBzzzError(thrown).message,
@@ -95,8 +95,8 @@ export class Outbox {
   }
 
   /** Looks up a result by the `seriesId` of its address. */
-  at(place: string): HeldResult | undefined {
-    return this.#held.get(place);
+  at(id: string): HeldResult | undefined {
+    return this.#held.get(id);
   }
 
   /** Stores a result. A disk error is only logged, because other holders have the result too. */
@@ -128,7 +128,7 @@ export class Outbox {
       .then(work)
       .catch((thrown: unknown) => {
         const { code, message } = toBzzzError(thrown, 'DISK_FAILED');
-        this.#deps.logger.error(
+        this.#deps.log.error(
           { address, code, hint: CHECK_DISK },
           `a signature that is not published yet could not be stored: ${message}`,
         );

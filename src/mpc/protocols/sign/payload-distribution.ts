@@ -90,8 +90,8 @@ export class PayloadDistribution {
       // Polling renews a holder's lease on the message. That is unnecessary once a session pins it.
       const lacking = chosen.filter((peer) => !hasBegun || !this.#ready.includes(peer));
       await Promise.all(lacking.map((peer) => this.#poll(peer)));
-      const here = chosen.filter((peer) => this.#ready.includes(peer)).length;
-      if (!hasBegun && usable.length >= need && (needsApproval || here >= need)) {
+      const available = chosen.filter((peer) => this.#ready.includes(peer)).length;
+      if (!hasBegun && usable.length >= need && (needsApproval || available >= need)) {
         hasBegun = true;
         begin();
       }
@@ -188,9 +188,9 @@ export class PayloadDistribution {
     }
     if (refusal !== undefined) return refusal;
     const { tags } = this.#context.deps;
-    const here = this.#connected();
-    const old = here.filter((peer) => !tags.supports(peer, 'forms/1'));
-    if (old.length > 0 && here.length >= this.#need)
+    const available = this.#connected();
+    const old = available.filter((peer) => !tags.supports(peer, 'forms/1'));
+    if (old.length > 0 && available.length >= this.#need)
       return outdatedHolders(old, 'messages above 1 MiB');
     const shortage = this.#shortage(usable);
     return tooFewHolders(`${shortage.have} of ${shortage.need} holders connected`, shortage);

@@ -77,9 +77,9 @@ export function withNewEpoch(
  * Returns the duration of the next session. The remaining time is divided evenly, so that no
  * session is too short for an operator to approve it.
  */
-export function sessionMs(leftMs: number, longestMs: number = LIMITS.sessionTtlMs): number {
-  const sessions = Math.ceil(leftMs / longestMs);
-  return Math.max(1, Math.floor(leftMs / Math.max(1, sessions)));
+export function sessionMs(remainingMs: number, longestMs: number = LIMITS.sessionTtlMs): number {
+  const sessions = Math.ceil(remainingMs / longestMs);
+  return Math.max(1, Math.floor(remainingMs / Math.max(1, sessions)));
 }
 
 /** Builds the proposal for the next session of a request. */

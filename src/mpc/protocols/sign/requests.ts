@@ -189,11 +189,11 @@ export class SignRequests {
     onLeave: () => void,
   ): Promise<SigningOutcome> {
     const { clock } = this.#context.deps;
-    const leftMs = Math.max(0, request.until - clock.now());
-    if (session.signed.proposal.ttlMs <= leftMs + DEADLINE_MARGIN_MS)
+    const remainingMs = Math.max(0, request.until - clock.now());
+    if (session.signed.proposal.ttlMs <= remainingMs + DEADLINE_MARGIN_MS)
       return waitForEnd(session, signal, onLeave);
     const over = new AbortController();
-    const stop = clock.after(leftMs, () => over.abort());
+    const stop = clock.after(remainingMs, () => over.abort());
     const either = AbortSignal.any([signal, over.signal]);
     return waitForEnd(session, either, onLeave)
       .catch((thrown: unknown) => {
@@ -283,8 +283,8 @@ export class SignRequests {
     const { parties, threshold, name } = key;
     const { deps } = this.#context;
     const holders = parties.map(({ peerId }) => peerId);
-    const mostMs = until - deps.clock.now();
-    const missing = await waitForPeers(holders, threshold, deps, signal, mostMs);
+    const maxMs = until - deps.clock.now();
+    const missing = await waitForPeers(holders, threshold, deps, signal, maxMs);
     const have = holders.length - missing.length;
     if (have >= threshold) return;
     throw tooFewHolders(`${have} of ${threshold} holders connected`, {
@@ -302,12 +302,12 @@ export class SignRequests {
    */
   #searchLater(session: SigningSession, request: CheckedRequest): void {
     const { results, deps, latency, background } = this.#context;
-    const poll = async (): Promise<void> => {
+    const search = async (): Promise<void> => {
       const found = await results.find(request, 'anywhere');
       if (found !== undefined) session.offer(found.envelope);
     };
     const stop = deps.clock.after(latency.slowAfterMs(request.key.keyId, SEARCH_DELAY_MS), () => {
-      background('look for a signature', poll());
+      background('look for a signature', search());
     });
     session.onEnd(stop);
   }

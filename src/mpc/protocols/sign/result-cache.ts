@@ -51,7 +51,7 @@ interface PrivateResult extends CachedResult {
 interface ResultDeps
   extends Pick<
     PartyDeps,
-    'records' | 'roster' | 'keyring' | 'suites' | 'signer' | 'clock' | 'logger'
+    'records' | 'roster' | 'keyring' | 'suites' | 'signer' | 'clock' | 'log'
   > {
   readonly outbox: Outbox;
   readonly answers: KeyValue;
@@ -73,7 +73,7 @@ export class ResultCache {
     this.#clusterId = clusterId;
     const done = (address: string): void => deps.outbox.drop(address);
     this.#publisher = new ResultPublisher({ ...deps, busy, done });
-    this.#signatures = new SignatureStore({ kv: deps.answers, logger: deps.logger });
+    this.#signatures = new SignatureStore({ kv: deps.answers, log: deps.log });
   }
 
   get timers(): number {
@@ -89,7 +89,7 @@ export class ResultCache {
         this.#publisher[role]({ address, record });
       } catch (thrown) {
         const { message } = toBzzzError(thrown);
-        this.#deps.logger.error(
+        this.#deps.log.error(
           { address, hint: 'ask for it again: the same request gives the same signature' },
           `a signature of the last run was not published: ${message}`,
         );

@@ -40,7 +40,7 @@ interface Result {
 export interface PublisherDeps {
   readonly records: RecordsPort;
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly log: Logger;
   readonly busy: () => boolean;
   /**
    * Called when a record needs no further attempt: the store has accepted it or has no capacity for
@@ -134,7 +134,7 @@ export class ResultPublisher {
       else await this.#keep({ address, record });
       done(address);
     } catch (error) {
-      this.#deps.logger.warn(
+      this.#deps.log.warn(
         { error: errorText(error) },
         'a signature was not published yet; it is tried again',
       );

@@ -33,8 +33,8 @@ export function mayInvite(
   if (ended || !deps.tags.supports(peer, 'forms/1')) return false;
   const { at } = body.pieces;
   if (at.includes(peer)) return true;
-  const here = at.filter((one) => one !== self && deps.direct.connected().includes(one));
-  return signed.proposal.proposer !== self && here.length + 1 < signed.proposal.threshold;
+  const available = at.filter((one) => one !== self && deps.direct.connected().includes(one));
+  return signed.proposal.proposer !== self && available.length + 1 < signed.proposal.threshold;
 }
 
 /**
@@ -47,7 +47,7 @@ export async function sendProposal(
   first: Uint8Array | null,
   parts: SignContext,
 ): Promise<void> {
-  const { direct, logger } = parts.deps;
+  const { direct, log } = parts.deps;
   const { keyId } = session.signed.proposal;
   try {
     const frame = wire.propose(bodyFor(peer, session.body, keyId, parts.deps), first);
@@ -61,7 +61,7 @@ export async function sendProposal(
   } catch (thrown) {
     // A missing response is not a refusal. The holder may still join later.
     const { code, message } = toBzzzError(thrown);
-    logger.debug({ sessionId: session.sid, peer, code }, `a holder did not answer: ${message}`);
+    log.debug({ sessionId: session.sid, peer, code }, `a holder did not answer: ${message}`);
   }
 }
 

@@ -346,8 +346,10 @@ export class SigningSession extends Session<SigningTypes> {
   }
 
   /** Applies the arbiter's decision: yield to another session, or resume if undefined. */
-  applyRuling(standBack: Supersession | undefined): void {
-    this.feed(standBack === undefined ? { type: 'resumed' } : { type: 'superseded', ...standBack });
+  applyRuling(supersession: Supersession | undefined): void {
+    this.feed(
+      supersession === undefined ? { type: 'resumed' } : { type: 'superseded', ...supersession },
+    );
   }
 
   override close(): void {
@@ -377,7 +379,7 @@ export class SigningSession extends Session<SigningTypes> {
         this.#context.learnResult(this.#start, effect.result);
         return undefined;
       case 'ignored':
-        this.#context.deps.logger.debug(
+        this.#context.deps.log.debug(
           { sessionId: this.sid, from: effect.from, reason: effect.reason },
           'a session message was refused',
         );
@@ -476,9 +478,9 @@ export class SigningSession extends Session<SigningTypes> {
 
   /** Logs and emits each state of the approval, with the requester, the key and the message. */
   #report(document: ApprovalView): void {
-    const { logger, emit } = this.#context.deps;
+    const { log, emit } = this.#context.deps;
     const fields = { sessionId: this.sid, ...document, what: summaryOf(this.what) };
-    logger.info(fields, `approval: ${document.state}`);
+    log.info(fields, `approval: ${document.state}`);
     emit('session.approval', fields);
   }
 }

@@ -36,7 +36,7 @@ export type StoredSignature = Pick<ResultRecord, 'signature' | 'sid' | 'signers'
 export interface SignatureStoreDeps {
   /** A namespace for this store alone. */
   readonly kv: KeyValue;
-  readonly logger: Logger;
+  readonly log: Logger;
   /** The maximum number of signatures. @default LIMITS.cachedSignatures */
   readonly limit?: number;
 }
@@ -57,14 +57,14 @@ export class SignatureStore {
    * logged, because other holders have the signature too.
    */
   async add({ requestId, signature, sid, signers }: ResultRecord): Promise<void> {
-    const { kv, logger } = this.#deps;
+    const { kv, log } = this.#deps;
     try {
       const newest = await this.#newest;
       const row = encode({ v: VERSION, signature, sid, signers });
       const [oldest] = await Promise.all([newest.add(requestId), kv.put(requestId, row)]);
       if (oldest !== undefined && oldest !== requestId) await kv.del(oldest);
     } catch (err) {
-      logger.warn(
+      log.warn(
         { err, requestId, hint: CHECK_DISK },
         'a signature could not be stored; the same request makes it again',
       );
@@ -73,7 +73,7 @@ export class SignatureStore {
 
   /** @throws DISK_FAILED. */
   async get(requestId: RequestId): Promise<StoredSignature | undefined> {
-    const { kv, logger } = this.#deps;
+    const { kv, log } = this.#deps;
     const row = await kv.get(requestId);
     if (row === undefined) return undefined;
     try {
@@ -81,7 +81,7 @@ export class SignatureStore {
     } catch (err) {
       // Treat the row as missing. The request is then signed again.
       if (!hasOtherVersion(row, VERSION))
-        logger.error(
+        log.error(
           { err, requestId, hint: CHECK_DISK },
           'a stored signature was damaged on the disk; the same request makes it again',
         );
