@@ -7,7 +7,10 @@ import { excludedFrom } from './test/tiers.ts';
 /** `TEST_TIER` limits a run to one tier of `test/tiers.ts`. */
 const otherTiers = excludedFrom(process.env.TEST_TIER);
 
-/** One kind of test. Groups run in ascending order; projects of one group share the workers. */
+/**
+ * Defines a project for one kind of test. Groups run in ascending order, and the projects of a
+ * group share the workers.
+ */
 function project(
   groupOrder: number,
   name: string,
@@ -73,8 +76,8 @@ const report = process.env.TEST_REPORT;
 
 export default defineConfig({
   test: {
-    // Limits of `npm run test:covered`, in per cent. Only code that runs in the test process is
-    // counted. Daemons run a bundle in processes of their own, so the true coverage is higher.
+    // Thresholds for `npm run test:covered`, in percent. Only code that runs in the test process is
+    // counted. Daemons run as separate processes, so the true coverage is higher.
     coverage: {
       include: ['src/**/*.ts'],
       reporter: ['text-summary'],

@@ -1,6 +1,6 @@
 /**
- * `node count.mjs REPORT...` adds up the test runner's reports and prints one line. Exit code 1 when
- * a test failed, or when a run ended without its report.
+ * `node count.mjs REPORT...` sums vitest's JSON reports and prints one line. Exits with 1 if a test
+ * failed or a report is missing.
  */
 import { readFileSync } from 'node:fs';
 

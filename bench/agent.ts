@@ -1,7 +1,6 @@
 /**
- * `git commit -S` and an ssh login with a key of three hosts, beside the same with a key in
- * OpenSSH's own agent. The two take turns, so that other work on the machine meets both.
- * `node bench/agent.ts [ROUNDS]`
+ * Times `git commit -S` and an ssh login with a key held by three hosts, against a key in OpenSSH's
+ * own agent. The two alternate, so that machine load affects both. `node bench/agent.ts [ROUNDS]`
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -16,7 +15,7 @@ const rounds = Number(process.argv[2] ?? 50);
 interface Signer {
   readonly name: 'bzzz' | 'openssh';
   readonly socket: string;
-  /** File with the public key. */
+  /** The path of the public key file. */
   readonly key: string;
 }
 
@@ -43,7 +42,7 @@ const agent = spawn('ssh-agent', ['-D', '-a', own], { stdio: 'ignore' });
 async function theirs(): Promise<Signer> {
   await done('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', 'own']);
   await until('the agent has the key', () => done('ssh-add', ['-q', 'own'], own));
-  // Otherwise ssh-keygen signs with the file.
+  // Delete the private key, or ssh-keygen would use it instead of the agent.
   rmSync(join(dir, 'own'));
   return { name: 'openssh', socket: own, key: join(dir, 'own.pub') };
 }

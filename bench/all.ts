@@ -1,4 +1,4 @@
-/** Runs every program in a process of its own: `npm run bench`. */
+/** Runs the main benchmarks, each in its own process: `npm run bench`. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 

@@ -1,7 +1,4 @@
-/**
- * Loaded into a daemon before the program: runs it from the sources, whose audit log SIGUSR2 turns
- * off and on again.
- */
+/** Preloaded into a daemon. Runs it from the sources and lets SIGUSR2 toggle its audit log. */
 import { Recorder } from '../src/audit/recorder.ts';
 import { EventLog } from '../src/system/log/events.ts';
 

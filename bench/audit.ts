@@ -1,7 +1,7 @@
 /**
- * What auditing costs: processor time of one act, written to a store; and a signature by three
- * daemons, with and without it in turns. `--rounds N` of `--total N` signatures each,
- * `--in-flight N`; with `--rounds 0` only the first.
+ * Measures the cost of auditing: the CPU time to store one audit event, and signing on three
+ * daemons with auditing alternately on and off. Options: `--rounds N`, `--total N` signatures per
+ * round, `--in-flight N`. `--rounds 0` skips the signing.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -25,7 +25,7 @@ const { values } = parseArgs({
   },
 });
 
-/** User and system time of all daemons so far, in ms. */
+/** Returns the total user and system time of all daemons, in ms. */
 const allMs = (nodes: readonly TestNode[]): number =>
   nodes.reduce((sum, node) => sum + cpuMs(node), 0);
 
@@ -34,7 +34,10 @@ interface Round {
   readonly ms: number;
 }
 
-/** Acts as signatures make them, some at a time. The writes of the database's thread count too. */
+/**
+ * Returns the CPU time per signing audit event, written in small batches. Includes the database's
+ * thread.
+ */
 async function actMs(acts = 50_000): Promise<number> {
   const dir = mkdtempSync(join(tmpdir(), 'bzzz-audit-'));
   const store = await openStore(dir, 'create');
@@ -86,7 +89,7 @@ try {
   const on: Round[] = [];
   const off: Round[] = [];
   for (let i = 0; i < Number(values.rounds); i++) {
-    // Which of the two comes first alternates, because a signature costs more as the store grows.
+    // Alternate the order, because signing gets more expensive as the store grows.
     for (const rounds of i % 2 === 0 ? [on, off] : [off, on]) {
       const isOff = rounds === off;
       const flip = (): void => {

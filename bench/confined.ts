@@ -1,6 +1,6 @@
 /**
- * Three hosts with 256 MiB of memory and half a processor each: a new key, then 1,000 signatures.
- * Needs root, and control groups of version 1 or 2.
+ * Generates a key and makes 1,000 signatures on three hosts, each limited to 256 MiB of memory and
+ * half a CPU. Needs root and cgroups v1 or v2.
  */
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ const ROOT = '/sys/fs/cgroup';
 const MEMORY = `${256 * 1_048_576}`;
 const HOSTS = 3;
 
-/** Files of a group, and what to write into them; the folder of each must be made. */
+/** The cgroup files to write and their values. Their folders must be created first. */
 const LIMITS: readonly (readonly [folder: string, file: string, value: string])[] = existsSync(
   join(ROOT, 'cgroup.controllers'),
 )
@@ -29,7 +29,7 @@ const foldersOf = (i: number): readonly string[] => [
   ...new Set(LIMITS.map(([folder]) => join(ROOT, folder, `bzzz-bench-${process.pid}-${i}`))),
 ];
 
-/** The command that runs another one within the limits. */
+/** Creates the cgroups for host `i` and returns a command prefix that runs a command in them. */
 function confine(i: number): readonly string[] {
   for (const folder of foldersOf(i)) mkdirSync(folder);
   for (const [folder, file, value] of LIMITS) {
@@ -39,7 +39,7 @@ function confine(i: number): readonly string[] {
   return ['sh', '-c', `${enter.join(' && ')} && exec "$@"`, 'confined'];
 }
 
-/** The most memory that a process ever had, in MB. */
+/** Returns a process's peak resident memory in MB. */
 const peakMb = ({ pid }: TestNode): number =>
   Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1_024;
 

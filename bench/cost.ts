@@ -1,9 +1,10 @@
 /**
- * What a signature costs: processor time of all daemons together, which other work on the machine
- * does not touch as it does wall time; beside it the rate, the latency and noble in one process of
- * the same run. `--suite`, `--shape t/n`, `--in-flight a,b`, `--total N`, `--warm N`;
- * what the daemons spend with nothing to do is taken off, as `--idle S` seconds show it;
- * `--profile DIR` writes a CPU profile of each daemon there.
+ * Measures the total CPU time that all daemons spend per signature, which depends less on machine
+ * load than wall time does. Also reports throughput, latency and a single-process noble baseline.
+ *
+ * Options: `--suite`, `--shape t/n`, `--in-flight a,b`, `--total N`, `--warm N`. Idle CPU usage is
+ * measured for `--idle S` seconds and subtracted. `--profile DIR` writes a CPU profile of each
+ * daemon.
  */
 import { loadavg } from 'node:os';
 import { resolve } from 'node:path';
@@ -36,7 +37,7 @@ const cluster = await Cluster.start(
   profile === undefined ? {} : { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir=${resolve(profile)}` },
 );
 try {
-  // Before the first key: behind signatures the daemons still publish them.
+  // Measure idle usage first, because daemons keep publishing results after they sign.
   const idleFrom = sum(cluster.nodes.map(cpuMs));
   const idleStarted = performance.now();
   await sleep(Number(values.idle) * 1_000);
@@ -79,7 +80,7 @@ try {
       load: round(loadavg()[0] ?? 0, 1),
     });
   }
-  // A profile is written when its process ends in good order.
+  // A daemon writes its profile only on a clean exit.
   if (profile !== undefined) await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
 } finally {
   await cluster.stop();

@@ -1,13 +1,13 @@
-/** Processor time of processes, as the kernel counts it. */
+/** Reads the CPU time of processes from /proc. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 
 const tickMs = 1_000 / Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
 
-/** User and system time of a process so far, in ms. */
+/** Returns a process's user and system time in ms. */
 export function cpuMs({ pid }: { readonly pid: number }): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-  // The command's name stands in parentheses and may contain spaces.
+  // The command name is in parentheses and may contain spaces.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return (Number(fields[11]) + Number(fields[12])) * tickMs;
 }

@@ -1,6 +1,6 @@
 /**
- * etcd processes on loopback, the reference for the failover of a leader and for files: the `etcd`
- * of the path, such as that of Debian's etcd-server, driven through its HTTP gateway (v3 JSON).
+ * Runs an etcd cluster on loopback as the baseline for the failover and file benchmarks. Uses the
+ * `etcd` on the PATH, such as Debian's etcd-server, through its HTTP gateway (v3 JSON).
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -16,7 +16,7 @@ export interface EtcdTiming {
   readonly electionMs: number;
 }
 
-/** @returns the version, undefined when there is no etcd on this machine. */
+/** @returns the etcd version, or undefined if etcd is not installed. */
 export function etcdVersion(): string | undefined {
   const { status, stdout } = spawnSync('etcd', ['--version'], { encoding: 'utf8' });
   return status === 0 ? /etcd Version: (\S+)/.exec(stdout)?.[1] : undefined;
@@ -77,7 +77,7 @@ class EtcdNode {
     this.#child = child;
   }
 
-  /** Resolves when the process has ended; SIGSTOP and SIGCONT end nothing. */
+  /** Sends a signal and waits for the process to exit, except for SIGSTOP and SIGCONT. */
   async signal(signal: NodeJS.Signals): Promise<void> {
     const child = this.#child;
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
@@ -97,7 +97,10 @@ class EtcdNode {
     };
   }
 
-  /** @returns when the put was acknowledged; undefined when it was not, or in an older term. */
+  /**
+   * @returns the time of the acknowledgement, or undefined if the put failed or its term was too
+   * old.
+   */
   async put(value: string, minTerm: number): Promise<number | undefined> {
     const json = { key: base64('failover'), value: base64(value) };
     const answer = await this.#post('/v3/kv/put', json, PUT_MS).catch(() => undefined);
@@ -106,7 +109,10 @@ class EtcdNode {
     return Number(header.raft_term) >= minTerm ? answer.at : undefined;
   }
 
-  /** @param value in base64. @returns `performance.now()` when it was acknowledged. */
+  /**
+   * @param value base64-encoded.
+   * @returns the `performance.now()` of the acknowledgement.
+   */
   async set(key: string, value: string): Promise<number> {
     const answer = await this.#post('/v3/kv/put', { key: base64(key), value }, REQUEST_MS);
     if (answer.status !== 200) throw new Error(JSON.stringify(answer.body));
@@ -114,8 +120,8 @@ class EtcdNode {
   }
 
   /**
-   * @param serializable answers from the own copy of this node, which may be old.
-   * @returns the value in base64, and when it was there.
+   * @param serializable read from this node's replica, which may be stale.
+   * @returns the base64-encoded value and the time of the response.
    */
   async get(key: string, serializable: boolean): Promise<{ value: string; at: number }> {
     const json = { key: base64(key), serializable };
@@ -135,12 +141,12 @@ process.once('exit', () => {
   for (const child of children) child.kill('SIGKILL');
 });
 
-/** A put is tried so often, ms: one that was sent to nobody is not repeated by etcd. */
+/** Interval between put attempts. etcd does not retry a put that reached no leader. */
 const PUT_EVERY_MS = 5;
-/** One that was passed on to the dead leader would be waited for much longer. */
+/** Timeout of a put. Without it, a put forwarded to the dead leader would hang much longer. */
 const PUT_MS = 250;
 const GIVE_UP_MS = 30_000;
-/** Of a request to a cluster that nobody disturbs. */
+/** Timeout of a request to a healthy cluster. */
 const REQUEST_MS = 15_000;
 
 export class EtcdCluster {
@@ -177,14 +183,14 @@ export class EtcdCluster {
   }
 
   /**
-   * Ends or stops the leader's process.
-   * @returns ms from the signal until a put through a survivor was acknowledged in a newer term.
+   * Kills or freezes the leader.
+   * @returns the ms from the signal until a survivor acknowledges a put in a newer term.
    */
   async fail(signal: 'SIGKILL' | 'SIGTERM' | 'SIGSTOP'): Promise<number> {
     const leader = await this.#settled();
     const term = (await leader.status()).raftTerm;
     const survivors = this.#nodes.filter((node) => node !== leader);
-    // The connections are open and one put went through before the clock starts.
+    // Warm up the connections with one put before timing starts.
     for (const node of survivors) await node.put('before', term);
     const since = performance.now();
     const struck = leader.signal(signal);
@@ -195,7 +201,7 @@ export class EtcdCluster {
     return at - since;
   }
 
-  /** Waits until all name one leader and have applied the same; gives that leader. */
+  /** Waits until all nodes agree on the leader and the log index, and returns the leader. */
   #settled(): Promise<EtcdNode> {
     return until(
       'etcd has settled',
@@ -218,7 +224,7 @@ export class EtcdCluster {
   }
 }
 
-/** Puts through every survivor in turn until one is acknowledged; gives when that was. */
+/** Sends puts to the survivors round-robin, and returns the time of the first acknowledgement. */
 async function firstPut(
   survivors: readonly EtcdNode[],
   since: number,
@@ -237,7 +243,7 @@ async function firstPut(
     }
     await sleep(PUT_EVERY_MS);
   }
-  // What was sent before settles before the next round begins.
+  // Let outstanding puts finish before the next round.
   await Promise.all(tries);
   return first;
 }

@@ -1,9 +1,9 @@
 /**
- * One failover of real daemons: strike the leader, ask both survivors for a roster change, and see
- * who acknowledges it first, and when.
+ * Runs one failover on real daemons: fails the leader, asks both survivors for a roster change, and
+ * times the first acknowledgement.
  *
- * The change takes the vote from the struck node, and gives it back after the round, so that every
- * round begins with the same three voters.
+ * The change demotes the failed node. It is promoted again afterwards, so that every round starts
+ * with the same three voters.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Cluster, type TestNode, until } from '../test/support/cluster.ts';
@@ -11,20 +11,20 @@ import { agreedLeader, haveVoters, leaderOf, rosterOf } from '../test/support/el
 import type { Lan } from '../test/support/netns.ts';
 import { call } from './http.ts';
 
-/** What happens to the leader. */
+/** The ways in which the leader can fail. */
 export const FAULTS = ['kill', 'stop', 'term', 'cut'] as const;
 export type Fault = (typeof FAULTS)[number];
 
-/** Times from the strike, ms. */
+/** Times since the fault, in ms. */
 export interface Failover {
-  /** Until a survivor said that there is another leader. */
+  /** Until a survivor announced a new leader. */
   readonly electedMs: number;
   /** Until a survivor acknowledged a change that was certified in a newer term. */
   readonly acceptedMs: number;
 }
 
 const TIMING = { BZZZ_HEARTBEAT_INTERVAL: '50ms', BZZZ_ELECTION_TIMEOUT: '500ms' };
-/** Voters are promoted by hand: nothing else changes the roster while the clock runs. */
+/** Automatic promotion is off, so that nothing else changes the roster during a measurement. */
 const QUIET = { BZZZ_AUTO_PROMOTE: 'false', BZZZ_LOG_LEVEL: 'warn' };
 
 const GIVE_UP_MS = 30_000;
@@ -33,7 +33,7 @@ const REST_MS = 3_000;
 const isLeaderEvent = (kind: string): boolean =>
   kind === 'leader.elected' || kind === 'leader.changed';
 
-/** Three daemons, all of them voters; in `lan`'s namespaces, else on loopback. */
+/** Starts three voters, in `lan`'s namespaces if given and on loopback otherwise. */
 export async function threeVoters(lan?: Lan, program?: string): Promise<Cluster> {
   const env = { ...TIMING, ...QUIET };
   const cluster = await Cluster.start(3, env, (i) => lan?.place(i), program);
@@ -56,20 +56,20 @@ async function settled(cluster: Cluster): Promise<{ node: TestNode; term: number
 }
 
 /**
- * One round; the cluster is whole again when it resolves.
- * @throws when nobody took over, or something of the old leader was accepted.
+ * Runs one round and restores the cluster.
+ * @throws if no node took over, or the change was certified by the old leader.
  */
 export async function failover(cluster: Cluster, fault: Fault, lan?: Lan): Promise<Failover> {
   const old = await settled(cluster);
   const survivors = cluster.nodes.filter((node) => node !== old.node);
   const watch = new LeaderWatch(survivors, old.term);
   try {
-    // The connections are open, and the event streams too.
+    // Open the connections and event streams before timing starts.
     await Promise.all(survivors.map((node) => call(node, 'GET', '/v1/leader')));
     await watch.open;
     const since = performance.now();
     const struck = strike(cluster, old.node, fault, lan);
-    // A leader that ends in order may still accept a change: ask when there is another one.
+    // A leader that shuts down cleanly could still accept the change, so wait for its successor.
     if (fault === 'term') await within('another leader', watch.elected);
     const acceptedMs = (await firstDemoted(survivors, old.node)) - since;
     const electedMs = (await within('word of the leader', watch.elected)) - since;
@@ -95,7 +95,9 @@ function strike(cluster: Cluster, leader: TestNode, fault: Fault, lan?: Lan): Pr
   return leader.kill(signals[fault]);
 }
 
-/** Both survivors are asked at once and wait for a leader themselves; the first 2xx counts. */
+/**
+ * Sends the request to both survivors, which wait for a leader. Returns the time of the first 2xx.
+ */
 async function firstDemoted(survivors: readonly TestNode[], victim: TestNode): Promise<number> {
   const path = '/v1/roster/demote';
   const asked = survivors.map(async (node) => {
@@ -104,12 +106,12 @@ async function firstDemoted(survivors: readonly TestNode[], victim: TestNode): P
     return answer.at;
   });
   const at = await Promise.any(asked);
-  // The other one's answer belongs to this round as well.
+  // Wait for the other response, so that it does not spill into the next round.
   await Promise.allSettled(asked);
   return at;
 }
 
-/** The change was certified by the leader of a newer term, which is a survivor. */
+/** Checks that a survivor certified the change as the leader of a newer term. */
 async function checkSuccession(
   survivors: readonly TestNode[],
   old: { readonly node: TestNode; readonly term: number },
@@ -137,15 +139,15 @@ async function heal(
   const voter = cluster.nodes.find((other) => other !== node);
   await voter?.post('/v1/roster/promote', { peer: node.peerId });
   await haveVoters(cluster.nodes, 3);
-  // A host that has just started is still busy with its start, and rounds follow each other.
+  // Let the restarted host finish starting before the next round.
   await sleep(REST_MS);
 }
 
-/** The event streams of the survivors: the first word of a newer leader. */
+/** Watches the survivors' event streams for the announcement of a new leader. */
 class LeaderWatch {
-  /** Both streams are open. */
+  /** Resolves when both streams are open. */
   readonly open: Promise<unknown>;
-  /** When a leader of a newer term was announced. */
+  /** Resolves with the time at which a leader of a newer term was announced. */
   readonly elected: Promise<number>;
   readonly #end = new AbortController();
 
@@ -155,7 +157,7 @@ class LeaderWatch {
       elected = done;
     });
     for (const node of nodes) void this.#follow(node, oldTerm, elected);
-    // A stream is open when its request was answered: no frame says so on a quiet node.
+    // A quiet node sends no frame to confirm that the stream is open, so wait briefly.
     this.open = sleep(100);
   }
 

@@ -1,8 +1,9 @@
 /**
- * Time from a fault of the leader until another node leads and accepts a roster change, beside
- * the same in a three-node etcd of the same run: `npm run bench:failover`.
+ * Measures the time from a leader's failure until a new leader accepts a roster change, compared
+ * with a three-node etcd in the same run: `npm run bench:failover`.
  *
- * `--kills N` rounds for each fault (30), `--only kill,stop,term,cut,etcd` some of them.
+ * `--kills N` sets the rounds per fault (default 30). `--only kill,stop,term,cut,etcd` selects
+ * cases.
  */
 import { parseArgs } from 'node:util';
 import { Lan, lanMissing } from '../test/support/netns.ts';

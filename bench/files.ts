@@ -1,11 +1,13 @@
 /**
- * Files at addresses beside the first release, beside hosts that keep to themselves, and beside
- * etcd: as many hosts on loopback, all up at the same time and asked in turns.
+ * Benchmarks writing and reading files against three baselines: the first release, hosts with local
+ * backends, and etcd. All clusters have the same size, run on loopback at the same time, and are
+ * measured alternately.
  *
- * `npm run build && node bench/files.ts [--hosts 3,5] [--rounds 40]`; `--old PATH` of a built
- * `bin/bzzz` of the release, which else is taken from the history and installed. Without the
- * history or `etcd` the others are measured all the same. `--profile DIR` writes a CPU profile of
- * each daemon of this version there, when it is restarted and when it ends.
+ * `npm run build && node bench/files.ts [--hosts 3,5] [--rounds 40]`
+ *
+ * `--old PATH` names a built `bin/bzzz` of the release, which is otherwise built from the git
+ * history. Unavailable baselines are skipped. `--profile DIR` writes a CPU profile whenever a
+ * daemon of this version restarts or exits.
  */
 import { parseArgs } from 'node:util';
 import { bzzzPath } from '../test/support/cluster.ts';
@@ -30,7 +32,7 @@ if (![...sizes, rounds].every((count) => Number.isSafeInteger(count) && count > 
   throw new Error('--hosts and --rounds take positive numbers: --hosts 3,5 --rounds 40');
 }
 const SMALL_BYTES = 256;
-/** More than travels with a version. */
+/** Too large to be inlined in a version. */
 const LARGE_BYTES = 64 * 1_024;
 
 const tellWithout = (what: string, why: string): void =>

@@ -1,7 +1,7 @@
 /**
- * How a signature grows with the threshold (t = 2..10 of 10 holders) and a key generation with its
- * parties (n = 3..10, threshold 2), on ten daemons, next to noble in one process of the same run.
- * `--suite`, `--seconds S` for each figure.
+ * Measures how signing scales with the threshold (t = 2..10 of 10 holders) and key generation with
+ * the number of participants (n = 3..10, t = 2). Runs on ten daemons, with a single-process noble
+ * baseline. Options: `--suite`, and `--seconds S` per measurement.
  */
 import { parseArgs } from 'node:util';
 import { nobleKeygenMs, nobleSign } from './noble.ts';
@@ -22,7 +22,7 @@ const PARTIES = 10;
 const cluster = await startSigners(PARTIES);
 try {
   const asked = cluster.node(1);
-  // Until then not everybody was heard of.
+  // The first key generation waits until all participants have been discovered.
   await createKey(asked, suite, 2, PARTIES);
   for (let n = 3; n <= PARTIES; n++) {
     const ms = await timed(async () => void (await createKey(asked, suite, 2, n)));

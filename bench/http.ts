@@ -1,24 +1,24 @@
-/** Requests on connections that stay open, to unix sockets and loopback ports, for measuring. */
+/** A keep-alive HTTP client for benchmarks, over Unix sockets and loopback ports. */
 import { Agent, request } from 'node:http';
 
-/** Where a server listens. */
+/** A server's address. */
 export type Place =
   | { readonly socketPath: string }
   | { readonly host: string; readonly port: number };
 
 export interface Answer {
-  /** HTTP status. */
+  /** The HTTP status code. */
   readonly status: number;
   readonly body: unknown;
-  /** `performance.now()` when the whole answer was there. */
+  /** The `performance.now()` at which the response was complete. */
   readonly at: number;
 }
 
 const agent = new Agent({ keepAlive: true });
 
 /**
- * Sends one request. Any status is an answer; rejects when the connection ends without one or
- * after `timeoutMs`.
+ * Sends one request and resolves for any status code. Rejects if the connection closes without a
+ * response, or after `timeoutMs`.
  */
 export function call(
   place: Place,
@@ -31,7 +31,7 @@ export function call(
     const body = json === undefined ? undefined : JSON.stringify(json);
     const outgoing = request(
       {
-        // One by one: whoever has a socket may have other fields too.
+        // Copy only the address fields, because the object may have others.
         ...('socketPath' in place
           ? { socketPath: place.socketPath }
           : { host: place.host, port: place.port }),
@@ -53,7 +53,7 @@ export function call(
       },
     );
     outgoing.once('error', (error: NodeJS.ErrnoException) => {
-      // The server closed a connection that had rested, at the moment when this request was sent.
+      // The server closed an idle connection just as this request was sent. Retry.
       const isOld = outgoing.reusedSocket && error.code === 'ECONNRESET';
       if (isOld) done(call(place, method, path, json, timeoutMs));
       else fail(error);

@@ -1,6 +1,6 @@
 /**
- * Five daemons with nothing to do, or beside processes that keep every core busy: nobody may be
- * elected meanwhile. `--minutes M` (10), `--busy`. Ends non-zero when somebody was.
+ * Checks that five idle daemons hold no election, and exits non-zero if they do. `--minutes M` sets
+ * the duration (default 10). `--busy` keeps every core loaded.
  */
 import { parseArgs } from 'node:util';
 import { Cluster } from '../test/support/cluster.ts';

@@ -1,7 +1,6 @@
 /**
- * What a host with many keys pays for them: a signature, a look-up by name, `status` and a restart
- * of one of three daemons that know 400 keys, then 4,000, next to noble in the same run.
- * `--counts 400,4000`.
+ * Measures how the number of keys affects signing, lookup by name, `status` and a restart. Runs
+ * three daemons with 400 and then 4,000 keys (`--counts 400,4000`), with a noble baseline.
  */
 import { parseArgs } from 'node:util';
 import type { ClusterId } from '../src/base/brands.ts';
@@ -17,7 +16,7 @@ const counts = values.counts.split(',').map(Number);
 const RESTARTS = 3;
 const CALLS = 100;
 
-/** Puts rows into the key ring of a host that is not running. */
+/** Writes rows into the key ring of a stopped host. */
 async function addKeys(
   path: string,
   rows: readonly (readonly [string, Uint8Array])[],

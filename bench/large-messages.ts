@@ -1,7 +1,7 @@
 /**
- * Large files signed by two of three hosts: 100 MiB as they are, beside openssl alone, and 1 GiB for
- * minisign, beside minisign alone. Time, and memory of the processes. `--mib N` and `--minisign-mib N`
- * take other sizes.
+ * Measures time and memory for signing large files with two of three hosts: 100 MiB raw, compared
+ * with openssl, and 1 GiB in minisign format, compared with minisign. `--mib N` and `--minisign-mib
+ * N` change the sizes.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

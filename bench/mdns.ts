@@ -1,6 +1,6 @@
 /**
- * Ten hosts that start at once and look for each other by mDNS: packets a second in the first
- * minute, with the library and at the pace of version 0.1.0, and now. Needs root and `ip netns`.
+ * Counts mDNS packets per second during the first minute after ten hosts start at once. Compares
+ * this version with the library and query interval of version 0.1.0. Needs root and `ip netns`.
  */
 import { MdnsHost } from '../test/support/mdns-hosts.ts';
 import { Lan } from '../test/support/netns.ts';

@@ -1,6 +1,6 @@
 /**
- * The reference of every ratio: the same protocol by noble alone, all parties in this one process,
- * no network, no disk.
+ * The baseline for the signing benchmarks: the same FROST protocol run directly with noble, with
+ * all participants in one process and no network or disk.
  */
 import type { FROST } from '@noble/curves/abstract/frost.js';
 import { ed25519_FROST } from '@noble/curves/ed25519.js';
@@ -51,7 +51,7 @@ function sign(frost: FROST, group: Group, count: number, message: Uint8Array): U
   return frost.aggregate(signers[0]!.public, list, message, shares);
 }
 
-/** Median of generating a key, in ms. */
+/** Returns the median key generation time in ms. */
 export async function nobleKeygenMs(
   suite: string,
   t: number,
@@ -67,7 +67,7 @@ export async function nobleKeygenMs(
   return quantiles(times).p50;
 }
 
-/** One signature by `t` signers: its median duration, and its mean processor time. In ms. */
+/** Returns the median wall time and mean CPU time of a signature by `t` signers, in ms. */
 export async function nobleSign(
   suite: string,
   t: number,

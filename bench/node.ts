@@ -1,4 +1,7 @@
-/** Join time, `bzzz status`, restart and memory of a node, with a bare runtime as the reference. */
+/**
+ * Measures a node's join time, `bzzz status` latency, restart time and memory, against a bare Node
+ * process.
+ */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Cluster, run, until } from '../test/support/cluster.ts';
@@ -6,7 +9,7 @@ import { quantiles, report, round, timed } from './stats.ts';
 
 const RUNS = 7;
 
-/** Resident memory of a process in MB, from the kernel. */
+/** Returns a process's resident memory in MB. */
 const residentMb = (pid: number): number =>
   round(Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1_024, 1);
 

@@ -1,7 +1,7 @@
 /**
- * The page of a host: its size, the time until it shows the keys on a slow connection (50 KB/s, 400 ms
- * there and back, slowed by the browser), and what ten open pages cost the daemon. Then the same
- * host with 4,000 keys: how long people wait, and what each look costs.
+ * Measures the web page: its size, the time until it shows the keys on a throttled connection (50
+ * KB/s, 400 ms round-trip time), and the daemon's load from ten open pages. Then measures the
+ * latency and the cost per poll with 4,000 keys.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

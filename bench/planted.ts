@@ -1,6 +1,6 @@
 /**
- * The store of a host that has signed much, written in bulk: making as many results by signing
- * would take hours. The rows have the form, the size and the random parts of real ones.
+ * Fills a store with synthetic signing results, since making this many by signing would take hours.
+ * The rows match real ones in format, size and entropy.
  * @module
  */
 import { randomFillSync } from 'node:crypto';
@@ -22,21 +22,21 @@ const DAY_MS = 24 * 3_600_000;
 export interface Planting {
   readonly kinds: RecordRules;
   readonly rules: Rules;
-  /** A sealed result, of which all others are made. */
+  /** A signed result to use as the template. */
   readonly sample: Uint8Array;
   readonly authors: readonly PeerId[];
 }
 
 const idOf = (i: number): RequestId => i.toString(16).padStart(64, '0') as RequestId;
 
-/** The place in the record store of a planted result. */
+/** Returns the location and store key of synthetic result `i`. */
 export function plantedKey({ kinds, rules }: Pick<Planting, 'kinds' | 'rules'>, i: number) {
   const address = parseConcrete(resultAddress('lab', idOf(i)));
   const place = recordLocation(kinds, requireKind(kinds, address), address);
   return { place, key: rules.key(place.namespace, place.suffix) };
 }
 
-/** Writes the results `from` to `to`, a second apart and two days old at least. */
+/** Writes the results numbered `from` to `to`, dated one second apart and at least two days ago. */
 export async function plant(
   { db, root }: Store,
   planting: Planting,
@@ -52,7 +52,8 @@ export async function plant(
     for (let i = at; i < Math.min(to, at + GROUP); i++) {
       const { place, key } = plantedKey(planting, i);
       const body = new Uint8Array(sample);
-      // Behind the author's key: the hashes and signatures of a result do not compress.
+      // Randomize everything after the author's key, because real hashes and signatures do not
+      // compress.
       randomFillSync(body, 100);
       const author = authors[i % authors.length] as PeerId;
       const series = resultAddress('lab', idOf(i));

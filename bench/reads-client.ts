@@ -1,6 +1,6 @@
 /**
- * The program on another host that `reads-under-kills.ts` measures. Gets its task as JSON on the
- * standard input, and prints what became of each read.
+ * The client process of `reads-under-kills.ts`. Reads its task as JSON from standard input and
+ * prints the outcome of each read.
  * @module
  */
 import { join } from 'node:path';
@@ -10,30 +10,30 @@ import { toBzzzError } from '../src/base/errors.ts';
 import { connect } from '../src/client/node/connect.ts';
 import type { Connector } from '../src/client/types.ts';
 
-/** A page that begins with its own address. */
+/** A page whose content starts with its own address. */
 export interface Page {
   readonly address: string;
   /** In bytes. */
   readonly size: number;
-  /** Tokens of the hosts that may be asked for it. */
+  /** The tokens of the hosts to read it from. */
   readonly tokens: readonly string[];
 }
 
 export interface Task {
-  /** In this order. */
+  /** The pages to read, in order. */
   readonly reads: readonly Page[];
-  /** From one read to the next, whether or not earlier ones were answered. */
+  /** The interval between reads, regardless of whether earlier ones have completed. */
   readonly everyMs: number;
-  /** A folder for the connectors. */
+  /** The clients' state folder. */
   readonly folder: string;
 }
 
-/** Its time in ms, or why it failed. */
+/** The latency of a read, or its error. */
 export type Outcome = { readonly ms: number } | { readonly error: string };
 
 const connectors = new Map<string, Connector>();
 
-/** One for all pages that are read at the same hosts. */
+/** Returns the client for a page. Pages read from the same hosts share one. */
 function connectorOf({ tokens }: Page, folder: string): Connector {
   const name = tokens.join();
   const known = connectors.get(name);
@@ -58,7 +58,7 @@ async function read(connector: Connector, { address, size }: Page): Promise<Outc
 }
 
 const { reads, everyMs, folder }: Task = JSON.parse(await text(process.stdin));
-// A program that runs has its connections.
+// Connect first, as a long-running program would already be connected.
 for (const page of reads) connectorOf(page, folder);
 await Promise.all([...connectors.values()].map((connector) => connector.call('GET /v1/status')));
 const outcomes = reads.map(async (page, n) => {

@@ -1,12 +1,13 @@
 /**
- * Reads at addresses by a program on another host, while daemons are killed: five hosts and the
- * program's in network namespaces, TLS with tokens, through the connector. Every 10 s one daemon in
- * turn gets SIGKILL and is started again after 3 s.
+ * Measures read latency from a remote client while daemons are being killed. Five hosts and the
+ * client run in network namespaces and use TLS with tokens. Every 10 s the next daemon gets
+ * SIGKILL, and it is restarted 3 s later.
  *
- * `node bench/reads-under-kills.ts [--seconds 60] [--rate 10]`: reads a second, at a steady rate
- * whether or not earlier ones were answered. `here` are small pages, which every host has, asked of
- * all five. `fetched` are pages of 64 KiB, each read once and asked of the hosts without a copy.
- * Ends non-zero when a p95 is not below 500 ms.
+ * `node bench/reads-under-kills.ts [--seconds 60] [--rate 10]`
+ *
+ * Reads start at a fixed rate per second (open loop). `here` measures small pages, which every host
+ * stores, read from all five. `fetched` measures 64 KiB pages, each read once from the hosts that
+ * have no replica. Exits non-zero unless each p95 is below 500 ms.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -35,12 +36,15 @@ const GOAL_MS = 500;
 const KILL_EVERY_MS = 10_000;
 const AWAY_MS = 3_000;
 const SMALL = { count: 20, size: 256 };
-/** More than travels with a version, so that only some hosts have it. */
+/** Too large to be inlined in a version, so only some hosts store it. */
 const LARGE_BYTES = 64 * 1_024;
 const COPIES = 3;
 const KINDS = ['here', 'fetched'] as const;
 
-/** Writes a page that begins with its address. @returns the hosts that have its content. */
+/**
+ * Writes a page that starts with its address.
+ * @returns the hosts that store its content.
+ */
 async function write(node: TestNode, address: string, size: number): Promise<readonly string[]> {
   const json = { address, bytes: `${address} `.padEnd(size, '.'), encoding: 'utf8', ack: 'quorum' };
   const { holders } = await node.post<{ holders: readonly string[] }>('/v1/records/put', json);
@@ -48,8 +52,8 @@ async function write(node: TestNode, address: string, size: number): Promise<rea
 }
 
 /**
- * Writes pages, one at a time at each host.
- * @param asked gives the tokens of those who are asked for a page, from the hosts that have it.
+ * Writes pages, with one write in flight per host.
+ * @param asked maps the hosts that store a page to the tokens of the hosts to read it from.
  */
 async function writeAll(
   { nodes }: Cluster,
@@ -62,7 +66,7 @@ async function writeAll(
     for (let n = first; n < count; n += nodes.length) {
       const address = `ucxl://shared:reads@lab:${folder}/${n}`;
       const tokens = asked(await write(node, address, size));
-      // With a copy on every host there would be nothing to fetch.
+      // If every host had a replica, there would be nothing to fetch.
       if (tokens.length === 0) throw new Error(`every host has a copy of ${address}`);
       pages.push({ address, size, tokens });
     }
@@ -71,11 +75,14 @@ async function writeAll(
   return pages;
 }
 
-/** Kills one daemon after the other, never two at a time. @returns how many. */
+/**
+ * Kills and restarts the daemons one at a time.
+ * @returns the number of kills.
+ */
 async function killInTurn({ nodes }: Cluster, over: AbortSignal): Promise<number> {
   const pause = (ms: number): Promise<void> =>
     sleep(ms, undefined, { signal: over }).catch(() => {
-      // The reads are done.
+      // Aborted because the reads have finished.
     });
   await pause(KILL_EVERY_MS / 2);
   let kills = 0;
@@ -98,7 +105,10 @@ async function readElsewhere(lan: Lan, task: Task): Promise<readonly Outcome[]> 
   return JSON.parse(ran.stdout);
 }
 
-/** Prints the figures of one kind. @returns whether they are good enough. */
+/**
+ * Prints the measurements for one kind of page.
+ * @returns whether they meet the goal.
+ */
 function tell(kind: string, outcomes: readonly Outcome[], kills: number): boolean {
   const times = outcomes.flatMap((one) => ('ms' in one ? [one.ms] : []));
   const errors = new Set(outcomes.flatMap((one) => ('error' in one ? [one.error] : [])));

@@ -1,6 +1,6 @@
 /**
- * Some nodes of a cluster of `bench/records.ts`, in a process of their own. The parent asks over
- * the channel that `fork` opens: one request, one reply, told apart by their number.
+ * A child process of `bench/records.ts` that runs several nodes. The parent sends requests over the
+ * `fork` IPC channel, and replies are matched by id.
  * @module
  */
 import { setTimeout as pause } from 'node:timers/promises';
@@ -21,32 +21,32 @@ import {
 } from '../test/dht/support.ts';
 import { timed } from './stats.ts';
 
-/** `store` is the daemon's record store, `library` kad-dht with its own put and get. */
+/** `store` is the daemon's record store. `library` is plain kad-dht. */
 export type Kind = 'store' | 'library';
 
-/** A node as the others need it. */
+/** The id and addresses needed to dial a node. */
 export interface Host {
   readonly id: PeerId;
   readonly addresses: readonly string[];
 }
 
-/** What the parent asks; `node` counts within the process. */
+/** A request from the parent. `node` is an index within this process. */
 export type Request =
   | { readonly op: 'start'; readonly kind: Kind; readonly first: number; readonly count: number }
-  /** Tells who is a member, and connects to `earlier`. */
+  /** Sets the membership and connects to the hosts in `earlier`. */
   | { readonly op: 'mesh'; readonly earlier: readonly Host[]; readonly all: readonly PeerId[] }
-  /** Waits until the routing tables of this process are full, or have a bucket's worth. */
+  /** Waits until each routing table holds all peers, or at least one full bucket. */
   | { readonly op: 'full' }
   | { readonly op: 'put' | 'get'; readonly node: number; readonly record: number }
-  /** Connections stay open, nothing is answered. */
+  /** An unplugged node keeps its connections open but never responds. */
   | { readonly op: 'unplug' | 'plug' | 'die'; readonly node: number };
 
-/** Ms of a put or get; the hosts of a start; nothing else. */
+/** The value is the latency in ms for put and get, the hosts for start, and null otherwise. */
 export type Reply =
   | { readonly id: number; readonly value: readonly Host[] | number | null }
   | { readonly id: number; readonly error: string };
 
-/** As the daemon has them. */
+/** The same settings as in the daemon. */
 const SETTINGS = {
   timeoutMs: 3_000,
   requestMs: 1_000,
@@ -54,10 +54,10 @@ const SETTINGS = {
   republishSoonMs: 3_600_000,
   repairAfterMs: 3_600_000,
 };
-/** Of a read of either; what the library needs with unplugged peers would take minutes. */
+/** Read timeout. Without it, plain kad-dht would take minutes when peers are unplugged. */
 const PATIENCE_MS = 6_000;
 
-/** Of kad-dht: of more peers, a table need not have all. */
+/** kad-dht's bucket size. With more peers than this, a routing table may not hold all of them. */
 const BUCKET = 20;
 
 const members: PeerId[] = [];
@@ -107,7 +107,10 @@ async function mesh(earlier: readonly Host[], all: readonly PeerId[]): Promise<v
   }
 }
 
-/** Fifty hosts that greet each other on two cores exceed the time of a dial now and then. */
+/**
+ * Dials with retries, because fifty hosts connecting on two cores sometimes exceed the dial
+ * timeout.
+ */
 async function connect(node: BareNode, addresses: Multiaddr[]): Promise<void> {
   for (let left = 10; ; left--) {
     try {

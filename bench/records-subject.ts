@@ -1,6 +1,6 @@
 /**
- * A cluster of libp2p nodes in a few processes, to write records to and read them from: the
- * daemon's record store, or kad-dht alone.
+ * A cluster of libp2p nodes, spread over a few processes, for the record benchmark. It runs either
+ * the daemon's record store or plain kad-dht.
  * @module
  */
 import { type ChildProcess, fork } from 'node:child_process';
@@ -8,11 +8,11 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import type { Host, Kind, Reply, Request } from './records-host.ts';
 
-/** So many nodes share a process. */
+/** The maximum number of nodes per process. */
 const PER_PROCESS = 13;
 const HOST = join(import.meta.dirname, 'records-host.ts');
 
-/** One process, and what it was asked and has not answered. */
+/** A child process and its pending requests. */
 class Process {
   readonly #child: ChildProcess;
   readonly #open = new Map<number, (reply: Reply) => void>();
@@ -26,7 +26,7 @@ class Process {
     });
   }
 
-  /** @throws what went wrong there, as text. */
+  /** @throws the child's error message. */
   async ask(request: Request): Promise<readonly Host[] | number | null> {
     const id = this.#asked++;
     const answered = new Promise<Reply>((resolve) => this.#open.set(id, resolve));
@@ -45,7 +45,7 @@ class Process {
   }
 }
 
-/** Nodes count from 0 over all processes. */
+/** The cluster under test. Nodes are numbered from 0 across all processes. */
 export class Subject {
   readonly size: number;
   readonly #processes: readonly Process[];
@@ -55,7 +55,7 @@ export class Subject {
     this.#processes = processes;
   }
 
-  /** Everybody connected to everybody, and routing tables as full as the library has them. */
+  /** Starts a full mesh and waits for the routing tables to fill. */
   static async start(kind: Kind, size: number): Promise<Subject> {
     const processes: Process[] = [];
     const all: (readonly Host[])[] = [];
@@ -73,17 +73,20 @@ export class Subject {
     return new Subject(size, processes);
   }
 
-  /** @returns ms, as that process measured it. */
+  /** @returns the latency in ms, measured in the child process. */
   async put(node: number, record: number): Promise<number> {
     return (await this.#ask('put', node, record)) as number;
   }
 
-  /** @returns ms. @throws when it was not found in 6 s. */
+  /**
+   * @returns the latency in ms.
+   * @throws if the record is not found within 6 s.
+   */
   async get(node: number, record: number): Promise<number> {
     return (await this.#ask('get', node, record)) as number;
   }
 
-  /** From now on these leave connections open and answer nothing. */
+  /** Makes the nodes stop responding while their connections stay open. */
   async unplug(nodes: readonly number[]): Promise<void> {
     for (const node of nodes) await this.#ask('unplug', node);
   }
@@ -92,7 +95,7 @@ export class Subject {
     for (const node of nodes) await this.#ask('plug', node);
   }
 
-  /** Closes every connection of theirs; no routing table is told. */
+  /** Closes all connections of the nodes, without updating any routing table. */
   async die(nodes: readonly number[]): Promise<void> {
     await Promise.all(nodes.map((node) => this.#ask('die', node)));
   }

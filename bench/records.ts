@@ -1,12 +1,14 @@
 /**
- * Writing and reading records, next to kad-dht alone: the same machine, as many nodes, the same
- * records, both clusters up at the same time and asked in turn. Prints one line a figure.
+ * Benchmarks record writes and reads against plain kad-dht. Both clusters have the same size and
+ * records, run at the same time, and are measured alternately. Prints one line per measurement.
  *
- * `node bench/records.ts [--nodes 5,20,50] [--records 60] [--away 0.3]`. A node is a libp2p host
- * with its database; up to 13 share a process. With a part of them `away`, `unplugged` leaves the
- * connections open and answers nothing, `died` closes every connection; no routing table is told.
- * With five nodes every one holds every record, so cold reads of the store come from the own disk;
- * with more they do not. Reads that failed are in no quantile: `n` of `asked` went well.
+ * `node bench/records.ts [--nodes 5,20,50] [--records 60] [--away 0.3]`
+ *
+ * A node is a libp2p host with a database, and up to 13 share a process. `--away` is the fraction
+ * of nodes that fail: `unplugged` nodes keep their connections but never respond, and `died` nodes
+ * close them. Routing tables are not updated in either case. With five nodes, each stores every
+ * record, so the store's cold reads are local. Quantiles cover only the `n` of `asked` reads that
+ * succeeded.
  */
 import { parseArgs } from 'node:util';
 import { Subject } from './records-subject.ts';
@@ -20,14 +22,14 @@ const { values } = parseArgs({
   },
 });
 const RECORDS = Number(values.records);
-/** Reads by the library with a part of the nodes unplugged take its whole time, 6 s, for many. */
+/** A smaller sample for unplugged nodes, where many kad-dht reads run into the 6 s timeout. */
 const FEW = Math.min(RECORDS, 10);
-/** The first calls of a process compile code; they are nobody's figure. */
+/** Initial calls that are not measured, because they include JIT compilation. */
 const WARM_UP = 10;
 
 type Call = (subject: Subject, i: number) => Promise<number>;
 
-/** The store and the library, asked in turn; who goes first changes with each call. */
+/** Measures the store and kad-dht alternately, swapping the order on each call. */
 async function compare(figure: string, pair: readonly Subject[], count: number, call: Call) {
   const times = pair.map((): number[] => []);
   for (let i = 0; i < count; i++) {

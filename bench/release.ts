@@ -1,7 +1,7 @@
 /**
- * This version beside the first release, on one machine at the same time. The two take turns, so
- * that other work on the machine slows both. `--rounds N` (6), `--old PATH` of a built `bin/bzzz` of
- * the release; without it, the release is taken from the history and installed.
+ * Compares this version with the first release. Both run at the same time and are measured
+ * alternately, so that machine load affects both. `--rounds N` defaults to 6. `--old PATH` names a
+ * built `bin/bzzz` of the release, which is otherwise built from the git history.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -28,7 +28,7 @@ const programs = { now: bzzzPath, release: values.old ?? release?.program ?? '' 
 type Version = keyof typeof programs;
 const VERSIONS = ['now', 'release'] as const;
 
-/** One cluster of each version. */
+/** One cluster per version. */
 type Pair = Readonly<Record<Version, Cluster>>;
 
 async function both(start: (program: string) => Promise<Cluster>): Promise<Pair> {
@@ -38,7 +38,7 @@ async function both(start: (program: string) => Promise<Cluster>): Promise<Pair>
 const stop = (pair: Pair): Promise<unknown> =>
   Promise.all(VERSIONS.map((version) => pair[version].stop()));
 
-/** Takes `work` in turns; reports the medians of all its figures and their ratio. */
+/** Runs `work` alternately on both versions, and reports the medians and their ratio. */
 async function compare(
   what: string,
   turns: number,
@@ -56,7 +56,7 @@ const residentMb = ({ pid }: TestNode): number =>
 async function atRest(): Promise<void> {
   const pair = await both((program) => Cluster.start(5, {}, undefined, program));
   await sleep(IDLE_MS);
-  // All hosts together: what one of them does more of than the others changes from time to time.
+  // Sum over all hosts, because the busiest host changes over time.
   const spentMs = (version: Version): number =>
     1_000 * pair[version].nodes.reduce((sum, { pid }) => sum + cpuSeconds(pid), 0);
   const rates: Record<Version, number[]> = { now: [], release: [] };

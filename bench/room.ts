@@ -1,7 +1,7 @@
 /**
- * What the store of a host costs after 30,000 and after 300,000 signatures: its part of one more
- * signature, of a look-up, of `status` and of a restart. In one process, because the machines of
- * others would hide it; processor time beside wall time. `--counts a,b`.
+ * Measures how store size affects signing, lookup, `status` and restart, after 30,000 and 300,000
+ * signatures (`--counts a,b`). Runs only the storage layer, in one process, because the protocol
+ * would hide its cost. Reports CPU time and wall time.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -26,7 +26,7 @@ const { values } = parseArgs({
   options: { counts: { type: 'string', default: '30000,300000' } },
 });
 const RUNS = 500;
-/** More are never stored: the oldest go when a 64th of the room is left. */
+/** The most results that a store holds. It evicts the oldest when 1/64 of its capacity is left. */
 const MOST = Math.floor(LIMITS.recordStoreRecords * (63 / 64)) - 3 * RUNS;
 
 const signers = await Promise.all(['ada', 'ben', 'cyd'].map(testSigner));
@@ -37,7 +37,7 @@ const kinds = recordRules(ada.peerId);
 const bodyOf = (value: Uint8Array): Uint8Array =>
   decodeCandidates(value).candidates[0]?.body ?? new Uint8Array();
 
-/** The parts of a daemon that keep results, as its start opens them. */
+/** Opens the components that store results, as the daemon does at startup. */
 async function open(store: Store) {
   const { guard, rules, counters } = guardOver(store, kinds, systemClock, {});
   const { root } = store;
@@ -57,7 +57,7 @@ async function open(store: Store) {
   return { guard, rules, counters, journal, outbox, answers };
 }
 
-/** Wall and processor time of each run, in ms. */
+/** Returns the wall time and CPU time per run, in ms. */
 async function measure(runs: number, work: (i: number) => Promise<unknown>) {
   const before = process.cpuUsage();
   const times: number[] = [];

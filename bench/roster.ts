@@ -1,6 +1,6 @@
 /**
- * What a long roster costs: the same figures with few and with many entries, and how much more the
- * many take. `--entries 500,5000`, the first is the reference.
+ * Measures how costs grow with the length of the roster chain. `--entries 500,5000` sets the
+ * lengths, and the first one is the baseline for the ratios.
  */
 import { parseArgs } from 'node:util';
 import { generateKeyPair } from '@libp2p/crypto/keys';
@@ -36,7 +36,7 @@ const median = async (runs: number, work: () => Promise<void>): Promise<number> 
   return quantiles(times).p50;
 };
 
-/** The next entries of a chain whose only voter is `voter`: hosts that came and went. */
+/** Generates entries in which hosts join and leave, for a chain whose only voter is `voter`. */
 async function history(chain: Chain, voter: Signer, count: number): Promise<readonly Entry[]> {
   const { clusterId, epoch, term, head } = chain.view;
   const entries: Entry[] = [];
@@ -62,7 +62,10 @@ async function history(chain: Chain, voter: Signer, count: number): Promise<read
   return entries;
 }
 
-/** Gives a stopped founder a roster of `size` entries. @returns the chain. */
+/**
+ * Extends a stopped founder's roster to `size` entries.
+ * @returns the chain.
+ */
 async function lengthen(founder: TestNode, size: number): Promise<Chain> {
   const paths = dataDirPaths(founder.dataDir);
   const key = await loadIdentity(paths);
@@ -79,15 +82,18 @@ async function lengthen(founder: TestNode, size: number): Promise<Chain> {
   }
 }
 
-/** Processor time of this process so far, in ms. */
+/** Returns this process's CPU time in ms. */
 function cpuMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1_000;
 }
 
-/** Without a daemon: all entries as a start and as a newcomer look at them, and one as a record. */
+/**
+ * Times validation without a daemon: the full chain at startup and on joining, and one entry as a
+ * record.
+ */
 async function checking(chain: Chain): Promise<Figures> {
-  // Known signatures are not checked again (envelope.ts), so others take their place.
+  // Flush the cache of verified signatures in envelope.ts by filling it with other signatures.
   const stranger = createSigner(await generateKeyPair('Ed25519'));
   for (let i = 0; i < 5_000; i++) stranger.seal('bench', Uint8Array.of(i >> 8, i));
   const entries = chain.links.map((link) => link.entry);
@@ -109,7 +115,7 @@ interface Started {
   readonly cpuMs: number;
 }
 
-/** From the start of the daemon to ready; its processor time depends less on what else runs. */
+/** Times a daemon's startup until it is ready. The CPU time depends less on machine load. */
 async function start(node: TestNode): Promise<Started> {
   const ms = await timed(() => node.start());
   return { ms, cpuMs: 1_000 * cpuSeconds(node.pid) };

@@ -1,7 +1,7 @@
 /**
- * Key generation and signing through real daemons and their control sockets, next to noble in one
- * process of the same run. A figure that cannot be had is reported with its error, and the others
- * follow. `--shapes 2/3,3/5`, `--suites a,b`, `--seconds S` for each figure.
+ * Benchmarks key generation and signing through the control sockets of real daemons, with a
+ * single-process noble baseline. A failed measurement is reported with its error, and the run
+ * continues. Options: `--shapes 2/3,3/5`, `--suites a,b`, and `--seconds S` per measurement.
  */
 import { parseArgs } from 'node:util';
 import type { TestNode } from '../test/support/cluster.ts';
@@ -40,7 +40,7 @@ async function keygen({ asked, suite, t, n }: Subject): Promise<string> {
     );
   }
   const noble = await nobleKeygenMs(suite, t, n);
-  // The first one waits until all parties were heard of.
+  // Drop the first run, which waits until all participants have been discovered.
   const ms = quantiles(times.length > 1 ? times.slice(1) : times);
   report('keygen', {
     suite,
@@ -56,7 +56,7 @@ async function signing({ asked, suite, t, n }: Subject, key: string): Promise<vo
   const about = { suite, shape: `${t}-of-${n}` };
   await signMany(asked, key, 30, 8, boundMs);
   for (const inFlight of IN_FLIGHT) {
-    // Beside each figure, because the machine is not the same all the time.
+    // Repeat the baseline for each measurement, because machine load varies.
     const noble = await nobleSign(suite, t, n, 15);
     const many = await signMany(asked, key, inFlight === 1 ? 60 : 240, inFlight, boundMs);
     const { signed, errors, attempts, latencies, ms: spent } = many;

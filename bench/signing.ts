@@ -1,17 +1,23 @@
-/** Signatures through a daemon's control socket, as curl would ask for them. */
+/** Helpers that create keys and request signatures over a daemon's control socket. */
 import { Agent, request } from 'node:http';
 import { Cluster, type TestNode, until } from '../test/support/cluster.ts';
 import { timed } from './stats.ts';
 
-/** More daemons than a machine has room for keep each other from beating in time. */
+/** With more daemons than this on one machine, heartbeats arrive late. */
 const CROWD = 5;
 const PATIENT = { BZZZ_HEARTBEAT_INTERVAL: '500ms', BZZZ_ELECTION_TIMEOUT: '5s' };
 
-/** `n` daemons that sign. In a crowd, elections would be what is measured: it gets more patience. */
+/**
+ * Starts `n` daemons. Large clusters get longer election timeouts, so that elections do not skew
+ * the results.
+ */
 export const startSigners = (n: number): Promise<Cluster> =>
   Cluster.start(n, n > CROWD ? PATIENT : {});
 
-/** One call on a node's control socket. @param agent of kept connections; else one of its own. */
+/**
+ * Sends a POST to a node's control socket.
+ * @param agent a keep-alive agent. Without one, opens a new connection.
+ */
 function post<T>(
   node: TestNode,
   path: string,
@@ -44,7 +50,10 @@ function post<T>(
 
 let serial = 0;
 
-/** Makes a key, once all parties were heard of. @returns its name. */
+/**
+ * Generates a key once all participants have been discovered.
+ * @returns its name.
+ */
 export async function createKey(
   node: TestNode,
   suite: string,
@@ -59,7 +68,7 @@ export async function createKey(
   return name;
 }
 
-/** Signs a message that was never signed before. */
+/** Signs a unique message. */
 const sign = (
   node: TestNode,
   key: string,
@@ -69,22 +78,22 @@ const sign = (
   return post(node, '/v1/sign', { key, message }, agent);
 };
 
-/** What became of many signatures. */
+/** The outcome of a batch of signatures. */
 export interface SignedMany {
   readonly signed: number;
-  /** How often each error came, by its text. */
+  /** Error counts by message. */
   readonly errors: Readonly<Record<string, number>>;
-  /** Of those that succeeded, in ms. */
+  /** Latencies of the successful signatures, in ms. */
   readonly latencies: readonly number[];
-  /** Of all signatures together; as many as signatures when nothing was tried twice. */
+  /** The total number of attempts. It equals `signed` if nothing was retried. */
   readonly attempts: number;
   readonly ms: number;
 }
 
 /**
- * Signs `total` messages with `inFlight` under way at a time, each on a connection that is kept, as
- * a service would that signs much.
- * @param boundMs begins none after this time.
+ * Signs `total` messages, `inFlight` at a time, over keep-alive connections as a busy service
+ * would.
+ * @param boundMs no new signature starts after this time.
  */
 export async function signMany(
   node: TestNode,
@@ -95,7 +104,7 @@ export async function signMany(
 ): Promise<SignedMany> {
   const latencies: number[] = [];
   const errors: Record<string, number> = {};
-  // Of these signatures alone: while noble computes, a connection that is kept would time out.
+  // Use a new agent per batch, because idle connections would time out during the noble baseline.
   const agent = new Agent({ keepAlive: true });
   const started = performance.now();
   let left = total;

@@ -1,8 +1,10 @@
 /**
- * Five daemons under constant mixed requests, while daemons are restarted, killed and stopped and
- * the leader changes: `npm run soak -- --minutes 60`. A line a minute goes to stderr. Ctrl-C ends
- * the run with its report. Ends non-zero when fewer than 99.9 % of the requests were answered, a
- * daemon did not come back, or the one that is never killed grew.
+ * Soak test: five daemons serve a steady mix of requests while they are restarted, killed and
+ * frozen and the leader changes. `npm run soak -- --minutes 60`
+ *
+ * Prints one line per minute to stderr. Ctrl-C ends the run and prints the report. Exits non-zero
+ * if fewer than 99.9 % of requests succeed, a daemon does not come back, or the daemon that is
+ * never killed leaks memory or files.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -63,7 +65,7 @@ const troubleSeconds = numberOf('trouble', 86_400);
 const atOnce = numberOf('at-once', 2);
 
 const GOAL = 0.999;
-/** Further requests wait: a machine that is too slow for the rate is asked less often. */
+/** The maximum number of requests in flight. A machine that cannot keep up gets a lower rate. */
 const MOST_UNDER_WAY = 24;
 const MINUTE = 60_000;
 
@@ -75,10 +77,10 @@ const over = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => over.abort());
 const pause = (ms: number): Promise<void> =>
   sleep(ms, undefined, { signal: over.signal }).catch(() => {
-    // It is time to stop.
+    // Aborted because the run is ending.
   });
 
-/** Asks at random moments, whether or not earlier requests were answered. */
+/** Sends requests at random times, without waiting for earlier responses (open loop). */
 async function askUntil(end: number, cluster: Cluster, key: SoakKey, tally: Tally): Promise<void> {
   const rng = createRng(seed + 1);
   const requests = new Requests(rng, key);
@@ -144,7 +146,7 @@ async function soak(cluster: Cluster) {
     rate,
     atOnce,
     minutes: round((ended - began) / MINUTE, 1),
-    /** Per cent of the time in which processes of the machine waited for a processor. */
+    /** The percentage of time in which some process on the machine was waiting for a CPU. */
     overloaded: total() ?? null,
     asked: tally.asked,
     answered: tally.answeredCount,
@@ -160,7 +162,7 @@ async function soak(cluster: Cluster) {
 
 export type SoakReport = Awaited<ReturnType<typeof soak>>;
 
-/** What the run shows to be wrong; empty when all is well. */
+/** Returns the problems that the run found. Empty if it passed. */
 function faultsOf({ ratio, complaints, processes, spared }: SoakReport): readonly string[] {
   const kept = processes.find(({ node }) => node === spared);
   const grown = (['heapMib', 'buffersMib', 'files'] as const).filter(

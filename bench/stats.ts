@@ -1,4 +1,4 @@
-/** Small statistics, and the one line of JSON that each program prints. */
+/** Quantiles, timing and JSON output for the benchmarks. */
 
 export interface Quantiles {
   readonly n: number;
@@ -26,14 +26,14 @@ export function quantiles(values: readonly number[]): Quantiles {
   };
 }
 
-/** Runs `work` and gives its duration in ms. */
+/** Runs `work` and returns its duration in ms. */
 export async function timed(work: () => Promise<void>): Promise<number> {
   const started = performance.now();
   await work();
   return performance.now() - started;
 }
 
-/** Prints one figure. */
+/** Prints one measurement as a line of JSON. */
 export function report(bench: string, figures: Readonly<Record<string, unknown>>): void {
   process.stdout.write(`${JSON.stringify({ bench, ...figures })}\n`);
 }

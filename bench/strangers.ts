@@ -1,6 +1,7 @@
 /**
- * What connections with wrong tokens cost those that have a right one: reads over TLS, alone and
- * beside `--strangers N` connections from eight other addresses of this machine, in turns.
+ * Measures how much unauthenticated clients slow down authenticated ones. Times reads over TLS,
+ * alternately with and without `--strangers N` connections that use wrong tokens from eight other
+ * local addresses.
  */
 import { Agent, type RequestOptions, request } from 'node:https';
 import { parseArgs } from 'node:util';
@@ -17,10 +18,10 @@ const { values } = parseArgs({
   },
 });
 const ADDRESSES = 8;
-/** Connections that one address tries at a time. */
+/** Concurrent connections per source address. */
 const AT_A_TIME = 8;
 const READS = 500;
-/** The daemon lets a handshake above the rate limit wait. A flood would not wait with it. */
+/** The daemon delays handshakes above its rate limit. A real flood would not wait for them. */
 const GIVE_UP_MS = 50;
 
 const read = (options: RequestOptions): Promise<number> =>
@@ -29,7 +30,7 @@ const read = (options: RequestOptions): Promise<number> =>
     outgoing.on('response', (response) => {
       response.resume().once('close', () => done(response.statusCode ?? 0));
     });
-    // A connection that was closed without an answer.
+    // The connection was closed without a response.
     outgoing.once('error', () => done(0));
     outgoing.end();
   });

@@ -1,7 +1,9 @@
 /**
- * How long a failover takes on lines of different length, in virtual time: `npm run bench:succession`.
+ * Simulates leader failover at different network latencies, in virtual time: `npm run
+ * bench:succession`.
  *
- * `--runs N` for each line (400), `--timeout MS` of the election (1000).
+ * `--runs N` sets the runs per latency (default 400), and `--timeout MS` the election timeout
+ * (default 1000).
  */
 import { parseArgs } from 'node:util';
 import { failoverTimes, quantile } from '../test/election/failover-time.ts';

@@ -1,9 +1,12 @@
-/** Several candidates that do the same work in turns, so that other work on the machine slows all. */
+/**
+ * Interleaves the same work across several candidates, so that machine load affects all of them
+ * equally.
+ */
 
 /**
- * Who goes first changes with each turn.
- * @param work one piece of it; gives its figures.
- * @returns all figures of each.
+ * Runs `work` for each candidate in each round, changing who goes first every round.
+ * @param work does one unit of work and returns its measurements.
+ * @returns all measurements, by candidate.
  */
 export async function inTurns<Name>(
   names: readonly Name[],

@@ -1,7 +1,8 @@
 /**
- * What two hosts send to find out which versions one of them lacks, and to bring them there.
- * `--versions 10000,100000`: how many both have. `feed` is the usual way; `sums` is the one of a
- * host whose disk went back in time, or was damaged; `fill` is a new host, which has none.
+ * Measures the traffic that two hosts need to find and transfer missing versions. `--versions
+ * 10000,100000` sets how many both already have. `feed` is normal incremental sync, `sums` is
+ * anti-entropy by range digests after a disk rollback or corruption, and `fill` is the initial sync
+ * of an empty host.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,16 +22,16 @@ if (!counts.every((count) => Number.isSafeInteger(count) && count > 0)) {
   throw new Error('--versions takes positive numbers: 10000,100000');
 }
 const DIFFERENCES = [0, 1, 10, 500];
-/** Versions of one address. */
+/** The number of versions per address. */
 const HISTORY = 10;
-/** The bytes that it names are on no host here, and so large that nobody asks for them. */
+/** Content that no host stores. It is too large to be fetched eagerly. */
 const CONTENT = {
   pin: 'bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku',
   type: 'text/plain',
   size: LIMITS.contentBytes + 1,
 };
 
-/** Versions as a host writes them, some at each address. */
+/** Generates versions as a host would write them, several per address. */
 function* written({ signer }: TestHost, count: number, folder: string): Generator<Version> {
   let before: Version | undefined;
   for (let i = 0; i < count; i++) {

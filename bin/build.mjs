@@ -1,7 +1,7 @@
 /**
- * Bundles the program into dist/: a daemon of 1,500 modules takes a second of a core to load from
- * their files, and a quarter of that from one. `npm ci` runs it; without it the sources run as they
- * are, and start more slowly.
+ * Bundles the program into dist/. Loading the daemon's 1,500 modules takes a second of CPU time
+ * from separate files, and a quarter of that from a bundle. `npm ci` runs this script. Without a
+ * bundle the program runs from the sources and starts more slowly.
  */
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -18,13 +18,13 @@ if (rolldown === undefined || !existsSync(path('src'))) {
   process.stderr.write(
     `bzzz: not bundled: there is no bundler, or there are no sources${advice}\n`,
   );
-  // A package without the bundle would have no program.
+  // Fail only when packing, because a package without the bundle would not run.
   process.exit(isPacking ? 1 : 0);
 }
 
 /**
- * Takes from each built-in module only what is used. An import reads every export, and some of them
- * load much more: the standard streams, file streams, a WebSocket.
+ * A plugin that reads only the used exports of built-in modules. An `import` evaluates every
+ * export, and some of them load a lot of code: the standard streams, file streams and WebSocket.
  */
 const builtins = {
   name: 'builtins',
@@ -34,7 +34,8 @@ const builtins = {
       (_, whole, parts, id) => {
         const module = `process.getBuiltinModule("${id}")`;
         const lines = [];
-        // Commander has it for subcommands that are programs of their own; bzzz has none.
+        // Commander needs this only for subcommands that are separate executables, and bzzz has
+        // none.
         if (whole === 'childProcess')
           lines.push(`const ${whole} = { get spawn() { return ${module}.spawn; } };`);
         else if (whole !== undefined) lines.push(`const ${whole} = ${module};`);
@@ -46,9 +47,9 @@ const builtins = {
 };
 
 /**
- * The modules that every command loads. They go into one file, because each further file costs a
- * short command as much as the code in it. The entry itself stays outside: it waits for the command,
- * and a command's own files wait for what they import.
+ * Returns the modules that every command loads. They go into one chunk, because for a short command
+ * each extra file costs as much as the code in it. The entry module is excluded to avoid a
+ * deadlock: it awaits the command, whose modules would in turn wait for the chunk.
  */
 function modulesOf(entry, graph) {
   const modules = new Set(graph.getModuleInfo(entry).importedIds);
@@ -70,8 +71,8 @@ const bundle = await rolldown.rolldown({
   input: { main: entry },
   platform: 'node',
   plugins: [builtins],
-  // A native addon finds its binary beside its own package; WebAssembly is read as it is. They are
-  // direct dependencies, because some ways to install let a package import no others.
+  // Native addons and WebAssembly load files from their own packages, so they are not bundled. They
+  // are direct dependencies, because some package managers forbid importing transitive ones.
   external: unbundled,
 });
 await bundle.write({
@@ -85,20 +86,20 @@ await bundle.write({
 });
 await bundle.close();
 
-/** The connector, for programs that import `bzzz/client`. */
+/** The client library, `bzzz/client`. */
 for (const platform of ['node', 'browser']) {
   const client = await clientBundle(platform);
   await client.write({ dir: path('dist/client'), ...clientOutput(platform) });
   await client.close();
 }
-/** The page, with the connector in it. */
+/** The web page, including the client. */
 const page = await pageBundle();
 await page.write({ dir: path('dist/page'), ...pageOutput });
 await page.close();
 for (const name of ['index.html', 'style.css']) {
   copyFileSync(path(`src/page/${name}`), path(`dist/page/${name}`));
 }
-// Their types take the compiler some seconds, and only other projects need them.
+// Type declarations take several seconds to build, and only the published package needs them.
 if (isPacking) {
   const compiler = path('node_modules/typescript/bin/tsc');
   execFileSync(process.execPath, [compiler, '-p', path('packaging/client-types.json')], {

@@ -1,4 +1,4 @@
-/** Types of client-bundle.mjs, for the test of its size. */
+/** Type declarations for client-bundle.mjs, used by the bundle size test. */
 import type { OutputOptions, RolldownBuild } from 'rolldown';
 
 type Platform = 'node' | 'browser';

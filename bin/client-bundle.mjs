@@ -1,5 +1,6 @@
 /**
- * Bundles the connector, `bzzz/client`: for Node, and for browsers, where every kilobyte counts.
+ * Bundles the client library, `bzzz/client`, for Node and for browsers. The browser bundle is
+ * optimized for size.
  */
 import { fileURLToPath } from 'node:url';
 
@@ -7,7 +8,7 @@ const path = (name) => fileURLToPath(new URL(`../${name}`, import.meta.url));
 
 const ENTRIES = { node: 'src/daemon/connector.ts', browser: 'src/client/browser/connect.ts' };
 
-/** Browsers do without the texts of the error catalogue. */
+/** A plugin that leaves the error catalogue's texts out of the browser bundle. */
 const plainErrors = {
   name: 'plain-errors',
   resolveId: (source) =>
@@ -20,12 +21,13 @@ const plainErrors = {
 export async function clientBundle(platform) {
   const { rolldown } = await import('rolldown');
   const plugins = platform === 'browser' ? [plainErrors] : [];
-  // The library runs on the Node of the program that imports it, not on the pinned one.
+  // The library runs on the importing program's Node version, which may be older than the pinned
+  // one.
   const transform = platform === 'node' ? { target: 'node20' } : {};
   return rolldown({ input: { [platform]: path(ENTRIES[platform]) }, platform, plugins, transform });
 }
 
-/** How it is written. */
+/** Output options for the client bundle. */
 export const clientOutput = (platform) => ({
   format: 'esm',
   minify: platform === 'browser',
@@ -33,7 +35,7 @@ export const clientOutput = (platform) => ({
   chunkFileNames: `${platform}-[name].js`,
 });
 
-/** The page that a host serves. */
+/** Bundles the web page that a host serves. */
 export async function pageBundle() {
   const { rolldown } = await import('rolldown');
   return rolldown({

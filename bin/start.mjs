@@ -1,28 +1,29 @@
 /**
- * Turns on the compile cache and starts the program. This file is JavaScript, because the entry
- * point itself is read before a cache can be on, and stripping types costs more than all the rest
- * of a short command.
+ * Enables the compile cache and starts the program. This file is JavaScript because it is loaded
+ * before the cache is on, and stripping types would cost more than the rest of a short command.
  *
- * The cache holds code that will be run, so it must not lie where other users can write, as the
- * default below /tmp does: it lies beside the installed code, else below the home directory. What is
- * below /usr belongs to the package manager, so that root must not write there either.
+ * The cache holds executable code, so other users must not be able to write to it. That rules out
+ * the default in /tmp. It is stored next to the installed code, or else in the home directory. /usr
+ * belongs to the package manager, so even root does not write there.
  */
 import { constants, enableCompileCache } from 'node:module';
 import { fileURLToPath } from 'node:url';
 
-// Not imported: an import reads every export of the module, and some load much more.
+// An `import` would evaluate every export of the module, and some of them load a lot of code.
 const { lstatSync, mkdirSync } = process.getBuiltinModule('node:fs');
 
 const root = new URL('..', import.meta.url);
 
-/** Whether `dir` exists or can be made, belongs to this user, and only this user may write it. */
+/**
+ * Creates `dir` if needed, and checks that this user owns it and that nobody else can write to it.
+ */
 function isOurs(dir) {
   try {
     mkdirSync(dir, { recursive: true, mode: 0o700 });
     const info = lstatSync(dir);
     return info.isDirectory() && info.uid === process.getuid() && (info.mode & 0o022) === 0;
   } catch {
-    // Read-only or not ours: the next place, or none. The program only starts more slowly.
+    // Try the next location. Without a cache the program only starts more slowly.
     return false;
   }
 }
@@ -39,6 +40,6 @@ for (const place of places) {
   if (status !== constants.compileCacheStatus.FAILED) break;
 }
 
-// bin/bzzz says what to run: the bundle, or the sources.
+// bin/bzzz passes the entry point: the bundle or the sources.
 const [entry] = process.argv.splice(2, 1);
 await import(new URL(entry, root).href);

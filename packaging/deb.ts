@@ -1,7 +1,7 @@
 /**
- * Builds the Debian packages: `npm run deb -- [--out DIR] [--uncompressed] [amd64] [arm64]`.
- * Without arguments it makes both, in build/. The same sources give the same files.
- * `--maintainer 'NAME <ADDRESS>'` names whoever distributes the packages.
+ * Builds reproducible Debian packages: `npm run deb -- [--out DIR] [--uncompressed] [amd64]
+ * [arm64]`. By default it builds both architectures into build/. `--maintainer 'NAME <ADDRESS>'`
+ * sets the maintainer field.
  * @module
  */
 import { execFileSync } from 'node:child_process';
@@ -18,7 +18,7 @@ import { runtimeFor } from './runtime.ts';
 import { settingsFile } from './settings.ts';
 import { EPOCH, Stage } from './stage.ts';
 
-/** npm's names of the processors, by Debian's. */
+/** Maps Debian architectures to npm CPU names. */
 const CPUS: Readonly<Record<string, string>> = { amd64: 'x64', arm64: 'arm64' };
 const root = resolve(import.meta.dirname, '..');
 const { values: options, positionals: wanted } = parseArgs({
@@ -37,7 +37,7 @@ const read = (name: string): string => readFileSync(join(root, name), 'utf8');
 const PROGRAM = 'usr/lib/bzzz';
 const DOCS = 'usr/share/doc/bzzz';
 
-/** Whether a file of an npm package is needed to run it, or is its licence. */
+/** Whether a file of an npm package is needed at run time or is a licence. */
 function isUsed(path: string, platform: string): boolean {
   const [top, binary] = path.split('/');
   if (top === 'prebuilds' && binary !== undefined && binary !== platform) return false;
@@ -47,7 +47,7 @@ function isUsed(path: string, platform: string): boolean {
   return /licen[cs]e/i.test(path) || !/\.(?:md|d\.[cm]?ts|cc|gyp|h|musl\.node)$/.test(path);
 }
 
-/** The program as npm installs it, so that `bin/bzzz` finds everything at the same places. */
+/** Adds the program in npm's layout, so that `bin/bzzz` finds its files at the usual paths. */
 function addProgram(stage: Stage, cpu: string, scratch: string): void {
   const commands = Object.entries<string>(manifest.bin);
   const files = ['package.json', 'README.md', 'bin/start.mjs', 'dist'];
@@ -65,7 +65,7 @@ function addProgram(stage: Stage, cpu: string, scratch: string): void {
   for (const [name, file] of commands) stage.link(`usr/bin/${name}`, `../lib/bzzz/${file}`);
 }
 
-/** What is made from the commands and settings as the program defines them. */
+/** Adds the files generated from the program's command and setting definitions. */
 function addGenerated(stage: Stage): void {
   const io = { out: process.stdout, err: process.stderr, stdin: process.stdin, env: {} };
   const program = buildProgram(() => async () => undefined, io);
@@ -82,7 +82,7 @@ function addGenerated(stage: Stage): void {
   stage.write('etc/bzzz/config.yaml', settingsFile());
 }
 
-/** The licences of the program and of all that its bundle has. */
+/** Returns the licences of the program and of all bundled packages. */
 function copyright(): string {
   const own = `bzzz ${manifest.version}: ${manifest.license}, at your choice.`;
   const others = packagesBelow(Object.keys(manifest.dependencies), root).map(
@@ -100,7 +100,7 @@ function copyright(): string {
   return `${parts.join(`\n\n${'-'.repeat(72)}\n`)}\n`;
 }
 
-/** Debian's format, which the changelog of a package without a Debian revision must have. */
+/** A package without a Debian revision must have its changelog in Debian's format. */
 const changelog = (): string => `bzzz (${manifest.version}) unstable; urgency=medium
 
   * See /${DOCS}/CHANGELOG.md for the changes in each release.
@@ -116,7 +116,9 @@ function addDocuments(stage: Stage): void {
   stage.copy(join(root, 'docs'), `${DOCS}/docs`);
 }
 
-/** `procps` has /bin/kill for the unit's reload, and `passwd` has useradd for postinst. */
+/**
+ * `procps` provides /bin/kill for the unit's reload, and `passwd` provides useradd for postinst.
+ */
 const control = (architecture: string, bytes: number): string => `Package: bzzz
 Version: ${manifest.version}
 Architecture: ${architecture}
@@ -153,7 +155,7 @@ function build(architecture: string, scratch: string): string {
   const compression = options.uncompressed ? '-Znone' : '-Zxz';
   execFileSync('dpkg-deb', ['--root-owner-group', compression, '--build', stage.dir, file], {
     stdio: ['ignore', 'ignore', 'inherit'],
-    // With several threads the result depends on their number.
+    // Compress with one thread, because the output depends on the number of threads.
     env: { ...process.env, SOURCE_DATE_EPOCH: `${EPOCH}`, DPKG_DEB_THREADS_MAX: '1' },
   });
   return file;

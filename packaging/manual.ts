@@ -1,6 +1,5 @@
 /**
- * Writes the manual page from the commands as they are defined, so that it says what `--help` says.
- * The markup is that of man(7). Pure.
+ * Generates the man(7) pages from the command definitions, so that they match `--help`.
  * @module
  */
 import type { Command, Option } from 'commander';
@@ -9,14 +8,14 @@ import { SETTING_LIST } from '../src/config/config.ts';
 
 const SETTING_FLAGS = new Set(SETTING_LIST.map(([, { flag }]) => flag));
 
-/** Where the service keeps what it needs. */
+/** The entries of the FILES section. */
 const FILES = [
   ['/etc/bzzz/config.yaml', 'settings of the service'],
   ['/var/lib/bzzz', 'identity, roster, records and shares of the service'],
   ['/run/bzzz/control.sock', 'control socket for members of the group bzzz'],
 ] as const;
 
-/** A line of text that troff takes as it is. */
+/** Escapes a line of text for troff. */
 const plain = (text: string): string =>
   text
     .replaceAll('\\', '\\e')
@@ -28,7 +27,7 @@ const item = (term: string, text: string): string => `.TP\n.B ${plain(term)}\n${
 
 const optionItem = ({ flags, description }: Option): string => item(flags, description);
 
-/** The flags of a command, and whether it takes one for each setting too. */
+/** Renders a command's options, and notes if it also accepts a flag for every setting. */
 function optionsOf(command: Command): string {
   const settings = command.options.filter(({ long }) => SETTING_FLAGS.has(long ?? ''));
   const takesAll = settings.length > SETTING_FLAGS.size / 2;
@@ -38,13 +37,13 @@ function optionsOf(command: Command): string {
   return shown.length === 0 ? '' : `.RS\n${shown.join('')}.RE\n`;
 }
 
-/** Lines that stay as they are. */
+/** Renders a command's examples verbatim. */
 function examples(command: Command): string {
   const lines = examplesOf(command).map((line) => `${plain(line)}\n`);
   return lines.length === 0 ? '' : `.RS\n.PP\n.nf\n${lines.join('')}.fi\n.RE\n`;
 }
 
-/** One entry for each command that does something, those below others included. */
+/** Renders an entry for each runnable command, including subcommands. */
 function commandsBelow(parent: Command, path: string): string {
   const help = parent.createHelp();
   return help

@@ -1,5 +1,5 @@
 /**
- * Finds installed npm packages with everything that they need at run time.
+ * Finds installed npm packages and their transitive runtime dependencies.
  * @module
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ export interface Installed {
   readonly dir: string;
 }
 
-/** Looks where Node does: in each `node_modules` on the way up. */
+/** Searches the `node_modules` of each parent folder, as Node does. */
 function find(name: string, from: string): string | undefined {
   for (let dir = from; ; dir = dirname(dir)) {
     const found = join(dir, 'node_modules', name);
@@ -21,7 +21,7 @@ function find(name: string, from: string): string | undefined {
   }
 }
 
-/** @returns the named packages and their dependencies, each once, by name. */
+/** @returns the named packages and their dependencies, deduplicated and sorted by name. */
 export function packagesBelow(names: readonly string[], from: string): readonly Installed[] {
   const found = new Map<string, Installed>();
   const visit = (name: string, by: string): void => {
@@ -40,7 +40,7 @@ export function packagesBelow(names: readonly string[], from: string): readonly 
   return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** The licence of a package in its own words, or the name of the licence. */
+/** Returns a package's licence text, or the licence's name if it has no licence file. */
 export function licenceText({ dir, license }: Installed): string {
   const file = readdirSync(dir)
     .sort()

@@ -1,11 +1,12 @@
 /**
- * Writes the configuration file of the service: every setting as a comment, with its default.
+ * Generates the service's configuration file, which lists every setting and its default as a
+ * comment.
  * @module
  */
 import { SETTING_LIST } from '../src/config/config.ts';
 import type { Setting } from '../src/config/setting.ts';
 
-/** The unit sets these, and the environment counts before the file. */
+/** The unit sets these variables, and the environment overrides the file. */
 const OF_THE_UNIT: readonly string[] = [
   'BZZZ_DATA_DIR',
   'BZZZ_CONFIG',
@@ -14,7 +15,8 @@ const OF_THE_UNIT: readonly string[] = [
 ];
 
 function entry({ yaml, doc, defaultText, type: kind }: Setting<unknown>): string {
-  // Of `none`, `off` and defaults that depend on the host, the text may be no value.
+  // The default's text may not be a valid value: `none`, `off`, or a description of a host-specific
+  // default.
   const isValue = defaultText !== 'none' && kind.parse(defaultText) !== undefined;
   return isValue
     ? `\n# ${doc}\n#${yaml}: ${defaultText}\n`

@@ -1,5 +1,5 @@
 /**
- * The folder in which the files of a package are put together.
+ * The staging directory in which a package's files are assembled.
  * @module
  */
 import {
@@ -14,10 +14,10 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-/** The time of all files, in seconds since 1970: 2026-01-01. */
+/** The fixed timestamp of all files, in Unix seconds: 2026-01-01. */
 export const EPOCH = 1_767_225_600;
 
-/** All names are relative to the root of the target system. */
+/** File names are relative to the root of the target system. */
 export class Stage {
   readonly dir: string;
 
@@ -37,7 +37,7 @@ export class Stage {
     chmodSync(path, mode);
   }
 
-  /** @param wanted tells by its path below `from` whether something is taken; `''` is `from`. */
+  /** @param wanted filters by path relative to `from`. It gets `''` for `from` itself. */
   copy(from: string, name: string, wanted: (path: string) => boolean = () => true): void {
     const filter = (path: string): boolean => wanted(path.slice(from.length + 1));
     cpSync(from, this.#path(name), { recursive: true, dereference: true, filter });
@@ -54,13 +54,13 @@ export class Stage {
     }));
   }
 
-  /** The size of all files. */
+  /** Returns the total size of the files. */
   bytes(): number {
     const files = this.#entries().filter(({ entry }) => entry.isFile());
     return files.reduce((sum, { path }) => sum + statSync(path).size, 0);
   }
 
-  /** Gives everything the same time, and modes that do not depend on who builds. */
+  /** Normalizes timestamps and permissions, so that the build is reproducible. */
   settle(): void {
     for (const { entry, path } of this.#entries()) {
       if (entry.isDirectory()) chmodSync(path, 0o755);

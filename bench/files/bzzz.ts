@@ -1,4 +1,4 @@
-/** Daemons of this version or of an earlier one, as a subject. */
+/** Adapts a bzzz cluster, of this version or an earlier one, to the file benchmark. */
 import { resolve } from 'node:path';
 import { majority } from '../../src/roster/entry.ts';
 import { Cluster } from '../../test/support/cluster.ts';
@@ -8,11 +8,11 @@ import { type Source, type Subject, TIMING, type Written } from './subject.ts';
 export interface BzzzOptions {
   readonly hosts: number;
   readonly program: string;
-  /** `local`: each host writes and reads on its own disk only. */
+  /** With `local`, each host uses only its own disk. */
   readonly backend?: 'local';
-  /** Whether an address leads to its newest version; else only its pin does. */
+  /** Whether an address resolves to its latest version. If not, content must be read by its pin. */
   readonly hasVersions: boolean;
-  /** A folder for a CPU profile of each daemon. */
+  /** The folder for the daemons' CPU profiles. */
   readonly profile?: string;
 }
 
@@ -92,7 +92,7 @@ export class Bzzz implements Subject {
   }
 
   async stop(): Promise<void> {
-    // A profile is written when its process ends in good order.
+    // A daemon writes its profile only on a clean exit.
     await Promise.all(this.#cluster.nodes.map((node) => node.kill('SIGTERM')));
     await this.#cluster.stop();
   }

@@ -1,4 +1,7 @@
-/** Has subjects write and read the same files in turns, and reports what each took. */
+/**
+ * Runs the same writes and reads alternately on each subject (a cluster under test) and reports the
+ * timings.
+ */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '../../src/base/errors.ts';
@@ -11,19 +14,19 @@ import { bytesBetween } from './traffic.ts';
 export type Name = 'now' | 'local' | 'release' | 'etcd';
 export type Subjects = ReadonlyMap<Name, Subject>;
 
-/** The first calls of a process compile code; they are nobody's figure. */
+/** Initial calls that are not measured, because they include JIT compilation. */
 const WARM_UP = 20;
 const COUNTS = 3;
 const COUNTED_WRITES = 50;
-/** Longer than what goes on behind the answers to these writes. */
+/** Long enough to include the background work that follows the counted writes. */
 const COUNTED_MS = 5_000;
 
-/** Subjects of the same number of hosts, and the files that each of them has. */
+/** Compares subjects of the same size, and tracks the files written to each. */
 export class Comparison {
   readonly #hosts: number;
   readonly #rounds: number;
   readonly #subjects: Subjects;
-  /** The file of each turn. */
+  /** The file written in each round, by subject. */
   readonly #files = new Map<Name, Map<number, Written>>();
   #count = 0;
 
@@ -33,7 +36,9 @@ export class Comparison {
     this.#subjects = subjects;
   }
 
-  /** Each subject writes a file in each turn, at the next host, for the reads that follow. */
+  /**
+   * Writes one file per subject and round, rotating through the hosts. Later reads use these files.
+   */
   async write(figure: string, bytes: number): Promise<void> {
     const write: Work = async (name, turn) => {
       const written = await this.#write(name, turn, bytes);
@@ -52,12 +57,12 @@ export class Comparison {
     await this.#compare(figure, names, write);
   }
 
-  /** Each subject reads each of these files once. */
+  /** Reads each written file once on each subject. */
   read(figure: string, names: readonly Name[] = [...this.#subjects.keys()]): Promise<void> {
     return this.#compare(figure, names, (name, turn) => this.#read(name, turn));
   }
 
-  /** As `read`, where the host that is asked first asks a majority what is newest. */
+  /** Like `read`, but with quorum reads: the host first asks a majority for the latest version. */
   async readOfMajority(figure: string): Promise<void> {
     const names = (['now', 'etcd'] as const).filter((name) => this.#subjects.has(name));
     const lookAt = async (source: Source): Promise<void> => {
@@ -68,7 +73,7 @@ export class Comparison {
     await lookAt('own copy');
   }
 
-  /** What one file costs all hosts together, beside what they do at rest. */
+  /** Measures the cluster-wide traffic and CPU time per file, minus the idle baseline. */
   async cost(figure: string, bytes: number): Promise<void> {
     const names = [...this.#subjects.keys()];
     const sent = new Map(names.map((name): [Name, number[]] => [name, []]));
@@ -92,7 +97,7 @@ export class Comparison {
     this.#report(figure, 'ms', await inTurns(names, this.#rounds, this.#tried(work)));
   }
 
-  /** What failed is told, and is in no figure. */
+  /** Wraps `work` so that failures are logged and left out of the measurements. */
   #tried(work: Work) {
     return async (name: Name, turn: number): Promise<readonly number[]> => {
       try {
@@ -115,7 +120,7 @@ export class Comparison {
     return this.#subject(name).read(written);
   }
 
-  /** With how many times as much as etcd each took. */
+  /** Prints the quantiles and each subject's ratio to etcd. */
   #report(figure: string, unit: string, seen: ReadonlyMap<Name, readonly number[]>): void {
     const found = [...seen].map(([name, figures]) => [name, quantiles(figures)] as const);
     const reference = found.find(([name]) => name === 'etcd')?.[1].p50;
@@ -134,7 +139,7 @@ export class Comparison {
   }
 }
 
-/** What a subject's hosts sent each other and computed while `work` ran. */
+/** Returns the traffic between a subject's hosts and their CPU time while `work` runs. */
 async function spentDuring({ ports, pids }: Subject, work: () => Promise<void>) {
   const cpuMs = (): number => pids.reduce((sum, pid) => sum + 1_000 * cpuSeconds(pid), 0);
   const [sent, cpu, since] = [bytesBetween(ports), cpuMs(), performance.now()];

@@ -1,4 +1,4 @@
-/** etcd as a subject, by its HTTP gateway. */
+/** Adapts etcd's HTTP gateway to the file benchmark. */
 import { EtcdCluster } from '../etcd.ts';
 import { type Source, type Subject, TIMING, type Written } from './subject.ts';
 
@@ -39,7 +39,7 @@ export class Etcd implements Subject {
     this.#source = source;
   }
 
-  /** Every host of etcd has everything. */
+  /** Nothing to do, because etcd replicates everything to every host. */
   async spread(): Promise<void> {}
 
   stop(): Promise<void> {

@@ -1,37 +1,45 @@
 /**
- * A cluster that keeps files. All are asked in the same way: one request after the other, on
- * connections that stay open, with the content as text in JSON.
+ * The interface of a cluster under test in the file benchmark. Every subject gets sequential
+ * requests over keep-alive connections, with the content as a JSON string.
  */
 
-/** Of every leader: so many daemons on few cores keep no shorter ones. */
+/**
+ * Election timing for all subjects. This many daemons on few cores cannot meet shorter timeouts.
+ */
 export const TIMING = { heartbeatMs: 500, electionMs: 5_000 };
 
-/** A file that was written. */
+/** A file that has been written. */
 export interface Written {
-  /** Until the cluster had answered, in ms. */
+  /** The write latency. */
   readonly ms: number;
-  /** By which `reader` finds it. */
+  /** The name under which to read the file. */
   readonly name: string;
-  /** A host that has to ask others for the content, if there is one. */
+  /** The host to read from. If possible, one that must fetch the content from a peer. */
   readonly reader: number;
   readonly content: Buffer;
 }
 
-/** Where a host looks for the newest version. */
+/** How a host determines the latest version. */
 export type Source = 'own copy' | 'majority';
 
 export interface Subject {
-  /** Writes at the host `at`, until a majority has it. */
+  /** Writes on host `at` and waits for a majority to acknowledge. */
   write(at: number, name: string, content: Buffer): Promise<Written>;
-  /** @returns ms. @throws if the content is not what was written. */
+  /**
+   * @returns the latency in ms.
+   * @throws if the content differs from what was written.
+   */
   read(written: Written): Promise<number>;
-  /** Where all later reads look. */
+  /** Sets the consistency of later reads. */
   readFrom(source: Source): Promise<void>;
-  /** From now on large content is on a majority of the hosts only, if the cluster can do that. */
+  /**
+   * Makes later writes store large content on only a majority of hosts, if the cluster supports
+   * that.
+   */
   spread(): Promise<void>;
-  /** At which the hosts listen for each other. */
+  /** The ports used for traffic between hosts. */
   readonly ports: readonly number[];
-  /** One process a host. */
+  /** One process per host. */
   readonly pids: readonly number[];
   stop(): Promise<void>;
 }

@@ -1,10 +1,10 @@
-/** What hosts on loopback send each other, by the kernel's own count for each connection. */
+/** Measures traffic between hosts on loopback with the kernel's per-connection counters. */
 import { spawnSync } from 'node:child_process';
 
 /**
- * @param ports at which the hosts listen for each other.
- * @returns bytes of both directions since the connections that are open now began; NaN without
- * `ss` of iproute2.
+ * @param ports the ports used for traffic between hosts.
+ * @returns the bytes sent in both directions over the currently open connections, or NaN if
+ * iproute2's `ss` is missing.
  */
 export function bytesBetween(ports: readonly number[]): number {
   const filter = ports.map((port) => `sport = :${port}`).join(' or ');

@@ -1,6 +1,6 @@
 /**
- * A client as docs/cli.md wants it: when its host is down, silent or cannot help just then, it asks
- * another one for the same.
+ * A client that fails over as docs/cli.md recommends: if a host is down, unresponsive or
+ * temporarily unable to serve a request, it retries on another host.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, toBzzzError } from '../../src/base/errors.ts';
@@ -9,23 +9,23 @@ import type { Request } from './requests.ts';
 import { causeOf, type Tally } from './tally.ts';
 
 /**
- * A host that is silent for so long is as good as down. Less would ask the others for the same while
- * a busy one works on it, which makes all of them busier.
+ * The timeout per host. A shorter one would duplicate requests that a busy host is still
+ * processing, and add load.
  */
 const PATIENCE_MS = 10_000;
-/** A request that nobody answered within this has failed. */
+/** A request fails if no host has responded within this time. */
 const DEADLINE_MS = 90_000;
-/** Before the same hosts are asked again, which then have twice the time: they may be busy. */
+/** The pause before retrying the same hosts. The timeout then doubles, in case they are busy. */
 const ROUND_PAUSE_MS = 200;
 
-/** The host cannot help just then; another one may, as the hints of these errors say. */
+/** Whether an error is transient, so that another host may succeed. */
 const isPassing = (thrown: unknown): boolean =>
   thrown instanceof BzzzError &&
   ([502, 503, 504].includes(thrown.http) || thrown.details.certain === false);
 
 /**
- * Has one request answered, and counts it.
- * @param hosts in the order in which they are asked.
+ * Sends one request with failover and records the outcome.
+ * @param hosts the hosts in the order in which to try them.
  */
 export async function askAround(
   request: Request,

@@ -1,4 +1,4 @@
-/** Memory, open files and disk of each process from its start to its end. */
+/** Tracks the memory, open files and disk usage of each daemon process over its lifetime. */
 import { readdirSync, readFileSync } from 'node:fs';
 import type { TestNode } from '../../test/support/cluster.ts';
 import { cpuSeconds } from '../../test/support/idle.ts';
@@ -9,7 +9,7 @@ import { type Sample, type Trend, trendOf } from './trend.ts';
 const GAUGES = ['residentMib', 'heapMib', 'buffersMib', 'files', 'diskMib'] as const;
 type Gauge = (typeof GAUGES)[number];
 
-/** One process of a daemon; a restart begins another one. */
+/** The samples of one daemon process. A restart begins a new series. */
 interface Life {
   readonly node: string;
   readonly pid: number;
@@ -31,8 +31,8 @@ export class Gauges {
   readonly #began = performance.now();
 
   /**
-   * @param isThere false for a node that is being killed, frozen or started.
-   * @param heap has them collect their garbage first, to see what is alive.
+   * @param isThere returns false for a node that is being killed, frozen or started.
+   * @param heap also collect garbage and measure the live heap.
    */
   async look(
     nodes: readonly TestNode[],
@@ -45,7 +45,7 @@ export class Gauges {
       try {
         await this.#lookAt(node, heap);
       } catch (thrown) {
-        // Its process ended, or was frozen, while it was looked at.
+        // The process exited or was frozen during sampling.
         if (isThere(node) && node.pid === pid) throw thrown;
       }
     }
@@ -68,7 +68,7 @@ export class Gauges {
     add('buffersMib', memory.buffers);
   }
 
-  /** The latest resident memory of each node, in MiB. */
+  /** Returns each node's latest resident memory in MiB. */
   latest(): readonly string[] {
     const latest = new Map<string, number>();
     for (const { node, samples } of this.#lives.values()) {
@@ -77,7 +77,7 @@ export class Gauges {
     return [...latest].map(([node, mib]) => `${node} ${mib}`);
   }
 
-  /** Of each process that was seen at least twice, the longest first. */
+  /** Reports each process with at least two samples, longest-lived first. */
   report(): readonly LifeReport[] {
     return [...this.#lives.values()]
       .map(({ node, samples, cpuSeconds }) => {

@@ -1,18 +1,21 @@
-/** How much other work of the machine keeps processes waiting. */
+/** Measures CPU contention with Linux pressure stall information. */
 import { readFileSync } from 'node:fs';
 
-/** µs in which some process waited for a processor; undefined where the kernel does not tell. */
+/** Returns the total µs in which some process waited for a CPU, or undefined if unsupported. */
 function waitedUs(): number | undefined {
   try {
     const total = /^some .*total=(\d+)/.exec(readFileSync('/proc/pressure/cpu', 'utf8'))?.[1];
     return total === undefined ? undefined : Number(total);
   } catch {
-    // A kernel without pressure stall information.
+    // The kernel has no pressure stall information.
     return undefined;
   }
 }
 
-/** Gives the per cent of time, since the last call, in which some process waited for a processor. */
+/**
+ * Returns a function that gives the percentage of time, since its last call, in which some process
+ * waited for a CPU.
+ */
 export function pressureMeter(): () => number | undefined {
   let last = { us: waitedUs(), at: performance.now() };
   return () => {

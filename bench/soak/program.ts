@@ -1,4 +1,6 @@
-/** A copy of the program, so that daemons that start again run what the others run. */
+/**
+ * Copies the program, so that restarted daemons run the same build even if the checkout changes.
+ */
 import { cpSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import bundle from '../../test/support/bundle.ts';

@@ -1,4 +1,4 @@
-/** Requests of all kinds with random content, each with the check of its answer. */
+/** Generates random requests of every kind. Each request validates its own response. */
 import { createHash, randomBytes } from 'node:crypto';
 import { BzzzError } from '../../src/base/errors.ts';
 import { pickWeighted, type Rng } from '../../test/sim/random.ts';
@@ -8,29 +8,29 @@ import { isValid } from '../../test/support/load/clients.ts';
 export interface Request {
   readonly kind: string;
   /**
-   * Asks one host.
-   * @param isAgain another host was asked before, and may have done it.
-   * @throws the host's refusal; an Error for a wrong answer.
+   * Sends the request to one host.
+   * @param isAgain whether this is a retry, so that another host may already have executed it.
+   * @throws the host's error, or an Error if the response is wrong.
    */
   readonly ask: (node: TestNode, timeoutMs: number, isAgain: boolean) => Promise<void>;
 }
 
 export interface SoakKey {
   readonly name: string;
-  /** Hex. */
+  /** Hex-encoded. */
   readonly publicKey: string;
 }
 
-/** Stored contents that are read again. */
+/** The number of stored contents that are remembered for reading back. */
 const READ_BACK = 500;
 const SMALL = [16, 4_096] as const;
-/** Beyond 32 KiB a content is cut into pieces. */
+/** Content above 32 KiB is split into blocks. */
 const LARGE = [40_000, 120_000] as const;
 
 const sha256 = (hex: string): string => createHash('sha256').update(hex).digest('hex');
 const hexOf = (bytes: number): string => randomBytes(bytes).toString('hex');
 
-/** Makes requests in the proportions of {@link WEIGHTS}. */
+/** Generates requests in the proportions given by {@link WEIGHTS}. */
 export class Requests {
   readonly #rng: Rng;
   readonly #key: SoakKey;

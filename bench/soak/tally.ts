@@ -1,16 +1,16 @@
-/** Counts of requests by kind, in memory that does not grow with their number. */
+/** Request statistics by kind, in constant memory. */
 import { BzzzError } from '../../src/base/errors.ts';
 import { round } from '../stats.ts';
 
-/** Upper bounds of neighbouring classes differ by this factor, so quantiles are 5 % off at most. */
+/** The ratio between adjacent bucket bounds, which limits the quantile error to 5 %. */
 const STEP = 1.05;
 const LEAST_MS = 0.1;
 const CLASSES = 320;
-/** Different causes that are told apart for one kind, and failures that are kept whole. */
+/** Limits on the distinct causes per kind, and on the failures stored in full. */
 const MOST_CAUSES = 50;
 const MOST_FAILURES = 100;
 
-/** Latencies by classes of equal ratio. */
+/** A latency histogram with logarithmic buckets. */
 export class Latencies {
   readonly #counts = new Uint32Array(CLASSES);
   #n = 0;
@@ -24,7 +24,10 @@ export class Latencies {
     this.#max = Math.max(this.#max, ms);
   }
 
-  /** The upper bound of the class in which the quantile lies; NaN without any. */
+  /**
+   * Returns the upper bound of the bucket that contains the quantile, or NaN if there are no
+   * samples.
+   */
   quantile(q: number): number {
     let left = Math.max(1, Math.ceil(q * this.#n));
     for (const [place, count] of this.#counts.entries()) {
@@ -39,20 +42,20 @@ export class Latencies {
   }
 }
 
-/** A request that was not answered, or wrongly. */
+/** A request that got no response or a wrong one. */
 export interface Failure {
   readonly at: string;
   readonly kind: string;
   readonly cause: string;
   readonly ms: number;
-  /** What each host said that was asked, in order. */
+  /** The error from each host that was tried, in order. */
   readonly tried: readonly string[];
 }
 
 interface Counts {
   asked: number;
   answered: number;
-  /** Answered by another host than the first one that was asked. */
+  /** The number of requests that succeeded after failing over to another host. */
   elsewhere: number;
   readonly latencies: Latencies;
   readonly causes: Map<string, number>;
@@ -66,7 +69,7 @@ export interface KindReport {
   readonly ms: Readonly<Record<'p50' | 'p95' | 'p99' | 'max', number>>;
 }
 
-/** One line without ids and numbers, so that equal causes have equal texts. */
+/** Reduces an error to one line without ids or numbers, so that equal causes can be grouped. */
 export function causeOf(thrown: unknown): string {
   const text = thrown instanceof BzzzError ? `${thrown.code}: ${thrown.message}` : String(thrown);
   return text
@@ -118,7 +121,7 @@ export class Tally {
     return this.#sum(({ answered }) => answered);
   }
 
-  /** Answered part of all requests; 1 without any. */
+  /** The fraction of requests that succeeded, or 1 if there were none. */
   get ratio(): number {
     return this.asked === 0 ? 1 : this.answeredCount / this.asked;
   }

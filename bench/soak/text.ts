@@ -1,4 +1,4 @@
-/** The report for people. */
+/** Formats the soak report as text. */
 import { table as columns } from '../../src/cli/terminal/text.ts';
 import type { SoakReport } from '../soak.ts';
 

@@ -1,8 +1,10 @@
-/** Whether a quantity grows: a line through its samples, and how far they lie from it. */
+/**
+ * Detects growth in a series of samples by linear regression, comparing the rise with the noise.
+ */
 import { round } from '../stats.ts';
 
 export interface Sample {
-  /** Since the beginning, in minutes. */
+  /** Minutes since the start. */
   readonly minute: number;
   readonly value: number;
 }
@@ -10,18 +12,18 @@ export interface Sample {
 export interface Trend {
   readonly first: number;
   readonly last: number;
-  /** Of the line through the samples after the warm-up. */
+  /** The slope of the line fitted to the samples after warm-up. */
   readonly perHour: number;
-  /** Twice the standard deviation of those samples from the line. */
+  /** Twice the standard deviation of the residuals. */
   readonly noise: number;
-  /** The line rises by no more than the noise; undefined with fewer than four samples. */
+  /** Whether the rise is within the noise. Undefined with fewer than four samples. */
   readonly flat?: boolean;
 }
 
-/** Part of the time in which caches fill. */
+/** The fraction of the run that is ignored while caches fill. */
 const WARM_UP = 0.25;
 
-/** @returns undefined without samples. */
+/** @returns undefined if there are no samples. */
 export function trendOf(samples: readonly Sample[]): Trend | undefined {
   const [first, last] = [samples[0], samples.at(-1)];
   if (first === undefined || last === undefined) return undefined;

@@ -1,6 +1,6 @@
 /**
- * Restarts, kills and stops daemons and changes the leader at random moments: never more daemons at
- * once than the cluster stands, and never the spared one.
+ * Chaos for the soak test: restarts, kills and freezes daemons and changes the leader at random. It
+ * never takes down more daemons than the cluster tolerates, and never the spared one.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { toBzzzError } from '../../src/base/errors.ts';
@@ -21,23 +21,23 @@ const WEIGHTS: readonly (readonly [Trouble, number])[] = [
 
 export interface TroublesOptions {
   readonly nodes: readonly TestNode[];
-  /** Its memory is followed from the beginning to the end. */
+  /** The daemon that is never disrupted, so that its memory can be tracked over the entire run. */
   readonly spared: TestNode;
   readonly atOnce: number;
-  /** Mean time from the end of one trouble to the next, for each that may be at once. */
+  /** The mean pause between disruptions, in each of the `atOnce` loops. */
   readonly everyMs: number;
   readonly rng: Rng;
   readonly log: (text: string) => void;
 }
 
-/** Mean and longest time for which a daemon is away or stopped. */
+/** The mean and maximum time that a daemon is down or frozen. */
 const AWAY_MS = 4_000;
 const LONGEST_MS = 30_000;
 const BACK_MS = 120_000;
 
 export class Troubles {
   readonly counts: Record<Trouble, number> = { restart: 0, kill: 0, freeze: 0, leader: 0 };
-  /** Daemons that did not come back, and leaders that would not hand over. */
+  /** Reports of daemons that did not come back and leaders that did not hand over. */
   readonly complaints: string[] = [];
   readonly #options: TroublesOptions;
   readonly #held = new Set<TestNode>();
@@ -53,7 +53,7 @@ export class Troubles {
     return this.#held.has(node);
   }
 
-  /** Resolves when every daemon is back, or was given up. */
+  /** Resolves when every daemon is back or has timed out. */
   async stop(): Promise<void> {
     this.#over.abort();
     await Promise.all(this.#hands);
@@ -90,7 +90,7 @@ export class Troubles {
     else victim.spawn();
     const others = () => nodes.filter((node) => !this.#held.has(node));
     await until(`${victim.name} is back`, () => isConnected(victim, others()), BACK_MS, 200);
-    // One that is not back stays held, and the others are spared the more.
+    // Only a daemon that came back is released. One that did not still counts against `atOnce`.
     this.#held.delete(victim);
   }
 
@@ -101,12 +101,12 @@ export class Troubles {
     try {
       await spared.post('/v1/leader/transfer', {}, 20_000);
     } catch (thrown) {
-      // The term may be too young, and the leader may just have been killed.
+      // The term may have just started, or the leader may have just been killed.
       log(`the leader stays: ${toBzzzError(thrown).message}`);
     }
   }
 
-  /** Over at once when it is time to stop. */
+  /** Sleeps, but returns early on stop. */
   async #pause(ms: number): Promise<void> {
     await sleep(ms, undefined, { signal: this.#over.signal }).catch((thrown: unknown) => {
       if (!this.#over.signal.aborted) throw thrown;

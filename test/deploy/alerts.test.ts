@@ -1,4 +1,4 @@
-/** When each alert starts and ends, as Prometheus evaluates the rules. */
+/** Uses promtool to test when each alert starts and stops firing. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -10,7 +10,7 @@ const on = (instance: string, more = '', job = 'bzzz'): string =>
 const A = on('a');
 const DHT = on('a', ',component="dht"');
 const RUNNING = { [`up${A}`]: '1x300', [`bzzz_info${A}`]: '1x300' };
-/** The first value for ten minutes, the second until minute 99, then the first again. */
+/** A series that is `good` for ten minutes, `bad` until minute 99, and then `good` again. */
 const outage = (good: number, bad: number): string => `${good}x9 ${bad}x89 ${good}x99`;
 /** The alerts fire at the end of an {@link outage}, but not before or soon after it. */
 const during = (...alerts: string[]) => ({ 9: [], 99: alerts.map((a) => `${a} a`), 120: [] });

@@ -1,5 +1,6 @@
 /**
- * What the program for compose files says of ours. `test/lan/containers.test.ts` runs its services.
+ * Validates the compose file and the documented image builds. `test/lan/containers.test.ts` runs
+ * the services.
  */
 import { expect, it } from 'vitest';
 import { run } from '../support/cluster.ts';

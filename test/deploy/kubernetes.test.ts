@@ -1,4 +1,7 @@
-/** The manifests: valid by the schemas of Kubernetes, and fitting each other and the program. */
+/**
+ * Checks the Kubernetes manifests against their schemas, against each other and against the
+ * daemon's settings.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -45,8 +48,8 @@ const { resources } = parse(read('kustomization.yaml')) as { resources: readonly
 const all = [...resources, 'invitations.example.yaml'].flatMap(manifestsIn);
 
 /**
- * Records what is read of a value. The schemas allow unknown fields, which are mistyped ones: the
- * validator never looks at them.
+ * Wraps a value to track which fields are read. The schemas allow unknown fields, so a field that
+ * the validator never reads is probably a typo.
  */
 function watched<T>(value: T, path: string, unread: Set<string>): T {
   if (typeof value !== 'object' || value === null) return value;
@@ -64,10 +67,10 @@ function watched<T>(value: T, path: string, unread: Set<string>): T {
   });
 }
 
-/** What is wrong with a manifest. */
+/** Returns a manifest's validation errors. */
 async function faults(manifest: Manifest): Promise<readonly string[]> {
   const { apiVersion, kind } = manifest;
-  // Resolved by Node: the test runner finds no computed path in the exports of a package.
+  // Use Node's resolver, because vitest cannot resolve a computed path in a package's exports.
   const { [kind]: Model } = load(`kubernetes-models/${apiVersion}/${kind}`);
   const unread = new Set<string>();
   try {
@@ -84,8 +87,8 @@ const named = (kind: string, name: string): Manifest => {
   return found;
 };
 
-describe('the manifests for Kubernetes', () => {
-  it('name every file, and nothing that would ask the API of Kubernetes', () => {
+describe('the Kubernetes manifests', () => {
+  it('are all listed in the kustomization and need no access to the Kubernetes API', () => {
     const files = readdirSync(FOLDER).filter((name) => name !== 'kustomization.yaml');
     const others = ['invitations.example.yaml', 'passphrase'];
     expect(files.sort()).toEqual([...resources, ...others].sort());
@@ -96,13 +99,13 @@ describe('the manifests for Kubernetes', () => {
   });
 
   it.each(all.map((manifest) => [manifest.kind, manifest] as const))(
-    '%s holds against its schema',
+    '%s is valid against its schema',
     async (_, manifest) => {
       expect(await faults(manifest)).toEqual([]);
     },
   );
 
-  it('would not hold with a wrong value, or a mistyped field', async () => {
+  it('fail validation with a wrong value or a mistyped field', async () => {
     const party = named('StatefulSet', 'party');
     const wrong = { ...party, spec: { ...party.spec, replicas: 'three' } };
     expect((await faults(wrong)).join()).toContain('spec/replicas');
@@ -119,7 +122,7 @@ describe('the manifests for Kubernetes', () => {
     expect(policies).toEqual(['IfNotPresent', 'IfNotPresent', 'IfNotPresent']);
   });
 
-  it('select pods that there are', () => {
+  it('have selectors that match existing pods', () => {
     const pods = [named('StatefulSet', 'party'), named('Deployment', 'delegate')];
     const labels = pods.map(({ spec }) => spec?.template?.metadata.labels);
     const choosing = all.filter(({ spec }) => spec?.selector ?? spec?.podSelector);
@@ -131,7 +134,7 @@ describe('the manifests for Kubernetes', () => {
     }
   });
 
-  it('give pods settings that the daemon takes, and invitations of the example', async () => {
+  it('give pods valid settings and only invitations from the example secret', async () => {
     const secret = named('Secret', 'invitations');
     for (const { spec } of [named('StatefulSet', 'party'), named('Deployment', 'delegate')]) {
       const pod = spec?.template?.spec;

@@ -1,4 +1,6 @@
-/** Metrics, their page, the alert rules and the dashboard speak of the same names. */
+/**
+ * Checks that the metrics, docs/metrics.md, the alert rules and the dashboard use the same names.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -9,7 +11,7 @@ import { allMetrics, metricsPage, PAGE, root } from '../support/metrics/page.ts'
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 const known = new Map(allMetrics().map((metric) => [metric.name, metric]));
 
-/** Metrics in an expression, with the labels that it asks of each. */
+/** Returns the metric names in a PromQL expression. */
 const namesIn = (expression: string): readonly string[] =>
   expression.match(/\b(?:bzzz|process|nodejs)_\w+/g) ?? [];
 
@@ -20,11 +22,11 @@ interface Rule {
 }
 
 describe('metrics', () => {
-  it('stand on their page; if not: npm run metrics', () => {
+  it('match docs/metrics.md (update with npm run metrics)', () => {
     expect(read(PAGE)).toBe(metricsPage());
   });
 
-  it('follow the conventions of Prometheus', () => {
+  it('follow the Prometheus naming conventions', () => {
     for (const { name, type, help } of known.values()) {
       expect(name).toMatch(/^(?:bzzz|process|nodejs)(?:_[a-z0-9]+)+$/);
       expect([name, name.endsWith('_total')]).toEqual([name, type === 'counter']);
@@ -56,11 +58,11 @@ describe('the dashboard', () => {
     panels: { title: string; targets?: { expr: string; legendFormat: string }[] }[];
   };
 
-  it('is up to date; if not: npm run metrics', () => {
+  it('is up to date (update with npm run metrics)', () => {
     expect(written).toEqual(dashboard());
   });
 
-  it('asks for metrics and labels that exist', () => {
+  it('queries only metrics and labels that exist', () => {
     const queries = written.panels.flatMap(({ targets = [] }) => targets);
     expect(queries.length).toBeGreaterThan(20);
     for (const { expr, legendFormat } of queries) {

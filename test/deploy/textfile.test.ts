@@ -28,7 +28,10 @@ describe.skipIf(lacks(EXPORTER) || lacks('promtool'))('the textfile collector', 
 
   const scrape = async (): Promise<string> => (await fetch(`http://${address}/metrics`)).text();
 
-  /** Runs the script once, then scrapes. @param daemon undefined if none is listening. */
+  /**
+   * Runs the script once, then scrapes.
+   * @param daemon undefined to simulate a stopped daemon.
+   */
   async function collect(daemon: RequestListener | undefined): Promise<string> {
     const socket = join(dir, 'control.sock');
     const server = daemon && createServer(daemon).listen(socket);

@@ -1,6 +1,6 @@
 /**
- * Every command in the README and below docs/ is one that today's program takes, and every block of
- * commands is typed by a test as it stands, or is named here with the reason why not.
+ * Checks that every command in the README and docs/ is valid. Every block of commands must also be
+ * run verbatim by a test, or be listed here with the reason why it is not.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -13,7 +13,7 @@ import { commandsIn, innermost, variantsOf, wordsOf } from './shell.ts';
 const root = resolve(import.meta.dirname, '../..');
 const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
-/** Whether the manifests name everything that a block of docs/containers.md does. */
+/** Whether every match of `words` in a block of docs/containers.md occurs in the manifests. */
 function hasWords(name: string, words: RegExp): boolean {
   const folder = join(root, 'deploy/kubernetes');
   const files = readdirSync(folder).filter((file) => file.endsWith('.yaml'));
@@ -23,8 +23,8 @@ function hasWords(name: string, words: RegExp): boolean {
 }
 
 /**
- * Blocks that no test types, by `page name`: why, and what is looked at in their place. Their
- * commands of `bzzz` are checked as all others are.
+ * Blocks that no test runs, keyed by `page name`, each with the reason and a substitute check.
+ * Their `bzzz` commands are still validated.
  */
 const NOT_TYPED: Readonly<Record<string, { why: string; instead: () => boolean }>> = {
   'README.md package:build': {
@@ -55,13 +55,13 @@ const NOT_TYPED: Readonly<Record<string, { why: string; instead: () => boolean }
   },
 };
 
-/** Words with which commands in the docs begin. */
+/** The programs that commands in the docs may start with. */
 const PROGRAMS = new Set(
   `adduser apt bzzz cat cd curl docker dpkg env export grep install ip journalctl kill kubectl mkdir
   mv node npm npx openssl rm sh sudo systemctl tee`.split(/\s+/),
 );
 
-/** The program that a command begins with, whatever is in front of it. */
+/** Returns the program that a command runs, ignoring wrappers such as `sudo`. */
 const programOf = (command: string): string =>
   (wordsOf(innermost(command))[0] ?? '').replace(/^\.\/bin\//, '');
 
@@ -70,7 +70,7 @@ const isCommand = (text: string): boolean => PROGRAMS.has(programOf(text)) || /^
 interface Found {
   readonly page: string;
   readonly command: string;
-  /** In running text, where a command may be named without its arguments. */
+  /** Whether the command is inline in prose, where it may appear without its arguments. */
   readonly inline: boolean;
 }
 
@@ -96,19 +96,21 @@ const found: readonly Found[] = [
   ),
 ];
 
-/** A word in capitals stands for something; what the parser counts may stand for a number. */
+/** Replaces an upper-case placeholder by `2`, which is valid as both a string and a number. */
 const filledIn = (word: string): string => (/^[A-Z][A-Z0-9,…]*$/.test(word) ? '2' : word);
 
-/** A command or an option that is only named: `bzzz key create`, `bzzz init --node-name`. */
+/**
+ * Whether the text only mentions a command or option: `bzzz key create`, `bzzz init --node-name`.
+ */
 const isMention = (command: string, said = ''): boolean =>
   ((isBare(command) || command.endsWith(' …')) && NEEDS_MORE.test(said)) ||
   (/ --[\w-]+$/.test(command) && said.includes('argument missing'));
 
-/** Whether there is a file or folder whose name begins so, which is how the test runner takes it. */
+/** Whether a file or folder starts with this prefix, which is how vitest matches paths. */
 const begins = (path: string): boolean =>
   readdirSync(dirname(path)).some((name) => name.startsWith(basename(path)));
 
-/** What is wrong with a command, as far as it can be told without carrying it out. */
+/** Returns what is wrong with a command, without running it. */
 async function faultOf({ command, inline }: Found): Promise<string | undefined> {
   const bare = innermost(command);
   const [, ...args] = wordsOf(bare);
@@ -142,7 +144,7 @@ async function faultOf({ command, inline }: Found): Promise<string | undefined> 
   }
 }
 
-/** `page name` of the blocks that tests type: calls of `steps` with both in quotes. */
+/** The `page name` of each block that a test runs, found by searching for calls of `steps`. */
 const typedByTests: ReadonlySet<string> = new Set(
   readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.test.ts'))
@@ -155,12 +157,12 @@ const typedByTests: ReadonlySet<string> = new Set(
 );
 
 describe('commands in the docs', () => {
-  it('are found', () => {
+  it('are found in code blocks and in prose', () => {
     expect(typedBlocks.length).toBeGreaterThan(20);
     expect(found.filter(({ inline }) => inline).length).toBeGreaterThan(100);
   });
 
-  it('are commands that the program has, with what they need', async () => {
+  it('exist and have their required arguments', async () => {
     const wrong: string[] = [];
     for (const one of found) {
       const fault = await faultOf(one);
@@ -169,7 +171,7 @@ describe('commands in the docs', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('in blocks are typed by a test, or it is said why not', () => {
+  it('are run by a test or have a listed exception, if they are in a code block', () => {
     const untyped = typedBlocks
       .filter(({ page, name }) => !typedByTests.has(`${page} ${name}`))
       .filter(({ page, name }) => NOT_TYPED[`${page} ${name}`]?.instead() !== true)
@@ -177,7 +179,7 @@ describe('commands in the docs', () => {
     expect(untyped).toEqual([]);
   });
 
-  it('are named once on each page, and the exceptions are there', () => {
+  it('have unique block names per page, and every exception refers to an existing block', () => {
     const names = blocks.flatMap(({ page, name }) =>
       name === undefined ? [] : [`${page} ${name}`],
     );

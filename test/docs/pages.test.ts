@@ -1,4 +1,4 @@
-/** Links between pages. */
+/** Checks the links between documentation pages. */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -7,7 +7,7 @@ import { pages, readPage } from '../support/pages.ts';
 const withoutBlocks = (page: string): string =>
   readPage(page).replaceAll(/^ *```[\s\S]*?^ *```$/gm, '');
 
-/** The anchors of a page's headings, as GitHub makes them. */
+/** Returns the anchors that GitHub generates for a page's headings. */
 const anchorsOf = (page: string): readonly string[] =>
   [...withoutBlocks(page).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
     heading
@@ -16,7 +16,7 @@ const anchorsOf = (page: string): readonly string[] =>
       .replaceAll(' ', '-'),
   );
 
-it('links to headings that are there', () => {
+it('every link to a heading has a target', () => {
   const read = [...pages(), 'SECURITY.md', 'CONTRIBUTING.md', 'ARCHITECTURE.md', 'CHANGELOG.md'];
   const broken = read.flatMap((page) =>
     [...withoutBlocks(page).matchAll(/\]\((?!https?:)([^)#]*)#([^)]+)\)/g)]

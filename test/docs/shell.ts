@@ -1,6 +1,6 @@
-/** Reads command lines of the docs: enough of a shell's grammar for what stands there. Pure. */
+/** A minimal shell parser, sufficient for the command lines in the docs. */
 
-/** Words of a command, without quotes, comments and redirections. */
+/** Splits a command into words, dropping quotes, comments and redirections. */
 export function wordsOf(line: string): readonly string[] {
   const words: string[] = [];
   const plain = line.replaceAll(/ \d?[<>]{1,2} ?\S+/g, '');
@@ -11,7 +11,7 @@ export function wordsOf(line: string): readonly string[] {
   return words;
 }
 
-/** Simple commands of a text: lines, and what `&&`, `||`, `|`, `;` and `&` join. */
+/** Splits text into simple commands at newlines, `&&`, `||`, `|`, `;` and `&`. */
 export function commandsIn(text: string): readonly string[] {
   const joined = text.replaceAll(/\\\n/g, ' ').replaceAll(/(\|\||&&|\|)\n/g, '$1 ');
   return joined.split('\n').flatMap((line) => {
@@ -20,7 +20,7 @@ export function commandsIn(text: string): readonly string[] {
   });
 }
 
-/** Commands that run another one, with their own words. */
+/** Patterns for commands that wrap another command, including their own arguments. */
 const WRAPPERS = [
   /^sudo (?:-u \S+ )?/,
   /^env (?:\w+=\S* )*/,
@@ -29,15 +29,15 @@ const WRAPPERS = [
   /^(?:[A-Z]\w*=\S* )+/,
 ];
 
-/** The command that others run: `sudo -u bzzz env A=b bzzz status` is `bzzz status`. */
+/** Strips wrappers: `sudo -u bzzz env A=b bzzz status` becomes `bzzz status`. */
 export function innermost(command: string): string {
   const outer = WRAPPERS.find((wrapper) => wrapper.test(command));
   return outer === undefined ? command : innermost(command.replace(outer, ''));
 }
 
 /**
- * Commands that a usage line stands for: with and without what is in brackets, with the first and
- * the last of the alternatives.
+ * Expands a usage line into commands: with and without the optional parts, and with the first and
+ * last of each set of alternatives.
  */
 export function variantsOf(usage: string): readonly string[] {
   const choose = (text: string, pick: 0 | -1): string =>

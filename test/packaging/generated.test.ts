@@ -1,4 +1,4 @@
-/** What the package has that is made from the program's own definitions. */
+/** Tests the generated files of the Debian package, and its systemd unit. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -36,7 +36,7 @@ it('the manual page has every command and every option', () => {
   all(program, '');
 });
 
-it('every command has examples, and takes them as they stand', async () => {
+it('every command has examples, and they all parse', async () => {
   const quiet = { write: () => true };
   const leaves = (command: Command): readonly Command[] => [
     ...(command.commands.length === 0 || command.registeredArguments.length > 0 ? [command] : []),
@@ -59,7 +59,7 @@ it('every command has examples, and takes them as they stand', async () => {
   }
 });
 
-it('the settings of the service are the defaults, whichever comment is taken away', async () => {
+it("uncommenting settings in the service's configuration file keeps the defaults", async () => {
   const dir = mkdtempSync(join(tmpdir(), 'bzzz-settings-'));
   const load = async (text: string) => {
     writeFileSync(join(dir, 'config.yaml'), text, { mode: 0o600 });
@@ -77,7 +77,7 @@ it('the settings of the service are the defaults, whichever comment is taken awa
   }
 });
 
-it('the service comes back however often it ends, reloads, and keeps shares out of swap', () => {
+it('the service restarts without limit, supports reload, and keeps shares out of swap', () => {
   const unit = readFileSync(join(import.meta.dirname, '../../packaging/bzzz.service'), 'utf8');
   // By default systemd gives up after five starts within ten seconds.
   for (const line of [

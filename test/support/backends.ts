@@ -1,4 +1,4 @@
-/** Backends of real daemons: switching them, writing under them, and what they say of themselves. */
+/** Helpers that switch a daemon's backends, write and read records, and query backend health. */
 import type { BackendMetrics } from '../../src/base/backend-meter.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { HealthStatus } from '../../src/dht/health.ts';
@@ -13,7 +13,7 @@ export const COMPONENTS = ['dht', 'discovery', 'resolver', 'sync'] as const;
 export type Component = (typeof COMPONENTS)[number];
 export type Word = 'local' | 'dht' | 'hybrid';
 
-/** Short enough to see a fallback and a recovery in seconds. */
+/** Settings that make a fallback and the recovery from it happen within seconds. */
 export const QUICK = {
   BZZZ_ELECTION_ENABLED: 'false',
   BZZZ_FALLBACK_THRESHOLD_ERRORS: '2',
@@ -35,7 +35,7 @@ export async function metricsOf(node: TestNode, component: Component): Promise<B
   return found(all.find((one) => one.component === component));
 }
 
-/** As the last check found it, without a new one. */
+/** Returns the result of the last health check, without triggering a new one. */
 export async function healthOf(node: TestNode, component: Component): Promise<HealthStatus> {
   const { components } = await node.get<{ components: HealthStatus[] }>('/v1/status');
   return found(components.find((one) => one.component === component));
@@ -43,10 +43,12 @@ export async function healthOf(node: TestNode, component: Component): Promise<He
 
 let written = 0;
 
-/** More than travels with a version, so it depends on the record store who has it. */
+/**
+ * Padding that makes content too large to be inlined in a version, so it goes to the record store.
+ */
 const FILLING = '.'.repeat(LIMITS.contentBytes);
 
-/** Stores a text that no other test stores. */
+/** Stores content that is unique to this call. */
 export const put = (node: TestNode, ack?: 'quorum'): Promise<PutDocument> =>
   node.post<PutDocument>('/v1/records/put', {
     address: `ucxl://self:test@lab:backends/${written}`,
@@ -58,7 +60,7 @@ export const put = (node: TestNode, ack?: 'quorum'): Promise<PutDocument> =>
 export const resolve = (node: TestNode, address: string): Promise<ResolveDocument> =>
   node.get<ResolveDocument>(`/v1/records/resolve?${new URLSearchParams({ address })}`);
 
-/** Whether a node has, or gets, what stands at an address. */
+/** Whether the node can resolve the address, locally or from a peer. */
 export async function resolves(node: TestNode, address: string): Promise<boolean> {
   return resolve(node, address).then(
     () => true,
@@ -69,7 +71,7 @@ export async function resolves(node: TestNode, address: string): Promise<boolean
   );
 }
 
-/** Waits until `node` reads all of them. */
+/** Waits until `node` can read every record. */
 export const reads = (node: TestNode, all: readonly PutDocument[], timeoutMs = 180_000) =>
   until(
     `${node.name} reads ${all.length} records`,

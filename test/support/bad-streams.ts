@@ -1,4 +1,4 @@
-/** What a peer can send on a stream of its own that no protocol allows. Each keeps its side open. */
+/** Ways for a peer to violate the protocol on a stream. None of them closes the stream. */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Stream } from '@libp2p/interface';

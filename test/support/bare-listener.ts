@@ -1,6 +1,6 @@
 /**
- * A libp2p host in a process of its own that has nothing to do, as a measure for a daemon:
- * `bare-listener.ts PORT PROTOCOL`. It takes as many streams of PROTOCOL as a daemon does.
+ * An idle libp2p host, used as a baseline for a daemon: `bare-listener.ts PORT PROTOCOL`. It
+ * accepts as many streams of PROTOCOL as a daemon does.
  */
 import { noise } from '@chainsafe/libp2p-noise';
 import { tcp } from '@libp2p/tcp';

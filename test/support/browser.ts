@@ -1,4 +1,4 @@
-/** A real browser, and hosts that serve it their page. */
+/** Starts Chromium, and daemons that serve their web page to it. */
 import { execFileSync } from 'node:child_process';
 import { type Browser, type BrowserContext, chromium, type Page } from 'playwright-core';
 import { type TestNode, until } from './cluster.ts';
@@ -9,7 +9,7 @@ function findChromium(): string | undefined {
     try {
       return execFileSync('which', [name], { encoding: 'utf8' }).trim();
     } catch {
-      // The next one may be there.
+      // Try the next name.
     }
   }
   return undefined;
@@ -17,17 +17,17 @@ function findChromium(): string | undefined {
 
 const executablePath = findChromium();
 
-/** A name that leads to this machine in these browsers only. */
+/** A host name that resolves to this machine in the test browsers only. */
 export const LAB = 'lab.test';
 
-/** What a browser does by itself needs a network that a closed machine does not have. */
+/** Flags that turn off the browser's background traffic, which fails on an offline machine. */
 const QUIET = [
   ...['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking'],
   ...['--disable-component-update', '--disable-sync'],
   `--host-resolver-rules=MAP ${LAB} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1`,
 ];
 
-/** Whether there is none; prints what is not tested then. */
+/** Whether Chromium is missing. If so, prints which tests are skipped. */
 export function lacksBrowser(what: string): boolean {
   if (executablePath === undefined) console.log(`${what} is not tested: there is no chromium here`);
   return executablePath === undefined;
@@ -36,18 +36,21 @@ export function lacksBrowser(what: string): boolean {
 export const startBrowser = (): Promise<Browser> =>
   chromium.launch({ executablePath: executablePath ?? '', args: QUIET });
 
-/** Tabs of one context share what they store. */
+/** Tabs in the same context share their storage. */
 export const newContext = (browser: Browser): Promise<BrowserContext> =>
   browser.newContext({ ignoreHTTPSErrors: true });
 
-/** Opens a page, as often as the network needs. */
+/** Opens a page, retrying until it loads. */
 export async function openTab(context: BrowserContext, url: string): Promise<Page> {
   const page = await context.newPage();
   await until('the page is open', async () => (await page.goto(url))?.ok());
   return page;
 }
 
-/** Starts a daemon again, so that it serves its page on loopback. @returns the port. */
+/**
+ * Restarts a daemon so that it serves its page on loopback.
+ * @returns the port.
+ */
 export async function servePage(node: TestNode): Promise<number> {
   const port = await freePort();
   await node.kill('SIGTERM');

@@ -1,4 +1,6 @@
-/** Daemons start from `dist/`, several times as fast as from the sources: it must have these sources. */
+/**
+ * Rebuilds `dist/` from the current sources. Daemons start several times faster from the bundle.
+ */
 import { execFileSync } from 'node:child_process';
 import { join, resolve } from 'node:path';
 

@@ -1,21 +1,22 @@
 /**
- * Daemons that are not as they should be. `node changed.ts daemon` runs one from the sources, after
- * the module that the variable CHANGE names has altered them.
+ * Runs daemons with modified behaviour. `node changed.ts daemon` first imports the module named by
+ * the variable CHANGE, which patches the sources, and then starts the daemon.
  */
 import { resolve } from 'node:path';
 import { type Cluster, type TestNode, type TestPlace, until } from './cluster.ts';
 import { freePort } from './free-port.ts';
 
-/** Where one runs: with this runtime. */
+/** Launch options for a modified daemon: this Node runtime and a free loopback port. */
 export const changedPlace = async (): Promise<TestPlace> => ({
   prefix: [process.execPath, '--disable-proto=delete'],
   listen: `/ip4/127.0.0.1/tcp/${await freePort()}`,
 });
 
 /**
- * One more host of a cluster, whose place is a {@link changedPlace}; it runs and is connected to all.
- * @param change a module in this folder.
- * @param invite options of `bzzz invite`.
+ * Adds a modified daemon to a cluster that uses {@link changedPlace} for it, and waits until it is
+ * connected to all members.
+ * @param change the patching module, relative to this folder.
+ * @param invite options for `bzzz invite`.
  */
 export async function addChanged(
   cluster: Cluster,
@@ -31,7 +32,7 @@ export async function addChanged(
   return node;
 }
 
-/** Removes it from the roster. A busy machine may be without a leader now and then. */
+/** Removes a member from the roster. Retries, because a busy cluster may briefly have no leader. */
 export const takeOff = (by: TestNode, { peerId }: TestNode, timeoutMs?: number): Promise<true> =>
   until(
     'it is off the roster',

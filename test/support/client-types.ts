@@ -1,6 +1,6 @@
 /**
- * The types of the connector, made from the API's own description: `npm run client-types` writes
- * them, and a test compares them.
+ * Generates the client's types from the OpenAPI document. `npm run client-types` writes them, and a
+ * test checks that they are up to date.
  */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { openApiDocument } from '../../src/frontends/http/openapi.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 
-/** What zod writes of JSON Schema. */
+/** The subset of JSON Schema that zod emits. */
 interface Schema {
   readonly $ref?: string;
   readonly const?: unknown;
@@ -84,14 +84,14 @@ const fieldsOf = (fields: readonly (readonly [string, boolean, Schema])[]): stri
     ? 'Record<string, never>'
     : `{ ${fields.map(([k, must, s]) => `${nameOf(k)}${must ? '' : '?'}: ${typeOf(s)}`).join('; ')} }`;
 
-/** The type of a JSON body; of an answer in an envelope that of the data in it. */
+/** Returns the type of a JSON body. For an enveloped response, returns the type of its data. */
 function bodyType({ content = {} }: Content = {}): string {
   const schema = content['application/json']?.schema;
   const inner = schema?.properties?.response?.properties?.data;
   return schema === undefined ? 'undefined' : typeOf(inner ?? schema);
 }
 
-/** The parts of a route that it has; a program gives `path`, `query` and `body`. */
+/** Returns the type of one route. The caller supplies `path`, `query` and `body`, where present. */
 function operationType({ parameters = [], requestBody, responses }: Operation): string {
   const given = (place: string): readonly string[] => {
     const own = parameters.filter((one) => one.in === place);
@@ -109,7 +109,7 @@ function operationType({ parameters = [], requestBody, responses }: Operation): 
   return `{ ${parts.join('; ')} }`;
 }
 
-/** The files, and the beginnings of the paths whose routes they have. The first that fits counts. */
+/** The output files and the route prefixes that each one covers. The first match wins. */
 const AREAS: readonly (readonly [file: string, paths: RegExp])[] = [
   ['keys', /^\/v1\/(?:keys|sign)/],
   ['sessions', /^\/v1\/sessions/],
@@ -118,12 +118,12 @@ const AREAS: readonly (readonly [file: string, paths: RegExp])[] = [
   ['node', /^/],
 ];
 
-/** The answers in text or as a stream have functions of their own. */
+/** Text and streaming responses are handled by dedicated client functions. */
 const isJson = (type: string): boolean => !type.endsWith('result: undefined }');
 
 const typeName = (area: string): string => `${area.charAt(0).toUpperCase()}${area.slice(1)}Routes`;
 
-/** A result that a route before has too is named after that one. */
+/** Replaces a result type by a reference if an earlier route has the same one. */
 function named(type: string, interfaceName: string, known: Map<string, string>, route: string) {
   const [, head = '', result = '', list = ''] =
     /^(.*\bresult: )\(?(.*?)(\)\[\])? }$/s.exec(type) ?? [];
@@ -134,7 +134,7 @@ function named(type: string, interfaceName: string, known: Map<string, string>, 
   return before === undefined ? type : `${head}${before}${list === '' ? '' : '[]'} }`;
 }
 
-/** The text of each file, by its path. */
+/** Returns the content of each generated file, by path. */
 export function clientTypes(): ReadonlyMap<string, string> {
   const { paths } = openApiDocument(ROUTES, '') as {
     readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
@@ -150,7 +150,7 @@ export function clientTypes(): ReadonlyMap<string, string> {
       })),
     )
     .filter(({ type }) => isJson(type))
-    // Single documents before lists of them.
+    // Emit single objects before lists of them.
     .sort((a, b) => Number(a.type.endsWith('[] }')) - Number(b.type.endsWith('[] }')));
   for (const { path, route, type } of routes) {
     const area = AREAS.find(([, fits]) => fits.test(path))?.[0] ?? '';

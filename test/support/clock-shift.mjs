@@ -1,5 +1,5 @@
-// Preloaded by `--import`: the wall clock of this process is ahead by TEST_CLOCK_SHIFT_MS. The
-// monotonic clock and all timers stay as they are.
+// Preloaded with `--import`. Moves this process's wall clock ahead by TEST_CLOCK_SHIFT_MS. The
+// monotonic clock and timers are not affected.
 const shift = Number(process.env.TEST_CLOCK_SHIFT_MS ?? 0);
 const RealDate = Date;
 const now = () => RealDate.now() + shift;

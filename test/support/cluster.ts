@@ -1,6 +1,6 @@
 /**
- * Real daemons as child processes, driven by the real command line. Each node has its own data
- * directory and loopback port; nothing is shared but the machine.
+ * Runs real daemons as child processes and controls them through the CLI. Each node has its own
+ * data directory and loopback port.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createWriteStream, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -14,7 +14,7 @@ import { freePort } from './free-port.ts';
 export const projectRoot = resolve(import.meta.dirname, '../..');
 export const bzzzPath = join(projectRoot, 'bin/bzzz');
 
-/** Daemons under way; none outlives the test process, also when a hook times out. */
+/** Running daemons. They are killed when the test process exits, even after a hook times out. */
 const daemons = new Set<ChildProcess>();
 process.once('exit', () => {
   for (const daemon of daemons) daemon.kill('SIGKILL');
@@ -27,7 +27,7 @@ export interface Ran {
   readonly elapsedMs: number;
 }
 
-/** Runs a program to its end. */
+/** Runs a program and waits for it to exit. */
 export function run(
   command: string,
   args: readonly string[],
@@ -54,8 +54,8 @@ export function run(
 }
 
 /**
- * Polls until `probe` gives something other than undefined or false.
- * @param everyMs the pause between two looks; long where a look asks many daemons.
+ * Polls until `probe` returns something other than undefined or false.
+ * @param everyMs the polling interval. Use a long one if the probe queries many daemons.
  */
 export async function until<T>(
   what: string | (() => string),
@@ -80,11 +80,11 @@ export async function until<T>(
   }
 }
 
-/** Where a daemon runs, if not on the machine's own loopback. */
+/** How to launch a daemon somewhere other than on this machine's loopback interface. */
 export interface TestPlace {
-  /** Put in front of the command: `ip netns exec NAME`. */
+  /** A command prefix, such as `ip netns exec NAME`. */
   readonly prefix: readonly string[];
-  /** Multiaddr. */
+  /** The multiaddr to listen on. */
   readonly listen: string;
 }
 
@@ -94,15 +94,15 @@ export class TestNode {
   readonly port: number;
   readonly dataDir: string;
   readonly logFile: string;
-  /** The daemon and the commands of this node; that of another version after an update. */
+  /** The executable for the daemon and the CLI. Upgrade tests point it at another version. */
   program = bzzzPath;
-  /** Options of `bzzz daemon`. */
+  /** Options for `bzzz daemon`. */
   options: readonly string[] = [];
   peerId = '';
   #env: NodeJS.ProcessEnv;
   readonly #place: TestPlace;
   #child: ChildProcess | undefined;
-  /** It was sent a signal that ends it. */
+  /** Whether the daemon was sent a terminating signal. */
   #ending = false;
 
   constructor(
@@ -132,7 +132,7 @@ export class TestNode {
     };
   }
 
-  /** Changes the environment of the next start. */
+  /** Sets environment variables for the next start. */
   setEnv(env: NodeJS.ProcessEnv): void {
     this.#env = { ...this.#env, ...env };
   }
@@ -154,7 +154,10 @@ export class TestNode {
     return run(this.program, args, { env: this.env, ...(input === undefined ? {} : { input }) });
   }
 
-  /** Runs `bzzz ARGS --json` and gives the document. Throws what it printed when it failed. */
+  /**
+   * Runs `bzzz ARGS --json` and parses the output.
+   * @throws with the output if the command fails.
+   */
   async json<T>(args: readonly string[], input?: string | Uint8Array): Promise<T> {
     const ran = await this.cli([...args, '--json'], input);
     if (ran.code !== 0) {
@@ -165,12 +168,15 @@ export class TestNode {
     return JSON.parse(ran.stdout) as T;
   }
 
-  /** Asks the control socket without a process in between: for polling. */
+  /** Queries the control socket directly, which is cheap enough for polling. */
   get<T>(path: string): Promise<T> {
     return this.control(30_000).call<T>('GET', path);
   }
 
-  /** Like `get`; throws the daemon's error with its code. */
+  /**
+   * Like `get`, for POST.
+   * @throws the daemon's error, including its code.
+   */
   post<T>(path: string, json: unknown = {}, timeoutMs = 60_000): Promise<T> {
     return this.control(timeoutMs).call<T>('POST', path, { json });
   }
@@ -209,17 +215,17 @@ export class TestNode {
     });
   }
 
-  /** A daemon that ends though nobody ended it is the first thing to know of a failed test. */
+  /** Reports an unexpected exit of the daemon, which is often the cause of a test failure. */
   async #tellEnd(code: number | null, signal: NodeJS.Signals | null): Promise<void> {
-    // Tests have it exit on its own with 0, or kill itself at a certain step.
+    // Some tests make the daemon exit with 0, or kill itself at a given step.
     if (code === 0 || signal === 'SIGKILL') return;
-    // What it wrote last is still on its way to the file.
+    // Wait for its last output to reach the log file.
     await sleep(100);
     const end = await this.log();
     process.stderr.write(`${this.name} ended by itself: ${code ?? signal}\n${end}\n`);
   }
 
-  /** Starts the daemon and waits until it is ready (a member that takes sessions). */
+  /** Starts the daemon and waits until it is a member and accepts sessions. */
   async start(env: NodeJS.ProcessEnv = {}): Promise<void> {
     this.spawn(env);
     await this.ready();
@@ -241,7 +247,7 @@ export class TestNode {
     }
   }
 
-  /** Sends a signal and waits for the end of the process, unless it only stops it. */
+  /** Sends a signal. If it is a terminating signal, waits for the process to exit. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
     const child = this.#child;
     if (child === undefined || !this.running) return null;
@@ -255,7 +261,7 @@ export class TestNode {
     return ended;
   }
 
-  /** Resolves when the process has ended by itself. */
+  /** Resolves when the process exits. */
   ended(): Promise<void> {
     const child = this.#child;
     if (child === undefined || !this.running) return Promise.resolve();
@@ -279,7 +285,7 @@ const glimpseOf = ({ name, ready, connected }: SeenPeer): SeenPeer => ({
   connected,
 });
 
-/** `n` nodes of one cluster; node 0 is the founder. */
+/** A cluster of daemons. Node 0 is the founder. */
 export class Cluster {
   readonly nodes: TestNode[] = [];
   readonly home: string;
@@ -300,9 +306,9 @@ export class Cluster {
   }
 
   /**
-   * Founder and `n - 1` persistent members, all running, admitted and connected to all.
-   * @param places where the node of an index runs; loopback when undefined.
-   * @param program of all nodes, to begin with.
+   * Starts a founder and `n - 1` persistent members, and waits until they are fully connected.
+   * @param places returns the launch options for a node index, or undefined for loopback.
+   * @param program the initial executable of all nodes.
    */
   static async start(
     n: number,
@@ -327,7 +333,7 @@ export class Cluster {
     }
   }
 
-  /** One more host, which belongs to no cluster yet. */
+  /** Creates a host that has not joined a cluster yet. */
   async create(): Promise<TestNode> {
     const port = await freePort();
     const name = `n${this.nodes.length + 1}`;
@@ -339,7 +345,9 @@ export class Cluster {
     return node;
   }
 
-  /** One more host: invited (by the founder unless said), joined, started and ready. */
+  /**
+   * Invites, joins and starts a host, and waits until it is ready. By default the founder invites.
+   */
   async add(
     role = 'persistent',
     env: NodeJS.ProcessEnv = {},
@@ -351,13 +359,13 @@ export class Cluster {
     return node;
   }
 
-  /** Like `add`, but the daemon is not started. */
+  /** Like `add`, but does not start the daemon. */
   async prepare(role = 'persistent', by: TestNode = this.founder): Promise<TestNode> {
     const { invitation } = await by.json<{ invitation: string }>(['invite', '--role', role]);
     return this.enlist(invitation);
   }
 
-  /** One more host that has an invitation; its daemon is not started. */
+  /** Creates a host that joins with the given invitation. Does not start the daemon. */
   async enlist(invitation: string): Promise<TestNode> {
     const node = await this.create();
     await node.json(['join', invitation]);
@@ -374,7 +382,7 @@ export class Cluster {
     return node;
   }
 
-  /** Waits until every running node, or each of `watchers`, sees every other one ready. */
+  /** Waits until every running node (or each of `watchers`) sees all the others as ready. */
   async meshed(timeoutMs = 300_000, watchers = this.nodes): Promise<void> {
     const running = this.nodes.filter((node) => node.running);
     const watching = watchers.filter((node) => node.running);
@@ -390,14 +398,14 @@ export class Cluster {
         );
       },
       timeoutMs,
-      // A look takes some milliseconds of each daemon, which have better things to do now.
+      // Each poll costs every daemon a few milliseconds, so poll large clusters less often.
       40 * watching.length,
     );
   }
 
   /**
-   * Waits until the leader has made as many voters as it would by itself. Two or four voters, which
-   * it passes through, stand no loss that one or three would not.
+   * Waits until automatic voter promotion has finished. The intermediate sizes of two and four
+   * voters tolerate no more failures than one and three.
    */
   async #settled(): Promise<void> {
     const off = [this.#env.BZZZ_ELECTION_ENABLED, this.#env.BZZZ_AUTO_PROMOTE].includes('false');
@@ -413,7 +421,7 @@ export class Cluster {
     );
   }
 
-  /** Kills what runs and removes every file. */
+  /** Kills all daemons and deletes their files. */
   async stop(): Promise<void> {
     await Promise.all(
       this.nodes.map(async (node) => {

@@ -1,14 +1,15 @@
+/** Validates `bzzz` command lines against the real CLI parser. */
 import { buildProgram } from '../../src/cli/run.ts';
 
-/** A name alone, without anything to do it to: a mention, not for typing. */
+/** Whether a command has no arguments, which means that the text only mentions it. */
 export const isBare = (command: string): boolean => /^bzzz(?: [a-z-]+)+$/.test(command);
 
-/** What the parser says of a `bzzz` without one of its arguments. */
+/** Matches the parser's error for a missing argument or option. */
 export const NEEDS_MORE = /missing required argument|required option/;
 
 /**
- * What the command line's parser says of arguments. Nothing is carried out.
- * @returns undefined if it takes them.
+ * Parses CLI arguments without running the command.
+ * @returns the parser's error, or undefined if the arguments are valid.
  */
 export async function complaint(args: readonly string[]): Promise<string | undefined> {
   const silent = { write: () => true };

@@ -1,8 +1,8 @@
-/** Operators of daemons who say yes to changes of a key. */
+/** Plays the operators who approve key changes on their daemons. */
 import type { TestNode } from './cluster.ts';
 import { until } from './cluster.ts';
 
-/** A change of a key that waits for operators. */
+/** A key change that is waiting for approval. */
 export interface Waiting {
   readonly sessionId: string;
   readonly state: string;
@@ -10,11 +10,11 @@ export interface Waiting {
   readonly waitingFor: readonly string[];
 }
 
-/** What a node knows of the changes of a key. */
+/** Returns the changes of a key that a node knows about. */
 export const changesOf = async (node: TestNode, key: string): Promise<readonly Waiting[]> =>
   (await node.get<{ changes?: Waiting[] }>(`/v1/keys/${key}`)).changes ?? [];
 
-/** Waits until a node asks its operator about a key. */
+/** Waits until a change of the key needs the approval of this node's operator. */
 export const asked = (node: TestNode, key: string): Promise<Waiting> =>
   until(`${node.name} asks about key ${key}`, async () => {
     const changes = await changesOf(node, key);
@@ -23,7 +23,7 @@ export const asked = (node: TestNode, key: string): Promise<Waiting> =>
     );
   });
 
-/** Runs a request that changes a key; the operators of `nodes` say yes to what they are asked. */
+/** Runs a request that changes a key, and approves the change on each of `nodes`. */
 export async function consented<T>(
   nodes: readonly TestNode[],
   key: string,
@@ -32,18 +32,18 @@ export async function consented<T>(
   let over = false;
   const answer = async (node: TestNode): Promise<void> => {
     while (!over) {
-      // A node that is down, or does not know the key yet, asks nobody.
+      // A node that is down or does not know the key yet has nothing to approve.
       const changes = node.running ? await changesOf(node, key).catch(() => []) : [];
       for (const { sessionId, state, waitingFor } of changes) {
         if (over || state !== 'open' || !waitingFor.includes(node.peerId)) continue;
-        // Another yes may have been enough meanwhile.
+        // Other approvals may already have been enough.
         await node.post(`/v1/sessions/${sessionId}/approve`).catch(() => undefined);
       }
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
   };
   for (const node of nodes) void answer(node);
-  // A node that was stopped answers nobody, and the request ends without it.
+  // A frozen node never responds, so the request completes without it.
   return request.finally(() => {
     over = true;
   });

@@ -1,7 +1,7 @@
 /**
- * Does what a container engine does with a compose file, where there is none: each service has its
- * own processes, host name, volumes and network, and runs as the image's user. The image is a
- * copy-on-write view of this machine with this checkout installed. Needs root.
+ * Runs a compose file without a container engine. Each service gets its own processes, host name,
+ * volumes and network, and runs as the image's user. The image is a copy-on-write view of this
+ * machine with this checkout installed. Needs root.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -24,7 +24,7 @@ interface Service {
   readonly depends_on?: readonly string[] | Readonly<Record<string, { condition: string }>>;
 }
 
-/** The instructions of a container file that say how to run it. */
+/** Extracts the instructions of a Dockerfile that affect how the image runs. */
 function imageOf(path: string) {
   const lines = readFileSync(path, 'utf8').replaceAll('\\\n', ' ').split('\n');
   const all = (word: string): readonly string[] =>
@@ -35,17 +35,19 @@ function imageOf(path: string) {
     entrypoint: list('ENTRYPOINT'),
     command: list('CMD'),
     user: (all('USER')[0] ?? '').split(':'),
-    /** What needs no package source. */
+    /** The build steps that need no package repository. */
     steps: all('RUN').filter((line) => !line.includes('apt-get')),
   };
 }
 
-/** An engine goes on for ever. */
+/** A real engine would retry indefinitely. */
 const RETRIES = 5;
 
 interface Container {
   readonly process: ChildProcess;
-  /** Ends with its exit code; a service that is to be repeated after a failure, with 0. */
+  /**
+   * Resolves with the exit code. A service that restarts on failure resolves once it exits with 0.
+   */
   readonly done: Promise<number | null>;
 }
 
@@ -58,14 +60,14 @@ function mountLine(volume: string): string {
 export class Containers {
   readonly #image = imageOf(join(projectRoot, 'deploy/Dockerfile'));
   readonly #services: Readonly<Record<string, Service>>;
-  /** Has a folder for each volume; /mnt on the system. */
+  /** Contains one folder per volume. Mounted at /mnt in the scratch system. */
   readonly #home: string;
   readonly #running = new Map<string, Promise<Container>>();
   readonly #processes = new Set<ChildProcess>();
   readonly #lan: Lan;
   readonly #system: ScratchSystem;
   #isClosed = false;
-  /** What the services printed. */
+  /** The combined output of the services. */
   log = '';
 
   private constructor(
@@ -79,7 +81,7 @@ export class Containers {
     this.#lan = new Lan(Object.keys(services).length);
   }
 
-  /** @param file of the project. */
+  /** @param file the compose file, relative to the project root. */
   static async open(file: string): Promise<Containers> {
     const { services } = parse(readFileSync(join(projectRoot, file), 'utf8'), { merge: true });
     const home = mkdtempSync(join(tmpdir(), 'bzzz-volumes-'));
@@ -96,7 +98,7 @@ export class Containers {
       'ln -sf ../lib/bzzz/bin/bzzz /usr/bin/bzzz',
       ...this.#image.steps,
       `echo '${hosts.join('\n')}' >>/etc/hosts`,
-      // A new volume has owner and mode of the image's folder.
+      // A new volume inherits the owner and mode of the folder in the image.
       ...Object.values(this.#services).flatMap(({ volumes = [] }) =>
         volumes.map((volume) => {
           const [name, at] = volume.split(':');
@@ -110,7 +112,7 @@ export class Containers {
     }
   }
 
-  /** Starts all services in the order of their dependencies. */
+  /** Starts all services in dependency order. */
   async up(): Promise<void> {
     await Promise.all(Object.keys(this.#services).map((name) => this.#start(name)));
   }
@@ -194,13 +196,16 @@ export class Containers {
     return run('nsenter', [...args, ...this.#asUser(this.#service(name), command)]);
   }
 
-  /** Asks a daemon without a process in between. */
+  /** Queries a daemon's control socket directly. */
   get<T>(name: string, path: string): Promise<T> {
     const socketPath = join(this.#home, name, 'node/control.sock');
     return new ControlClient({ socketPath, timeoutMs: 5_000 }).call<T>('GET', path);
   }
 
-  /** Stops all services that run. @returns their exit codes. */
+  /**
+   * Stops all running services.
+   * @returns their exit codes.
+   */
   async down(): Promise<Readonly<Record<string, number | null>>> {
     const codes = [...this.#running].map(async ([name, started]) => {
       const { process: child, done } = await started;
@@ -212,12 +217,12 @@ export class Containers {
     return ended;
   }
 
-  /** Ends and removes everything. */
+  /** Kills all processes and deletes all files. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    // Some may wait for others that never end well.
+    // Some services may be waiting for a dependency that will never succeed.
     for (const child of this.#processes) {
-      // `--kill-child` is forgotten when the child becomes another user.
+      // `--kill-child` stops working once the child changes its user.
       const pid = firstProcess(child);
       if (pid !== undefined) process.kill(Number(pid), 'SIGKILL');
       child.kill('SIGKILL');
@@ -228,7 +233,7 @@ export class Containers {
   }
 }
 
-/** A container's process 1, as this machine numbers it; undefined while there is none. */
+/** Returns the host PID of a container's process 1, or undefined if there is none yet. */
 function firstProcess({ pid }: ChildProcess): string | undefined {
   try {
     return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim() || undefined;

@@ -1,15 +1,15 @@
-/** `bzzz doctor` as a test asks it, on hosts of a virtual LAN. */
+/** Runs `bzzz doctor` on the hosts of a virtual LAN. */
 import type { DiagnosisDocument } from '../../src/node/schemas/schemas.ts';
 import { run, type TestNode } from './cluster.ts';
 
 export type Findings = DiagnosisDocument['findings'];
 
-/** Longer than the command may take, on a busy machine. */
+/** Timeout for the command, with a margin for a busy machine. */
 const MOST_MS = 40_000;
 
 /**
- * Runs the command in a namespace.
- * @param before what comes before the command, such as `setpriv`.
+ * Runs `bzzz doctor` in a network namespace.
+ * @param before a command prefix, such as `setpriv`.
  */
 export async function examined(
   node: Pick<TestNode, 'env' | 'program'>,

@@ -1,7 +1,7 @@
-/** Ed25519 as the platform has it: an implementation that is none of ours. */
+/** Verifies Ed25519 signatures with OpenSSL, as an independent implementation. */
 import { createPublicKey, verify } from 'node:crypto';
 
-/** The 12 bytes of DER that stand before a raw Ed25519 key (RFC 8410). */
+/** The 12-byte DER prefix of an Ed25519 public key (RFC 8410). */
 const SPKI_PREFIX = Buffer.from('302a300506032b6570032100', 'hex');
 
 /** @param publicKey 32 bytes. @param signature 64 bytes. */

@@ -1,4 +1,6 @@
-/** What cluster tests and benchmarks ask real daemons about their leader and their roster. */
+/**
+ * Queries for the leader and the roster of real daemons, shared by cluster tests and benchmarks.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { ClusterId } from '../../src/base/brands.ts';
@@ -37,7 +39,7 @@ export const votersIn = (roster: RosterView): string[] =>
 
 export const running = (cluster: Cluster): TestNode[] => cluster.nodes.filter((n) => n.running);
 
-/** A look asks every node; more often it would be a load of its own. */
+/** Each poll queries every node, so polling faster would add noticeable load. */
 const LOOK_EVERY_MS = 150;
 
 export interface Led {
@@ -46,8 +48,8 @@ export interface Led {
 }
 
 /**
- * Waits until all of `among` name one leader in one term, and it is one of them.
- * @param among a function where nodes come and go meanwhile.
+ * Waits until all of `among` report the same leader and term, and the leader is one of them.
+ * @param among the nodes, or a function that returns them if the set changes while waiting.
  */
 export function agreedLeader(
   among: readonly TestNode[] | (() => readonly TestNode[]),
@@ -70,7 +72,7 @@ export function agreedLeader(
   );
 }
 
-/** A leader that has led for `forMs` without a break: the cluster has come to rest. */
+/** Waits until the same leader has been in office for `forMs`. */
 export async function steadyLeader(nodes: readonly TestNode[], forMs = 3_000): Promise<Led> {
   return until(
     'a leader that stays',
@@ -84,7 +86,7 @@ export async function steadyLeader(nodes: readonly TestNode[], forMs = 3_000): P
   );
 }
 
-/** Waits until all of `nodes` stand on the same entry, and the roster is as `accept` wants it. */
+/** Waits until all `nodes` have the same roster head and `accept` returns true for the roster. */
 export function sameRoster(
   nodes: readonly TestNode[],
   accept: (roster: RosterView) => boolean = () => true,
@@ -103,11 +105,11 @@ export function sameRoster(
   );
 }
 
-/** Waits until `n` members vote, by every node's roster. */
+/** Waits until every node's roster has `n` voters. */
 export const haveVoters = (nodes: readonly TestNode[], n: number): Promise<RosterView> =>
   sameRoster(nodes, (roster) => votersIn(roster).length === n, 120_000);
 
-/** One entry of the chain. */
+/** One entry of the roster's hash chain. */
 export interface ChainEntry {
   readonly epoch: number;
   readonly term: number;
@@ -117,8 +119,8 @@ export interface ChainEntry {
 }
 
 /**
- * The whole chain of a node up to its head, entry by entry, from the records; throws when an entry
- * does not follow from the one before, or the last one is not the head.
+ * Reads a node's roster chain from its records.
+ * @throws if an entry does not link to the previous one, or the last entry is not the head.
  */
 export async function chainOf(node: TestNode): Promise<ChainEntry[]> {
   const { epoch: last, head, cluster, clusterId } = await rosterOf(node);
@@ -143,8 +145,8 @@ export async function chainOf(node: TestNode): Promise<ChainEntry[]> {
 }
 
 /**
- * One chain: every node stands on the same entry, and the records link from it to the genesis.
- * A hash covers its entry and, by `prev`, all before: equal heads are equal entries by epoch.
+ * Checks that all nodes have the same head and that the chain links back to the genesis entry. Each
+ * hash covers all earlier entries through `prev`, so equal heads imply equal chains.
  */
 export async function oneChain(nodes: readonly TestNode[]): Promise<ChainEntry[]> {
   await sameRoster(nodes);
@@ -153,7 +155,7 @@ export async function oneChain(nodes: readonly TestNode[]): Promise<ChainEntry[]
   return chainOf(first);
 }
 
-/** Who votes after `epoch`, by the changes alone. */
+/** Computes the voters after `epoch` by replaying the changes. */
 export function votersAfter(
   chain: readonly ChainEntry[],
   founder: string,
@@ -169,8 +171,8 @@ export function votersAfter(
 }
 
 /**
- * Looks at the heads of all running nodes again and again, and keeps the first one of each epoch:
- * a fork that heals itself before the end of a test would be seen as well.
+ * Polls the roster head of all running nodes and remembers the first head seen for each epoch. This
+ * detects even a fork that heals before the test ends.
  */
 export class HeadWatch {
   readonly #cluster: Cluster;
@@ -193,7 +195,7 @@ export class HeadWatch {
   }
 
   async #look(node: TestNode): Promise<void> {
-    // A node that is being killed or started has nothing to say.
+    // A node that is stopping or starting does not respond.
     const roster = await rosterOf(node).catch(() => undefined);
     const leader = await leaderOf(node).catch(() => undefined);
     if (roster !== undefined) this.#keep('head', this.#heads, roster.epoch, roster.head);
@@ -206,12 +208,15 @@ export class HeadWatch {
     else if (before !== value) this.#forks.push(`${what} ${at}: ${before} and ${value}`);
   }
 
-  /** How many leaders were seen. */
+  /** The number of leaders seen. */
   get leaders(): number {
     return this.#leaders.size;
   }
 
-  /** Ends the watch. @returns what contradicts itself: two heads of an epoch, leaders of a term. */
+  /**
+   * Stops polling.
+   * @returns the conflicts seen: two heads in one epoch, or two leaders in one term.
+   */
   async stop(): Promise<readonly string[]> {
     this.#going = false;
     await this.#done;

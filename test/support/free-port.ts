@@ -1,11 +1,17 @@
-/** Ports for tests: free now, below the ephemeral range, so that no outgoing socket takes them. */
+/**
+ * Allocates free ports for tests. They are below the ephemeral range, so outgoing sockets never
+ * take them.
+ */
 import { createServer, type ListenOptions } from 'node:net';
 
 const FIRST = 20_000;
 const LAST = 32_000;
 let next = FIRST + (process.pid % 100) * 100;
 
-/** @returns whether it listens there, until the process ends if `keep` says so. */
+/**
+ * Tries to listen. With `keep`, holds the socket until the process exits.
+ * @returns true on success.
+ */
 const listens = (options: ListenOptions, keep: boolean): Promise<boolean> =>
   new Promise((resolve) => {
     const server = createServer();
@@ -17,8 +23,8 @@ const listens = (options: ListenOptions, keep: boolean): Promise<boolean> =>
   });
 
 /**
- * Whether no other test process was given the port: one whose daemon is down for a moment looks free.
- * Linux has socket names without a file, which end with the process.
+ * Reserves the port against other test processes, because a port looks free while its daemon
+ * restarts. The lock is a Linux abstract socket, which is released when the process exits.
  */
 const isOurs = async (port: number): Promise<boolean> =>
   process.platform !== 'linux' || listens({ path: `\0bzzz-test-port-${port}` }, true);

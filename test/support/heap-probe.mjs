@@ -1,6 +1,6 @@
 /**
- * Preloaded into a daemon by tests. SIGUSR2 has it collect its garbage and write what it uses
- * then to the file `heap` beside its data directory; with HEAP_SNAPSHOT a snapshot as well.
+ * Preloaded into a daemon. On SIGUSR2 it collects garbage and writes the memory usage to the file
+ * `heap` next to the data directory. If HEAP_SNAPSHOT is set, it also writes a heap snapshot.
  */
 import { renameSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,7 +13,7 @@ const file = `${process.env.BZZZ_DATA_DIR}/../heap`;
 
 process.on('SIGUSR2', async () => {
   gc();
-  // What finalizers let go of is garbage only now.
+  // Collect again to free what the finalizers released.
   await sleep(50);
   gc();
   const { rss, heapUsed, external, arrayBuffers } = process.memoryUsage();

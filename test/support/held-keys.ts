@@ -1,6 +1,6 @@
 /**
- * Gives the hosts of a cluster thousands of keys that they hold and sign with. Made by the daemons
- * themselves, as many take ten minutes.
+ * Writes thousands of usable keys directly into the hosts' stores. Generating them through the
+ * daemons would take ten minutes.
  */
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
 import { createSigner } from '../../src/base/envelope.ts';
@@ -13,7 +13,7 @@ import { systemRandom } from '../../src/system/system.ts';
 import type { Cluster } from './cluster.ts';
 import { dealKey, manyKeys } from './many-keys.ts';
 
-/** Every host holds a share of each, `device-1` to `device-COUNT`. The daemons are stopped for it, and started again. */
+/** Gives every host a share of the keys `device-1` to `device-COUNT`. Restarts the daemons. */
 export async function holdKeys(cluster: Cluster, count: number): Promise<void> {
   const { nodes, founder } = cluster;
   const { clusterId } = await founder.get<{ clusterId: ClusterId }>('/v1/status');

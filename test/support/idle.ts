@@ -1,4 +1,4 @@
-/** A cluster left alone, or alone on a busy machine: E7 says that nobody is elected meanwhile. */
+/** Watches an idle cluster, optionally under CPU load, to check that no election happens (E7). */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
@@ -12,22 +12,26 @@ export interface Idle {
   readonly termBefore: number;
   readonly termAfter: number;
   readonly sameLeader: boolean;
-  /** Looks at which some node knew no leader, another one or another term. */
+  /**
+   * The number of polls in which a node reported no leader, a different leader or a different term.
+   */
   readonly unled: number;
   readonly looks: number;
-  /** Of one core, for each daemon. */
+  /** Each daemon's CPU usage, as a percentage of one core. */
   readonly cpuPercent: readonly number[];
 }
 
-/** CPU time of a process in s, its children not counted; proc(5), `/proc/PID/stat`. */
+/**
+ * Returns a process's CPU time in seconds, excluding its children. See `/proc/PID/stat` in proc(5).
+ */
 export function cpuSeconds(pid: number): number {
   const text = readFileSync(`/proc/${pid}/stat`, 'utf8');
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
-  // utime and stime are fields 14 and 15, in ticks of 10 ms; the first one here is field 3.
+  // utime and stime are fields 14 and 15, in ticks of 10 ms. Index 0 here is field 3.
   return (Number(fields[11]) + Number(fields[12])) / 100;
 }
 
-/** Keeps every core busy until `end`. */
+/** Keeps every core busy until `end` is called. */
 function burn(): { end(): void } {
   const burners: ChildProcess[] = Array.from({ length: availableParallelism() }, () =>
     spawn(process.execPath, ['-e', 'for (;;);'], { stdio: 'ignore' }),
@@ -42,7 +46,7 @@ function burn(): { end(): void } {
 
 const LOOK_EVERY_MS = 500;
 
-/** Watches a settled cluster for `ms`. */
+/** Watches a stable cluster for `ms`. */
 export async function leaveAlone(cluster: Cluster, ms: number, busy: boolean): Promise<Idle> {
   const { nodes } = cluster;
   const before = await steadyLeader(nodes);

@@ -1,10 +1,13 @@
-/** The data directories of a release (test/compat/), unpacked and opened by today's daemons. */
+/**
+ * Unpacks the data directories archived from a release (test/compat/) and runs the current daemons
+ * on them.
+ */
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { projectRoot, run, TestNode, until } from './cluster.ts';
 
-/** The hosts of the archives; each knows the others at these ports of the loopback interface. */
+/** The archived hosts. Their address books contain these loopback ports. */
 const HOSTS = [
   { folder: 'n0', name: 'kitchen', port: 21_750, httpPort: 21_850 },
   { folder: 'n1', name: 'cellar', port: 21_751, httpPort: 21_851 },
@@ -22,7 +25,7 @@ interface ExpectedCommand {
   readonly contains?: readonly string[];
 }
 
-/** What the release answered when the archive was made. */
+/** The release's responses at the time the archive was made. */
 export interface Expected {
   /** Whether the hosts served the control API over TLS. */
   readonly http?: boolean;
@@ -38,7 +41,7 @@ export interface Expected {
   readonly roster: { readonly members: readonly object[] } & Readonly<Record<string, unknown>>;
 }
 
-/** Three hosts with the data of a release; nothing runs yet. */
+/** Three hosts with a release's data. They are not started until `start` is called. */
 export class Kept {
   readonly home: string;
   readonly nodes: readonly TestNode[];
@@ -77,7 +80,7 @@ export class Kept {
     return node;
   }
 
-  /** Starts all and waits until each sees the two others ready. */
+  /** Starts all hosts and waits until each sees the other two as ready. */
   async start(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.start()));
     for (const node of this.nodes) {

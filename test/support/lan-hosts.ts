@@ -1,4 +1,4 @@
-/** People who type the README's lines on the hosts of a virtual LAN. */
+/** Runs the README's commands in shells on the hosts of a virtual LAN, as a user would. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,7 +14,7 @@ export interface Peer {
   sources: string[];
 }
 
-/** One machine on the LAN with a person at its shell. */
+/** One host on the LAN, with a long-lived shell. */
 export class Host {
   readonly home: string;
   readonly #namespace: string;
@@ -33,7 +33,7 @@ export class Host {
         PATH: `${dirname(bzzzPath)}:${process.env.PATH}`,
         HOME: this.home,
         LANG: 'C.UTF-8',
-        // Not the daemon of this machine, before there is one here.
+        // Keep the CLI from falling back to a system daemon on the real machine.
         BZZZ_GROUP_SOCKET: 'off',
       },
       stdio: ['pipe', 'pipe', 'pipe'],
@@ -43,7 +43,7 @@ export class Host {
     this.#shell.stderr?.on('data', () => {});
   }
 
-  /** Types lines and gives what they printed. */
+  /** Runs lines in the shell and returns their output. */
   async type(lines: string, variables: Record<string, string> = {}): Promise<string> {
     const mark = `--done-${++this.#asked}--`;
     const from = this.#out.length;
@@ -55,7 +55,7 @@ export class Host {
     return this.#out.slice(from).split(`${mark}`)[0] ?? '';
   }
 
-  /** A command of the tester's own, beside the person's shell. */
+  /** Runs a `bzzz` command outside the user's shell and parses its JSON output. */
   json<T>(args: string): Promise<T> {
     return new Promise((done, fail) => {
       const child = spawn(
@@ -75,23 +75,23 @@ export class Host {
     });
   }
 
-  /** Polls without a process in between; a unix socket does not care for network namespaces. */
+  /** Queries the control socket directly. Unix sockets work across network namespaces. */
   peers(): Promise<Peer[]> {
     const socketPath = join(this.home, '.local/share/bzzz/control.sock');
     return new ControlClient({ socketPath, timeoutMs: 5_000 }).call('GET', '/v1/peers');
   }
 
-  /** Ends the shell and everything started in it: the whole process group. */
+  /** Kills the shell's entire process group. */
   kill(): void {
     try {
       if (this.#shell.pid !== undefined) process.kill(-this.#shell.pid, 'SIGKILL');
     } catch {
-      // Already gone.
+      // It has already exited.
     }
   }
 }
 
-/** Hosts with nothing on them yet, on a LAN of their own. */
+/** A set of empty hosts on their own virtual LAN. */
 export class Hosts {
   readonly lan: Lan;
   readonly #root = mkdtempSync(join(tmpdir(), 'bzzz-lan-'));
@@ -105,7 +105,7 @@ export class Hosts {
     );
   }
 
-  /** @throws when there are fewer. */
+  /** @throws if there is no such host. */
   at(i: number): Host {
     const found = this.#all[i];
     if (found === undefined) throw new Error(`no host ${i}`);
@@ -123,7 +123,7 @@ export class Hosts {
   }
 }
 
-/** Milliseconds until each of `members` has all the others connected and ready. */
+/** Returns the time in ms until each of `members` sees all the others as connected and ready. */
 export async function meshMs(members: readonly Host[], since: number): Promise<number> {
   await until(
     'full mesh',
@@ -138,7 +138,10 @@ export async function meshMs(members: readonly Host[], since: number): Promise<n
   return performance.now() - since;
 }
 
-/** Types lines that end with `bzzz invite`, which gives up on a very busy machine. */
+/**
+ * Runs lines that end with `bzzz invite`. Retries, because that command can time out on a busy
+ * machine.
+ */
 export async function invitationBy(host: Host, lines = 'bzzz invite'): Promise<string> {
   let printed = await host.type(lines);
   await until('an invitation', async () => {
@@ -149,7 +152,7 @@ export async function invitationBy(host: Host, lines = 'bzzz invite'): Promise<s
   return invitationIn(printed);
 }
 
-/** What `bzzz invite` printed. */
+/** Extracts the invitation from the output of `bzzz invite`. */
 export function invitationIn(printed: string): string {
   const string = /bzzz1\S+/.exec(printed)?.[0];
   if (string === undefined) throw new Error(`no invitation in: ${printed}`);

@@ -1,4 +1,7 @@
-/** Large files without repetition, and the memory of processes that handle them. */
+/**
+ * Writes large files of non-repeating data, and measures the memory of the processes that handle
+ * them.
+ */
 import { createHash } from 'node:crypto';
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs';
 
@@ -19,7 +22,7 @@ export function writeNoise(path: string, size: number, seed: string): void {
   closeSync(out);
 }
 
-/** Memory of a process in MiB; 0 when it is gone. */
+/** Returns a process's memory in MiB, or 0 if it has exited. */
 export function memoryOf(pid: number): number {
   try {
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');
@@ -29,7 +32,10 @@ export function memoryOf(pid: number): number {
   }
 }
 
-/** Watches how much memory processes get. @returns ends it, and gives the most of each in MiB. */
+/**
+ * Samples the memory of processes.
+ * @returns a function that stops sampling and returns each peak in MiB.
+ */
 export function watchMemory(pids: readonly number[]): () => readonly number[] {
   const most = pids.map(memoryOf);
   const timer = setInterval(() => {

@@ -1,8 +1,12 @@
-/** A file of root that one other user may read, as systemd lends credentials to a service. */
+/**
+ * Creates a root-owned file that one other user can read through an ACL, like a systemd credential.
+ */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, writeFileSync } from 'node:fs';
 
-/** The entries of an access list: owner, one user, group, mask, others. Node cannot write one. */
+/**
+ * A Python script that sets the ACL (owner, one user, group, mask, others), which Node cannot do.
+ */
 const LEND = `
 import os, struct, sys
 NOBODY = 0xffffffff
@@ -11,7 +15,7 @@ acl = struct.pack('<I', 2) + b''.join(struct.pack('<HHI', *row) for row in rows)
 os.setxattr(sys.argv[1], 'system.posix_acl_access', acl)
 `;
 
-/** Writes the file and lends it to `uid`. Needs root, and a disk with access lists. */
+/** Writes the file and grants `uid` read access. Needs root and a file system with ACLs. */
 export function lendFile(path: string, text: string, uid: number): void {
   writeFileSync(path, text);
   chmodSync(path, 0o400);

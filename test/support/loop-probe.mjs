@@ -1,7 +1,7 @@
 /**
- * Preloaded into a daemon by tests. SIGUSR2 has it write to the file `loop` beside its data directory
- * for how long its event loop was held up at most since the last time, in ms. What counts is the
- * time that its own thread computed: other programs may have the processor as long as they like.
+ * Preloaded into a daemon to measure event loop stalls. On SIGUSR2 it writes the longest stall
+ * since the previous signal, in ms, to the file `loop` next to the data directory. It counts only
+ * the thread's own CPU time, so other programs do not affect the result.
  */
 import { renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

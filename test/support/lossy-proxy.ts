@@ -1,14 +1,14 @@
-/** A network that loses connections: a socket in front of another one. */
+/** A proxy that drops connections, to simulate an unreliable network. */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 
-/** The path of a socket, or a port. */
+/** A Unix socket path or a TCP address. */
 export type Place = string | { readonly host: string; readonly port: number };
 
 const placed = (place: Place) => (typeof place === 'string' ? { path: place } : place);
 
 /**
- * Of ten connections it refuses one, and cuts three after some answers or in the middle of one, so
- * that requests are carried out whose answers are lost.
+ * Refuses one in ten connections. It cuts another three in ten between or during responses, so that
+ * some requests are executed but their responses are lost.
  */
 export class LossyProxy {
   readonly place: Place;
@@ -16,7 +16,7 @@ export class LossyProxy {
   readonly #server: Server;
   readonly #open = new Set<Socket>();
   #seed: number;
-  /** Connections that it broke. */
+  /** The number of connections that were dropped. */
   cut = 0;
 
   constructor(place: Place, target: Place, seed = 1) {
@@ -35,7 +35,7 @@ export class LossyProxy {
     await new Promise<void>((done) => void this.#server.close(() => done()));
   }
 
-  /** From 0 up to 1, the same on every run. */
+  /** Returns a deterministic pseudo-random number in [0, 1). */
   #chance(): number {
     this.#seed = (this.#seed * 48_271) % 2_147_483_647;
     return this.#seed / 2_147_483_647;
@@ -57,7 +57,7 @@ export class LossyProxy {
       end();
       return;
     }
-    // Answers that pass before the one that is lost.
+    // The number of responses to forward before dropping one.
     let left = luck < 0.4 ? Math.floor(this.#chance() * 4) : Number.POSITIVE_INFINITY;
     client.on('data', (part) => void daemon.write(part));
     daemon.on('data', (part) => {

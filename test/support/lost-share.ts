@@ -1,9 +1,9 @@
-/** A disk that no longer has the share of a key. */
+/** Simulates the loss of a key share from disk. */
 import { join } from 'node:path';
 import { openStore } from '../../src/storage/store.ts';
 import type { TestNode } from './cluster.ts';
 
-/** Stops a daemon, takes the active share of a key from its disk, and starts it again. */
+/** Stops a daemon, deletes its active share of a key, and restarts it. */
 export async function loseShare(node: TestNode, keyId: string): Promise<void> {
   await node.kill();
   const store = await openStore(join(node.dataDir, 'db'), 'existing');

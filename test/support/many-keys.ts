@@ -1,4 +1,4 @@
-/** Certificates of many keys, as a host learns them from its peers, and the shares of their holders. */
+/** Generates key certificates and shares in bulk, for tests with many keys. */
 import type { ClusterId, Epoch, PeerId } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import type { Random, Signer } from '../../src/base/ports.ts';
@@ -14,11 +14,11 @@ const THRESHOLD = 2;
 
 export interface Dealt {
   readonly outcome: DkgPublic;
-  /** By index of the party - 1. */
+  /** Indexed by participant identifier minus 1. */
   readonly shares: readonly KeyShare[];
 }
 
-/** Runs a whole key generation in this process. */
+/** Runs a complete key generation in this process. */
 export function dealKey(parties: number, random: Random): Dealt {
   const { key, shares } = makeKey(suiteOf('ed25519'), THRESHOLD, parties, random);
   const { groupKey, commitments, verifyingShares } = key;
@@ -30,7 +30,7 @@ interface Made {
   readonly called?: (i: number, nonce: Uint8Array) => string;
 }
 
-/** {@link manyCertificates} as rows of a key ring, by name of the row. */
+/** Returns {@link manyCertificates} as key ring rows: pairs of store key and value. */
 export function* manyKeys(
   ...args: Parameters<typeof manyCertificates>
 ): Generator<readonly [string, Uint8Array]> {
@@ -40,7 +40,7 @@ export function* manyKeys(
   }
 }
 
-/** Certificates of keys that have one public part and differ in the session. */
+/** Generates certificates that share one public key and differ only in their session. */
 export function* manyCertificates(
   count: number,
   clusterId: ClusterId,

@@ -1,8 +1,8 @@
 /**
- * One host that looks for others by mDNS: `node mdns-host.ts old|new|count ADDRESS NAME,OTHER,...`.
- * It says that it is ready, begins with the first line on its input, and prints what it hears.
- * `old` uses the library of the first release at that release's pace. `count` counts the packets of
- * all others.
+ * A child process that runs mDNS discovery: `node mdns-host.ts old|new|count ADDRESS
+ * NAME,OTHER,...`. It reports that it is ready, starts on the first line of input, and prints the
+ * peers that it discovers. `old` uses the first release's library and query interval. `count` only
+ * counts the other hosts' packets.
  */
 import { createSocket } from 'node:dgram';
 import type { PeerInfo } from '@libp2p/interface';
@@ -42,7 +42,7 @@ async function runOld(): Promise<void> {
   for (const ms of [150, 500, 1_200]) setTimeout(query, ms);
 }
 
-/** Whoever is heard counts as connected. */
+/** Treats every discovered peer as connected. */
 async function runNew(): Promise<void> {
   const connected = new Set<PeerId>();
   const found = new MdnsService(

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import type { Lan } from './netns.ts';
 
-/** What a host says; `addrs` of another one that it heard of. */
+/** One line of a host's output. `addrs` are the addresses of a discovered peer. */
 interface Word {
   readonly ready?: true;
   readonly addrs?: readonly string[];
@@ -12,15 +12,15 @@ interface Word {
 }
 
 export class MdnsHost {
-  /** Addresses of all others that it heard of. */
+  /** The addresses of all discovered peers. */
   readonly heard = new Set<string>();
   last: Word = {};
   readonly ready: Promise<void>;
   readonly #child: ChildProcess;
 
   /**
-   * @param names its own, then those of the other members.
-   * @param root the checkout whose code it runs.
+   * @param names this host's name, followed by those of the other members.
+   * @param root the checkout to run the code from.
    */
   constructor(
     lan: Lan,

@@ -1,4 +1,7 @@
-/** Hosts on one LAN of virtual time that find each other by mDNS alone, and a count of packets. */
+/**
+ * Simulates a LAN in virtual time, whose hosts discover each other only by mDNS. Records every
+ * packet.
+ */
 import type { Cancel } from '../../src/base/ports.ts';
 import { emptyMdns, type MdnsEvent, type MdnsState, stepMdns } from '../../src/net/mdns/core.ts';
 import type { VirtualTime } from '../sim/time.ts';
@@ -9,14 +12,14 @@ interface Packet {
   readonly type: 'query' | 'respond';
 }
 
-/** Time until a packet arrives, and from an answer until the two hosts are connected. */
+/** Packet latency, and the time from an mDNS response to an established connection. */
 const LINE_MS = 1;
 const DIAL_MS = 60;
 
-/** Known answers that a question of the core has room for, as in `packets.ts`. */
+/** The number of known answers that fit in one query, as in `packets.ts`. */
 const ROOM = 10;
 
-/** All hosts are members of one cluster. */
+/** All hosts are members of the same cluster. */
 export class MdnsLan {
   readonly sent: Packet[] = [];
   readonly #time: VirtualTime;
@@ -39,7 +42,7 @@ export class MdnsLan {
     this.#step(host, { type: 'links', links: new Map([['eth0', 0]]) });
   }
 
-  /** The others notice at once. */
+  /** Kills a host. The others detect it immediately. */
   kill(host: number): void {
     this.#on.delete(host);
     this.#wakes.get(host)?.();

@@ -1,6 +1,6 @@
 /**
- * Several services in one process: `Direct` and `Gossip` with faults on demand. It is apart from the
- * simulated networks because time goes on by itself here, so that a test can await a service.
+ * An in-process implementation of `Direct` and `Gossip` with fault injection. Unlike the simulated
+ * networks it runs in real time, so a test can simply await a service.
  */
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError, toBzzzError } from '../../src/base/errors.ts';
@@ -8,14 +8,14 @@ import { type Carrier, Endpoint, type Frame } from '../sim/endpoint.ts';
 import { steadyClock } from './steady-clock.ts';
 
 export interface SeenFrame extends Frame {
-  /** undefined for gossip. */
+  /** Undefined for gossip. */
   readonly to: PeerId | undefined;
 }
 
-/** What happens to a frame: it passes, it is lost, or others take its place. */
+/** Decides whether a frame is delivered or dropped. It may also inject other frames. */
 export type Tamper = (frame: SeenFrame) => 'pass' | 'drop';
 
-/** Nobody waits for what this process says. */
+/** Delivers a request and discards the response. */
 function quietly(node: Endpoint | undefined, frame: Frame): void {
   node?.handleRequest(frame).catch((error: unknown) => {
     if (toBzzzError(error).code === 'INTERNAL') throw error;
@@ -25,16 +25,16 @@ function quietly(node: Endpoint | undefined, frame: Frame): void {
 export class MemoryNet {
   readonly frames: SeenFrame[] = [];
   tamper: Tamper = () => 'pass';
-  /** What a frame takes, in ms; 0 is the next turn of the event loop. */
+  /** One-way latency. With 0, a frame arrives in the next turn of the event loop. */
   delayMs = 0;
-  /** What it takes longer from and to single hosts, in ms. */
+  /** Additional latency to and from individual hosts, in ms. */
   readonly far = new Map<PeerId, number>();
   readonly #nodes = new Map<PeerId, Endpoint>();
-  /** Second processes of an identity; each hears what the first one hears. */
+  /** Second processes with the same identity. Each receives everything that the first one does. */
   readonly #twins = new Map<PeerId, Endpoint>();
   readonly #cut = new Set<string>();
 
-  /** As a ping would measure it. */
+  /** Returns the round-trip time in ms. */
   roundTrip(a: PeerId, b: PeerId): number {
     return 2 * this.#wayMs(a, b);
   }
@@ -43,7 +43,7 @@ export class MemoryNet {
     return this.delayMs + Math.max(this.far.get(a) ?? 0, this.far.get(b) ?? 0);
   }
 
-  /** A fresh endpoint of `peer`; what an earlier one had registered is gone, as after a restart. */
+  /** Creates a new endpoint for `peer`. Its earlier handlers are discarded, as after a restart. */
   join(peer: PeerId): Endpoint {
     const node = this.#endpoint(peer);
     const former = this.#nodes.has(peer);
@@ -54,8 +54,9 @@ export class MemoryNet {
   }
 
   /**
-   * Another process with the identity of `peer`, as a copied data directory makes one. Both send,
-   * both hear everything, requests too; who asks gets the answer of the first.
+   * Adds a second process with the identity of `peer`, as if its data directory had been copied.
+   * Both send and receive everything, including requests. A requester gets the first process's
+   * response.
    */
   joinTwin(peer: PeerId): Endpoint {
     const node = this.#endpoint(peer);
@@ -67,7 +68,7 @@ export class MemoryNet {
     this.#twins.delete(peer);
   }
 
-  /** Brings a frame to `to` as if `from` had sent it now; answers and refusals go nowhere. */
+  /** Delivers a frame to `to` as if `from` had sent it. Responses and errors are discarded. */
   inject(frame: SeenFrame & { readonly to: PeerId }): void {
     for (const node of [this.#nodes.get(frame.to), this.#twins.get(frame.to)]) {
       node?.note(frame);
@@ -75,12 +76,15 @@ export class MemoryNet {
     }
   }
 
-  /** The peer is gone: SIGKILL. */
+  /** Removes the peer, as if it had been killed. */
   leave(peer: PeerId): void {
     if (this.#nodes.delete(peer)) this.#tell(peer, false);
   }
 
-  /** Cuts, or mends, the way between two peers. A cut cable closes no stream: nobody is told. */
+  /**
+   * Cuts or restores the link between two peers. A cut closes no stream, so neither peer is
+   * notified.
+   */
   cut(a: PeerId, b: PeerId, apart = true): void {
     for (const pair of [`${a} ${b}`, `${b} ${a}`]) {
       if (apart) this.#cut.add(pair);
@@ -89,7 +93,9 @@ export class MemoryNet {
     if (!apart && this.#nodes.has(a)) this.#tell(a, true, b);
   }
 
-  /** Streams of `peer` came up or closed: both ends hear of it in the next turn. */
+  /**
+   * Notifies both ends, in the next turn of the event loop, that `peer` connected or disconnected.
+   */
   #tell(peer: PeerId, live: boolean, only?: PeerId): void {
     const self = this.#nodes.get(peer);
     for (const [other, node] of this.#nodes) {
@@ -114,7 +120,10 @@ export class MemoryNet {
     else steadyClock.after(ms, arrive);
   }
 
-  /** Writes a frame down. @returns whether it passes. */
+  /**
+   * Records a frame.
+   * @returns whether to deliver it.
+   */
   #passes(frame: SeenFrame): boolean {
     this.frames.push(frame);
     return this.tamper(frame) === 'pass';

@@ -1,4 +1,7 @@
-/** Spools of hosts in one process, which get the pieces of a message from each other. */
+/**
+ * In-memory spools for several hosts in one process, which fetch a large message's chunks from each
+ * other.
+ */
 import type { PeerId } from '../../src/base/brands.ts';
 import { BzzzError } from '../../src/base/errors.ts';
 import { Spool, type SpoolFile } from '../../src/dht/blocks/spool.ts';
@@ -18,18 +21,18 @@ function memoryFile(): SpoolFile {
 
 export class MemorySpools {
   readonly #spools = new Map<PeerId, Spool>();
-  /** Whether `to` reaches `from`. */
+  /** Whether the host `from` is reachable. */
   readonly #isUp: (from: PeerId) => boolean;
-  /** What a host waits for before each piece. */
+  /** A hook that is awaited before each chunk is fetched. */
   piece: (to: PeerId, from: PeerId, index: number) => Promise<void> = () => Promise.resolve();
-  /** Which host got a piece from which. */
+  /** A log of which host fetched a chunk from which. */
   readonly fetched: { readonly to: PeerId; readonly from: PeerId }[] = [];
 
   constructor(isUp: (from: PeerId) => boolean = () => true) {
     this.#isUp = isUp;
   }
 
-  /** The spool of a process that begins. */
+  /** Creates the spool for a newly started host. */
   join(self: PeerId, maxBytes?: number): Spool {
     const { fetched } = this;
     const load = (peer: PeerId, cid: string, index: number) => this.#load(self, peer, cid, index);

@@ -1,11 +1,8 @@
-/**
- * A virtual LAN: one bridge and a network namespace for each host, made and removed by the test.
- * Needs root and iproute2.
- */
+/** A virtual LAN made of one bridge and one network namespace per host. Needs root and iproute2. */
 import { execFileSync } from 'node:child_process';
 import { tmpdir } from 'node:os';
 
-/** Why the namespaces cannot be used here; undefined when they can. */
+/** Returns why network namespaces are unavailable, or undefined if they work. */
 export function lanMissing(): string | undefined {
   if (process.platform !== 'linux') return 'network namespaces exist on Linux only';
   if (process.getuid?.() !== 0) return 'network namespaces need root';
@@ -23,7 +20,7 @@ function ip(...args: string[]): void {
   execFileSync('ip', args, { stdio: ['ignore', 'pipe', 'pipe'], cwd: tmpdir() });
 }
 
-/** Hosts `10.77.0.1` ... on one bridge. */
+/** Hosts with addresses from `10.77.0.1` upwards, on one bridge. */
 export class Lan {
   readonly #prefix: string;
   readonly #count: number;
@@ -43,7 +40,7 @@ export class Lan {
     return `${this.#prefix}br`;
   }
 
-  /** The switch of those that `split` took away. */
+  /** The second bridge, to which `split` moves hosts. */
   get #island(): string {
     return `${this.#prefix}b2`;
   }
@@ -68,13 +65,13 @@ export class Lan {
     ip('-n', ns, 'link', 'set', 'lo', 'up');
     ip('-n', ns, 'addr', 'add', `${this.address(i)}/24`, 'dev', 'eth0');
     ip('-n', ns, 'link', 'set', 'eth0', 'up');
-    // Multicast needs a route; a LAN host has a default one.
+    // Multicast needs a route. A real LAN host has a default route.
     ip('-n', ns, 'route', 'add', 'default', 'dev', 'eth0');
   }
 
   /**
-   * Gives a host another address on the bridge, and a second network that leads nowhere and has the
-   * default route, as Wi-Fi for guests has.
+   * Gives a host another address on the bridge, and moves its default route to a dead-end second
+   * network, like a guest Wi-Fi.
    */
   divert(i: number, address: string): void {
     const ns = this.namespace(i);
@@ -90,7 +87,7 @@ export class Lan {
     ip('-n', ns, 'route', 'replace', 'default', 'via', `10.200.${i}.1`, 'dev', 'wlan0');
   }
 
-  /** Gives a host another address on the bridge, as DHCP may. */
+  /** Changes a host's address on the bridge, as DHCP might. */
   readdress(i: number, address: string): void {
     const ns = this.namespace(i);
     ip('-n', ns, 'addr', 'flush', 'dev', 'eth0');
@@ -98,16 +95,16 @@ export class Lan {
     ip('-n', ns, 'route', 'replace', 'default', 'dev', 'eth0');
   }
 
-  /** Takes IPv6 from a host, or gives it back. */
+  /** Enables or disables IPv6 on a host. */
   useIpv6(i: number, on: boolean): void {
     const setting = '/proc/sys/net/ipv6/conf/all/disable_ipv6';
     const command = `echo ${on ? 0 : 1} > ${setting}`;
     ip('netns', 'exec', this.namespace(i), 'sh', '-c', command);
   }
 
-  /** The switch loses what is larger on its way to a host, as a tunnel with a wrong MTU does. */
+  /** Drops packets to a host that are larger than `mtu`, like a tunnel with the wrong MTU. */
   narrow(i: number, mtu: number): void {
-    // Else a packet stands for several, and passes whatever its size.
+    // Turn off segmentation offload, or oversized packets would still get through.
     for (let from = 0; from < this.#count; from++) {
       ip('-n', this.namespace(from), 'link', 'set', 'eth0', 'gso_max_segs', '1');
     }
@@ -124,8 +121,8 @@ export class Lan {
   }
 
   /**
-   * Puts `hosts` on a switch of their own: packets between the two sides are lost in silence, as
-   * when the cable between two switches is pulled. Every host's own link stays up.
+   * Partitions the network by moving `hosts` to a second bridge. Packets between the two sides are
+   * silently dropped, while every host's own link stays up.
    */
   split(hosts: readonly number[]): void {
     this.#isSplit = true;
@@ -135,15 +132,15 @@ export class Lan {
   }
 
   /**
-   * The command that takes host `i` to the other switch, from within its own namespace: for a host
-   * that is to lose its cable at a certain step. `split([])` first.
+   * Returns a command that host `i` can run in its own namespace to move itself to the second
+   * bridge. This cuts its link at an exact step. Call `split([])` first.
    */
   cutCommand(i: number): readonly string[] {
     const here = `--net=/proc/${process.pid}/ns/net`;
     return ['nsenter', here, 'ip', 'link', 'set', this.#cable(i), 'master', this.#island];
   }
 
-  /** Puts all of them back on one switch, if they are on two. */
+  /** Ends the partition, if there is one. */
   heal(): void {
     if (!this.#isSplit) return;
     this.#isSplit = false;
@@ -153,7 +150,7 @@ export class Lan {
     ip('link', 'del', this.#island);
   }
 
-  /** Where `Cluster` runs host `i`. */
+  /** Returns the launch options that make `Cluster` run a daemon on host `i`. */
   place(i: number): { readonly prefix: readonly string[]; readonly listen: string } {
     return {
       prefix: ['ip', 'netns', 'exec', this.namespace(i)],
@@ -163,7 +160,7 @@ export class Lan {
 
   remove(): void {
     for (let i = 0; i < this.#count; i++) {
-      // The host's end first: a namespace is freed only when its last socket is gone.
+      // Delete the link first, because a namespace is freed only when its last socket has closed.
       for (const args of [
         ['link', 'del', this.#cable(i)],
         ['netns', 'del', this.namespace(i)],
@@ -171,7 +168,7 @@ export class Lan {
         try {
           ip(...args);
         } catch {
-          // Half-made hosts are removed as far as they exist.
+          // The host may have been only partly created.
         }
       }
     }
@@ -179,7 +176,7 @@ export class Lan {
       try {
         ip('link', 'del', bridge);
       } catch {
-        // As above; the second one is there between `split` and `heal` only.
+        // The bridge may not exist. The second one exists only between `split` and `heal`.
       }
     }
   }

@@ -28,7 +28,7 @@ export const bareProxy =
   (listen: string): string =>
     `server { listen ${listen}; location / { proxy_pass ${upstream}; } }`;
 
-/** @param serverAt gives the `server` block for an address to listen on. */
+/** @param serverAt returns the `server` block for a listen address. */
 export async function startNginx(serverAt: (listen: string) => string): Promise<Nginx> {
   const port = await freePort();
   const dir = mkdtempSync(join(tmpdir(), 'bzzz-nginx-'));

@@ -17,7 +17,7 @@ const git = (...args: readonly string[]): Buffer =>
     stdio: ['ignore', 'pipe', 'pipe'],
   });
 
-/** Why there is no old release to run here; undefined when there is one. */
+/** Returns why the old release is unavailable, or undefined if it is available. */
 export function oldReleaseMissing(release: Release = 'd395cbd'): string | undefined {
   try {
     git('cat-file', '-e', `${release}^{commit}`);
@@ -28,7 +28,7 @@ export function oldReleaseMissing(release: Release = 'd395cbd'): string | undefi
 }
 
 export interface OldRelease {
-  /** Its `bin/bzzz`. */
+  /** The path of the release's `bin/bzzz`. */
   readonly program: string;
   remove(): void;
 }
@@ -41,7 +41,7 @@ export function extractRelease(release: Release, ...paths: readonly string[]): s
   return root;
 }
 
-/** Lays the old release into a folder of its own, with the dependencies that it asked for. */
+/** Extracts and builds an old release in a temporary folder, with its own dependency versions. */
 export function openOldRelease(release: Release = 'd395cbd'): OldRelease {
   const root = extractRelease(release);
   if (hasPackagesOf(root)) {

@@ -19,7 +19,7 @@ const ajv = new Ajv2020({ strict: false, allErrors: true, validateFormats: false
 
 /**
  * @param route such as `GET /v1/keys/{name}`.
- * @returns how a JSON response differs from the document, one line for each difference.
+ * @returns one line for each way in which the JSON response violates the OpenAPI document.
  */
 export function mismatches(api: OpenApi, route: string, status: number, body: unknown): string[] {
   const [method = '', path = ''] = route.split(' ');

@@ -1,4 +1,4 @@
-/** The README and the pages below docs/, and the lines in them that people type. */
+/** Reads the README and the pages in docs/, and extracts the commands from their code blocks. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
@@ -6,7 +6,7 @@ const root = resolve(import.meta.dirname, '../..');
 
 export const readPage = (page: string): string => readFileSync(join(root, page), 'utf8');
 
-/** README.md and all pages below docs/. */
+/** Returns README.md and all pages in docs/. */
 export const pages = (): readonly string[] => [
   'README.md',
   ...readdirSync(join(root, 'docs'))
@@ -14,10 +14,10 @@ export const pages = (): readonly string[] => [
     .map((name) => `docs/${name}`),
 ];
 
-/** A fenced block. */
+/** A fenced code block. */
 export interface Block {
   readonly page: string;
-  /** From the comment in front of it, `<!-- name -->`. */
+  /** The name from the preceding `<!-- name -->` comment. */
   readonly name: string | undefined;
   readonly text: string;
 }
@@ -29,7 +29,10 @@ export const blocksOf = (page: string): readonly Block[] =>
 
 const PROMPT = /^\s*\w*\$ /;
 
-/** What is typed of a block. Where lines have a prompt, the others are what was printed. */
+/**
+ * Returns the commands in a block. If some lines have a prompt, the others are output and are
+ * dropped.
+ */
 export function typedOf(text: string): string {
   const lines = text.split('\n');
   const prompted = lines.filter((line) => PROMPT.test(line));
@@ -39,9 +42,9 @@ export function typedOf(text: string): string {
 }
 
 /**
- * What a person types of the block that follows `<!-- name -->` in a page.
- * `test/docs/commands.test.ts` looks for calls of this function, with both arguments in quotes.
- * @param filled words of the page and what a test puts in their place.
+ * Returns the commands in the block that follows `<!-- name -->`. Pass both arguments as string
+ * literals, because `test/docs/commands.test.ts` searches for these calls.
+ * @param filled maps placeholders in the page to the test's values.
  */
 export function steps(
   name: string,

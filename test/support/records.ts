@@ -1,4 +1,6 @@
-/** Many records in a cluster of real daemons, and what is left of them after deaths. */
+/**
+ * Stores many records in a cluster of real daemons and checks that they survive the loss of nodes.
+ */
 import { join } from 'node:path';
 import { Subject } from '../../bench/records-subject.ts';
 import { quantiles } from '../../bench/stats.ts';
@@ -7,13 +9,13 @@ import { datastoreKey } from '../../src/dht/rules.ts';
 import { openStore } from '../../src/storage/store.ts';
 import { type Cluster, run, type TestNode, until } from './cluster.ts';
 
-/** A record that was put: where it resolves, and the hash that names it. */
+/** A stored record: its address and its content hash. */
 export interface Kept {
   readonly address: string;
   readonly pin: string;
 }
 
-/** Spread over the nodes, a few at a time. */
+/** Maps over the items with at most `parallel` calls in flight. */
 export async function each<T, R>(
   all: readonly T[],
   parallel: number,
@@ -28,12 +30,12 @@ export async function each<T, R>(
   return results;
 }
 
-/** More than a version takes along to every host. */
+/** Too large to be inlined in a version, which every host would receive. */
 const BYTES = 33_000;
 
 /**
- * Puts `count` contents through the control sockets of `writers` in turn, each to a quorum. The list
- * of the pieces of each is a record.
+ * Stores `count` contents with quorum acknowledgement, rotating through `writers`. The block list
+ * of each content is one record.
  */
 async function putMany(writers: readonly TestNode[], count: number): Promise<Kept[]> {
   const numbers = Array.from({ length: count }, (_, i) => i);
@@ -42,12 +44,16 @@ async function putMany(writers: readonly TestNode[], count: number): Promise<Kep
     const bytes = Buffer.alloc(BYTES, `record ${i} of ${node.name}`).toString('hex');
     const address = `ucxl://self:test@lab:records/${i}`;
     const body = { address, bytes, encoding: 'hex', ack: 'quorum' };
-    // On a machine that is busy with other things a put may take longer than its time.
+    // Retry, because a put can time out on a busy machine.
     return until(`${address} at a quorum`, () => node.post<Kept>('/v1/records/put', body, 60_000));
   });
 }
 
-/** Reads each record at `node`. @returns ms of each. @throws when one does not resolve. */
+/**
+ * Reads each record on `node`.
+ * @returns the latencies in ms.
+ * @throws if a record does not resolve.
+ */
 async function readAll(node: TestNode, records: readonly Kept[]): Promise<number[]> {
   return each(records, 4, async ({ address, pin }) => {
     const started = performance.now();
@@ -69,9 +75,9 @@ interface RepairJob {
 }
 
 /**
- * Waits until the leader's repair jobs have dealt with all that came or went.
- * @param from wall clock, ms: of jobs that were made before, none counts.
- * @returns their results.
+ * Waits until the leader's repair jobs have handled every node that joined or left.
+ * @param from wall clock time in ms. Jobs created earlier are ignored.
+ * @returns the jobs' results.
  */
 async function repaired(
   alive: readonly TestNode[],
@@ -108,7 +114,7 @@ async function metricsOf(node: TestNode): Promise<string> {
   return stdout;
 }
 
-/** How often the records of a node were looked after, as its metrics say. */
+/** Returns the number of repair events in a node's metrics. */
 async function looks(node: TestNode): Promise<number> {
   const text = await metricsOf(node);
   const counts = [...text.matchAll(/event="repair(?:ed|Failed|Pass)"\} (\d+)/g)];
@@ -117,8 +123,8 @@ async function looks(node: TestNode): Promise<number> {
 }
 
 /**
- * Waits until no writer has a record with copies outstanding: a quorum acknowledges a put, and the
- * copies that survive any four deaths are made behind the answer.
+ * Waits until every record is fully replicated. A put returns at quorum, and the further replicas
+ * needed to survive four failures are written in the background.
  */
 async function replicated(writers: readonly TestNode[]): Promise<void> {
   await until(
@@ -139,8 +145,8 @@ async function replicated(writers: readonly TestNode[]): Promise<void> {
 }
 
 /**
- * Waits until nobody has repaired anything for longer than ranks are apart.
- * @returns the instant of the last repair, by `performance.now()`.
+ * Waits until no repair has happened for longer than the delay between repair ranks.
+ * @returns the `performance.now()` of the last repair.
  */
 async function atRest(nodes: readonly TestNode[], quietMs = 25_000): Promise<number> {
   let [before, since] = [-1, performance.now()];
@@ -158,7 +164,7 @@ async function atRest(nodes: readonly TestNode[], quietMs = 25_000): Promise<num
   return since;
 }
 
-/** How many of `nodes`, none of them running, have each record in their store for others. */
+/** Counts, for each record, the `nodes` that store a replica. The nodes must be stopped. */
 async function copiesOnDisk(
   nodes: readonly TestNode[],
   records: readonly Kept[],
@@ -178,14 +184,17 @@ async function copiesOnDisk(
   });
 }
 
-/** Timers that nine daemons on few cores keep; no fallback hides what the network does. */
+/**
+ * Timeouts long enough for nine daemons on few cores. Fallback is off, so it cannot mask DHT
+ * failures.
+ */
 export const UNHURRIED = {
   BZZZ_DHT_BACKEND: 'dht',
   BZZZ_HEARTBEAT_INTERVAL: '500ms',
   BZZZ_ELECTION_TIMEOUT: '5s',
 } as const;
 
-/** Observers, admitted and connected to all. */
+/** Adds observers and waits until they are fully connected. */
 export async function addObservers(cluster: Cluster, count: number): Promise<void> {
   await Promise.all(Array.from({ length: count }, () => cluster.add('observer')));
   await until(
@@ -202,14 +211,17 @@ export async function addObservers(cluster: Cluster, count: number): Promise<voi
   );
 }
 
-/** What reads of kad-dht alone took, in ms, and how many found nothing in 6 s. */
+/** Read latencies of plain kad-dht in ms, and the number of reads that found nothing within 6 s. */
 export interface LibraryReads {
   readonly p95_before: number;
   readonly p95_after: number;
   readonly failed: number;
 }
 
-/** The reference: kad-dht alone on as many nodes, before and after those of `away` are gone. */
+/**
+ * The baseline: plain kad-dht on the same number of nodes, before and after losing the nodes in
+ * `away`.
+ */
 async function libraryReads(
   size: number,
   away: readonly number[],
@@ -233,7 +245,7 @@ async function libraryReads(
     };
     const before = await readSome(numbers);
     await library[how](away);
-    // Each read of these may take its whole time.
+    // Read only ten, because each read may run into its timeout.
     const after = await readSome(numbers.slice(0, 10));
     return { p95_before: before, p95_after: after, failed };
   } finally {
@@ -241,27 +253,28 @@ async function libraryReads(
   }
 }
 
-/** Nine members, of which four are lost at once: what the tests of it differ in. */
+/** A scenario in which four of nine members are lost at once. */
 interface Loss {
   readonly name: string;
   readonly records: number;
-  /** Takes the four away. */
+  /** Makes the four nodes fail. */
   readonly lose: (nodes: readonly TestNode[]) => Promise<unknown>;
-  /** How the library alone loses as many. */
+  /** The equivalent failure for the kad-dht baseline. */
   readonly library: 'die' | 'unplug';
 }
 
 /**
- * Puts records at nine members, the first five of which vote, and loses four: the voters that are
- * left are a majority, and a writer is among the lost. Tells the figures; all daemons are dead then.
- * @returns ms of each read at each of the others, and how many of them have each record.
+ * Stores records on nine members, of which the first five vote, and then loses four. One writer is
+ * among the lost nodes, and a majority of voters survives. Prints the measurements and leaves all
+ * daemons stopped.
+ * @returns the read latencies in ms on each survivor, and the replica count of each record.
  */
 export async function loseFour(
   cluster: Cluster,
   { name, records: count, lose, library: way }: Loss,
 ): Promise<{ readonly after: readonly number[]; readonly copies: readonly number[] }> {
   const [n1, n2, n3, n4, n5, n6, n7, n8, n9] = cluster.nodes;
-  // A member counts as a holder when it has been there for a while.
+  // A member counts as a replica holder only after it has been present for a while.
   await repaired(cluster.nodes, [n6!, n7!, n8!, n9!]);
   const records = await putMany([n1!, n4!, n7!], count);
   await replicated([n1!, n4!, n7!]);

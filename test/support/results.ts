@@ -1,4 +1,6 @@
-/** The record store of a node with the real kinds of record, and results that cost little. */
+/**
+ * Builds a record store with the real record kinds, and cheap fake signing results to put in it.
+ */
 import type { KeyId, PeerId, SessionId } from '../../src/base/brands.ts';
 import { sha256, utf8Bytes } from '../../src/base/bytes.ts';
 import type { Clock, Signer } from '../../src/base/ports.ts';
@@ -24,7 +26,7 @@ import { rosterKind } from '../../src/ucxl/roster-kind.ts';
 import { clusterId } from '../mpc/service/cluster.ts';
 import { quietLogger } from './world.ts';
 
-/** Every roster entry is valid here; certificates and results are checked as ever. */
+/** Accepts every roster entry. Certificates and results are validated as usual. */
 export const recordRules = (writer: PeerId): RecordRules => ({
   kinds: [
     certificateKind(clusterId, 'lab'),
@@ -34,21 +36,21 @@ export const recordRules = (writer: PeerId): RecordRules => ({
   isKnown: () => true,
 });
 
-/** A record as the store takes it. */
+/** A record in the form that the store accepts. */
 export interface Storable {
   readonly address: string;
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 }
 
-/** Where a record stands, and the bytes that stand there. */
+/** Returns a record's store key and encoded value. */
 export function storable(kinds: RecordRules, address: string, body: Uint8Array): Storable {
   const { location: place, value } = prepareRecord(kinds, parseConcrete(address), body);
   const key = createRules(recordNamespaces(kinds)).key(place.namespace, place.suffix);
   return { address, key, value };
 }
 
-/** The result of the request for `text`, with a signature that no reader would believe. */
+/** Returns a signing result for `text` with an invalid signature. */
 export function resultOf(kinds: RecordRules, author: Signer, text: string): Storable {
   const parts = {
     clusterId,
@@ -74,7 +76,7 @@ export function resultOf(kinds: RecordRules, author: Signer, text: string): Stor
   return storable(kinds, resultAddress('lab', requestId), body);
 }
 
-/** A guard over `store` with room for `options`. */
+/** Returns a validating datastore on `store`, with the capacity given in `options`. */
 export function guardOver(
   { db }: Pick<Store, 'db'>,
   kinds: RecordRules,

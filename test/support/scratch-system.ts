@@ -1,6 +1,6 @@
 /**
- * This machine as it is, on whose disk a test may write what it likes: a copy-on-write view of it,
- * in a mount namespace that ends with the test. Needs root, and overlayfs.
+ * A disposable copy-on-write view of this machine's file system, in a mount namespace that ends
+ * with the test. Needs root and overlayfs.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,7 +9,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Ran, run } from './cluster.ts';
 
-/** Mounts the view below `$1`, then waits until the test ends it. The test's folder is at /mnt. */
+/**
+ * A script that mounts the view under `$1`, with the test's folder at /mnt, and waits until it is
+ * stopped.
+ */
 const KEEPER = `
 set -e
 mount -t tmpfs scratch "$1"
@@ -32,7 +35,7 @@ export class ScratchSystem {
     this.#keeper = keeper;
   }
 
-  /** @param shared a folder of the test, which the system has at /mnt. */
+  /** @param shared a folder to mount at /mnt. */
   static async open(shared: string): Promise<ScratchSystem> {
     const place = mkdtempSync(join(tmpdir(), 'bzzz-system-'));
     const args = ['--mount', 'sh', '-c', KEEPER, 'keeper', place, shared];
@@ -44,13 +47,16 @@ export class ScratchSystem {
     throw new Error('no copy-on-write view of this machine');
   }
 
-  /** What to put in front of a command so that it runs there. */
+  /** The command prefix that runs a command inside the scratch system. */
   get prefix(): readonly string[] {
     const root = join(this.#place, 'root');
     return ['nsenter', `--mount=/proc/${this.#keeper.pid}/ns/mnt`, 'chroot', root];
   }
 
-  /** Shows a folder of this machine there, whatever its parents let others see. */
+  /**
+   * Bind-mounts a folder into the scratch system, where the permissions of its parents do not
+   * apply.
+   */
   lend(dir: string, at: string): void {
     const [enter = '', mount = ''] = this.prefix;
     const place = join(this.#place, 'root', at);
@@ -58,7 +64,7 @@ export class ScratchSystem {
     execFileSync(enter, [mount, 'mount', '--bind', dir, place]);
   }
 
-  /** Runs a shell's line as root. */
+  /** Runs a shell command as root. */
   sh(line: string): Promise<Ran> {
     const [command = '', ...args] = [...this.prefix, 'sh', '-c', line];
     return run(command, args, { cwd: '/' });
@@ -74,7 +80,7 @@ export class ScratchSystem {
   }
 }
 
-/** Why there can be none here; undefined when there can. */
+/** Returns why a scratch system is unavailable, or undefined if it is available. */
 export function noScratchSystem(): string | undefined {
   if (process.getuid?.() !== 0) return 'only root can mount';
   const dir = mkdtempSync(join(tmpdir(), 'bzzz-probe-'));

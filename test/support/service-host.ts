@@ -1,5 +1,5 @@
 /**
- * A host that gets the Debian package, and whose service a test starts as systemd would: with the
+ * Installs the Debian package on a scratch system and starts the service as systemd would, with the
  * unit's command line, user, environment and umask.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
@@ -12,17 +12,17 @@ import { ScratchSystem } from './scratch-system.ts';
 
 const UNIT = readFileSync(join(projectRoot, 'packaging/bzzz.service'), 'utf8');
 
-/** The values of a setting in the unit. */
+/** Returns the values of a directive in the unit file. */
 const unit = (name: string): readonly string[] =>
   [...UNIT.matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map(([, value = '']) => value);
 
-/** Writes down what it is told. Every service is enabled, and none runs. */
+/** A fake `systemctl` that logs its arguments. It reports every service as enabled and inactive. */
 const SYSTEMCTL = `#!/bin/sh
 echo "$@" >>/run/told
 case "$*" in *is-enabled*) echo enabled ;; *is-active*) exit 3 ;; esac
 `;
 
-/** Where root types and `sudo` is missing. */
+/** A `sudo` replacement for root shells on machines without sudo. */
 export const SUDO = `sudo() {
   [ "$1" = -u ] || { "$@"; return; }
   user=$2; shift 2
@@ -46,7 +46,7 @@ export interface Answer {
 export class ServiceHost {
   readonly #system: ScratchSystem;
   readonly #settings: string;
-  /** Puts a command into the host's network. */
+  /** The command prefix that enters the host's network namespace. */
   readonly #network: readonly string[];
   #daemon: ChildProcess | undefined;
 
@@ -57,9 +57,9 @@ export class ServiceHost {
   }
 
   /**
-   * @param shared a folder of the test, which the host has at /mnt.
-   * @param settings of the service, beside those of the unit: `NAME=value NAME=value`.
-   * @param network a command in front of others, such as `ip netns exec NAME`.
+   * @param shared a folder to mount at /mnt.
+   * @param settings extra environment for the service: `NAME=value NAME=value`.
+   * @param network a command prefix, such as `ip netns exec NAME`.
    */
   static async open(
     shared: string,
@@ -67,8 +67,7 @@ export class ServiceHost {
     network: readonly string[] = [],
   ): Promise<ServiceHost> {
     const host = new ServiceHost(await ScratchSystem.open(shared), settings, network);
-    // Systemd does not run there: this writes down what it would be told. Nobody needs an index of
-    // all manual pages.
+    // Systemd is not running, so install the fake `systemctl`. Also skip the man page index.
     await host.sh(`rm -f /usr/sbin/policy-rc.d /var/lib/man-db/auto-update
       mkdir -p /run/systemd/system
       echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/scratch
@@ -82,14 +81,17 @@ ${SYSTEMCTL}END
     return this.#daemon?.pid;
   }
 
-  /** Runs a shell's line as root. Throws when it fails. */
+  /**
+   * Runs a shell command as root.
+   * @throws if it fails.
+   */
   async sh(line: string): Promise<string> {
     const ran = await this.#run(line);
     if (ran.code !== 0) throw new Error(`${line} -> ${ran.code}\n${ran.stderr}${ran.stdout}`);
     return ran.stdout;
   }
 
-  /** What commands print to a user. */
+  /** Runs commands as `user` and returns their output. */
   async as(user: string, commands: string): Promise<string> {
     const become = `setpriv --reuid=${user} --regid=${user} --init-groups env HOME=/home/${user}`;
     const { stdout, stderr } = await this.#run(`${become} sh -ec '${commands}'`);
@@ -101,17 +103,17 @@ ${SYSTEMCTL}END
     return run(command, args, { cwd: '/' });
   }
 
-  /** @param name of a package in the shared folder. */
+  /** @param name the file name of a package in the shared folder. */
   install(name: string): Promise<string> {
     return this.sh(`dpkg -i /mnt/${name}`);
   }
 
-  /** What systemd was told since the last call. */
+  /** Returns the `systemctl` calls made since the last call of this method. */
   told(): Promise<string> {
     return this.sh('cat /run/told; rm /run/told');
   }
 
-  /** Makes the unit's directories and starts its command. */
+  /** Creates the unit's directories and starts its command. */
   async start(): Promise<void> {
     await this.sh(`install -d -m 700 -o bzzz -g bzzz /var/lib/bzzz /var/cache/bzzz
       install -d -m 750 -o bzzz -g bzzz /run/bzzz`);
@@ -124,7 +126,10 @@ ${SYSTEMCTL}END
     this.#daemon = spawn(command, args, { cwd: '/', stdio: ['ignore', 'ignore', 'inherit'] });
   }
 
-  /** Waits for the end of the service. @returns exit code and signal. */
+  /**
+   * Waits for the service to exit.
+   * @returns its exit code and signal.
+   */
   async ended(): Promise<readonly unknown[]> {
     if (this.#daemon === undefined || this.#daemon.exitCode !== null) return [];
     return once(this.#daemon, 'exit');
@@ -136,12 +141,12 @@ ${SYSTEMCTL}END
     return ended;
   }
 
-  /** Sends a signal that does not end the service. */
+  /** Sends a non-terminating signal to the service. */
   signal(name: NodeJS.Signals): void {
     this.#daemon?.kill(name);
   }
 
-  /** Asks the owner's socket, which is there without any program. */
+  /** Sends a request directly to the owner's control socket, without the CLI. */
   ask(path: string, method = 'GET', json?: object): Promise<Answer> {
     return new Promise((done, fail) => {
       const socketPath = `/proc/${this.pid}/root/var/lib/bzzz/control.sock`;

@@ -1,7 +1,7 @@
 /**
- * Every signature share that left anybody, put together from frames alone: who signed what, with
- * which commitment. It asks no machine, and finds by the verification equation which commitment a
- * share was made with.
+ * Detects nonce reuse from network frames alone. It collects every signature share that was sent,
+ * and uses the verification equation to find the commitment behind each. It does not rely on any
+ * state machine.
  */
 import type { ClusterId, PeerId, SessionId } from '../../src/base/brands.ts';
 import { toHex } from '../../src/base/bytes.ts';
@@ -33,14 +33,14 @@ interface Share {
 }
 
 export interface Collected {
-  /** Different shares, by author, attempt and bytes. */
+  /** The number of distinct shares, by author, attempt and bytes. */
   readonly shares: number;
-  /** Points of nonces that shares were made with; two for each commitment. */
+  /** The number of nonce points used by shares. Each commitment has two. */
   readonly commitments: number;
   readonly packages: number;
-  /** Of which package the collector knows nothing; a checker that skips them proves less. */
+  /** The number of shares whose signing package was not seen. These could not be checked. */
   readonly orphans: number;
-  /** What must never be, in words. */
+  /** A description of each violation found. */
   readonly violations: readonly string[];
 }
 
@@ -48,7 +48,7 @@ const attempt = <T>(read: () => T): T | undefined => {
   try {
     return read();
   } catch (error) {
-    // Much of what is in the frames is none of this: other machines' messages, garbage, replays.
+    // Many frames hold something else: other protocols' messages, garbage or replays.
     if (isBadMessage(error)) return undefined;
     throw error;
   }
@@ -65,7 +65,7 @@ export class ShareCollector {
     this.#clusterId = clusterId;
   }
 
-  /** Takes what is in a frame. */
+  /** Records the contents of a frame. */
   see({ topic, body }: Pick<SeenFrame, 'topic' | 'body'>): void {
     if (topic === TOPICS.message) {
       const read = attempt(() => wire.readMessage(body));
@@ -94,7 +94,7 @@ export class ShareCollector {
     else if (message.kind === 'package' || message.kind === 'pooled') {
       this.#package({ ...received, message });
     } else if (message.kind === 'blame') {
-      // Evidence carries what may never have come this way.
+      // Evidence may contain messages that were never seen as frames.
       for (const part of Object.values(message.evidence)) {
         if (part instanceof Uint8Array) this.#envelope(part);
       }
@@ -124,7 +124,7 @@ export class ShareCollector {
   /** @param keys every epoch of every key. */
   check(keys: readonly KeyInfo[]): Collected {
     const violations: string[] = [];
-    /** The shares by the point of a nonce that is in each of them. */
+    /** Maps each nonce point to the shares that used it. */
     const uses = new Map<string, Set<string>>();
     let orphans = 0;
     for (const [name, share] of this.#shares) {

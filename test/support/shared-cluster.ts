@@ -1,6 +1,6 @@
 /**
- * One cluster for all files of `test/daemons`, which run one after the other in one process: five
- * daemons and an observer. It ends with that process.
+ * One cluster of five persistent members and an observer, shared by all files in `test/daemons`.
+ * Those files run sequentially in one process, and the cluster ends with that process.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,7 +10,7 @@ import { breakable, FaultRig } from './faults/rig.ts';
 
 interface Shared {
   readonly cluster: Cluster;
-  /** Its daemons break down as the files in here say. */
+  /** The folder that controls fault injection in the daemons. */
   readonly faults: string;
 }
 
@@ -19,7 +19,7 @@ let started: Promise<Shared> | undefined;
 async function start(): Promise<Shared> {
   const faults = mkdtempSync(join(tmpdir(), 'bzzz-faults-'));
   const cluster = await Cluster.start(5, breakable(faults));
-  // The test runner ends its processes with this signal.
+  // The test runner terminates its workers with SIGTERM.
   process.once('SIGTERM', () => {
     for (const node of cluster.nodes) if (node.running) process.kill(node.pid, 'SIGKILL');
     for (const folder of [cluster.home, faults]) {
@@ -31,7 +31,10 @@ async function start(): Promise<Shared> {
   return { cluster, faults };
 }
 
-/** Whatever a file before did to it: all six run, and see each other. Settings stay as they are. */
+/**
+ * Ensures that all six daemons are running and connected after an earlier file. Settings are not
+ * reset.
+ */
 async function whole(): Promise<Shared> {
   started ??= start();
   const shared = await started;
@@ -45,13 +48,13 @@ async function whole(): Promise<Shared> {
   return shared;
 }
 
-/** Five persistent members, the first of them the founder, and an observer; all are there. */
+/** Returns the running cluster. The first node is the founder. */
 export async function sharedCluster(): Promise<Cluster> {
   const { cluster } = await whole();
   return cluster;
 }
 
-/** The five on which keys are made break down at chosen steps; the observer does not. */
+/** Returns a rig that injects faults into the five persistent members, but not the observer. */
 export async function sharedRig(): Promise<FaultRig> {
   const { cluster, faults } = await whole();
   return new FaultRig(cluster, 5, faults);

@@ -1,6 +1,6 @@
 /**
- * A `bzzz` whose daemon asks for signatures in short sessions, so that a test sees several of one
- * request. The daemon is this file: `short-sessions.ts MS`.
+ * A `bzzz` wrapper whose daemon uses short signing sessions, so that one request spans several
+ * sessions. This file is also that daemon: `short-sessions.ts MS`.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,10 @@ import { fileURLToPath } from 'node:url';
 import { loadConfig } from '../../src/config/load.ts';
 import { bzzzPath } from './cluster.ts';
 
-/** Writes the program into a folder. @returns its path. */
+/**
+ * Writes the wrapper script into a folder.
+ * @returns its path.
+ */
 export function shortSessions(folder: string, longestMs: number): string {
   const path = join(folder, 'bzzz-with-short-sessions');
   const daemon = `exec "${process.execPath}" "${fileURLToPath(import.meta.url)}" ${longestMs}`;

@@ -1,9 +1,9 @@
-/** The programs that people verify signature files with, and how they are called. */
+/** Wrappers for the standard tools that verify signature files. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Runs a program in `dir`, and gives what it said unless it succeeded. */
+/** Runs a program in `dir`. Returns its output if it fails. */
 export function failureOf(
   dir: string,
   [program = '', ...args]: readonly string[],
@@ -21,7 +21,7 @@ function must(dir: string, ...commands: readonly (readonly string[])[]): void {
   }
 }
 
-/** Paths are relative to the folder in which the program runs. */
+/** Paths are relative to the tool's working directory. */
 export interface Signed {
   readonly key: string;
   readonly file: string;
@@ -30,14 +30,14 @@ export interface Signed {
 
 export interface SigningTool {
   readonly program: string;
-  /** What `sign --format` and `key export --format` write for it. */
+  /** The values of `sign --format` and `key export --format` for this tool. */
   readonly format: string;
   readonly keyFormat: string;
-  /** What `sign` adds to the name of the file. */
+  /** The suffix that `sign` appends to the file name. */
   readonly suffix: string;
-  /** '' if the tool accepts the signature, else why not. */
+  /** Returns '' if the tool accepts the signature, and its error otherwise. */
   readonly refusal: (dir: string, signed: Signed) => string;
-  /** Makes a key of its own in `dir` and signs with it. */
+  /** Generates a key with the tool in `dir` and signs the file with it. */
   readonly sign: (dir: string, file: string) => Signed;
 }
 
@@ -116,7 +116,7 @@ const OPENSSL: SigningTool = {
   },
 };
 
-/** With a key and a ring of its own in `dir`, which gpg wants to be private. */
+/** Signs with a new key and keyring in `dir`. gpg requires that folder to be private. */
 function signWithGpg(dir: string, file: string, ...how: readonly string[]): Signed {
   const [key, signature] = ['own-gpg.asc', 'own-gpg.sig'];
   const batch = ['gpg', '--batch', '--yes', '--homedir', dir, '--passphrase', ''];
@@ -171,7 +171,7 @@ export const SIGNING_TOOLS: readonly SigningTool[] = [
   ...[OPENSSL, SSH, MINISIGN, SIGNIFY, GPG, GPGV, SQV],
 ];
 
-/** Whether a program is there; prints what is skipped without it. */
+/** Whether a program is missing. If so, prints which tests are skipped. */
 export function isMissing(program: string): boolean {
   const { error } = spawnSync(program, ['--version']);
   const missing = error !== undefined;

@@ -1,10 +1,10 @@
-/** File systems of a test's own, small enough to fill. */
+/** Mounts small file systems that a test can fill up. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** @param options as mount(8) takes them, such as `size=64m`. */
+/** @param options mount(8) options, such as `size=64m`. */
 export const mountDisk = (folder: string, options: string): void => {
   execFileSync('mount', ['-t', 'tmpfs', '-o', options, 'tmpfs', folder], { stdio: 'pipe' });
 };
@@ -13,7 +13,7 @@ export const unmountDisk = (folder: string): void => {
   execFileSync('umount', [folder]);
 };
 
-/** Why none can be mounted here; undefined when one can. */
+/** Returns why mounting is impossible, or undefined if it works. */
 export function whyNoDisk(): string | undefined {
   const scout = mkdtempSync(join(tmpdir(), 'bzzz-disk-'));
   try {

@@ -1,4 +1,4 @@
-/** What OpenSSH has signed, byte by byte: PROTOCOL.certkeys and RFC 4252, section 7. */
+/** Builds the bytes that OpenSSH signs, following PROTOCOL.certkeys and RFC 4252, section 7. */
 const word = (n: number): Buffer => {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32BE(n);
@@ -18,12 +18,12 @@ const publicKey = (key: Uint8Array): Buffer => Buffer.concat([text('ssh-ed25519'
 export interface CertificateWish {
   readonly ca: Uint8Array;
   readonly principals: readonly string[];
-  /** Seconds since 1970. */
+  /** Unix time in seconds. */
   readonly from: number;
   readonly until: number;
 }
 
-/** A user certificate for somebody's key, without its signature. */
+/** Returns an unsigned user certificate. */
 export const userCertificate = ({ ca, principals, from, until }: CertificateWish): Uint8Array =>
   new Uint8Array(
     Buffer.concat([
@@ -43,7 +43,10 @@ export const userCertificate = ({ ca, principals, from, until }: CertificateWish
     ]),
   );
 
-/** What a client signs to log in. @param session 32 bytes, different for each connection. */
+/**
+ * Returns the data that a client signs to log in.
+ * @param session the 32-byte session id.
+ */
 export const login = (key: Uint8Array, user: string, session: Uint8Array): Uint8Array =>
   new Uint8Array(
     Buffer.concat([

@@ -1,6 +1,6 @@
 /**
- * An OpenSSH server on a loopback port, with its own settings and keys in a temporary folder. It
- * lets in the user who runs the test.
+ * An OpenSSH server on a loopback port, with its own configuration and keys in a temporary folder.
+ * It accepts logins by the user who runs the test.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import {
@@ -18,12 +18,15 @@ import { join } from 'node:path';
 import { type Ran, run, until } from './cluster.ts';
 import { freePort } from './free-port.ts';
 
-/** It has to be called by its whole path, and some users have no /usr/sbin in theirs. */
+/** sshd must be run by absolute path, and /usr/sbin is not in every user's PATH. */
 const PROGRAM = '/usr/sbin/sshd';
-/** Where a server that root runs locks up what speaks to strangers. Its service makes it. */
+/**
+ * The privilege separation directory that sshd needs when run as root. Its service normally creates
+ * it.
+ */
 const CELL = '/run/sshd';
 
-/** Whether OpenSSH and git are there; prints what is skipped without them. */
+/** Whether OpenSSH or git is missing. If so, prints which tests are skipped. */
 export function lacksSsh(): boolean {
   const folders = (process.env.PATH ?? '').split(':');
   const isThere = (name: string): boolean => folders.some((dir) => existsSync(join(dir, name)));
@@ -36,7 +39,7 @@ export function lacksSsh(): boolean {
 /** Debian's packages are installed for this interpreter only. */
 const PYTHON = '/usr/bin/python3';
 
-/** Whether Paramiko is missing; prints what is skipped without it. */
+/** Whether Paramiko is missing. If so, prints which tests are skipped. */
 export function lacksParamiko(): boolean {
   const find = 'import importlib.util as u; exit(u.find_spec("paramiko") is None)';
   const isMissing = spawnSync(PYTHON, ['-c', find]).status !== 0;
@@ -64,7 +67,7 @@ export class Sshd {
   #child: ChildProcess | undefined;
   #madeCell = false;
 
-  /** @param authorities whose certificates open the door, as lines of public keys. */
+  /** @param authorities the trusted certificate authorities, one public key per line. */
   static async start(authorized: string, authorities = ''): Promise<Sshd> {
     const sshd = new Sshd();
     await sshd.#start(authorized, authorities);
@@ -80,7 +83,7 @@ export class Sshd {
     mkdirSync(file('sshd_config.d'));
     mkdirSync(file('bin'));
     const settings = {
-      // The first value counts, so what tests put there replaces what follows.
+      // sshd uses the first value of a setting, so included files override the settings below.
       Include: file('sshd_config.d/*.conf'),
       SetEnv: `PATH=${file('bin')}:/usr/bin:/bin`,
       Subsystem: 'sftp internal-sftp',
@@ -93,7 +96,7 @@ export class Sshd {
       AuthenticationMethods: 'publickey',
       PermitRootLogin: 'yes',
       UsePAM: 'no',
-      // The folder lies below one that everybody can write.
+      // The folder is inside a world-writable directory.
       StrictModes: 'no',
       AllowAgentForwarding: 'yes',
       LogLevel: 'VERBOSE',
@@ -106,13 +109,13 @@ export class Sshd {
     }
     const args = ['-D', '-f', file('settings'), '-E', file('log')];
     this.#child = spawn(PROGRAM, args, { stdio: 'ignore' });
-    // For `systemctl reload ssh`, typed by whoever has logged in.
+    // Lets a logged-in user run `systemctl reload ssh`.
     const reload = `#!/bin/sh\nkill -HUP ${this.#child.pid}\n`;
     writeFileSync(file('bin/systemctl'), reload, { mode: 0o755 });
     await this.listening();
   }
 
-  /** Resolves when it takes connections, also after it was told to read its settings again. */
+  /** Resolves when the server accepts connections, after a start or a reload. */
   async listening(): Promise<void> {
     await until('sshd listens', () => this.#answers());
   }
@@ -128,12 +131,15 @@ export class Sshd {
     });
   }
 
-  /** @param key line of a public key. */
+  /**
+   * Authorizes a key.
+   * @param key a public key line.
+   */
   letIn(key: string): void {
     appendFileSync(join(this.dir, 'authorized'), key);
   }
 
-  /** The options of `ssh` that lead to this server, and to no file of the user's. */
+  /** Returns `ssh` options that connect to this server and ignore the user's own files. */
   options(agent: string): readonly string[] {
     return [
       ...['-F', 'none', '-p', `${this.#port}`, '-o', `IdentityAgent=${agent}`],
@@ -142,7 +148,7 @@ export class Sshd {
     ];
   }
 
-  /** The settings of an `ssh` that calls this server by a name and logs in with one key. */
+  /** Returns an ssh_config entry that gives this server an alias and logs in with one key. */
   settingsFor(name: string, key: string): string {
     const settings = {
       HostName: '127.0.0.1',
@@ -158,7 +164,7 @@ export class Sshd {
     return `Host ${name}\n${lines.join('')}`;
   }
 
-  /** Logs in with the keys of an agent and runs a command there. */
+  /** Logs in with an agent's keys and runs a command. */
   login(agent: string, command: string, ...options: readonly string[]): Promise<Ran> {
     const place = `${this.user}@127.0.0.1`;
     return run('ssh', [...this.options(agent), ...options, place, command]);
@@ -179,7 +185,7 @@ export class Sshd {
     try {
       rmdirSync(CELL);
     } catch {
-      // Another server began to use it.
+      // Another server has started using it.
     }
   }
 }

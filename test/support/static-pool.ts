@@ -1,10 +1,10 @@
-/** A party pool without announcements, for tests that name their parties. */
+/** A party pool with a fixed list instead of announcements. */
 import { type AnnouncedParty, type PartyPool, whyIneligible } from '../../src/mpc/pool.ts';
 
-/** A pool over a list that its owner changes. */
+/** A pool whose list is set by the test. */
 export interface StaticPool extends PartyPool {
   set(parties: readonly AnnouncedParty[]): void;
-  /** Says that it cannot be trusted, and why; undefined: it can again. */
+  /** Marks the pool as unreliable for the given reason. Undefined clears the mark. */
   fail(trouble: string | undefined): void;
 }
 

@@ -1,12 +1,12 @@
 /**
- * Time as this process lives it. A machine that is kept from its work for a second, or that has ten
- * other things to do, lets an ordinary clock run on: every deadline passes at once, and nodes that
- * share the process take each other for dead. Here a turn of the event loop takes `STEP_MS` at most.
+ * A clock that ignores process stalls. With a real clock, a stall on a busy machine makes every
+ * deadline expire at once, and nodes in the same process consider each other dead. This clock
+ * advances by at most `STEP_MS` per turn of the event loop.
  */
 import { millis } from '../../src/base/brands.ts';
 import type { Clock } from '../../src/base/ports.ts';
 
-/** Above what a turn takes that does some arithmetic, below every deadline of a test. */
+/** Longer than a turn that does some cryptography, and shorter than any deadline in a test. */
 const STEP_MS = 25;
 
 interface Timer {
@@ -25,7 +25,7 @@ function look(): void {
   looked = performance.now();
   const due = [...timers].filter(({ at }) => at <= lived).sort((a, b) => a.at - b.at);
   for (const timer of due) {
-    // One that fired before may have cancelled it.
+    // An earlier timer may have cancelled this one.
     if (timers.delete(timer)) timer.fn();
   }
 }

@@ -1,4 +1,4 @@
-/** Shares on the disks of daemons that have ended, opened with what their hosts open them with. */
+/** Reads and decrypts a key share from the store of a stopped daemon. */
 import { join } from 'node:path';
 import type { ClusterId, KeyId, PeerId } from '../../src/base/brands.ts';
 import { type KeySource, keyFile } from '../../src/mpc/keys/keyfile.ts';
@@ -8,7 +8,10 @@ import { openStore } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import type { TestNode } from './cluster.ts';
 
-/** @param source of a host with a passphrase. @throws when the host holds no share of the key. */
+/**
+ * @param source needed if the host uses a passphrase.
+ * @throws if the host has no share of the key.
+ */
 export async function storedShare(
   { name, dataDir, peerId }: TestNode,
   clusterId: ClusterId,

@@ -1,6 +1,7 @@
 /**
- * Key generation over a toy group, for thousands of runs in a second: an element is its own
- * logarithm modulo a prime, so Feldman's equations hold and nothing is secret. It cannot sign.
+ * Key generation over an insecure toy group, fast enough for thousands of runs per second. Each
+ * element is its own discrete logarithm modulo a prime, so Feldman's equations hold but nothing is
+ * secret. This suite cannot sign.
  */
 import { equalBytes, taggedHash, toHex } from '../../src/base/bytes.ts';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -39,7 +40,7 @@ function inverse(a: bigint): bigint {
   return result;
 }
 
-/** What the share at `index` counts among those at `indices` for the value at `x`. */
+/** Returns the Lagrange coefficient of `index` among `indices`, evaluated at `x`. */
 const weight = (index: number, indices: readonly number[], x: number): bigint =>
   indices
     .filter((other) => other !== index)

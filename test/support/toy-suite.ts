@@ -1,9 +1,10 @@
 /**
- * FROST over a toy group, for thousands of runs in a second: an element is its own logarithm modulo
- * a prime, so every equation of RFC 9591 holds and nothing is secret.
+ * FROST over an insecure toy group, fast enough for thousands of runs per second. Each element is
+ * its own discrete logarithm modulo a prime, so the equations of RFC 9591 hold but nothing is
+ * secret.
  *
- * It is lenient on purpose: `signShare` works with spent nonces too. What keeps a nonce from being
- * used twice is then the machine alone, and {@link ToySuite.violations} shows when it does not.
+ * `signShare` deliberately accepts used nonces. Only the state machine then prevents nonce reuse,
+ * and {@link ToySuite.violations} records any failure to do so.
  */
 import { sha256, taggedHash, toHex } from '../../src/base/bytes.ts';
 import { encode } from '../../src/base/codec.ts';
@@ -57,7 +58,7 @@ const lambda = (index: number, indexes: readonly number[]): bigint =>
     .filter((other) => other !== index)
     .reduce((l, other) => mod(l * BigInt(other) * inverse(BigInt(other - index))), 1n);
 
-/** Hashes that get their bytes in parts. */
+/** Adapts a one-shot hash function to the incremental interface. */
 const incrementalHash = (finish: (bytes: Uint8Array) => Uint8Array): IncrementalHash => {
   const parts: Uint8Array[] = [];
   return {
@@ -103,7 +104,7 @@ const unsupported = (): never => {
   throw new BzzzError('INTERNAL', 'the toy suite deals keys and generates none');
 };
 
-/** Deals a key: `f(0)` and the shares `f(1..n)` of a random polynomial. */
+/** Deals a key: the secret `f(0)` and the shares `f(1..n)` of a random polynomial. */
 export function dealToyKey(threshold: number, parties: number, random: Random) {
   const coefficients = Array.from({ length: threshold }, () => randomScalar(random));
   const at = (x: number): bigint =>
@@ -121,7 +122,7 @@ export function dealToyKey(threshold: number, parties: number, random: Random) {
 }
 
 export interface ToySuite extends Suite {
-  /** Nonce pairs that gave two different shares. Must stay empty (N1). */
+  /** Nonce pairs that produced two different shares. Must stay empty (N1). */
   readonly violations: readonly string[];
   /** Nonce pairs that were neither used nor wiped. */
   liveNonces(): number;

@@ -1,16 +1,16 @@
-/** Lines of the docs, typed in a shell on the host of a test node. */
+/** Runs commands from the docs in a shell on a test node. */
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { bzzzPath, run, type TestNode, until } from './cluster.ts';
 
-/** The tests' daemons belong to who runs the tests, so `sudo` has nothing to do. */
+/** The test user owns the daemons, so `sudo` just runs its command. */
 const SUDO = 'sudo() { "$@"; }\n';
 
 /**
- * Types lines in the node's home.
- * @param answer what is typed where the lines ask for something on the terminal.
- * @returns what was printed.
- * @throws when the last line, or one before it, fails.
+ * Runs shell lines in the node's home directory.
+ * @param answer the input for terminal prompts.
+ * @returns the output.
+ * @throws if any line fails.
  */
 export async function type(node: TestNode, lines: string, answer?: string): Promise<string> {
   writeFileSync(join(node.home, 'typed'), SUDO + lines);
@@ -27,7 +27,10 @@ export async function type(node: TestNode, lines: string, answer?: string): Prom
   return printed;
 }
 
-/** Types `look` until a session waits for the host's operator, and says yes as it is told to. */
+/**
+ * Repeats the command `look` until a session awaits approval, then runs the approval command that
+ * it prints.
+ */
 export async function agree(node: TestNode, look = 'bzzz session ls'): Promise<void> {
   const yes = await until(
     `${node.name} is asked`,

@@ -1,4 +1,4 @@
-/** Stand-ins for the ports: a clock that tests turn, a memory store, throw-away identities. */
+/** Test doubles for the ports: a manual clock, an in-memory store and disposable identities. */
 import { generateKeyPairFromSeed } from '@libp2p/crypto/keys';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { millis } from '../../src/base/brands.ts';
@@ -9,9 +9,9 @@ import type { TagSupport } from '../../src/base/tags.ts';
 import { VirtualTime } from '../sim/time.ts';
 
 export interface TestClock extends Clock {
-  /** Moves both clocks on and fires what is due, in order. */
+  /** Advances the wall and monotonic clocks, and fires due timers in order. */
   advance(ms: number): void;
-  /** Moves the wall clock alone. */
+  /** Moves only the wall clock. */
   skew(ms: number): void;
 }
 
@@ -51,7 +51,7 @@ export function memoryKeyValue(map: Map<string, Uint8Array> = new Map(), prefix 
   };
 }
 
-/** The same identity for the same name, on every run. */
+/** Derives a key deterministically from a name. */
 export async function testKey(name: string): Promise<Ed25519PrivateKey> {
   return generateKeyPairFromSeed('Ed25519', sha256(utf8Bytes(`test identity ${name}`)));
 }
@@ -60,7 +60,7 @@ export async function testSigner(name: string): Promise<Signer> {
   return createSigner(await testKey(name));
 }
 
-/** A reproducible generator (SHA-256 in counter mode); never for anything but tests. */
+/** A deterministic generator (SHA-256 in counter mode). For tests only. */
 export function testRandom(seed: string): Random {
   let counter = 0;
   return {
@@ -74,7 +74,7 @@ export function testRandom(seed: string): Random {
   };
 }
 
-/** A cluster in which every host runs this version. */
+/** Tag support for a cluster in which every host runs the current version. */
 export const allOfToday: TagSupport = { supports: () => true, allSupport: () => true };
 
 export const quietLogger: Logger = {

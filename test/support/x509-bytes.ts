@@ -1,10 +1,13 @@
-/** Parts of certificates, and whole revocation lists, as an authority writes them. */
+/** Encodes X.509 names and certificate revocation lists as a certificate authority would. */
 import { contextConstructed, der, derInteger, derOid, TAG } from '../../src/mpc/formats/der.ts';
 import { ED25519, encodeExtensions, encodeTime } from '../../src/mpc/formats/x509-parts.ts';
 
 const IDS: Readonly<Record<string, string>> = { CN: '2.5.4.3', C: '2.5.4.6', O: '2.5.4.10' };
 
-/** A subject or issuer. @param attributes such as `['CN', 'Lab CA']`. */
+/**
+ * Encodes a subject or issuer name.
+ * @param attributes such as `['CN', 'Lab CA']`.
+ */
 export function encodeName(attributes: readonly (readonly [string, string])[]): Uint8Array {
   const sets = attributes.map(([type, value]) => {
     const text = der(type === 'C' ? TAG.printableString : TAG.utf8String, Buffer.from(value));
@@ -13,7 +16,10 @@ export function encodeName(attributes: readonly (readonly [string, string])[]): 
   return der(TAG.sequence, ...sets);
 }
 
-/** A list with its number, to be signed. @param serials of the revoked certificates. */
+/**
+ * Encodes an unsigned revocation list with a CRL number.
+ * @param serials the revoked serial numbers.
+ */
 export function encodeRevocationList(
   issuer: Uint8Array,
   from: number,

@@ -1,12 +1,12 @@
 /**
- * `node strangers.ts COUNT ADDRESS...`: so many hosts of no cluster that stay connected to all of the
- * addresses, and come again when they are shown out. Writes a line once each has been everywhere.
+ * `node strangers.ts COUNT ADDRESS...` runs COUNT non-member peers. Each connects to every address
+ * and reconnects when it is disconnected. Prints a line once every peer has dialled every address.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { multiaddr } from '@multiformats/multiaddr';
 import { bareHost } from '../../net/support.ts';
 
-/** Before the next attempt, ms. */
+/** Delay between connection attempts. */
 const PAUSE_MS = 1_000;
 
 const [count, ...targets] = process.argv.slice(2);
@@ -17,7 +17,7 @@ async function stay(name: string): Promise<void> {
   for (;;) {
     const there = new Set(host.getConnections().map(({ remoteAddr }) => `${remoteAddr}`));
     const missing = targets.filter((target) => ![...there].some((at) => target.startsWith(at)));
-    // Refused or shown out: it comes again.
+    // Redial the addresses that refused or dropped the connection.
     await Promise.allSettled(missing.map((target) => host.dial(multiaddr(target))));
     if (isFirst) arrived();
     isFirst = false;

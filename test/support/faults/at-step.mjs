@@ -1,18 +1,18 @@
 /**
- * Preloaded into a daemon by tests: it breaks down just before a chosen effect of a session.
+ * Preloaded into a daemon to inject a fault just before a chosen effect of a session.
  *
- * `FAULT_DIR/plan` says where: `{id, kind, step, fault, nodes, cuts}`, the `step`th effect of the
- * first session of `kind` that begins after the plan was laid, at whichever of `nodes` comes there
- * first. `kill` and `stop` are the signals; `cut` runs the node's command of `cuts`, which takes its
- * cable away, and goes on. What was done stands in `FAULT_DIR/fired`; every effect is written down in
- * `FAULT_DIR/NAME.steps`.
+ * `FAULT_DIR/plan` holds `{id, kind, step, fault, nodes, cuts}`. The fault fires at effect number
+ * `step` of the first session of `kind` that starts after the plan is written, on whichever of
+ * `nodes` gets there first. `kill` and `stop` send a signal. `cut` runs the node's command from
+ * `cuts`, which disconnects its link, and continues. The injected fault is recorded in
+ * `FAULT_DIR/fired`, and every effect is logged to `FAULT_DIR/NAME.steps`.
  */
 import { spawnSync } from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';
 import { appendFileSync, existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Timers and events leave no trace outside the process. */
+/** These effects are not observable outside the process. */
 const SILENT = new Set(['timer', 'clearTimer', 'event', 'ignored']);
 const SIGNALS = { kill: 'SIGKILL', stop: 'SIGSTOP' };
 const { FAULT_DIR: dir = '', BZZZ_NODE_NAME: name } = process.env;
@@ -38,7 +38,7 @@ function read() {
   try {
     return JSON.parse(readFileSync(join(dir, 'plan'), 'utf8'));
   } catch (error) {
-    // Another node has just claimed it.
+    // Another node has just claimed the plan.
     if (error.code === 'ENOENT') return undefined;
     throw error;
   }
@@ -49,7 +49,7 @@ function breakDown({ id, fault, cuts }, effect) {
   try {
     renameSync(join(dir, 'plan'), mine);
   } catch (error) {
-    // One node of several breaks down.
+    // Another node claimed the plan first. Only one node fails.
     if (error.code === 'ENOENT') return;
     throw error;
   }

@@ -1,6 +1,7 @@
 /**
- * One fault: a request is made, a node breaks down at a step of it, living holders are asked for
- * signatures at once, the node comes back, and everything has to come to rest.
+ * Runs one fault injection case. It makes a request, fails a node at a given step, and immediately
+ * asks the surviving holders to sign. Then it restores the node and checks that the cluster
+ * converges.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
@@ -16,30 +17,30 @@ export interface Case {
 }
 
 export interface Outcome {
-  /** undefined when the session had fewer steps this time. */
+  /** Undefined if the session had fewer steps in this run. */
   readonly fired: Fired | undefined;
-  /** `done`, or the code of the error; and what it says. */
+  /** `done` or the error code. `why` holds the error message. */
   readonly request: string;
   readonly why: string;
-  /** From the fault to each living holder's signature, ms. */
+  /** Time from the fault to each surviving holder's signature, in ms. */
   readonly signed: readonly number[];
-  /** The same for a signature without a fault, a moment before, ms. */
+  /** Baseline: the duration of a signature just before the fault, in ms. */
   readonly paceMs: number;
-  /** From the return of the node to the rest of all, ms. */
+  /** Time from the node's return until the cluster converged, in ms. */
   readonly restMs: number;
 }
 
-/** A node that comes back soon is away for so long, ms; the session still lives then. */
+/** Length of a short outage. The session has not expired when it ends. */
 const SOON_MS = 2_000;
-/** What an end may be late on a busy machine, ms. */
+/** How late a session may end on a busy machine. */
 const LATE_MS = 15_000;
-/** What a signature takes at most while the machine is ours, ms. */
+/** The longest that a signature takes on an otherwise idle machine. */
 const CALM_PACE_MS = 400;
-/** What an earlier case left open is settled so long after everybody has come back, ms. */
+/** How long changes left open by an earlier case may take to resolve once all nodes are back. */
 const OPEN_MS = 60_000;
 let cases = 0;
 
-/** Runs one case; what it finds broken it throws. The cluster is whole again then too. */
+/** Runs one case and throws on a violation. The cluster is restored either way. */
 async function inject(rig: FaultRig, each: Case): Promise<Outcome> {
   try {
     const end = performance.now() + OPEN_MS;
@@ -58,8 +59,9 @@ async function inject(rig: FaultRig, each: Case): Promise<Outcome> {
 }
 
 /**
- * Who signs, and with how many messages, is decided anew each time: where a step does not come about,
- * the one before it is tried. What is found broken is returned, with the case in its message.
+ * Runs a case, falling back to the previous step if the chosen one is not reached: the signers and
+ * the number of messages vary between runs. A violation is returned as an error that names the
+ * case.
  */
 export async function injectNear(rig: FaultRig, each: Case): Promise<(Outcome & Case) | Error> {
   const { protocol, role, fault } = each;
@@ -87,8 +89,8 @@ async function run(rig: FaultRig, each: Case): Promise<Outcome> {
   await rig.whole();
   await protocol.prepare(rig);
   const paceMs = await paceOf(rig, id);
-  // Whoever has not heard of these signatures would wait for them until they expire, once the asking
-  // node is dead.
+  // Let these sessions end everywhere. Otherwise, if the requesting node dies, a node that missed
+  // their result would wait until they expire.
   await rig.ended(`${id}: no fault`);
   const ttlMs = Math.round(TTL_MS * slowness(paceMs));
   rig.lay(protocol.kind, step, fault, protocol.roles(rig)[role] ?? []);
@@ -113,7 +115,10 @@ async function run(rig: FaultRig, each: Case): Promise<Outcome> {
   return { fired, request: code, why, signed, paceMs, restMs };
 }
 
-/** What the machine has time for now. The first signature after a while has more to do. */
+/**
+ * Measures the current signing latency. Signs twice, because the first signature after a pause is
+ * slower.
+ */
 async function paceOf(rig: FaultRig, id: string): Promise<number> {
   const paces: number[] = [];
   for (const time of ['first', 'second']) {
@@ -124,16 +129,16 @@ async function paceOf(rig: FaultRig, id: string): Promise<number> {
   return Math.round(Math.min(...paces));
 }
 
-/** The promise: whoever lives has a signature so long after the fault, ms. */
+/** The guarantee: a surviving holder gets a signature within this time after a fault. */
 export const PROMISE_MS = 1_500;
-/** What a machine that does other things too may add: a few waits, several signatures' time. */
+/** The guarantee plus a margin for a busy machine, which scales with the baseline latency. */
 export const limitOf = ({ paceMs }: Outcome): number => PROMISE_MS + 500 + 10 * paceMs;
 
-/** Sessions live longer on a machine that others use as well. */
+/** The factor by which session lifetimes are extended on a busy machine. */
 const slowness = (paceMs: number): number => Math.min(6, Math.max(1, paceMs / CALM_PACE_MS));
 
 interface Settled {
-  /** `done`, or the code of an error. */
+  /** `done` or the error code. */
   readonly code: string;
   readonly why: string;
 }
@@ -147,7 +152,10 @@ const settle = (work: Promise<unknown>): Promise<Settled> =>
     },
   );
 
-/** The fault; undefined when the request ended, and a moment passed, without it. */
+/**
+ * Waits for the fault to fire. Returns undefined if it has not fired shortly after the request
+ * ends.
+ */
 async function firing(rig: FaultRig, request: Promise<Settled>): Promise<Fired | undefined> {
   const over = request.then(() => sleep(500)).then(() => true);
   for (;;) {
@@ -157,7 +165,7 @@ async function firing(rig: FaultRig, request: Promise<Settled>): Promise<Fired |
   }
 }
 
-/** Every second time the node stays away until the request has ended. */
+/** Waits out the outage. In every second case the node stays down until the request has ended. */
 async function away(
   fault: Fault,
   { step }: Case,
@@ -170,8 +178,8 @@ async function away(
 }
 
 /**
- * Two living holders sign: the same request again, when a signature was asked for. While fewer
- * shares than the threshold are there, each of them is told why not.
+ * Asks two surviving holders to sign, repeating the original request if it was for a signature. If
+ * fewer than the threshold of shares are available, each must get an error that says why.
  */
 async function signatures(
   rig: FaultRig,
@@ -186,14 +194,14 @@ async function signatures(
     (await holders(rig, key)).filter((node) => node !== victim);
   const living = await alive();
   const able = await ableOf(living, key);
-  // Where nobody can sign the answer is the end of the session: the fault must not last for that.
+  // If signing is impossible, the error arrives only when the session expires. Keep that short.
   const patienceMs = able ? Math.round(ttlMs * (SIGN_TTL_MS / TTL_MS)) : ttlMs;
   const made = await Promise.all(
     living.slice(0, 2).map(async (node) => {
       const message = kind === 'sign' ? id : `${id} by ${node.name}`;
       const signed = await rig.sign(node, key, message, patienceMs).catch((error: Error) => error);
       if (!(signed instanceof Error)) return [{ ...signed, ms: Math.round(Date.now() - at) }];
-      // A reshare may have taken its seat, or that of another one who lives, since it was chosen.
+      // A reshare may since have removed this holder or another survivor from the key.
       if (able && (await holds(node, key)) && (await ableOf(await alive(), key))) {
         throw new Error(`S3: ${node.name} did not sign: ${signed.message}`);
       }
@@ -206,20 +214,20 @@ async function signatures(
   return results.map(({ ms }) => ms);
 }
 
-/** By its own word. */
+/** Whether the node itself reports that it holds the key. */
 async function holds(node: TestNode, key: string): Promise<boolean> {
   const { parties } = await node.get<KeyView>(`/v1/keys/${key}`);
   return parties.some(({ peerId }) => peerId === node.peerId);
 }
 
-/** Whether the living have shares enough. */
+/** Whether the surviving nodes have enough shares to sign. */
 async function ableOf(living: readonly TestNode[], key: string): Promise<boolean> {
   const views = await Promise.all(living.map((node) => node.get<KeyView>(`/v1/keys/${key}`)));
   const active = views.filter(({ status }) => status === 'active').length;
   return active >= Math.max(...views.map(({ threshold }) => threshold));
 }
 
-/** Who has the key, by the word of whoever answers first. */
+/** Returns the key's holders according to the first node that responds. */
 async function holders(rig: FaultRig, key: string): Promise<readonly TestNode[]> {
   const views = rig.nodes.map((node) =>
     node.control(1_000).call<KeyView>('GET', `/v1/keys/${key}`),
@@ -228,7 +236,10 @@ async function holders(rig: FaultRig, key: string): Promise<readonly TestNode[]>
   return rig.nodes.filter(({ peerId }) => parties.some((party) => party.peerId === peerId));
 }
 
-/** S1, S4, S5, K4: what must hold on every node when all is over. @returns how long it took, ms. */
+/**
+ * Checks S1, S4, S5 and K4 on every node after a case.
+ * @returns the time to converge, in ms.
+ */
 async function rest(rig: FaultRig, protocol: Protocol, id: string, code: string): Promise<number> {
   const since = performance.now();
   await rig.whole();
@@ -256,21 +267,21 @@ async function rest(rig: FaultRig, protocol: Protocol, id: string, code: string)
 }
 
 async function repairAgain(rig: FaultRig, protocol: Protocol, id: string): Promise<void> {
-  // The cluster's own upkeep may be at it.
+  // The cluster's automatic repair may already be running.
   await until(`${id}: the share is back`, async () => {
     const { code } = await settle(protocol.request(rig, id, CALM_TTL_MS));
     return code === 'done' || code === 'CONFLICT';
   });
 }
 
-/** Each takes part in the signature that it asks for. */
+/** Requests a signature from each holder. A holder always takes part in its own request. */
 async function everyHolderSigns(rig: FaultRig, key: string, id: string): Promise<void> {
   const signed: Signed[] = [];
   for (const node of await holders(rig, key)) {
     const made = rig.sign(node, key, `${id}: ${node.name} still signs`, CALM_TTL_MS);
     const one = await made.catch((error: Error) => error);
     if (!(one instanceof Error)) signed.push(one);
-    // A change that was left open may have come through since, and others hold the key.
+    // A pending change may have been committed since, and moved the key to other holders.
     else if (await holds(node, key)) throw one;
     else return everyHolderSigns(rig, key, `${id}, once more`);
   }

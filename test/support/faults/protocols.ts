@@ -1,5 +1,6 @@
 /**
- * What the fault loop does with a key, and who has which part in it. Node 0 asks, always.
+ * The protocols that faults are injected into, and the nodes' roles in each. Node 0 always makes
+ * the request.
  */
 import { consented } from '../consents.ts';
 import { loseShare } from '../lost-share.ts';
@@ -7,33 +8,36 @@ import type { FaultRig, KeyView, Kind } from './rig.ts';
 
 export interface Protocol {
   readonly name: string;
-  /** Under which its steps are traced. */
+  /** The session kind under which its steps are traced. */
   readonly kind: Kind;
-  /** Who may break down, by role. */
+  /** The nodes that may fail, by role. */
   roles(rig: FaultRig): Readonly<Record<string, readonly number[]>>;
-  /** The key that living holders sign with meanwhile. */
+  /** The key that surviving holders sign with during the fault. */
   key(rig: FaultRig): string;
-  /** Makes the case possible. */
+  /** Sets up the preconditions of a case. */
   prepare(rig: FaultRig): Promise<void>;
-  /** @param id of the case; no two are alike. @param ttlMs life of the session. */
+  /**
+   * @param id the unique id of the case.
+   * @param ttlMs the session's lifetime.
+   */
   request(rig: FaultRig, id: string, ttlMs: number): Promise<unknown>;
-  /** The key to look at afterwards. */
+  /** The key to check afterwards. */
   result(rig: FaultRig, id: string): string;
 }
 
-/** Life of a session in the loop, ms; and of one that nothing is to happen to. */
+/** Session lifetimes, with an injected fault and without one. */
 export const TTL_MS = 5_000;
 export const CALM_TTL_MS = 30_000;
-/** Of a signature by those who live. Hosts that only hear of it wait for its end so long. */
+/** Lifetime of the survivors' signing sessions. Hosts that only observe one may wait this long. */
 export const SIGN_TTL_MS = 12_000;
-/** A client waits longer than any session lives, and longer than its node sleeps. */
+/** The client's timeout, which exceeds any session lifetime and any freeze of its node. */
 const CLIENT_MS = 60_000;
 
 const nothing = async (): Promise<void> => {};
 const others = ({ nodes }: FaultRig): readonly number[] => nodes.map((_, i) => i).slice(1);
 const both = (rig: FaultRig) => ({ asking: [0], other: others(rig) });
 
-/** More than half, so that no two signatures come about side by side. */
+/** A majority, so that two disjoint sets of holders cannot both sign. */
 export const thresholdOf = (n: number): number => Math.floor(n / 2) + 1;
 
 export const newKey = (
@@ -79,7 +83,9 @@ export const refresh: Protocol = {
   result: () => 'main',
 };
 
-/** Who has the key that moves next: of the third and the fourth node the other one, or one less. */
+/**
+ * Returns the holders for the next reshare. Nodes 2 and 3 swap, or with three nodes one is dropped.
+ */
 async function nextHolders(rig: FaultRig): Promise<readonly string[]> {
   const { parties } = await rig.node(0).get<KeyView>(`/v1/keys/${rig.moving}`);
   const holders = parties.map(({ peerId }) => peerId);
@@ -92,7 +98,7 @@ export const reshare: Protocol = {
   kind: 'reshare',
   key: (rig) => rig.moving,
   prepare: (rig) => rig.freshMoving(),
-  // Of the third and the fourth node one leaves, and the other joins.
+  // One of nodes 2 and 3 leaves the key, and the other joins it.
   roles: (rig) =>
     rig.nodes.length === 3
       ? { asking: [0], staying: [1], moving: [2] }

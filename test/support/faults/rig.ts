@@ -1,6 +1,6 @@
 /**
- * A cluster of real daemons that break down at chosen steps of their sessions: killed, stopped, or
- * cut off without a word. `at-step.mjs` is the part of it inside the daemons.
+ * A cluster of real daemons that are killed, frozen or silently disconnected at chosen steps of
+ * their sessions. `at-step.mjs` injects the fault inside each daemon.
  */
 import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,11 +12,11 @@ import { CALM_TTL_MS, newKey } from './protocols.ts';
 export type Fault = 'kill' | 'stop' | 'cut';
 export type Kind = 'keygen' | 'sign' | 'reshare' | 'repair';
 
-/** What a daemon wrote before it broke down. */
+/** The record that a daemon writes when a fault fires. */
 export interface Fired {
   readonly name: string;
   readonly effect: string;
-  /** Wall time, ms. */
+  /** Wall clock time in ms. */
   readonly at: number;
 }
 
@@ -39,35 +39,38 @@ export interface SessionView {
 }
 
 const ENDED = new Set(['completed', 'failed', 'expired', 'cancelled']);
-/** A machine under load may take so long to come to rest, ms. */
+/** How long the cluster may take to converge on a busy machine. */
 const REST_MS = 240_000;
 
-/** Changes of hands after which another key takes the place of one, well before it has no room. */
+/** Number of reshares after which a key is replaced, well before its certificate is full. */
 const MOVES = 25;
 
-/** Settings by which daemons break down as a `FaultRig` with this folder says. */
+/** Returns the environment that lets a `FaultRig` using `dir` inject faults into a daemon. */
 export const breakable = (dir: string): NodeJS.ProcessEnv => ({
   NODE_OPTIONS: `--import ${join(projectRoot, 'test/support/faults/at-step.mjs')}`,
   FAULT_DIR: dir,
 });
 
-/** Why links cannot be cut here; undefined when they can. */
+/** Why links cannot be cut on this machine, or undefined if they can. */
 export const cutMissing = lanMissing();
 
 export class FaultRig {
   readonly cluster: Cluster;
-  /** Those that may break down and hold keys. */
+  /** The nodes that hold keys and may fail. */
   readonly nodes: readonly TestNode[];
   readonly #lan: Lan | undefined;
   readonly #dir: string;
   #plans = 0;
   #moved = 1;
-  /** Told of once, and not waited for again: the next case is not to blame. */
+  /**
+   * Stuck sessions that were already reported. They are ignored so that later cases do not fail
+   * too.
+   */
   readonly #stuck = new Set<string>();
 
   /**
-   * @param n the first so many nodes of the cluster are those that may break down.
-   * @param dir what `breakable` was given for them.
+   * @param n faults are injected into the first `n` nodes of the cluster.
+   * @param dir the folder that was passed to `breakable`.
    */
   constructor(cluster: Cluster, n: number, dir: string, lan?: Lan) {
     this.cluster = cluster;
@@ -76,12 +79,13 @@ export class FaultRig {
     this.#dir = dir;
   }
 
-  /** `n` daemons, on a LAN of their own where the machine allows it. */
+  /** Starts `n` daemons, on a virtual LAN if the machine supports one. */
   static async start(n: number): Promise<FaultRig> {
     const dir = mkdtempSync(join(tmpdir(), 'bzzz-faults-'));
     const lan = cutMissing === undefined ? new Lan(n) : undefined;
     try {
-      // What the cluster begins by itself, and a fault breaks, must not hold up a case for a minute.
+      // A fault may hit a session that the cluster started itself. Do not wait a minute for it to
+      // expire.
       const env = { ...breakable(dir), BZZZ_SESSION_TIMEOUT: '20s' };
       const cluster = await Cluster.start(n, env, (i) => lan?.place(i));
       return new FaultRig(cluster, n, dir, lan);
@@ -101,7 +105,7 @@ export class FaultRig {
     return node;
   }
 
-  /** The effects of a node's latest session of a kind. */
+  /** Returns the effects of a node's latest session of the given kind. */
   steps(i: number, kind: Kind): readonly string[] {
     const file = join(this.#dir, `${this.node(i).name}.steps`);
     if (!existsSync(file)) return [];
@@ -111,7 +115,7 @@ export class FaultRig {
     return own.flatMap(([, sid, effect = '']) => (sid === last ? [effect] : []));
   }
 
-  /** The first of `nodes` that comes to the step breaks down there. */
+  /** Arms a fault. It fires on the first of `nodes` that reaches the step. */
   lay(kind: Kind, step: number, fault: Fault, nodes: readonly number[]): void {
     if (fault === 'cut') this.#lan?.split([]);
     rmSync(join(this.#dir, 'fired'), { force: true });
@@ -120,18 +124,21 @@ export class FaultRig {
       nodes.map((i) => [this.node(i).name, this.#lan?.cutCommand(i) ?? []]),
     );
     const plan = { id: ++this.#plans, kind, step, fault, nodes: names, cuts };
-    // Daemons look for it at any instant: half a plan must never be there.
+    // Write the plan atomically, because daemons may read it at any time.
     writeFileSync(join(this.#dir, 'plan.next'), JSON.stringify(plan));
     renameSync(join(this.#dir, 'plan.next'), join(this.#dir, 'plan'));
   }
 
-  /** What has happened; undefined while nothing has. */
+  /** Returns the fault that fired, or undefined if none has. */
   fired(): Fired | undefined {
     const file = join(this.#dir, 'fired');
     return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Fired) : undefined;
   }
 
-  /** Nothing happens any more. @returns false when a node has come to its step after all. */
+  /**
+   * Disarms the fault.
+   * @returns false if it has already fired.
+   */
   lift(): boolean {
     try {
       rmSync(join(this.#dir, 'plan'));
@@ -142,12 +149,14 @@ export class FaultRig {
     }
   }
 
-  /** Who has no process now; of a fault's other nodes this is always a defect. */
+  /**
+   * The nodes that are not running. Any node here other than the fault's victim indicates a bug.
+   */
   get down(): readonly string[] {
     return this.nodes.filter(({ running }) => !running).map(({ name }) => name);
   }
 
-  /** The node is back: restarted, woken, plugged in again. */
+  /** Undoes a fault by restarting, resuming or reconnecting the node. */
   async restore(node: TestNode, fault: Fault): Promise<void> {
     if (fault === 'stop') await node.kill('SIGCONT');
     else if (fault === 'cut') this.#lan?.heal();
@@ -157,7 +166,7 @@ export class FaultRig {
     }
   }
 
-  /** Whoever is not there comes back. */
+  /** Brings back every node that is down. */
   async revive(): Promise<void> {
     this.lift();
     for (const node of this.nodes) {
@@ -167,7 +176,7 @@ export class FaultRig {
     await this.whole();
   }
 
-  /** No cable is out, and everybody sees everybody. */
+  /** Restores all links and waits until the cluster is fully connected. */
   async whole(): Promise<void> {
     this.#lan?.heal();
     await this.cluster.meshed();
@@ -178,12 +187,14 @@ export class FaultRig {
     return node.post<Signed>('/v1/sign', body, 120_000);
   }
 
-  /** The key that is handed on. */
+  /** The name of the key used for reshares. */
   get moving(): string {
     return `moving-${this.#moved}`;
   }
 
-  /** A key whose certificates have room for many changes; none may change hands for ever. */
+  /**
+   * Replaces the reshare key when needed, because a certificate holds a limited number of changes.
+   */
   async freshMoving(): Promise<void> {
     const keys = await this.node(0).get<KeyView[]>('/v1/keys');
     const now = keys.find(({ name }) => name === this.moving);
@@ -194,7 +205,7 @@ export class FaultRig {
     await this.agreed(this.moving);
   }
 
-  /** S1: waits until no node has a session that has not ended. */
+  /** S1: waits until every session has ended on every node. */
   async ended(what: string): Promise<readonly SessionView[]> {
     let open: (SessionView & { readonly node: string })[] = [];
     const all = until(
@@ -222,7 +233,10 @@ export class FaultRig {
     });
   }
 
-  /** The views of a key, once no node waits for anything and all have the same epoch. */
+  /**
+   * Waits until no node is waiting for a share and all agree on the key's epoch. Returns their
+   * views.
+   */
   async agreed(name: string): Promise<readonly (KeyView | undefined)[]> {
     let seen = '';
     const views = until(
@@ -261,7 +275,7 @@ export interface Signed {
   readonly signature: string;
 }
 
-/** A share of the key's epoch is due here, and has not come. */
+/** Whether the node should have a share for the key's current epoch but has not received it. */
 const isWaiting = ({ status, parties }: KeyView, { peerId }: TestNode): boolean =>
   status === 'pending' ||
   (status !== 'active' && status !== 'lost' && parties.some((party) => party.peerId === peerId));

@@ -1,10 +1,11 @@
 /**
- * SIGKILL, SIGSTOP and a cable that goes dead without a word, at every step of some protocols, on real
- * daemons. The steps are not listed here: a run without a fault writes them down.
+ * Injects SIGKILL, SIGSTOP and silent link failures at each step of a protocol, on real daemons.
+ * The steps are discovered by tracing a run without faults.
  *
- * By default three daemons are killed at every step of each protocol and role, stopped and cut off at
- * one, the same each time. `TEST_FAULTS=all` tries all of them, `TEST_FAULTS=4` four,
- * `TEST_FAULTS_SEED` others, and `TEST_FAULTS_SIZES=3,5,7` clusters of these sizes.
+ * By default, on three daemons, each role of each protocol is killed at every step, and is frozen
+ * and disconnected at one fixed step. `TEST_FAULTS=all` tries every step and `TEST_FAULTS=4` tries
+ * four. `TEST_FAULTS_SEED` selects other steps, and `TEST_FAULTS_SIZES=3,5,7` sets the cluster
+ * sizes.
  *
  * `TEST_FAULTS_SAMPLE=COMMIT` injects only a fifth of those faults, chosen by the commit hash.
  */
@@ -23,7 +24,7 @@ const { TEST_FAULTS: ASKED, TEST_FAULTS_SEED = '1', TEST_FAULTS_SIZES = '3' } = 
 const SEED = Number(TEST_FAULTS_SEED);
 const COMMIT = process.env.TEST_FAULTS_SAMPLE || undefined;
 const isSampled = faultSample(COMMIT);
-/** Of the default run: one in so many of all (protocol, role, fault), by cluster size. */
+/** By cluster size: the default run tries one in N combinations of protocol, role and fault. */
 const THINNED: ReadonlyMap<number, number> = new Map([
   [5, 4],
   [7, 8],
@@ -36,16 +37,16 @@ const cellsOf = (rig: FaultRig, protocol: Protocol): readonly Cell[] =>
     FAULTS.map((fault) => ({ protocol, role, fault })),
   );
 
-/** Of the default run: at how many of a role's steps three daemons break down. */
+/** By fault: how many of a role's steps the default run tries on three daemons. */
 const LIST: Readonly<Record<Fault, string>> = {
   kill: 'all',
   stop: cutMissing === undefined ? '1' : '2',
   cut: '1',
 };
-/** How many of a role's steps are tried: a number, or `all`. */
+/** How many of a role's steps to try: a number or `all`. */
 const askedFor = (fault: Fault, size: number): string => ASKED ?? (size === 3 ? LIST[fault] : '1');
 
-/** Some of the steps 1 to `last`, evenly apart; `salt` says where they begin. */
+/** Picks evenly spaced steps from 1 to `last`. `salt` sets the offset. */
 function sample(asked: string, last: number, salt: number): readonly number[] {
   const count = asked === 'all' ? last : Math.min(last, Number(asked));
   const first = salt * 5 + SEED * 3;
@@ -53,7 +54,10 @@ function sample(asked: string, last: number, salt: number): readonly number[] {
   return Array.from({ length: count }, (_, i) => 1 + ((first + apart(i)) % last));
 }
 
-/** The tests of a file that has daemons of its own. @param listed the default run tries so many at least. */
+/**
+ * Defines the fault tests of a file that starts its own daemons.
+ * @param listed the minimum number of faults in the default run.
+ */
 export function faultTests(protocols: readonly Protocol[], listed: number): void {
   describe.each(TEST_FAULTS_SIZES.split(',').map(Number))('%i daemons', (size) => {
     faultTestsOf(size, protocols, listed);
@@ -62,7 +66,7 @@ export function faultTests(protocols: readonly Protocol[], listed: number): void
 
 function faultTestsOf(size: number, protocols: readonly Protocol[], listed: number): void {
   let rig: FaultRig | undefined;
-  /** How many steps a role takes, by protocol and role. */
+  /** The number of steps, by protocol and role. */
   const steps: Record<string, number> = {};
   const all: (Outcome & { readonly fault: Fault })[] = [];
   let cells = 0;
@@ -70,8 +74,8 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
   let tried = 0;
 
   /**
-   * Each protocol has new daemons: a start reads all sessions that a daemon keeps, and takes several
-   * times as long after some dozens of faults.
+   * Starts fresh daemons for each protocol. A daemon loads all stored sessions at startup, so
+   * restarts get several times slower after a few dozen faults.
    */
   async function begin(protocol: Protocol): Promise<FaultRig> {
     const fresh = await FaultRig.start(size);
@@ -107,7 +111,7 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
     );
   });
 
-  /** Runs a protocol without a fault, and counts what each role does. */
+  /** Runs a protocol without faults and counts the steps of each role. */
   async function record(on: FaultRig, protocol: Protocol): Promise<void> {
     await protocol.prepare(on);
     const roles = protocol.roles(on);
@@ -158,7 +162,7 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
   });
 }
 
-/** How long holders took for a signature after a fault, and all for coming to rest. */
+/** Summarizes the time to sign after a fault and the time to converge. */
 function timesOf(outcomes: readonly Outcome[]): object {
   if (outcomes.length === 0) return {};
   const signed = outcomes.flatMap((each) => each.signed);

@@ -1,7 +1,8 @@
 /**
- * Loaded into a daemon, makes it a driver that cheats for as long as a file stands beside its data
- * directory: `swap` sends the holders another message than the proposal names, `twice` names the
- * nonce pairs of other holders in a second package. `named` counts the packages that did.
+ * Loaded into a daemon to make it a Byzantine coordinator. A file next to the data directory
+ * enables each attack: `swap` sends the holders a different message from the one in the proposal,
+ * and `twice` reuses other holders' nonce commitments in a second signing package. The file `named`
+ * counts the packages that reused commitments.
  */
 import { existsSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -20,7 +21,7 @@ Object.assign(wire, {
 } satisfies Partial<typeof wire>);
 
 const { draw } = CommitmentPool.prototype;
-/** Of the package before. */
+/** The commitments of the previous signing package. */
 let before: readonly PooledCommitment[] | undefined;
 let named = 0;
 CommitmentPool.prototype.draw = function (lane, self, others, count) {
@@ -30,7 +31,7 @@ CommitmentPool.prototype.draw = function (lane, self, others, count) {
     before = drawn;
     return drawn;
   }
-  // Its own pairs are fresh, so that it can sign both messages itself.
+  // Use fresh commitments for this host, so that it can sign both messages itself.
   const own = drawn.filter(({ author }) => author === self);
   const again = before.filter(({ author }) => author !== self);
   before = undefined;

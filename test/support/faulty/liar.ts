@@ -1,7 +1,7 @@
 /**
- * Loaded into a daemon, makes its network send messages of every topic and protocol that the daemon
- * knows, repeated, altered, oversized or false, for as long as the file `lie` stands beside its data
- * directory. It writes to `told` what it sent.
+ * Loaded into a daemon to make it a Byzantine member. While the file `lie` exists next to the data
+ * directory, it sends replayed, corrupted, oversized and forged messages on every topic and
+ * protocol. It writes counts of what it sent to the file `told`.
  */
 
 import { subscribe } from 'node:diagnostics_channel';
@@ -19,9 +19,12 @@ import { BAD_STREAMS } from '../bad-streams.ts';
 import { LIES, noise } from './lies.ts';
 
 const TICK_MS = 50;
-/** To each peer, so many in a tick. */
+/** Messages per peer per tick. */
 const MESSAGES = 5;
-/** Bad streams cost the connection, and then nothing else is heard for a while. */
+/**
+ * Ticks between bad streams. Each one closes the connection, which blocks other messages for a
+ * while.
+ */
 const STREAM_TICKS = 10;
 const SAMPLES = 32;
 
@@ -33,14 +36,14 @@ const samples = new Map<string, Uint8Array[]>();
 type Way = 'request' | 'send' | 'note' | 'gossip';
 const topics: { readonly topic: string; readonly way: Way }[] = [];
 
-/** The newest of each topic: what is old is known to be old. */
+/** Keeps the latest messages of each topic as samples. Peers would discard older ones as stale. */
 function remember(topic: string, body: Uint8Array): void {
   const known = samples.get(topic) ?? [];
   known.push(body.slice());
   samples.set(topic, known.slice(-SAMPLES));
 }
 
-/** It sends more than anybody may, so its own limits must not keep it from that. */
+/** The frame limits, which the sender must exceed without being stopped by its own checks. */
 const { gossipBytes, noteBytes, directFrameBytes } = LIMITS;
 const TOO_LONG = {
   request: directFrameBytes,
@@ -100,7 +103,7 @@ const count = (what: string): void => {
   told[what] = (told[what] ?? 0) + 1;
 };
 
-/** One message to all who are connected. */
+/** Sends one bad message to all connected peers. */
 function lie({ direct, gossip }: Network): void {
   const { topic, way } = rng.pick(topics);
   const kind = rng.chance(0.02)
@@ -110,7 +113,7 @@ function lie({ direct, gossip }: Network): void {
   const body = kind === 'oversized' ? new Uint8Array(TOO_LONG[way]) : LIES[kind](sample, rng);
   count(`${way} ${topic}`);
   count(kind);
-  // Whether anybody takes it is theirs to say.
+  // Peers may reject the message.
   const ignore = (): void => {};
   if (way === 'gossip') return void gossip.publish(topic, body).catch(ignore);
   for (const peer of direct.connected()) {
@@ -129,7 +132,7 @@ async function badStream({ host, direct }: Network): Promise<void> {
   if (connection === undefined) return;
   try {
     const { protocols } = await host.peerStore.get(connection.remotePeer);
-    // One after the other, so that a short run has all of them.
+    // Go round-robin, so that even a short run covers every protocol.
     const protocol = protocols[streams++ % protocols.length] ?? '';
     const [name, spoil] = rng.pick(Object.entries(BAD_STREAMS));
     count(`stream ${protocol.replace(/\/bzzz\/[^/]*/, '')}`);
@@ -137,6 +140,6 @@ async function badStream({ host, direct }: Network): Promise<void> {
     const stream = await connection.newStream(protocol, { signal: AbortSignal.timeout(5_000) });
     await spoil(stream);
   } catch {
-    // Refused at the door.
+    // The peer refused the stream.
   }
 }

@@ -1,14 +1,14 @@
-/** Messages of a cluster, spoiled in every way in which a faulty member may spoil them. */
+/** The ways in which a Byzantine member corrupts cluster messages. */
 import { decode, encode } from '@ipld/dag-cbor';
 import type { Rng } from '../../sim/random.ts';
 
-/** Makes a bad message of one that was heard or sent. */
+/** Turns a captured message into a bad one. */
 export type Lie = (sample: Uint8Array, rng: Rng) => Uint8Array;
 
 export const noise = (length: number, rng: Rng): Uint8Array =>
   Uint8Array.from({ length }, () => rng.below(256));
 
-/** Each of them fits in a frame. */
+/** Every result fits in one frame. */
 export const LIES = {
   repeated: (sample) => sample,
   garbage: (_sample, rng) => noise(rng.below(2_048), rng),
@@ -19,12 +19,12 @@ export const LIES = {
     bytes[at] = (bytes[at] ?? 0) ^ (1 << rng.below(8));
     return bytes;
   },
-  // Well-formed, with one field that says something else.
+  // Well-formed, but with one field changed.
   false: (sample, rng) => {
     try {
       return encode(falsified(decode(sample), rng));
     } catch {
-      // Not every topic speaks CBOR.
+      // Not every topic uses CBOR.
       return noise(sample.length, rng);
     }
   },

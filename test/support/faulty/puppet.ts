@@ -1,18 +1,18 @@
 /**
- * Loaded into a daemon, has it say what a test wants: for as long as the file `say` stands beside its
- * data directory, ten times a second and to all who are connected.
+ * Loaded into a daemon to make it send a message chosen by the test. While the file `say` exists
+ * next to the data directory, the daemon sends it to all connected peers ten times a second.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Network } from '../../../src/net/network.ts';
 
-/** As JSON in the file. */
+/** The JSON content of the file `say`. */
 export interface Said {
   readonly way: 'note' | 'send';
   readonly topic: string;
-  /** In hex. */
+  /** Hex-encoded. */
   readonly body: string;
-  /** So often in a row. */
+  /** Number of repetitions per tick. */
   readonly times: number;
 }
 
@@ -31,7 +31,7 @@ function say({ direct }: Network, { way, topic, body: hex, times }: Said): void 
   for (const peer of direct.connected()) {
     for (let i = 0; i < times; i++) {
       if (way === 'note') direct.note(peer, topic, body);
-      // Whether anybody takes it is theirs to say.
+      // Peers may reject the message.
       else direct.send(peer, topic, body, 1_000).catch(() => {});
     }
   }

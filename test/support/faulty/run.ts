@@ -1,4 +1,7 @@
-/** `node test/support/faulty/run.ts --minutes 10`: what a faulty member costs, as JSON. */
+/**
+ * Measures the cost of a Byzantine member and prints it as JSON: `node test/support/faulty/run.ts
+ * --minutes 10`.
+ */
 import { parseArgs } from 'node:util';
 import { faultyMember } from './trial.ts';
 

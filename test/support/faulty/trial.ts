@@ -1,7 +1,6 @@
 /**
- * Five daemons that sign, and beside them a sixth member that is idle and faulty in turn. What it
- * costs the five is the difference between the two in one run, so that other work on the machine
- * touches both.
+ * Measures what a Byzantine member costs five daemons that are signing. The sixth member alternates
+ * between idle and faulty phases within one run, so that machine load affects both equally.
  */
 import { randomBytes } from 'node:crypto';
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -13,13 +12,13 @@ import { Cluster, type TestNode, until } from '../cluster.ts';
 import { GAUGED, memoryOf } from '../load/gauge.ts';
 
 export interface TrialOptions {
-  /** Each has the member idle first, then faulty. */
+  /** Each round has an idle phase followed by a faulty phase. */
   readonly rounds: number;
   readonly idleMs: number;
   readonly faultyMs: number;
 }
 
-/** Signatures of all five, what happened to those that failed, and terms that began meanwhile. */
+/** Totals for one kind of phase: signatures, failures and new election terms. */
 export interface Part {
   signatures: number;
   ms: number;
@@ -30,19 +29,19 @@ export interface Part {
 export interface Trial {
   readonly idle: Part;
   readonly faulty: Part;
-  /** Alive after a collection, in MiB more than before; one number for each daemon. */
+  /** Growth of each daemon's live memory after garbage collection, in MiB. */
   readonly grownMib: readonly number[];
-  /** Log written while the member was faulty, in KiB a minute; the same. */
+  /** Log output of each daemon during the faulty phases, in KiB per minute. */
   readonly logKibPerMinute: readonly number[];
-  /** Daemons whose `status` names the member. */
+  /** The number of daemons whose `status` reports the faulty member. */
   readonly namedBy: number;
-  /** Until the member that was removed was connected to nobody. */
+  /** Time from the member's removal until all its connections were closed. */
   readonly removedMs: number;
-  /** What it sent, by topic and by kind. */
+  /** Counts of the bad messages sent, by topic and kind. */
   readonly told: Readonly<Record<string, number>>;
 }
 
-/** Between an answer and the next request of a client: so the cores are not what limits the rate. */
+/** A client's think time between requests. It keeps the CPU from being the bottleneck. */
 const THINK_MS = 250;
 
 export async function faultyMember(options: TrialOptions): Promise<Trial> {
@@ -57,7 +56,7 @@ export async function faultyMember(options: TrialOptions): Promise<Trial> {
 
 async function tried(cluster: Cluster, options: TrialOptions): Promise<Trial> {
   const five = [...cluster.nodes];
-  // It never votes: voters that lie can do more, and SECURITY.md says what.
+  // The member is not a voter. SECURITY.md describes the further damage that a faulty voter can do.
   const member = await addChanged(cluster, 'faulty/liar.ts', ['--no-voter']);
   await prepareKeys(cluster, member);
   const flag = join(member.home, 'lie');
@@ -92,7 +91,10 @@ const newPart = (): Part => ({ signatures: 0, ms: 0, elections: 0, failed: [] })
 const alive = ({ heap, buffers }: { heap: number; buffers: number }): number => heap + buffers;
 const logSize = ({ logFile }: TestNode): number => statSync(logFile).size;
 
-/** One key of the five, and one of which the member holds a share, so that it hears of sessions. */
+/**
+ * Creates one key for the five honest hosts, and one that includes the faulty member so that it
+ * receives session messages.
+ */
 async function prepareKeys(cluster: Cluster, member: TestNode): Promise<void> {
   const ids = cluster.nodes.map(({ peerId }) => peerId);
   const make = (name: string, threshold: number, participants: readonly string[]) =>
@@ -107,7 +109,7 @@ async function prepareKeys(cluster: Cluster, member: TestNode): Promise<void> {
 const sign = (node: TestNode, key: string): Promise<unknown> =>
   node.post('/v1/sign', { key, message: randomBytes(32).toString('hex') }, 15_000);
 
-/** A client on each host, for `ms`. */
+/** Runs one signing client per host for `ms`. */
 async function signing(nodes: readonly TestNode[], ms: number, part: Part): Promise<void> {
   const began = performance.now();
   const client = async (node: TestNode): Promise<void> => {
@@ -140,7 +142,7 @@ async function named(nodes: readonly TestNode[], { peerId }: TestNode): Promise<
   return all.filter(({ warnings }) => warnings.some((text) => text.includes(peerId))).length;
 }
 
-/** The member lies on while it is removed. */
+/** Removes the member while it keeps sending bad messages. */
 async function removed(nodes: readonly TestNode[], member: TestNode): Promise<number> {
   writeFileSync(join(member.home, 'lie'), '');
   const began = performance.now();

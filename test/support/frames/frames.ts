@@ -1,4 +1,4 @@
-/** All that daemons had for each other in their signing sessions, as `tap.mjs` wrote it down. */
+/** Reads the signing frames that `tap.mjs` captured from daemons. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ClusterId, PeerId } from '../../../src/base/brands.ts';
@@ -8,15 +8,15 @@ import { projectRoot, type TestNode } from '../cluster.ts';
 import { type Collected, ShareCollector } from '../share-collector.ts';
 import { quietLogger } from '../world.ts';
 
-/** Environment of a daemon whose frames go to files in `dir`. */
+/** Returns the environment that makes a daemon log its frames to `dir`. */
 export const tapped = (dir: string) => ({
   NODE_OPTIONS: `--import ${join(projectRoot, 'test/support/frames/tap.mjs')}`,
   FRAMES_DIR: dir,
 });
 
 /**
- * Puts together every share that left a daemon.
- * @param witness a daemon that does not run; its disk has the keys.
+ * Collects every signature share that a daemon sent.
+ * @param witness a stopped daemon whose store provides the keys.
  */
 export async function collectShares(
   dir: string,
@@ -26,7 +26,7 @@ export async function collectShares(
   const collector = new ShareCollector(clusterId);
   for (const file of readdirSync(dir)) {
     for (const line of readFileSync(join(dir, file), 'utf8').split('\n')) {
-      // The last line of a daemon that was killed may be half a one.
+      // The last line may be truncated if the daemon was killed.
       const [topic = '', hex = ''] = line.split(' ');
       collector.see({ topic, body: Buffer.from(hex, 'hex') });
     }

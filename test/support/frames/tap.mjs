@@ -1,6 +1,6 @@
 /**
- * Preloaded into a daemon by tests: writes down all that it has for other members in its signing
- * sessions. `FRAMES_DIR/PID.frames` has a line for each, its topic and its body in hex.
+ * Preloaded into a daemon to capture the frames that it sends in signing sessions. Each line of
+ * `FRAMES_DIR/PID.frames` holds a topic and a hex-encoded body.
  */
 import { subscribe } from 'node:diagnostics_channel';
 import { appendFileSync } from 'node:fs';

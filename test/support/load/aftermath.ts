@@ -1,29 +1,29 @@
-/** What is left of acknowledged signatures when the deaths are over. */
+/** Checks that acknowledged signatures survived a run in which daemons were killed. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createRng, type Rng } from '../../sim/random.ts';
 import type { TestNode } from '../cluster.ts';
 import { each } from '../records.ts';
 import { type Acknowledged, isValid } from './clients.ts';
 
-/** Stores have brought every result to where it is read, or a witness has, within this. */
+/** Time allowed for every result to be replicated, by the record stores or by a witness. */
 const PATIENCE_MS = 120_000;
 
 export interface Aftermath {
-  /** Nothing stands at their addresses, or nothing that is a signature of the message. */
+  /** Addresses that hold no valid signature of their message. */
   readonly lost: readonly string[];
   /**
-   * Requests that were signed twice, because a driver seemed dead and was not, or the client asked
-   * another daemon: of two results all readers take the same one (S6).
+   * The number of requests that were signed twice, because a live coordinator was presumed dead or
+   * the client retried on another daemon. All readers must pick the same result (S6).
    */
   readonly replaced: number;
-  /** Two hosts read different signatures for one request. */
+  /** Requests for which two hosts read different signatures. */
   readonly split: readonly string[];
-  /** Until each was read at another host, and then until all hosts read the same, ms. */
+  /** Time until each result was readable on another host, and then until all hosts agreed. */
   readonly readMs: number;
   readonly agreedMs: number;
 }
 
-/** Reads every signature at its address, on a host other than the one that answered. */
+/** Reads each signature from its address, on a different host from the one that returned it. */
 export async function aftermathOf(
   answered: readonly Acknowledged[],
   nodes: readonly TestNode[],
@@ -58,7 +58,7 @@ export async function aftermathOf(
   };
 }
 
-/** Stores exchange what they have by and by, so readers come to the same with time. */
+/** Polls until the hosts agree, because the stores are only eventually consistent. */
 async function splitOf(
   others: readonly (readonly [Acknowledged, string])[],
   nodes: readonly TestNode[],
@@ -77,19 +77,21 @@ async function splitOf(
 const readOnce = (all: readonly Acknowledged[], nodes: readonly TestNode[], rng: Rng) =>
   each(all, 8, (one) => read(rng.pick(nodes.filter((node) => node !== one.by)), one));
 
-/** The signature that a host reads at an address; undefined when it finds nothing yet. */
+/** Returns the signature that a host reads at an address, or undefined if it has none yet. */
 async function read(node: TestNode, { address }: Acknowledged): Promise<string | undefined> {
   const query = new URLSearchParams({ address });
   try {
     const { bytes } = await node.get<{ bytes: string }>(`/v1/records/get?${query}`);
     return signatureIn(bytes);
   } catch {
-    // Not there yet, or too busy to answer: it is asked once more, or counted as lost.
+    // Not replicated yet, or the host is busy. The caller retries or counts it as lost.
     return undefined;
   }
 }
 
-/** The field `signature` of a result: its name, and 64 bytes of CBOR, in hex. */
+/**
+ * The hex CBOR prefix of a result's `signature` field: the key and the header of a 64-byte string.
+ */
 const FIELD = `${Buffer.from('isignature').toString('hex')}5840`;
 
 function signatureIn(bytes: string): string | undefined {
@@ -98,8 +100,8 @@ function signatureIn(bytes: string): string | undefined {
 }
 
 /**
- * S6: the same request once more, on another host: there is an answer, the one that is read.
- * @returns requests that were signed once more, or not answered.
+ * S6: repeating a request on another host must return the stored signature.
+ * @returns the requests that were signed again or failed.
  */
 export async function changedOf(
   answered: readonly Acknowledged[],

@@ -1,6 +1,6 @@
 /**
- * Clients on the hosts of a cluster. Each asks its own daemon; when that cannot be reached, dies
- * before it answers, or cannot help, the client asks another one for the same.
+ * Signing clients for load tests. Each client uses its own daemon, and retries on another one if
+ * that daemon is unreachable, dies or cannot serve the request.
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,25 +12,25 @@ import { opensslAccepts } from '../ed25519.ts';
 export interface ClientsOptions {
   readonly nodes: readonly TestNode[];
   readonly key: string;
-  /** Hex, as the daemon names it. */
+  /** Hex-encoded, as the daemon reports it. */
   readonly publicKey: string;
   readonly signatures: number;
   readonly inFlight: number;
-  /** Mean time that a client thinks between an answer and its next request. */
+  /** A client's mean think time between requests. */
   readonly pauseMs: number;
-  /** A request is answered within this, or has failed. */
+  /** A request fails if it has no response within this time. */
   readonly deadlineMs: number;
   readonly rng: Rng;
 }
 
-/** A signature that a client was given. */
+/** A signature that was returned to a client. */
 export interface Acknowledged {
-  /** Hex. */
+  /** Hex-encoded. */
   readonly message: string;
-  /** Hex. */
+  /** Hex-encoded. */
   readonly signature: string;
   readonly address: string;
-  /** Who answered. */
+  /** The node that responded. */
   readonly by: TestNode;
   readonly ms: number;
   readonly askedAgain: boolean;
@@ -39,9 +39,9 @@ export interface Acknowledged {
 
 export interface Outcome {
   readonly answered: readonly Acknowledged[];
-  /** Answers whose signature does not verify. */
+  /** Responses whose signature does not verify. */
   readonly wrong: readonly Acknowledged[];
-  /** Codes of those that were not answered with a signature. */
+  /** The error codes of the failed requests. */
   readonly failed: readonly string[];
   readonly ms: number;
 }
@@ -52,7 +52,7 @@ interface SignResponse {
   readonly cached: boolean;
 }
 
-/** One signature, verified by the platform's own implementation. */
+/** Verifies a signature with OpenSSL. */
 export function isValid(
   publicKey: string,
   { message, signature }: Pick<Acknowledged, 'message' | 'signature'>,
@@ -61,20 +61,20 @@ export function isValid(
   return opensslAccepts(bytes(publicKey), bytes(message), bytes(signature));
 }
 
-/** A daemon that does not answer within this is as good as dead to its client. */
+/** A client treats a daemon as dead if it does not respond within this time. */
 const ASK_MS = 5_000;
 
 /**
- * Nobody listens there, it died before it answered, or it just started and sees too few holders:
- * another daemon may do better.
+ * Whether to retry on another daemon: this one is down, died before responding, or has just started
+ * and sees too few holders.
  */
 const isUseless = (thrown: unknown): boolean =>
   thrown instanceof BzzzError &&
   (['DAEMON_UNREACHABLE', 'TIMEOUT', 'INSUFFICIENT_PARTIES'].includes(thrown.code) ||
-    // The backlog of a frozen daemon is full.
+    // A frozen daemon's listen backlog is full.
     (thrown.code === 'BUSY' && thrown.details.sent === false));
 
-/** Has every signature asked for once, `inFlight` at a time. */
+/** Requests all signatures, `inFlight` at a time. */
 export async function askAll(options: ClientsOptions): Promise<Outcome> {
   const { signatures, inFlight, pauseMs, publicKey, rng } = options;
   const run = rng.below(2 ** 31);
@@ -102,7 +102,7 @@ export async function askAll(options: ClientsOptions): Promise<Outcome> {
   return { answered, wrong, failed, ms: performance.now() - began };
 }
 
-/** @throws the daemon's refusal; TIMEOUT at the deadline. */
+/** @throws the daemon's error, or TIMEOUT at the deadline. */
 async function askOne(
   message: string,
   client: number,
@@ -124,7 +124,7 @@ async function askOne(
     } catch (thrown) {
       if (!isUseless(thrown)) throw thrown;
     }
-    // Once around, and nobody was there: they are being started.
+    // Every daemon has been tried. Give them time to restart.
     if ((turn + 1) % nodes.length === 0) await sleep(50);
   }
 }

@@ -1,17 +1,17 @@
-/** What a daemon holds: in memory after its garbage was collected, and on its disk. */
+/** Measures a daemon's memory after garbage collection, and its disk usage. */
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { openStore } from '../../../src/storage/store.ts';
 import { projectRoot, type TestNode, until } from '../cluster.ts';
 
-/** In MiB. `heap` is what is alive of JavaScript, `buffers` what lies beside it. */
+/** Sizes in MiB. `heap` is the live JavaScript heap, and `buffers` is memory outside it. */
 export interface Memory {
   readonly rss: number;
   readonly heap: number;
   readonly buffers: number;
 }
 
-/** The environment of daemons whose memory is looked at. */
+/** The environment that enables memory measurement in a daemon. */
 export const GAUGED = {
   NODE_OPTIONS: `--import ${join(projectRoot, 'test/support/heap-probe.mjs')}`,
 } as const;
@@ -19,7 +19,7 @@ export const GAUGED = {
 const MIB = 1_048_576;
 const mib = (bytes: number): number => Math.round((bytes / MIB) * 100) / 100;
 
-/** @param node runs with {@link GAUGED}. */
+/** @param node must run with {@link GAUGED}. */
 export async function memoryOf(node: TestNode): Promise<Memory> {
   const file = join(node.home, 'heap');
   rmSync(file, { force: true });
@@ -29,7 +29,7 @@ export async function memoryOf(node: TestNode): Promise<Memory> {
   return { rss: mib(rss), heap: mib(heapUsed), buffers: mib(external) };
 }
 
-/** Everything in a data directory, in MiB. */
+/** Returns the total size of the data directory in MiB. */
 export function diskOf({ dataDir }: TestNode): number {
   const names = readdirSync(dataDir, { recursive: true, encoding: 'utf8' });
   // The database deletes files while it runs.
@@ -38,7 +38,9 @@ export function diskOf({ dataDir }: TestNode): number {
   return mib(names.reduce((sum, name) => sum + size(name), 0));
 }
 
-/** Rows in the store of a daemon that has ended, by owner and kind: `sessions!e`. */
+/**
+ * Counts the rows in a stopped daemon's store, by namespace and key prefix, such as `sessions!e`.
+ */
 export async function rowsOf({ dataDir }: TestNode): Promise<Readonly<Record<string, number>>> {
   const store = await openStore(join(dataDir, 'db'), 'existing');
   const rows: Record<string, number> = {};

@@ -1,4 +1,6 @@
-/** Kills daemons at random moments and starts them again, never more at once than a key stands. */
+/**
+ * Kills and restarts daemons at random, but never more at once than the key's threshold tolerates.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Rng } from '../../sim/random.ts';
 import { type TestNode, until } from '../cluster.ts';
@@ -6,16 +8,18 @@ import { type TestNode, until } from '../cluster.ts';
 export interface KillerOptions {
   readonly nodes: readonly TestNode[];
   readonly victims: readonly TestNode[];
-  /** So many may be down, or not connected to the others again, at once. */
+  /** The maximum number of daemons that are down or still reconnecting. */
   readonly atOnce: number;
   readonly rng: Rng;
-  /** Means, in ms: from connected to the next death, and from death to the start. */
+  /** Mean time from reconnection to the next kill, and from a kill to the restart. */
   readonly everyMs: number;
   readonly awayMs: number;
 }
 
-/** One hand for each daemon that may be down: it kills, starts, waits until the others have it
- * back, and goes on. */
+/**
+ * Runs `atOnce` loops. Each kills a daemon, restarts it, waits until it has reconnected, and
+ * repeats.
+ */
 export class Killer {
   readonly #options: KillerOptions;
   readonly #held = new Set<TestNode>();
@@ -35,7 +39,10 @@ export class Killer {
     return this.#kills;
   }
 
-  /** Resolves when every daemon is ready. @throws when one did not start. */
+  /**
+   * Resolves when every daemon is ready.
+   * @throws if one failed to start.
+   */
   async stop(): Promise<void> {
     this.#stop.abort();
     await Promise.all(this.#hands);
@@ -59,7 +66,7 @@ export class Killer {
     }
   }
 
-  /** Over at once when it is time to stop. */
+  /** Sleeps, but returns early on stop. */
   async #pause(ms: number): Promise<void> {
     await sleep(ms, undefined, { signal: this.#stop.signal }).catch((thrown: unknown) => {
       if (!this.#stop.signal.aborted) throw thrown;
@@ -67,7 +74,10 @@ export class Killer {
   }
 }
 
-/** True when a node is connected to all `others`; @throws with the names of those that it lacks. */
+/**
+ * Returns true if the node is connected to all `others`.
+ * @throws with the missing names otherwise.
+ */
 export async function isConnected(node: TestNode, others: readonly TestNode[]): Promise<boolean> {
   const peers = await node.get<{ peerId: string; connected: boolean }[]>('/v1/peers');
   const missing = others.filter(

@@ -1,12 +1,12 @@
-/** What the soak program counts and concludes: bench/soak.ts. */
+/** Tests the statistics of the soak test in bench/soak.ts. */
 import { describe, expect, it } from 'vitest';
 import { causeOf, Latencies, Tally } from '../../../bench/soak/tally.ts';
 import { trendOf } from '../../../bench/soak/trend.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { createRng } from '../../sim/random.ts';
 
-describe('the tally of a soak', () => {
-  it('gives quantiles that are 5 % off at most, without keeping the latencies', () => {
+describe('soak statistics', () => {
+  it('estimates quantiles within 5 % without storing the latencies', () => {
     const latencies = new Latencies();
     for (let ms = 1; ms <= 10_000; ms++) latencies.add(ms);
     for (const q of [0.5, 0.95, 0.99]) {
@@ -17,7 +17,7 @@ describe('the tally of a soak', () => {
     expect(new Latencies().quantile(0.5)).toBeNaN();
   });
 
-  it('counts what was answered, by whom, and equal causes together', () => {
+  it('counts responses and retries on other hosts, and groups failures by cause', () => {
     const tally = new Tally();
     tally.answered('sign', 10, false);
     tally.answered('sign', 20, true);
@@ -35,17 +35,17 @@ describe('the tally of a soak', () => {
   });
 });
 
-describe('the trend of a quantity', () => {
+describe('trend detection', () => {
   const samples = (of: (minute: number) => number) =>
     Array.from({ length: 60 }, (_, minute) => ({ minute, value: of(minute) }));
 
-  it('is flat when a quantity grows only while caches fill', () => {
+  it('reports flat if a value grows only during warm-up', () => {
     const rng = createRng(1);
     const noisy = (minute: number) => 100 + 3 * Math.min(minute, 14) + rng.between(-4, 4);
     expect(trendOf(samples(noisy))).toMatchObject({ flat: true });
   });
 
-  it('is not flat when it grows by more than it varies', () => {
+  it('reports growth that exceeds the noise', () => {
     const rng = createRng(1);
     const leaking = (minute: number) => 100 + 0.5 * minute + rng.between(-4, 4);
     const trend = trendOf(samples(leaking));
@@ -53,7 +53,7 @@ describe('the trend of a quantity', () => {
     expect(trend?.perHour).toBeGreaterThan(20);
   });
 
-  it('says nothing of few samples', () => {
+  it('draws no conclusion from too few samples', () => {
     expect(trendOf([])).toBeUndefined();
     expect(trendOf([{ minute: 0, value: 5 }])).toMatchObject({ first: 5, perHour: 0 });
     expect(trendOf([{ minute: 0, value: 5 }])?.flat).toBeUndefined();

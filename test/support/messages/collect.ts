@@ -1,4 +1,7 @@
-/** Collects all errors that the source throws, and all lines that it logs as `warn` and above. */
+/**
+ * Statically collects every error that the source throws and every message that it logs at `warn`
+ * or above.
+ */
 import type { Given, Node, Source } from './source.ts';
 import { childrenOf, nameOf, nodeAt, nodesAt, textsOf } from './source.ts';
 
@@ -7,7 +10,7 @@ export interface Thrown {
   readonly code: string;
   readonly message: string;
   readonly why: string;
-  /** `''` where the catalogue's hint stands. */
+  /** Empty if the error uses the catalogue's hint. */
   readonly hint: string;
 }
 
@@ -24,7 +27,7 @@ interface Maker {
   readonly params: readonly Node[];
 }
 
-/** An expression that makes an error, or a line of the log. */
+/** An expression that creates an error or logs a message. */
 interface Place {
   readonly source: Source;
   readonly maker: Maker | undefined;
@@ -33,7 +36,7 @@ interface Place {
 
 const FUNCTION = /^(?:Arrow)?Function/;
 
-/** All places below `node` where something is called or made. */
+/** Returns every call and `new` expression in a source file. */
 function placesIn(source: Source): readonly Place[] {
   const found: Place[] = [];
   const visit = (at: Node, around: Maker | undefined, called: string): void => {
@@ -49,7 +52,7 @@ function placesIn(source: Source): readonly Place[] {
   return found;
 }
 
-/** Nodes that name the function in them, and where the name stands. */
+/** The node types that give a function its name, and the property that holds the name. */
 const NAMING: Readonly<Record<string, string>> = {
   VariableDeclarator: 'id',
   MethodDefinition: 'key',
@@ -63,15 +66,15 @@ const calleeName = (node: Node): string => {
   return callee?.type === 'MemberExpression' ? nameOf(nodeAt(callee, 'property')) : nameOf(callee);
 };
 
-/** A parameter's name, without its default value. */
+/** Returns a parameter's name, without its default value. */
 const paramName = (param: Node): string => nameOf(nodeAt(param, 'left') ?? param);
 
-/** Texts with fewer letters of their own say something only with what a caller adds. */
+/** Whether a text has so few letters that it is meaningless without the caller's arguments. */
 export const isOpen = (text: string): boolean => text.replaceAll(/[^\p{L}]/gu, '').length < 4;
 
 /**
- * What the parameters around a place may stand for: one map for each call of the function, and an
- * empty one if nobody in the same file calls it.
+ * Yields the argument bindings of the enclosing function, one map per call. Yields one empty map if
+ * the function has no caller in the same file.
  */
 function* givensOf(place: Place, calls: readonly Place[], depth = 0): Generator<Given> {
   const { maker, source } = place;
@@ -101,7 +104,7 @@ const callsOf = (
     ? []
     : calls.filter((one) => one.source === source && calleeName(one.node) === maker.name);
 
-/** The value of a property, also of one that is spread into the object under a condition. */
+/** Returns a property's value, including one that is conditionally spread into the object. */
 function propertyOf(
   node: Node | undefined,
   key: string,
@@ -169,7 +172,7 @@ function loggedAt(place: Place): readonly Logged[] {
   }));
 }
 
-/** `logOf('election')` is a logger too. */
+/** A call such as `logOf('election')` also counts as a logger. */
 const calleeNameOf = (node: Node | undefined): string =>
   node?.type === 'CallExpression' ? calleeName(node).replace(/Of$/, '') : '';
 

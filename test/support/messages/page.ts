@@ -1,6 +1,6 @@
 /**
- * Writes docs/messages.md from the source: `npm run messages`. test/structure/messages.test.ts
- * compares the two.
+ * Generates docs/messages.md from the source: `npm run messages`. test/structure/messages.test.ts
+ * checks that the page is up to date.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +23,7 @@ An error on the terminal has its code in brackets; in the log (\`journalctl -u b
 - [Errors](#errors): by code
 `;
 
-/** Whose logger a folder has: see \`logOf\` in src/node/node.ts. The first that fits counts. */
+/** The log component of each path prefix; see `logOf` in src/node/node.ts. The first match wins. */
 const COMPONENTS: readonly (readonly [folder: string, component: string])[] = [
   ['bootstrap/', 'bootstrap'],
   ['src/roster/', 'roster'],
@@ -81,7 +81,7 @@ function codePart(code: ErrorCode, thrown: readonly Thrown[]): string {
   return `### ${code}\n\n${said}${list}`;
 }
 
-/** The page as it has to be. */
+/** Returns the expected content of the page. */
 export function messagesPage(): string {
   const { thrown, logged } = collect(sources());
   const codes = (Object.keys(ERRORS) as ErrorCode[]).sort();

@@ -1,4 +1,4 @@
-/** Reads texts out of the syntax tree of the source. */
+/** Extracts message strings from the syntax tree of the source. */
 import { globSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseAst } from 'rolldown/parseAst';
@@ -10,7 +10,7 @@ export interface Node {
   readonly [key: string]: unknown;
 }
 
-/** What the names of parameters stand for at one call. */
+/** Maps parameter names to their arguments in one call. */
 export type Given = ReadonlyMap<string, Bound>;
 interface Bound {
   readonly node: Node | undefined;
@@ -20,7 +20,7 @@ interface Bound {
 export interface Source {
   readonly file: string;
   readonly tree: Node;
-  /** Texts that have a name at the top of the file. */
+  /** Top-level string constants. */
   readonly constants: Given;
 }
 
@@ -71,7 +71,7 @@ function constantsOf(tree: Node): Given {
   return found;
 }
 
-/** All source files, in a stable order. Constants of all files are known to each. */
+/** Returns all source files in a stable order. Each can see the constants of all the others. */
 export function sources(): readonly Source[] {
   const files = ['src', 'bootstrap'].flatMap((folder) =>
     globSync(`${folder}/**/*.ts`, { cwd: root }),
@@ -89,7 +89,10 @@ export function sources(): readonly Source[] {
 const MOST_FORMS = 8;
 const BLANK = '…';
 
-/** The forms that an expression may take as text; what is only known later is `…`. */
+/**
+ * Returns the strings that an expression can evaluate to, with `…` for parts known only at run
+ * time.
+ */
 export function textsOf(node: Node | undefined, given: Given): readonly string[] {
   switch (node?.type) {
     case 'Literal':
@@ -112,7 +115,7 @@ export function textsOf(node: Node | undefined, given: Given): readonly string[]
   }
 }
 
-/** `'a' + b`, as opposed to a sum of numbers. */
+/** Whether a `+` expression concatenates strings rather than adding numbers. */
 const isText = (node: Node): boolean =>
   ['left', 'right'].some((key) => {
     const side = nodeAt(node, key);

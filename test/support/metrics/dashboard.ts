@@ -1,4 +1,4 @@
-/** Writes deploy/grafana.json, a dashboard of all hosts: `npm run metrics`. */
+/** Generates deploy/grafana.json, a dashboard for all hosts: `npm run metrics`. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from './page.ts';
@@ -13,7 +13,7 @@ interface Panel {
   readonly queries: readonly Query[];
 }
 
-/** The scrape's `instance` tells the hosts apart. */
+/** Hosts are identified by the `instance` label. */
 const HOST = '{{instance}}';
 const of = (expression: string): string => expression.replaceAll('$', '{instance=~"$instance"}');
 
@@ -164,7 +164,7 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
 ];
 
 const SOURCE = { type: 'prometheus', uid: `\${source}` } as const;
-/** Of the grid's 24 columns. */
+/** Panel widths on Grafana's 24-column grid. */
 const WIDTH = { stat: 6, timeseries: 12 } as const;
 
 export function dashboard(): object {

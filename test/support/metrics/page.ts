@@ -1,4 +1,4 @@
-/** Writes docs/metrics.md from the source: `npm run metrics`. */
+/** Generates docs/metrics.md from the source: `npm run metrics`. */
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { prometheusText } from '../../../src/status/metrics.ts';
@@ -14,7 +14,7 @@ interface Metric {
   readonly labels: readonly string[];
 }
 
-/** Every metric that a daemon may give, by name. */
+/** Returns every metric that a daemon can export, sorted by name. */
 export function allMetrics(): readonly Metric[] {
   const lines = prometheusText(SAMPLE).split('\n');
   const metrics = lines.flatMap((line): Metric[] => {

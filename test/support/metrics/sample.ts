@@ -1,8 +1,8 @@
-/** The values of one scrape, made up: for tests, and for docs/metrics.md. */
+/** Made-up values for one scrape, used by tests and for docs/metrics.md. */
 import { METRICS } from '../../../src/status/metric-definitions.ts';
 import type { MetricsInput } from '../../../src/status/metrics.ts';
 
-/** With a sample of each metric. */
+/** Includes a sample of every metric. */
 export const SAMPLE: MetricsInput = {
   version: '0.1.0',
   backends: [

@@ -1,7 +1,7 @@
 /**
- * Preloaded into a daemon by tests: writes down what its nonces are made of, and all that it has for
- * other members. `SPY_DIR/PID.draws` has the random bytes of each draw that a nonce may be made of,
- * `SPY_DIR/PID.sent` each message; one line each, in hex.
+ * Preloaded into a daemon to record its nonce randomness and its outgoing messages.
+ * `SPY_DIR/PID.draws` gets every random value that could seed a nonce, and `SPY_DIR/PID.sent` every
+ * message, each as one line of hex.
  */
 import crypto from 'node:crypto';
 import { subscribe } from 'node:diagnostics_channel';
@@ -9,7 +9,7 @@ import { appendFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 
-/** RFC 9591 §4.1 takes so many for a nonce. */
+/** The number of random bytes per nonce (RFC 9591 §4.1). */
 const NONCE_DRAW_BYTES = 32;
 
 const write = (kind, bytes) => {

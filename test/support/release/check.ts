@@ -1,6 +1,6 @@
 /**
- * `npm run release:check`: runs the tests behind the six things that a release has to show, and
- * prints each with its evidence. Exit code 1 when a test fails, or is skipped, or does not exist.
+ * `npm run release:check` runs the tests for the six release criteria and prints each criterion
+ * with its evidence. Exits with 1 if a test fails, is skipped or does not exist.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { join, resolve } from 'node:path';
 
 interface Criterion {
   readonly says: string;
-  /** File and part of the names of the tests that show it. */
+  /** The tests that prove the criterion, each as a file and part of a title. */
   readonly by: readonly (readonly [file: string, title: string])[];
 }
 
@@ -57,7 +57,7 @@ export const CRITERIA: readonly Criterion[] = [
   },
 ];
 
-/** As vitest writes it. */
+/** Vitest's JSON report. */
 interface Report {
   readonly testResults: readonly {
     readonly name: string;

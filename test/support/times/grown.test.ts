@@ -1,3 +1,4 @@
+/** Tests the detection of test files that have become slower. */
 import { expect, it } from 'vitest';
 import { grownFiles, type Times } from './grown.ts';
 
@@ -6,7 +7,7 @@ const recorded: Times = { 'a.test.ts': same(40), 'b.test.ts': same(60), 'c.test.
 const namesOf = (took: Times): readonly string[] =>
   grownFiles(took, recorded).map(({ file, what }) => `${file} ${what}`);
 
-it('names a file that waits, or works, more than twice as long', () => {
+it('reports a file whose wall or CPU time has more than doubled', () => {
   expect(namesOf({ ...recorded, 'c.test.ts': { wall: 45, processor: 20 } })).toEqual([
     'c.test.ts wall',
   ]);
@@ -15,15 +16,15 @@ it('names a file that waits, or works, more than twice as long', () => {
   ]);
 });
 
-it('names nothing when all of the machine is slower', () => {
+it('reports nothing if the entire machine is slower', () => {
   const slower = Object.entries(recorded).map(([file, { wall }]) => [file, same(3 * wall)]);
   expect(namesOf(Object.fromEntries(slower))).toEqual([]);
 });
 
-it('leaves out a file that has no recorded time', () => {
+it('ignores a file without a recorded time', () => {
   expect(namesOf({ ...recorded, 'new.test.ts': same(500) })).toEqual([]);
 });
 
-it('says nothing by the times of too few others', () => {
+it('reports nothing if there are too few other files to compare with', () => {
   expect(namesOf({ 'a.test.ts': same(400), 'c.test.ts': same(20) })).toEqual([]);
 });

@@ -1,32 +1,35 @@
-/** Which test files take far longer than it stands in `test/times.json`. */
+/** Finds the test files that take much longer than recorded in `test/times.json`. */
 
-/** Seconds that a test file took. */
+/** The duration of a test file, in seconds. */
 export interface Spent {
-  /** By the clock on the wall. */
+  /** Wall clock time. */
   readonly wall: number;
-  /** Of processor time, that of daemons and other children included. */
+  /** CPU time, including daemons and other child processes. */
   readonly processor: number;
 }
 
-/** By file, below `test/`. */
+/** Durations by file path, relative to `test/`. */
 export type Times = Readonly<Record<string, Spent>>;
 
 export interface Grown {
   readonly file: string;
   readonly what: keyof Spent;
   readonly took: number;
-  /** By the record, on a machine as fast as this one is now. */
+  /** The recorded time, scaled to the current speed of this machine. */
   readonly expected: number;
 }
 
-/** Seconds. What is shorter varies by what was imported before. */
+/** In seconds. Shorter durations depend too much on which modules were already imported. */
 const SMALL = 5;
-/** A file or two say nothing of the machine: the others must have taken so long, seconds. */
+/**
+ * The total seconds that the other files must take to give a usable estimate of the machine's
+ * speed.
+ */
 const ENOUGH = 50;
 
 /**
- * The files that took more than twice their time. The same work takes longer on another machine, and
- * on this one while it is busy, so each file is judged by how long the others of its run took.
+ * Returns the files that took more than twice their recorded time. Times are normalized by the
+ * other files of the same run, because machine speed and load vary.
  */
 export function grownFiles(took: Times, recorded: Times): readonly Grown[] {
   return (['wall', 'processor'] as const).flatMap((what) => {

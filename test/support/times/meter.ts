@@ -1,6 +1,6 @@
 /**
- * Runs before every test file, and tells the reporter how long it took, by the clock and in processor
- * time: that of its process and of all that it started, daemons included.
+ * A setup file that reports each test file's wall time and CPU time. CPU time includes all child
+ * processes, such as daemons.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { afterAll } from 'vitest';
@@ -8,21 +8,24 @@ import type { Spent } from './grown.ts';
 
 declare module 'vitest' {
   interface TaskMeta {
-    /** Missing where there is no /proc. */
+    /** Absent on systems without /proc. */
     spent?: Spent;
   }
 }
 
 interface Process {
   readonly parent: number;
-  /** Its own and that of children that have ended, in ticks. */
+  /** CPU ticks of the process and of its exited children. */
   readonly ticks: number;
 }
 
-/** Of every Linux that Node runs on. */
+/** The same on every Linux platform that Node supports. */
 const TICKS_PER_SECOND = 100;
 
-/** proc_pid_stat(5), counted behind the name, which may contain anything. */
+/**
+ * Parses proc_pid_stat(5). Fields are counted from the end of the name, which may contain any
+ * character.
+ */
 function processOf(pid: string): Process | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -33,12 +36,12 @@ function processOf(pid: string): Process | undefined {
     const [parent = 0] = fields.slice(1);
     return { parent, ticks: fields.slice(11, 15).reduce((sum, one) => sum + one, 0) };
   } catch {
-    // It has ended since it was listed.
+    // The process exited after it was listed.
     return undefined;
   }
 }
 
-/** Seconds that this process and everything below it have worked. */
+/** Returns the CPU seconds used by this process and all its descendants. */
 function worked(): number {
   const all = new Map<number, Process>();
   for (const name of readdirSync('/proc')) {

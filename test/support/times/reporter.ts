@@ -1,6 +1,6 @@
 /**
- * Compares how long each test file took with `test/times.json`, and names the files that have
- * doubled. `TEST_TIMES=write` writes down the times of the run instead.
+ * A reporter that lists the test files whose duration has doubled compared with `test/times.json`.
+ * With `TEST_TIMES=write` it updates that file instead.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
@@ -10,7 +10,9 @@ import { grownFiles, type Spent, type Times } from './grown.ts';
 const tests = resolve(import.meta.dirname, '../..');
 const record = resolve(tests, 'times.json');
 
-/** Of those that passed: a failed file may have waited for what never came. */
+/**
+ * Returns the times of passing files only, because a failing file may have waited for a timeout.
+ */
 function timesOf(modules: readonly TestModule[]): Times {
   const times: Record<string, Spent> = {};
   for (const module of modules) {
@@ -23,7 +25,9 @@ function timesOf(modules: readonly TestModule[]): Times {
 const rounded = ({ wall, processor }: Spent): string =>
   `{ "wall": ${Math.round(wall)}, "processor": ${Math.round(processor)} }`;
 
-/** Files that were not part of this run keep their times; those that are gone lose them. */
+/**
+ * Updates the recorded times. Files that did not run keep theirs, and deleted files are dropped.
+ */
 function write(took: Times, recorded: Times): void {
   const lines = Object.entries({ ...recorded, ...took })
     .filter(([file]) => existsSync(resolve(tests, file)))

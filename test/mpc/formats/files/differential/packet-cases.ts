@@ -78,13 +78,13 @@ export function packetCases(): readonly Case[] {
     self({ ...signs, issuer: 'fingerprint' }),
   );
   ofKey('self-signature older than the key', 'invalid', self({ ...signs, day: -1 }));
-  ofKey('self-signature that has expired since', 'valid', self({ hashed: [SIGN, expires(60)] }));
+  ofKey('self-signature that expired after signing', 'valid', self({ hashed: [SIGN, expires(60)] }));
   ofDocument('no issuer', 'unsupported', { issuer: 'none' });
   ofDocument('no creation time', 'invalid', { day: null });
   ofDocument('unsigned creation time', 'invalid', { day: null, unhashed: [created(50)] });
   ofDocument('two creation times', 'unsupported', { day: -5, hashed: [created(50)] });
   ofDocument('older than the key', 'invalid', { day: -1 });
-  ofDocument('as old as the key', 'valid', { day: 0 });
+  ofDocument('created at the same time as the key', 'valid', { day: 0 });
   ofDocument('20 minutes in the future', 'invalid', { day: today() + 20 / 1_440 });
   ofDocument('expiry of 0', 'valid', { hashed: [expires(0)] });
   ofDocument('unsigned expiry', 'valid', { unhashed: [expires(1)] });
@@ -143,10 +143,10 @@ export function packetCases(): readonly Case[] {
   ofKey('no flags', 'unsupported', self({}));
   ofKey('unsigned flags', 'unsupported', self({ unhashed: [SIGN] }));
   ofKey('certifies only', 'invalid', self({ hashed: [CERTIFY] }));
-  ofKey('lost the flag later', 'invalid', self(signs, { day: 60, hashed: [CERTIFY] }));
-  ofKey('got the flag later', 'invalid', self({ hashed: [CERTIFY] }, { day: 60, ...signs }));
+  ofKey('signing flag removed later', 'invalid', self(signs, { day: 60, hashed: [CERTIFY] }));
+  ofKey('signing flag added later', 'invalid', self({ hashed: [CERTIFY] }, { day: 60, ...signs }));
   ofKey(
-    'expires at the second of the signature',
+    'expires in the same second as the signature',
     'invalid',
     self({ hashed: [SIGN, keyExpires(50)] }),
   );
@@ -192,7 +192,7 @@ export function packetCases(): readonly Case[] {
     key.userId('ada', signs),
   );
   ofKey(
-    'revocation by a stranger',
+    'revocation by an unrelated key',
     'valid',
     key.primary,
     other.overKey(0x20, {}, key),
@@ -249,7 +249,7 @@ export function packetCases(): readonly Case[] {
     key.bind(sub, { day: 10, ...signs }),
   );
   ofSubkey(
-    'binding that has expired since',
+    'binding that expired after signing',
     'invalid',
     key.bind(sub, { hashed: [SIGN, expires(60)] }),
   );

@@ -11,7 +11,7 @@ const SHAPES: Readonly<Record<string, (text: string) => Content>> = {
   'CR LF': crlf,
   'CR only': (text) => text.replaceAll('\n', '\r'),
   'UTF-16': (text) => utf16(`\ufeff${crlf(text)}`),
-  'UTF-16 without a mark': utf16,
+  'UTF-16 without a byte order mark': utf16,
   'big-endian UTF-16': (text) => utf16(`\ufeff${text}`).swap16(),
   'no final newline': (text) => text.trimEnd(),
   'blank lines around it': (text) => `\n \n${text}\n\n`,
@@ -27,7 +27,7 @@ const DETACHED_SHAPES: typeof SHAPES = {
   'double spacing': (text) => text.replaceAll('\n', '\n\n'),
   'no blank lines': (text) => text.replaceAll('\n\n', '\n'),
   'a code fence': (text) => `# Releases\n\n\`\`\`\n${text}\`\`\`\n`,
-  'a mail around it': (text) => `From: Ada\n\nHi Jörg,\n\n${text}\nRegards\n-- \nAda\n`,
+  'a surrounding email': (text) => `From: Ada\n\nHi Jörg,\n\n${text}\nRegards\n-- \nAda\n`,
 };
 
 /**

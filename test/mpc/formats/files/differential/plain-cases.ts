@@ -96,7 +96,7 @@ export function minisignCases(dir: ToolDir): readonly Case[] {
     },
     {
       ...good,
-      name: 'blank after the comment',
+      name: 'space after the comment',
       signature: signature.replace('hashed\n', 'hashed \n'),
       expected: 'invalid',
     },
@@ -225,8 +225,8 @@ export function sshCases(dir: ToolDir): readonly Case[] {
     { ...good, name: 'changed file', file: 'other', expected: 'invalid' },
     { ...good, name: 'other key', key: other, expected: 'invalid' },
     { ...good, name: 'other namespace', signature: forGit, expected: 'invalid' },
-    { ...good, name: 'given namespace', signature: forGit, namespace: 'git' },
-    { ...good, name: 'namespace in capitals', namespace: 'FILE', expected: 'invalid' },
+    { ...good, name: 'explicit namespace', signature: forGit, namespace: 'git' },
+    { ...good, name: 'upper-case namespace', namespace: 'FILE', expected: 'invalid' },
     { ...good, name: 'last of several keys', key: `# team\n${ecdsa}\n${other}${key}` },
     { ...good, name: 'none of several keys', key: ecdsa + other, expected: 'invalid' },
     {
@@ -253,7 +253,7 @@ export function sshCases(dir: ToolDir): readonly Case[] {
     { ...good, name: 'no END line', signature: signature.slice(0, -28), expected: 'unreadable' },
     {
       ...good,
-      name: 'second line of a key allows it',
+      name: 'allowed by a second entry for the key',
       key: `ada namespaces="git" ${key}ada ${key}`,
     },
     ...SIGNER_LINES.map(([start, expected]) => ({
