@@ -28,8 +28,8 @@ const done = async (program: string, args: readonly string[], socket = ''): Prom
 };
 
 async function ours(): Promise<Signer> {
-  const wish = ['--threshold', '2', '--parties', '3', '--purpose', 'ssh'];
-  await cluster.founder.json(['key', 'create', 'ada', ...wish]);
+  const requestBody = ['--threshold', '2', '--parties', '3', '--purpose', 'ssh'];
+  await cluster.founder.json(['key', 'create', 'ada', ...requestBody]);
   const { stdout } = await cluster.founder.cli(['key', 'export', 'ada', '--format', 'ssh']);
   writeFileSync(join(dir, 'ada.pub'), stdout);
   const { socket } = await cluster.founder.json<{ socket: string }>(['agent']);

@@ -38,7 +38,7 @@ interface Round {
  * Returns the CPU time per signing audit event, written in small batches. Includes the database's
  * thread.
  */
-async function actMs(acts = 50_000): Promise<number> {
+async function auditEventMs(events = 50_000): Promise<number> {
   const dir = mkdtempSync(join(tmpdir(), 'bzzz-audit-'));
   const store = await openStore(dir, 'create');
   const signer = await testSigner('bench');
@@ -63,15 +63,15 @@ async function actMs(acts = 50_000): Promise<number> {
   };
   await write(5_000);
   const before = process.cpuUsage();
-  await write(acts);
+  await write(events);
   const { user, system } = process.cpuUsage(before);
   await log.close();
   await store.close();
   rmSync(dir, { recursive: true });
-  return (user + system) / 1_000 / acts;
+  return (user + system) / 1_000 / events;
 }
 
-report('audit-act', { cpu_ms: round(await actMs(), 4) });
+report('audit-act', { cpu_ms: round(await auditEventMs(), 4) });
 if (values.rounds === '0') process.exit(0);
 
 const preload = `--import=${join(import.meta.dirname, 'audit-switch.ts')}`;

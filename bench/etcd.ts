@@ -103,10 +103,10 @@ class EtcdNode {
    */
   async put(value: string, minTerm: number): Promise<number | undefined> {
     const json = { key: base64('failover'), value: base64(value) };
-    const answer = await this.#post('/v3/kv/put', json, PUT_MS).catch(() => undefined);
-    if (answer?.status !== 200) return undefined;
-    const { header } = answer.body as { header: { raft_term: string } };
-    return Number(header.raft_term) >= minTerm ? answer.at : undefined;
+    const response = await this.#post('/v3/kv/put', json, PUT_MS).catch(() => undefined);
+    if (response?.status !== 200) return undefined;
+    const { header } = response.body as { header: { raft_term: string } };
+    return Number(header.raft_term) >= minTerm ? response.at : undefined;
   }
 
   /**
@@ -114,9 +114,9 @@ class EtcdNode {
    * @returns the `performance.now()` of the acknowledgement.
    */
   async set(key: string, value: string): Promise<number> {
-    const answer = await this.#post('/v3/kv/put', { key: base64(key), value }, REQUEST_MS);
-    if (answer.status !== 200) throw new Error(JSON.stringify(answer.body));
-    return answer.at;
+    const response = await this.#post('/v3/kv/put', { key: base64(key), value }, REQUEST_MS);
+    if (response.status !== 200) throw new Error(JSON.stringify(response.body));
+    return response.at;
   }
 
   /**

@@ -68,7 +68,7 @@ export async function failover(cluster: Cluster, fault: Fault, lan?: Lan): Promi
     await Promise.all(survivors.map((node) => call(node, 'GET', '/v1/leader')));
     await watch.open;
     const since = performance.now();
-    const struck = strike(cluster, old.node, fault, lan);
+    const struck = injectFault(cluster, old.node, fault, lan);
     // A leader that shuts down cleanly could still accept the change, so wait for its successor.
     if (fault === 'term') await within('another leader', watch.elected);
     const acceptedMs = (await firstDemoted(survivors, old.node)) - since;
@@ -89,7 +89,12 @@ function within<T>(what: string, promise: Promise<T>): Promise<T> {
   return Promise.race([promise, late]);
 }
 
-function strike(cluster: Cluster, leader: TestNode, fault: Fault, lan?: Lan): Promise<unknown> {
+function injectFault(
+  cluster: Cluster,
+  leader: TestNode,
+  fault: Fault,
+  lan?: Lan,
+): Promise<unknown> {
   if (fault === 'cut') return Promise.resolve(lan?.cut(cluster.nodes.indexOf(leader)));
   const signals = { kill: 'SIGKILL', stop: 'SIGSTOP', term: 'SIGTERM' } as const;
   return leader.kill(signals[fault]);
@@ -101,9 +106,9 @@ function strike(cluster: Cluster, leader: TestNode, fault: Fault, lan?: Lan): Pr
 async function firstDemoted(survivors: readonly TestNode[], victim: TestNode): Promise<number> {
   const path = '/v1/roster/demote';
   const asked = survivors.map(async (node) => {
-    const answer = await call(node, 'POST', path, { peer: victim.peerId });
-    if (answer.status >= 300) throw new Error(`${node.name}: ${JSON.stringify(answer.body)}`);
-    return answer.at;
+    const response = await call(node, 'POST', path, { peer: victim.peerId });
+    if (response.status >= 300) throw new Error(`${node.name}: ${JSON.stringify(response.body)}`);
+    return response.at;
   });
   const at = await Promise.any(asked);
   // Wait for the other response, so that it does not spill into the next round.

@@ -35,16 +35,16 @@ const SMALL_BYTES = 256;
 /** Too large to be inlined in a version. */
 const LARGE_BYTES = 64 * 1_024;
 
-const tellWithout = (what: string, why: string): void =>
+const reportSkipped = (what: string, why: string): void =>
   void process.stderr.write(`without ${what}: ${why}\n`);
 
 const noHistory = values.old === undefined ? oldReleaseMissing() : undefined;
-if (noHistory !== undefined) tellWithout('the release', noHistory);
+if (noHistory !== undefined) reportSkipped('the release', noHistory);
 const hasOwnRelease = values.old === undefined && noHistory === undefined;
 const release = hasOwnRelease ? openOldRelease() : undefined;
 const releaseProgram = values.old ?? release?.program;
 const hasEtcd = etcdVersion() !== undefined;
-if (!hasEtcd) tellWithout('etcd', 'there is none on the path; Debian has it in etcd-server');
+if (!hasEtcd) reportSkipped('etcd', 'there is none on the path; Debian has it in etcd-server');
 
 async function startAll(hosts: number): Promise<Subjects> {
   const subjects = new Map<Name, Subject>();

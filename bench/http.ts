@@ -2,11 +2,11 @@
 import { Agent, request } from 'node:http';
 
 /** A server's address. */
-export type Place =
+export type ServerAddress =
   | { readonly socketPath: string }
   | { readonly host: string; readonly port: number };
 
-export interface Answer {
+export interface HttpResponse {
   /** The HTTP status code. */
   readonly status: number;
   readonly body: unknown;
@@ -21,20 +21,20 @@ const agent = new Agent({ keepAlive: true });
  * response, or after `timeoutMs`.
  */
 export function call(
-  place: Place,
+  server: ServerAddress,
   method: 'GET' | 'POST',
   path: string,
   json?: unknown,
   timeoutMs = 15_000,
-): Promise<Answer> {
+): Promise<HttpResponse> {
   return new Promise((done, fail) => {
     const body = json === undefined ? undefined : JSON.stringify(json);
     const outgoing = request(
       {
         // Copy only the address fields, because the object may have others.
-        ...('socketPath' in place
-          ? { socketPath: place.socketPath }
-          : { host: place.host, port: place.port }),
+        ...('socketPath' in server
+          ? { socketPath: server.socketPath }
+          : { host: server.host, port: server.port }),
         agent,
         path,
         method,
@@ -55,7 +55,7 @@ export function call(
     outgoing.once('error', (error: NodeJS.ErrnoException) => {
       // The server closed an idle connection just as this request was sent. Retry.
       const isOld = outgoing.reusedSocket && error.code === 'ECONNRESET';
-      if (isOld) done(call(place, method, path, json, timeoutMs));
+      if (isOld) done(call(server, method, path, json, timeoutMs));
       else fail(error);
     });
     outgoing.end(body);

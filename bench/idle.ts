@@ -5,7 +5,7 @@
 import { parseArgs } from 'node:util';
 import { Cluster } from '../test/support/cluster.ts';
 import { haveVoters } from '../test/support/election.ts';
-import { leaveAlone } from '../test/support/idle.ts';
+import { watchIdle } from '../test/support/idle.ts';
 import { report } from './stats.ts';
 
 const { values } = parseArgs({
@@ -20,7 +20,7 @@ if (!(minutes > 0)) throw new Error('--minutes takes a positive number');
 const cluster = await Cluster.start(5);
 try {
   await haveVoters(cluster.nodes, 5);
-  const seen = await leaveAlone(cluster, minutes * 60_000, values.busy);
+  const seen = await watchIdle(cluster, minutes * 60_000, values.busy);
   report('idle', { ...seen });
   if (seen.termAfter !== seen.termBefore || !seen.sameLeader) process.exitCode = 1;
 } finally {

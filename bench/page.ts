@@ -14,8 +14,8 @@ import { cpuMs } from './cpu.ts';
 import { quantiles, report, round, timed } from './stats.ts';
 
 const PAGES = 10;
-const LOOK_MS = 20_000;
-const LOOKS = 40;
+const POLL_WINDOW_MS = 20_000;
+const POLLS = 40;
 const KEYS = 4_000;
 const SLOW = { latency: 400, downloadThroughput: 50_000, uploadThroughput: 50_000, offline: false };
 
@@ -60,8 +60,8 @@ try {
 
   const during = async (): Promise<number> => {
     const before = cpuMs(founder);
-    await sleep(LOOK_MS);
-    return (cpuMs(founder) - before) / LOOK_MS;
+    await sleep(POLL_WINDOW_MS);
+    return (cpuMs(founder) - before) / POLL_WINDOW_MS;
   };
   const alone = await during();
   const pages = await Promise.all(Array.from({ length: PAGES }, () => open(false)));
@@ -80,11 +80,11 @@ try {
   const before = cpuMs(founder);
   let bytes = 0;
   const took = await timed(async () => {
-    for (let i = 0; i < LOOKS; i++) {
+    for (let i = 0; i < POLLS; i++) {
       bytes = JSON.stringify(await founder.get('/v1/overview')).length;
     }
   });
-  const look_cpu_ms = round((cpuMs(founder) - before - idle * took) / LOOKS);
+  const look_cpu_ms = round((cpuMs(founder) - before - idle * took) / POLLS);
   const { page, devtools } = await open(false);
   const search_ms = await timed(async () => {
     await page.getByRole('searchbox').fill(`device-${KEYS}`);

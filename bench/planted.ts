@@ -19,7 +19,7 @@ import { encodeCandidates, type RecordRules, requireKind } from '../src/ucxl/rec
 const GROUP = 2_000;
 const DAY_MS = 24 * 3_600_000;
 
-export interface Planting {
+export interface SeedOptions {
   readonly kinds: RecordRules;
   readonly rules: Rules;
   /** A signed result to use as the template. */
@@ -30,27 +30,27 @@ export interface Planting {
 const idOf = (i: number): RequestId => i.toString(16).padStart(64, '0') as RequestId;
 
 /** Returns the location and store key of synthetic result `i`. */
-export function plantedKey({ kinds, rules }: Pick<Planting, 'kinds' | 'rules'>, i: number) {
+export function seededKey({ kinds, rules }: Pick<SeedOptions, 'kinds' | 'rules'>, i: number) {
   const address = parseConcrete(resultAddress('lab', idOf(i)));
-  const place = recordLocation(kinds, requireKind(kinds, address), address);
-  return { place, key: rules.key(place.namespace, place.suffix) };
+  const location = recordLocation(kinds, requireKind(kinds, address), address);
+  return { place: location, key: rules.key(location.namespace, location.suffix) };
 }
 
 /** Writes the results numbered `from` to `to`, dated one second apart and at least two days ago. */
-export async function plant(
+export async function seedResults(
   { db, root }: Store,
-  planting: Planting,
+  options: SeedOptions,
   from: number,
   to: number,
 ): Promise<void> {
-  const { sample, authors } = planting;
+  const { sample, authors } = options;
   const longAgo = Date.now() - 2 * DAY_MS - 1_000 * 1_000_000;
   for (let at = from; at < to; at += GROUP) {
     const rows: KeyValueOp[] = [];
     const journal: KeyValueOp[] = [];
     const answers: KeyValueOp[] = [];
     for (let i = at; i < Math.min(to, at + GROUP); i++) {
-      const { place, key } = plantedKey(planting, i);
+      const { place: location, key } = seededKey(options, i);
       const body = new Uint8Array(sample);
       // Randomize everything after the author's key, because real hashes and signatures do not
       // compress.
@@ -61,10 +61,10 @@ export async function plant(
       const row = new Libp2pRecord(key, value, new Date(longAgo + 1_000 * i)).serialize();
       rows.push({ type: 'put', key: datastoreKey(KAD_PREFIX, key), value: row });
       if (i % authors.length === 0) {
-        journal.push({ type: 'put', key: `${place.namespace}/${place.suffix}`, value });
+        journal.push({ type: 'put', key: `${location.namespace}/${location.suffix}`, value });
       }
-      const answer = { v: 1, signature: body.slice(-64), sid: idOf(i), signers: authors };
-      answers.push({ type: 'put', key: idOf(i), value: encode(answer) });
+      const response = { v: 1, signature: body.slice(-64), sid: idOf(i), signers: authors };
+      answers.push({ type: 'put', key: idOf(i), value: encode(response) });
     }
     await Promise.all([
       db.batch(rows.map((op) => ({ ...op }) as KeyValueOp & { type: 'put' })),

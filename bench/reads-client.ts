@@ -31,16 +31,16 @@ export interface Task {
 /** The latency of a read, or its error. */
 export type Outcome = { readonly ms: number } | { readonly error: string };
 
-const connectors = new Map<string, Connector>();
+const clients = new Map<string, Connector>();
 
 /** Returns the client for a page. Pages read from the same hosts share one. */
-function connectorOf({ tokens }: Page, folder: string): Connector {
+function clientFor({ tokens }: Page, folder: string): Connector {
   const name = tokens.join();
-  const known = connectors.get(name);
+  const known = clients.get(name);
   if (known !== undefined) return known;
-  const outbox = join(folder, String(connectors.size));
+  const outbox = join(folder, String(clients.size));
   const made = connect({ backend: 'real', tokens, outbox });
-  connectors.set(name, made);
+  clients.set(name, made);
   return made;
 }
 
@@ -59,11 +59,11 @@ async function read(connector: Connector, { address, size }: Page): Promise<Outc
 
 const { reads, everyMs, folder }: Task = JSON.parse(await text(process.stdin));
 // Connect first, as a long-running program would already be connected.
-for (const page of reads) connectorOf(page, folder);
-await Promise.all([...connectors.values()].map((connector) => connector.call('GET /v1/status')));
+for (const page of reads) clientFor(page, folder);
+await Promise.all([...clients.values()].map((connector) => connector.call('GET /v1/status')));
 const outcomes = reads.map(async (page, n) => {
   await sleep(n * everyMs);
-  return read(connectorOf(page, folder), page);
+  return read(clientFor(page, folder), page);
 });
 process.stdout.write(JSON.stringify(await Promise.all(outcomes)));
-await Promise.all([...connectors.values()].map((connector) => connector.close()));
+await Promise.all([...clients.values()].map((connector) => connector.close()));

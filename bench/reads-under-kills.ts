@@ -38,7 +38,7 @@ const AWAY_MS = 3_000;
 const SMALL = { count: 20, size: 256 };
 /** Too large to be inlined in a version, so only some hosts store it. */
 const LARGE_BYTES = 64 * 1_024;
-const COPIES = 3;
+const REPLICAS = 3;
 const KINDS = ['here', 'fetched'] as const;
 
 /**
@@ -109,7 +109,7 @@ async function readElsewhere(lan: Lan, task: Task): Promise<readonly Outcome[]> 
  * Prints the measurements for one kind of page.
  * @returns whether they meet the goal.
  */
-function tell(kind: string, outcomes: readonly Outcome[], kills: number): boolean {
+function print(kind: string, outcomes: readonly Outcome[], kills: number): boolean {
   const times = outcomes.flatMap((one) => ('ms' in one ? [one.ms] : []));
   const errors = new Set(outcomes.flatMap((one) => ('error' in one ? [one.error] : [])));
   const ms = quantiles(times);
@@ -144,7 +144,7 @@ async function measure(lan: Lan, cluster: Cluster, folder: string): Promise<void
   const outcomes = await reading.finally(() => over.abort());
   const kills = await killing;
   const good = KINDS.map((kind, at) =>
-    tell(
+    print(
       kind,
       outcomes.filter((_, n) => n % KINDS.length === at),
       kills,
@@ -157,7 +157,7 @@ const missing = lanMissing();
 if (missing === undefined) {
   const lan = new Lan(HOSTS + 1);
   const folder = mkdtempSync(join(tmpdir(), 'bzzz-reads-'));
-  const env = { BZZZ_REPLICATION: `${COPIES}`, BZZZ_HTTP_LISTEN: ':4750' };
+  const env = { BZZZ_REPLICATION: `${REPLICAS}`, BZZZ_HTTP_LISTEN: ':4750' };
   let cluster: Cluster | undefined;
   try {
     cluster = await Cluster.start(HOSTS, env, (i) => lan.place(i));

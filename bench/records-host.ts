@@ -55,7 +55,7 @@ const SETTINGS = {
   repairAfterMs: 3_600_000,
 };
 /** Read timeout. Without it, plain kad-dht would take minutes when peers are unplugged. */
-const PATIENCE_MS = 6_000;
+const TIMEOUT_MS = 6_000;
 
 /** kad-dht's bucket size. With more peers than this, a routing table may not hold all of them. */
 const BUCKET = 20;
@@ -67,7 +67,7 @@ let kind: Kind = 'store';
 
 const text = (record: number): string => `record ${record} ${'.'.repeat(200)}`;
 const key = (record: number): Uint8Array => RULES.key('n', `r${record}`);
-const signal = (): AbortSignal => AbortSignal.timeout(PATIENCE_MS);
+const signal = (): AbortSignal => AbortSignal.timeout(TIMEOUT_MS);
 
 async function put(node: BareNode, record: number): Promise<void> {
   if (kind === 'library') {

@@ -22,7 +22,7 @@ class Process {
     this.#child = fork(HOST, { serialization: 'advanced' });
     this.#child.on('message', (reply: Reply) => this.#open.get(reply.id)?.(reply));
     this.#child.on('exit', () => {
-      for (const [id, tell] of this.#open) tell({ id, error: 'the process is gone' });
+      for (const [id, print] of this.#open) print({ id, error: 'the process is gone' });
     });
   }
 

@@ -15,7 +15,7 @@ import { bzzzPath, Cluster } from '../test/support/cluster.ts';
 import { openOldRelease } from '../test/support/old-release.ts';
 import { createKey, signMany } from './signing.ts';
 import { quantiles, report, round, timed } from './stats.ts';
-import { inTurns } from './turns.ts';
+import { interleave } from './turns.ts';
 
 const { values } = parseArgs({
   options: {
@@ -84,7 +84,7 @@ function medianOf(samples: readonly number[]) {
 async function compare(name: string, workload: Workload, current: Cluster, old: Cluster) {
   const work = { new: await workload(current), old: await workload(old) };
   const rounds = WARM_UP_ROUNDS + Number(values.rounds);
-  const times = await inTurns(['new', 'old'] as const, rounds, async (side, turn) => {
+  const times = await interleave(['new', 'old'] as const, rounds, async (side, turn) => {
     await sleep(SETTLE_MS);
     const ms = await timed(async () => void (await work[side]()));
     return turn < WARM_UP_ROUNDS ? [] : [ms];

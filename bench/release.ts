@@ -13,7 +13,7 @@ import { failover, threeVoters } from './failover-rounds.ts';
 import { call } from './http.ts';
 import { createKey, signMany } from './signing.ts';
 import { quantiles, report, round, timed } from './stats.ts';
-import { inTurns } from './turns.ts';
+import { interleave } from './turns.ts';
 
 const { values } = parseArgs({
   options: { rounds: { type: 'string', default: '6' }, old: { type: 'string' } },
@@ -44,7 +44,7 @@ async function compare(
   turns: number,
   work: (version: Version) => Promise<readonly number[]>,
 ): Promise<void> {
-  const seen = await inTurns(VERSIONS, turns, work);
+  const seen = await interleave(VERSIONS, turns, work);
   const [now, before] = VERSIONS.map((version) => quantiles(seen.get(version) ?? []));
   const ratio = round((now?.p50 ?? Number.NaN) / (before?.p50 ?? Number.NaN));
   report(what, { now, release: before, ratio });
@@ -53,7 +53,7 @@ async function compare(
 const residentMb = ({ pid }: TestNode): number =>
   Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1_024;
 
-async function atRest(): Promise<void> {
+async function measureIdle(): Promise<void> {
   const pair = await both((program) => Cluster.start(5, {}, undefined, program));
   await sleep(IDLE_MS);
   // Sum over all hosts, because the busiest host changes over time.
@@ -110,9 +110,9 @@ async function requests(): Promise<void> {
   await compare('record read at another host, ms', 10 * rounds, async (version) => {
     const address = encodeURIComponent(addresses[version].shift() ?? '');
     const started = performance.now();
-    const answer = await call(pair[version].node(2), 'GET', `/v1/records/get?address=${address}`);
-    if (answer.status !== 200) throw new Error(JSON.stringify(answer.body));
-    return [answer.at - started];
+    const response = await call(pair[version].node(2), 'GET', `/v1/records/get?address=${address}`);
+    if (response.status !== 200) throw new Error(JSON.stringify(response.body));
+    return [response.at - started];
   });
   await compare('memory after these requests, MB', 1, async (version) =>
     pair[version].nodes.map(residentMb),
@@ -135,7 +135,7 @@ async function failovers(): Promise<void> {
 try {
   await requests();
   await failovers();
-  await atRest();
+  await measureIdle();
 } finally {
   release?.remove();
 }

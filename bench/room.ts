@@ -17,9 +17,9 @@ import { openStore, type Store } from '../src/storage/store.ts';
 import { systemClock, systemRandom } from '../src/system/system.ts';
 import { decodeCandidates } from '../src/ucxl/records.ts';
 import { clusterId } from '../test/mpc/service/cluster.ts';
-import { guardOver, recordRules, resultOf } from '../test/support/results.ts';
+import { recordRules, resultOf, validatingStoreOn } from '../test/support/results.ts';
 import { quietLogger, testSigner } from '../test/support/world.ts';
-import { plant, plantedKey } from './planted.ts';
+import { seededKey, seedResults } from './planted.ts';
 import { quantiles, report, round, timed } from './stats.ts';
 
 const { values } = parseArgs({
@@ -27,7 +27,7 @@ const { values } = parseArgs({
 });
 const RUNS = 500;
 /** The most results that a store holds. It evicts the oldest when 1/64 of its capacity is left. */
-const MOST = Math.floor(LIMITS.recordStoreRecords * (63 / 64)) - 3 * RUNS;
+const MAX_RESULTS = Math.floor(LIMITS.recordStoreRecords * (63 / 64)) - 3 * RUNS;
 
 const signers = await Promise.all(['ada', 'ben', 'cyd'].map(testSigner));
 const [ada] = signers;
@@ -39,7 +39,7 @@ const bodyOf = (value: Uint8Array): Uint8Array =>
 
 /** Opens the components that store results, as the daemon does at startup. */
 async function open(store: Store) {
-  const { guard, rules, counters } = guardOver(store, kinds, systemClock, {});
+  const { guard, rules, counters } = validatingStoreOn(store, kinds, systemClock, {});
   const { root } = store;
   const journal = new Journal({
     disk: root.sub('records'),
@@ -72,10 +72,10 @@ try {
   let planted = 0;
   for (const signatures of values.counts.split(',').map(Number)) {
     let store = await openStore(path, planted === 0 ? 'create' : 'existing');
-    const { rules } = guardOver(store, kinds, systemClock, {});
+    const { rules } = validatingStoreOn(store, kinds, systemClock, {});
     const sample = bodyOf(resultOf(kinds, ada, 'sample').value);
-    const target = Math.min(signatures, MOST);
-    await plant(store, { kinds, rules, sample, authors }, planted, target);
+    const target = Math.min(signatures, MAX_RESULTS);
+    await seedResults(store, { kinds, rules, sample, authors }, planted, target);
     planted = target;
     await store.close();
 
@@ -103,7 +103,7 @@ try {
     });
     const some = (i: number): number => (i * 7_919) % planted;
     const lookUp = await measure(RUNS, async (i) => {
-      const found = await guard.load(plantedKey({ kinds, rules }, some(i)).key);
+      const found = await guard.load(seededKey({ kinds, rules }, some(i)).key);
       if (found === undefined) throw new Error(`result ${some(i)} is not there`);
     });
     const status = await measure(RUNS, async () => recordStoreWarnings(guard.space));

@@ -26,9 +26,9 @@ if (!sizes.every((size) => Number.isSafeInteger(size) && size > 0)) {
 }
 const STARTS = 3;
 const CALLS = 30;
-const LOOKS = 2_000;
+const POLLS = 2_000;
 
-type Figures = Record<string, number>;
+type Measurements = Record<string, number>;
 
 const median = async (runs: number, work: () => Promise<void>): Promise<number> => {
   const times: number[] = [];
@@ -92,7 +92,7 @@ function cpuMs(): number {
  * Times validation without a daemon: the full chain at startup and on joining, and one entry as a
  * record.
  */
-async function checking(chain: Chain): Promise<Figures> {
+async function checking(chain: Chain): Promise<Measurements> {
   // Flush the cache of verified signatures in envelope.ts by filling it with other signatures.
   const stranger = createSigner(await generateKeyPair('Ed25519'));
   for (let i = 0; i < 5_000; i++) stranger.seal('bench', Uint8Array.of(i >> 8, i));
@@ -103,11 +103,11 @@ async function checking(chain: Chain): Promise<Figures> {
     grown = extendChain(grown, entries.slice(i, i + LIMITS.rosterEntriesPerFrame)).chain;
   }
   const checked = cpuMs();
-  for (let i = 0; i < LOOKS; i++) {
+  for (let i = 0; i < POLLS; i++) {
     const { body, bytes } = entries[i % Math.min(400, entries.length)] as Entry;
     verifyEntryRecord(chain, body.epoch, bytes);
   }
-  return { check_cpu_ms: checked - began, record_cpu_ms: (cpuMs() - checked) / LOOKS };
+  return { check_cpu_ms: checked - began, record_cpu_ms: (cpuMs() - checked) / POLLS };
 }
 
 interface Started {
@@ -121,43 +121,49 @@ async function start(node: TestNode): Promise<Started> {
   return { ms, cpuMs: 1_000 * cpuSeconds(node.pid) };
 }
 
-const told = (what: string, starts: readonly Started[]): Figures => ({
+const told = (what: string, starts: readonly Started[]): Measurements => ({
   [`${what}_ms`]: quantiles(starts.map(({ ms }) => ms)).p50,
   [`${what}_cpu_ms`]: quantiles(starts.map(({ cpuMs }) => cpuMs)).p50,
 });
 
-async function measure(size: number): Promise<Figures> {
+async function measure(size: number): Promise<Measurements> {
   const cluster = await Cluster.start(1);
   try {
     const { founder } = cluster;
     await founder.kill('SIGTERM');
     const chain = await lengthen(founder, size);
-    const figures = await checking(chain);
+    const measurements = await checking(chain);
     const restarts: Started[] = [];
     for (let i = 0; i < STARTS; i++) {
       restarts.push(await start(founder));
       if (i + 1 < STARTS) await founder.kill('SIGTERM');
     }
-    Object.assign(figures, told('restart', restarts));
-    figures.status_ms = await median(CALLS, async () => void (await founder.get('/v1/status')));
-    figures.roster_ms = await median(CALLS, async () => void (await founder.get('/v1/roster')));
+    Object.assign(measurements, told('restart', restarts));
+    measurements.status_ms = await median(
+      CALLS,
+      async () => void (await founder.get('/v1/status')),
+    );
+    measurements.roster_ms = await median(
+      CALLS,
+      async () => void (await founder.get('/v1/roster')),
+    );
     const joins: Started[] = [];
     for (let i = 0; i < STARTS; i++) {
       const node = await cluster.prepare('observer');
       joins.push(await start(node));
       await node.kill('SIGTERM');
     }
-    return { ...figures, ...told('join', joins) };
+    return { ...measurements, ...told('join', joins) };
   } finally {
     await cluster.stop();
   }
 }
 
-let reference: Figures | undefined;
+let reference: Measurements | undefined;
 for (const entries of sizes) {
-  const figures = await measure(entries);
-  reference ??= figures;
-  for (const [what, ms] of Object.entries(figures)) {
+  const measurements = await measure(entries);
+  reference ??= measurements;
+  for (const [what, ms] of Object.entries(measurements)) {
     const ratio = round(ms / (reference[what] ?? Number.NaN));
     report('roster', { entries, what, ms: round(ms, 3), ratio });
   }

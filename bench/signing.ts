@@ -4,15 +4,15 @@ import { Cluster, type TestNode, until } from '../test/support/cluster.ts';
 import { timed } from './stats.ts';
 
 /** With more daemons than this on one machine, heartbeats arrive late. */
-const CROWD = 5;
-const PATIENT = { BZZZ_HEARTBEAT_INTERVAL: '500ms', BZZZ_ELECTION_TIMEOUT: '5s' };
+const LARGE_CLUSTER = 5;
+const LONG_TIMEOUTS = { BZZZ_HEARTBEAT_INTERVAL: '500ms', BZZZ_ELECTION_TIMEOUT: '5s' };
 
 /**
  * Starts `n` daemons. Large clusters get longer election timeouts, so that elections do not skew
  * the results.
  */
 export const startSigners = (n: number): Promise<Cluster> =>
-  Cluster.start(n, n > CROWD ? PATIENT : {});
+  Cluster.start(n, n > LARGE_CLUSTER ? LONG_TIMEOUTS : {});
 
 /**
  * Sends a POST to a node's control socket.

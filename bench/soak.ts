@@ -14,14 +14,14 @@ import { parseArgs } from 'node:util';
 import { createRng } from '../test/sim/random.ts';
 import { Cluster, type TestNode } from '../test/support/cluster.ts';
 import { GAUGED } from '../test/support/load/gauge.ts';
-import { askAround } from './soak/client.ts';
+import { sendWithFailover } from './soak/client.ts';
 import { Gauges } from './soak/gauges.ts';
 import { pressureMeter } from './soak/pressure.ts';
 import { copyProgram } from './soak/program.ts';
 import { Requests, type SoakKey } from './soak/requests.ts';
 import { Tally } from './soak/tally.ts';
 import { soakText } from './soak/text.ts';
-import { Troubles } from './soak/troubles.ts';
+import { Chaos } from './soak/troubles.ts';
 import { round } from './stats.ts';
 
 const HELP = `npm run soak -- [options]
@@ -66,10 +66,10 @@ const atOnce = numberOf('at-once', 2);
 
 const GOAL = 0.999;
 /** The maximum number of requests in flight. A machine that cannot keep up gets a lower rate. */
-const MOST_UNDER_WAY = 24;
+const MAX_IN_FLIGHT = 24;
 const MINUTE = 60_000;
 
-const tell = (text: string): void => {
+const print = (text: string): void => {
   process.stderr.write(`${new Date().toISOString().slice(11, 19)} ${text}\n`);
 };
 
@@ -84,16 +84,16 @@ const pause = (ms: number): Promise<void> =>
 async function askUntil(end: number, cluster: Cluster, key: SoakKey, tally: Tally): Promise<void> {
   const rng = createRng(seed + 1);
   const requests = new Requests(rng, key);
-  const underWay = new Set<Promise<void>>();
+  const pending = new Set<Promise<void>>();
   while (performance.now() < end && !over.signal.aborted) {
     await pause(rng.exponential(1_000 / rate));
-    if (underWay.size >= MOST_UNDER_WAY) await Promise.race(underWay);
-    const asked = askAround(requests.next(), rng.shuffled(cluster.nodes), tally).finally(() =>
-      underWay.delete(asked),
+    if (pending.size >= MAX_IN_FLIGHT) await Promise.race(pending);
+    const asked = sendWithFailover(requests.next(), rng.shuffled(cluster.nodes), tally).finally(
+      () => pending.delete(asked),
     );
-    underWay.add(asked);
+    pending.add(asked);
   }
-  await Promise.all(underWay);
+  await Promise.all(pending);
 }
 
 async function soak(cluster: Cluster) {
@@ -103,19 +103,19 @@ async function soak(cluster: Cluster) {
   const key = { name: 'main', publicKey };
   const tally = new Tally();
   const gauges = new Gauges();
-  const troubles = new Troubles({
+  const troubles = new Chaos({
     nodes: cluster.nodes,
     spared,
     atOnce,
     everyMs: troubleSeconds * 1_000,
     rng: createRng(seed),
-    log: (text) => void (values.verbose && tell(text)),
+    log: (text) => void (values.verbose && print(text)),
   });
   const total = pressureMeter();
   const latest = pressureMeter();
   const began = performance.now();
   const end = began + minutes * MINUTE;
-  tell(`seed ${seed}: ${rate} requests a second for ${minutes} minutes in ${cluster.home}`);
+  print(`seed ${seed}: ${rate} requests a second for ${minutes} minutes in ${cluster.home}`);
   const asking = askUntil(end, cluster, key, tally);
   const heapEvery = Math.max(1, Math.round(minutes / 12));
   const look = async (isHeapTime: boolean): Promise<void> => {
@@ -125,7 +125,7 @@ async function soak(cluster: Cluster) {
     const { asked, ratio, failures } = tally;
     const failed = failures.length === 0 ? '' : `, last failure: ${failures.at(-1)?.cause}`;
     const troubled = Object.values(troubles.counts).reduce((sum, count) => sum + count, 0);
-    tell(
+    print(
       `minute ${minute}: ${asked} requests, ${round(100 * ratio, 3)} % answered, ` +
         `${troubled} troubles, MiB: ${gauges.latest().join(', ')}, ` +
         `machine overloaded ${latest() ?? '?'} %${failed}`,

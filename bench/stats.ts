@@ -34,6 +34,6 @@ export async function timed(work: () => Promise<void>): Promise<number> {
 }
 
 /** Prints one measurement as a line of JSON. */
-export function report(bench: string, figures: Readonly<Record<string, unknown>>): void {
-  process.stdout.write(`${JSON.stringify({ bench, ...figures })}\n`);
+export function report(bench: string, measurements: Readonly<Record<string, unknown>>): void {
+  process.stdout.write(`${JSON.stringify({ bench, ...measurements })}\n`);
 }

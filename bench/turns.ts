@@ -8,7 +8,7 @@
  * @param work does one unit of work and returns its measurements.
  * @returns all measurements, by candidate.
  */
-export async function inTurns<Name>(
+export async function interleave<Name>(
   names: readonly Name[],
   turns: number,
   work: (name: Name, turn: number) => Promise<readonly number[]>,

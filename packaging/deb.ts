@@ -149,7 +149,7 @@ function build(architecture: string, scratch: string): string {
   for (const name of ['preinst', 'postinst', 'prerm', 'postrm']) {
     stage.write(`DEBIAN/${name}`, read(`packaging/${name}`), 0o755);
   }
-  stage.settle();
+  stage.normalize();
   mkdirSync(options.out, { recursive: true });
   const file = join(options.out, `bzzz_${manifest.version}_${architecture}.deb`);
   const compression = options.uncompressed ? '-Znone' : '-Zxz';

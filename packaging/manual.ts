@@ -16,14 +16,15 @@ const FILES = [
 ] as const;
 
 /** Escapes a line of text for troff. */
-const plain = (text: string): string =>
+const escapeTroff = (text: string): string =>
   text
     .replaceAll('\\', '\\e')
     .replaceAll('-', '\\-')
     .replaceAll('`', '')
     .replace(/^(?=[.'])/, '\\&');
 
-const item = (term: string, text: string): string => `.TP\n.B ${plain(term)}\n${plain(text)}\n`;
+const item = (term: string, text: string): string =>
+  `.TP\n.B ${escapeTroff(term)}\n${escapeTroff(text)}\n`;
 
 const optionItem = ({ flags, description }: Option): string => item(flags, description);
 
@@ -39,7 +40,7 @@ function optionsOf(command: Command): string {
 
 /** Renders a command's examples verbatim. */
 function examples(command: Command): string {
-  const lines = examplesOf(command).map((line) => `${plain(line)}\n`);
+  const lines = examplesOf(command).map((line) => `${escapeTroff(line)}\n`);
   return lines.length === 0 ? '' : `.RS\n.PP\n.nf\n${lines.join('')}.fi\n.RE\n`;
 }
 
@@ -63,7 +64,7 @@ function commandsBelow(parent: Command, path: string): string {
 
 /** @returns bzzz(1). */
 export function manualPage(program: Command, version: string): string {
-  const settings = SETTING_LIST.filter(([, { clientOnly: ofPrograms }]) => !ofPrograms).map(
+  const settings = SETTING_LIST.filter(([, { clientOnly: isClientOnly }]) => !isClientOnly).map(
     ([, { flag, env, yaml, doc, defaultText }]) =>
       item(`${flag}, ${env}, ${yaml}`, `${doc} (default: ${defaultText})`),
   );
@@ -76,7 +77,7 @@ bzzz \\- threshold signing without a coordinator
 .I command
 .RI [ arguments ]
 .SH DESCRIPTION
-${plain(program.description())}
+${escapeTroff(program.description())}
 .SH COMMANDS
 ${commandsBelow(program, '')}.SH OPTIONS
 Every command takes these.

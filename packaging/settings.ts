@@ -7,7 +7,7 @@ import { SETTING_LIST } from '../src/config/config.ts';
 import type { Setting } from '../src/config/setting.ts';
 
 /** The unit sets these variables, and the environment overrides the file. */
-const OF_THE_UNIT: readonly string[] = [
+const SET_BY_UNIT: readonly string[] = [
   'BZZZ_DATA_DIR',
   'BZZZ_CONFIG',
   'BZZZ_CONTROL_SOCKET',
@@ -25,7 +25,7 @@ function entry({ yaml, doc, defaultText, type: kind }: Setting<unknown>): string
 
 /** @returns the text of /etc/bzzz/config.yaml. */
 export function settingsFile(): string {
-  const shown = SETTING_LIST.filter(([, s]) => !s.clientOnly && !OF_THE_UNIT.includes(s.env));
+  const shown = SETTING_LIST.filter(([, s]) => !s.clientOnly && !SET_BY_UNIT.includes(s.env));
   const entries = shown.map(([, setting]) => entry(setting));
   const title = '# Settings of the bzzz service. After a change: sudo systemctl restart bzzz\n';
   return title + entries.join('');

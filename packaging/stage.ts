@@ -61,7 +61,7 @@ export class Stage {
   }
 
   /** Normalizes timestamps and permissions, so that the build is reproducible. */
-  settle(): void {
+  normalize(): void {
     for (const { entry, path } of this.#entries()) {
       if (entry.isDirectory()) chmodSync(path, 0o755);
       if (entry.isFile()) chmodSync(path, (statSync(path).mode & 0o100) === 0 ? 0o644 : 0o755);

@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { majority } from '../../src/roster/entry.ts';
 import { Cluster } from '../../test/support/cluster.ts';
-import { type Answer, call } from '../http.ts';
+import { call, type HttpResponse } from '../http.ts';
 import { type Source, type Subject, TIMING, type Written } from './subject.ts';
 
 export interface BzzzOptions {
@@ -57,12 +57,12 @@ export class Bzzz implements Subject {
       ...(backend === 'local' ? {} : { ack: 'quorum' }),
     };
     const started = performance.now();
-    const answer = await call(this.#cluster.node(at), 'POST', '/v1/records/put', json);
-    const { address, holders } = dataOf<PutAnswer>(answer);
+    const response = await call(this.#cluster.node(at), 'POST', '/v1/records/put', json);
+    const { address, holders } = dataOf<PutResponse>(response);
     const without = nodes.findIndex(({ peerId }) => !holders.includes(peerId));
     const other = without === -1 ? (at + 1) % nodes.length : without;
     return {
-      ms: answer.at - started,
+      ms: response.at - started,
       name: hasVersions ? address.replace(/\/\*=[^/]*/, '') : address,
       reader: backend === 'local' ? at : other,
       content,
@@ -72,10 +72,10 @@ export class Bzzz implements Subject {
   async read({ reader, name, content }: Written): Promise<number> {
     const path = `/v1/records/get?${new URLSearchParams({ address: name })}`;
     const started = performance.now();
-    const answer = await call(this.#cluster.node(reader), 'GET', path);
-    const { bytes } = dataOf<{ readonly bytes: string }>(answer);
+    const response = await call(this.#cluster.node(reader), 'GET', path);
+    const { bytes } = dataOf<{ readonly bytes: string }>(response);
     if (bytes !== content.toString('hex')) throw new Error(`${name} is not what was written`);
-    return answer.at - started;
+    return response.at - started;
   }
 
   async readFrom(source: Source): Promise<void> {
@@ -98,12 +98,12 @@ export class Bzzz implements Subject {
   }
 }
 
-interface PutAnswer {
+interface PutResponse {
   readonly address: string;
   readonly holders: readonly string[];
 }
 
-function dataOf<T>({ status, body }: Answer): T {
+function dataOf<T>({ status, body }: HttpResponse): T {
   if (status >= 300) throw new Error(`${status}: ${JSON.stringify(body)}`);
   return (body as { readonly response: { readonly data: T } }).response.data;
 }

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '../../src/base/errors.ts';
 import { cpuSeconds } from '../../test/support/idle.ts';
 import { quantiles, report, round } from '../stats.ts';
-import { inTurns } from '../turns.ts';
+import { interleave } from '../turns.ts';
 import type { Source, Subject, Written } from './subject.ts';
 import { bytesBetween } from './traffic.ts';
 
@@ -39,7 +39,7 @@ export class Comparison {
   /**
    * Writes one file per subject and round, rotating through the hosts. Later reads use these files.
    */
-  async write(figure: string, bytes: number): Promise<void> {
+  async write(measurement: string, bytes: number): Promise<void> {
     const write: Work = async (name, turn) => {
       const written = await this.#write(name, turn, bytes);
       this.#files.get(name)?.set(turn, written);
@@ -47,38 +47,40 @@ export class Comparison {
     };
     const names = [...this.#subjects.keys()];
     for (const name of names) this.#files.set(name, new Map());
-    await inTurns(names, WARM_UP, this.#tried(write));
-    await inTurns(
+    await interleave(names, WARM_UP, this.#ignoringFailures(write));
+    await interleave(
       names,
       WARM_UP,
-      this.#tried((name, turn) => this.#read(name, turn)),
+      this.#ignoringFailures((name, turn) => this.#read(name, turn)),
     );
     for (const name of names) this.#files.set(name, new Map());
-    await this.#compare(figure, names, write);
+    await this.#compare(measurement, names, write);
   }
 
   /** Reads each written file once on each subject. */
-  read(figure: string, names: readonly Name[] = [...this.#subjects.keys()]): Promise<void> {
-    return this.#compare(figure, names, (name, turn) => this.#read(name, turn));
+  read(measurement: string, names: readonly Name[] = [...this.#subjects.keys()]): Promise<void> {
+    return this.#compare(measurement, names, (name, turn) => this.#read(name, turn));
   }
 
   /** Like `read`, but with quorum reads: the host first asks a majority for the latest version. */
-  async readOfMajority(figure: string): Promise<void> {
+  async readOfMajority(measurement: string): Promise<void> {
     const names = (['now', 'etcd'] as const).filter((name) => this.#subjects.has(name));
     const lookAt = async (source: Source): Promise<void> => {
       for (const name of names) await this.#subject(name).readFrom(source);
     };
     await lookAt('majority');
-    await this.read(figure, names);
+    await this.read(measurement, names);
     await lookAt('own copy');
   }
 
   /** Measures the cluster-wide traffic and CPU time per file, minus the idle baseline. */
-  async cost(figure: string, bytes: number): Promise<void> {
+  async cost(measurement: string, bytes: number): Promise<void> {
     const names = [...this.#subjects.keys()];
     const sent = new Map(names.map((name): [Name, number[]] => [name, []]));
-    const write = this.#tried(async (name, turn) => (await this.#write(name, turn, bytes)).ms);
-    const spent = await inTurns(names, COUNTS, async (name) => {
+    const write = this.#ignoringFailures(
+      async (name, turn) => (await this.#write(name, turn, bytes)).ms,
+    );
+    const spent = await interleave(names, COUNTS, async (name) => {
       const subject = this.#subject(name);
       const rest = await spentDuring(subject, async () => {});
       const busy = await spentDuring(subject, async () => {
@@ -89,16 +91,20 @@ export class Comparison {
       sent.get(name)?.push(ofOne('sent'));
       return [ofOne('cpuMs')];
     });
-    this.#report(`${figure}-bytes`, 'bytes', sent);
-    this.#report(`${figure}-processor`, 'ms', spent);
+    this.#report(`${measurement}-bytes`, 'bytes', sent);
+    this.#report(`${measurement}-processor`, 'ms', spent);
   }
 
-  async #compare(figure: string, names: readonly Name[], work: Work): Promise<void> {
-    this.#report(figure, 'ms', await inTurns(names, this.#rounds, this.#tried(work)));
+  async #compare(measurement: string, names: readonly Name[], work: Work): Promise<void> {
+    this.#report(
+      measurement,
+      'ms',
+      await interleave(names, this.#rounds, this.#ignoringFailures(work)),
+    );
   }
 
   /** Wraps `work` so that failures are logged and left out of the measurements. */
-  #tried(work: Work) {
+  #ignoringFailures(work: Work) {
     return async (name: Name, turn: number): Promise<readonly number[]> => {
       try {
         return [await work(name, turn)];
@@ -121,11 +127,11 @@ export class Comparison {
   }
 
   /** Prints the quantiles and each subject's ratio to etcd. */
-  #report(figure: string, unit: string, seen: ReadonlyMap<Name, readonly number[]>): void {
-    const found = [...seen].map(([name, figures]) => [name, quantiles(figures)] as const);
+  #report(measurement: string, unit: string, seen: ReadonlyMap<Name, readonly number[]>): void {
+    const found = [...seen].map(([name, measurements]) => [name, quantiles(measurements)] as const);
     const reference = found.find(([name]) => name === 'etcd')?.[1].p50;
     const ratios = found.map(([name, { p50 }]) => [name, round(p50 / (reference ?? Number.NaN))]);
-    report(figure, {
+    report(measurement, {
       hosts: this.#hosts,
       [unit]: Object.fromEntries(found),
       ...(reference === undefined ? {} : { to_etcd: Object.fromEntries(ratios) }),

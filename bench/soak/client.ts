@@ -12,14 +12,14 @@ import { causeOf, type Tally } from './tally.ts';
  * The timeout per host. A shorter one would duplicate requests that a busy host is still
  * processing, and add load.
  */
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 /** A request fails if no host has responded within this time. */
 const DEADLINE_MS = 90_000;
 /** The pause before retrying the same hosts. The timeout then doubles, in case they are busy. */
 const ROUND_PAUSE_MS = 200;
 
 /** Whether an error is transient, so that another host may succeed. */
-const isPassing = (thrown: unknown): boolean =>
+const isTransient = (thrown: unknown): boolean =>
   thrown instanceof BzzzError &&
   ([502, 503, 504].includes(thrown.http) || thrown.details.certain === false);
 
@@ -27,7 +27,7 @@ const isPassing = (thrown: unknown): boolean =>
  * Sends one request with failover and records the outcome.
  * @param hosts the hosts in the order in which to try them.
  */
-export async function askAround(
+export async function sendWithFailover(
   request: Request,
   hosts: readonly TestNode[],
   tally: Tally,
@@ -38,20 +38,20 @@ export async function askAround(
   const tried: string[] = [];
   const fail = (thrown: unknown): void =>
     tally.failed({ at, kind, cause: causeOf(thrown), ms: performance.now() - began, tried });
-  for (let turn = 0, patience = PATIENCE_MS; ; turn++) {
+  for (let turn = 0, hostTimeoutMs = TIMEOUT_MS; ; turn++) {
     const left = DEADLINE_MS - (performance.now() - began);
     if (left <= 0) return fail(`not answered in time, last: ${tried.at(-1)?.split(' ', 2)[1]}`);
     const host = hosts[turn % hosts.length];
     if (host === undefined) throw new Error('no hosts');
     try {
-      await request.ask(host, Math.ceil(Math.min(left, patience)), turn > 0);
+      await request.ask(host, Math.ceil(Math.min(left, hostTimeoutMs)), turn > 0);
       return tally.answered(kind, performance.now() - began, turn > 0);
     } catch (thrown) {
       tried.push(`${host.name}: ${toBzzzError(thrown).code} ${toBzzzError(thrown).message}`);
-      if (!isPassing(thrown)) return fail(thrown);
+      if (!isTransient(thrown)) return fail(thrown);
     }
     if ((turn + 1) % hosts.length !== 0) continue;
-    patience *= 2;
+    hostTimeoutMs *= 2;
     await sleep(ROUND_PAUSE_MS);
   }
 }

@@ -10,14 +10,14 @@ const GAUGES = ['residentMib', 'heapMib', 'buffersMib', 'files', 'diskMib'] as c
 type Gauge = (typeof GAUGES)[number];
 
 /** The samples of one daemon process. A restart begins a new series. */
-interface Life {
+interface ProcessSamples {
   readonly node: string;
   readonly pid: number;
   readonly samples: Readonly<Record<Gauge, Sample[]>>;
   cpuSeconds: number;
 }
 
-export interface LifeReport extends Readonly<Partial<Record<Gauge, Trend>>> {
+export interface ProcessReport extends Readonly<Partial<Record<Gauge, Trend>>> {
   readonly node: string;
   readonly minutes: number;
   readonly cpuSeconds: number;
@@ -27,7 +27,7 @@ const residentMib = (pid: number): number =>
   Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1_024;
 
 export class Gauges {
-  readonly #lives = new Map<number, Life>();
+  readonly #processes = new Map<number, ProcessSamples>();
   readonly #began = performance.now();
 
   /**
@@ -43,7 +43,7 @@ export class Gauges {
       if (!isThere(node)) continue;
       const { pid } = node;
       try {
-        await this.#lookAt(node, heap);
+        await this.#sample(node, heap);
       } catch (thrown) {
         // The process exited or was frozen during sampling.
         if (isThere(node) && node.pid === pid) throw thrown;
@@ -51,17 +51,17 @@ export class Gauges {
     }
   }
 
-  async #lookAt(node: TestNode, heap: boolean): Promise<void> {
+  async #sample(node: TestNode, heap: boolean): Promise<void> {
     const minute = (performance.now() - this.#began) / 60_000;
     const { pid, name } = node;
-    const life = this.#lives.get(pid) ?? newLife(name, pid);
-    this.#lives.set(pid, life);
+    const tracked = this.#processes.get(pid) ?? newProcessSamples(name, pid);
+    this.#processes.set(pid, tracked);
     const add = (gauge: Gauge, value: number): void =>
-      void life.samples[gauge].push({ minute, value });
+      void tracked.samples[gauge].push({ minute, value });
     add('residentMib', residentMib(pid));
     add('files', readdirSync(`/proc/${pid}/fd`).length);
     add('diskMib', diskOf(node));
-    life.cpuSeconds = round(cpuSeconds(pid));
+    tracked.cpuSeconds = round(cpuSeconds(pid));
     if (!heap) return;
     const memory = await memoryOf(node);
     add('heapMib', memory.heap);
@@ -71,15 +71,15 @@ export class Gauges {
   /** Returns each node's latest resident memory in MiB. */
   latest(): readonly string[] {
     const latest = new Map<string, number>();
-    for (const { node, samples } of this.#lives.values()) {
+    for (const { node, samples } of this.#processes.values()) {
       latest.set(node, Math.round(samples.residentMib.at(-1)?.value ?? 0));
     }
     return [...latest].map(([node, mib]) => `${node} ${mib}`);
   }
 
   /** Reports each process with at least two samples, longest-lived first. */
-  report(): readonly LifeReport[] {
-    return [...this.#lives.values()]
+  report(): readonly ProcessReport[] {
+    return [...this.#processes.values()]
       .map(({ node, samples, cpuSeconds }) => {
         const [first, last] = [samples.files[0], samples.files.at(-1)];
         const trends = GAUGES.map((gauge) => [gauge, trendOf(samples[gauge])] as const);
@@ -95,7 +95,7 @@ export class Gauges {
   }
 }
 
-const newLife = (node: string, pid: number): Life => ({
+const newProcessSamples = (node: string, pid: number): ProcessSamples => ({
   node,
   pid,
   cpuSeconds: 0,

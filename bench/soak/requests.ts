@@ -72,13 +72,17 @@ export class Requests {
   #put(): Request {
     const [least, most] = this.#rng.chance(0.02) ? LARGE : SMALL;
     const bytes = hexOf(Math.floor(this.#rng.between(least, most)));
-    const wish = { address: `ucxl://self:soak@lab:run/${this.#serial++}`, bytes, ack: 'quorum' };
+    const requestBody = {
+      address: `ucxl://self:soak@lab:run/${this.#serial++}`,
+      bytes,
+      ack: 'quorum',
+    };
     return {
       kind: 'put',
       ask: async (node, timeoutMs) => {
         const { address } = await node.post<{ address: string }>(
           '/v1/records/put',
-          wish,
+          requestBody,
           timeoutMs,
         );
         const one = { address, hash: sha256(bytes) };
@@ -115,12 +119,12 @@ export class Requests {
 
   #create(): Request {
     const name = `soak-${this.#serial++}`;
-    const wish = { name, suite: 'ed25519', threshold: 2, parties: 3 };
+    const requestBody = { name, suite: 'ed25519', threshold: 2, parties: 3 };
     return {
       kind: 'key create',
       ask: async (node, timeoutMs, isAgain) => {
         try {
-          await node.post('/v1/keys', wish, timeoutMs);
+          await node.post('/v1/keys', requestBody, timeoutMs);
         } catch (thrown) {
           const isMade = isAgain && thrown instanceof BzzzError && thrown.code === 'CONFLICT';
           if (!isMade) throw thrown;

@@ -4,22 +4,22 @@ import { round } from '../stats.ts';
 
 /** The ratio between adjacent bucket bounds, which limits the quantile error to 5 %. */
 const STEP = 1.05;
-const LEAST_MS = 0.1;
-const CLASSES = 320;
+const MIN_MS = 0.1;
+const BUCKETS = 320;
 /** Limits on the distinct causes per kind, and on the failures stored in full. */
-const MOST_CAUSES = 50;
-const MOST_FAILURES = 100;
+const MAX_CAUSES = 50;
+const MAX_FAILURES = 100;
 
 /** A latency histogram with logarithmic buckets. */
 export class Latencies {
-  readonly #counts = new Uint32Array(CLASSES);
+  readonly #counts = new Uint32Array(BUCKETS);
   #n = 0;
   #max = 0;
 
   add(ms: number): void {
-    const at = Math.ceil(Math.log(Math.max(ms, LEAST_MS) / LEAST_MS) / Math.log(STEP));
-    const place = Math.min(CLASSES - 1, at);
-    this.#counts[place] = (this.#counts[place] ?? 0) + 1;
+    const at = Math.ceil(Math.log(Math.max(ms, MIN_MS) / MIN_MS) / Math.log(STEP));
+    const bucket = Math.min(BUCKETS - 1, at);
+    this.#counts[bucket] = (this.#counts[bucket] ?? 0) + 1;
     this.#n++;
     this.#max = Math.max(this.#max, ms);
   }
@@ -30,9 +30,9 @@ export class Latencies {
    */
   quantile(q: number): number {
     let left = Math.max(1, Math.ceil(q * this.#n));
-    for (const [place, count] of this.#counts.entries()) {
+    for (const [bucket, count] of this.#counts.entries()) {
       left -= count;
-      if (left <= 0) return Math.min(this.#max, LEAST_MS * STEP ** place);
+      if (left <= 0) return Math.min(this.#max, MIN_MS * STEP ** bucket);
     }
     return Number.NaN;
   }
@@ -107,10 +107,10 @@ export class Tally {
   failed(failure: Failure): void {
     const counts = this.#of(failure.kind);
     counts.asked++;
-    const isRoom = counts.causes.has(failure.cause) || counts.causes.size < MOST_CAUSES;
+    const isRoom = counts.causes.has(failure.cause) || counts.causes.size < MAX_CAUSES;
     const cause = isRoom ? failure.cause : 'others';
     counts.causes.set(cause, (counts.causes.get(cause) ?? 0) + 1);
-    if (this.failures.length < MOST_FAILURES) this.failures.push(failure);
+    if (this.failures.length < MAX_FAILURES) this.failures.push(failure);
   }
 
   get asked(): number {

@@ -33,7 +33,7 @@ export function soakText(report: Document): string {
     `${report.answered} of ${report.asked} answered in ${report.minutes} minutes: `,
     `${(100 * report.ratio).toFixed(3)} %; seed ${report.seed}, machine overloaded ${report.overloaded ?? '?'} %\n`,
     `${Object.entries(troubles)
-      .map(([trouble, count]) => `${trouble} ${count}`)
+      .map(([disruption, count]) => `${disruption} ${count}`)
       .join(', ')}\n\n`,
     table(
       ['KIND', 'ASKED', 'ANSWERED', 'ELSEWHERE', 'FAILED', 'P50 MS', 'P95', 'P99', 'MAX'],

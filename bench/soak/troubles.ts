@@ -9,17 +9,17 @@ import { type TestNode, until } from '../../test/support/cluster.ts';
 import { leaderOf } from '../../test/support/election.ts';
 import { isConnected } from '../../test/support/load/killer.ts';
 
-const TROUBLES = ['restart', 'kill', 'freeze', 'leader'] as const;
-type Trouble = (typeof TROUBLES)[number];
+const DISRUPTIONS = ['restart', 'kill', 'freeze', 'leader'] as const;
+type Disruption = (typeof DISRUPTIONS)[number];
 
-const WEIGHTS: readonly (readonly [Trouble, number])[] = [
+const WEIGHTS: readonly (readonly [Disruption, number])[] = [
   ['restart', 3],
   ['kill', 3],
   ['freeze', 2],
   ['leader', 2],
 ];
 
-export interface TroublesOptions {
+export interface ChaosOptions {
   readonly nodes: readonly TestNode[];
   /** The daemon that is never disrupted, so that its memory can be tracked over the entire run. */
   readonly spared: TestNode;
@@ -35,18 +35,18 @@ const AWAY_MS = 4_000;
 const LONGEST_MS = 30_000;
 const BACK_MS = 120_000;
 
-export class Troubles {
-  readonly counts: Record<Trouble, number> = { restart: 0, kill: 0, freeze: 0, leader: 0 };
+export class Chaos {
+  readonly counts: Record<Disruption, number> = { restart: 0, kill: 0, freeze: 0, leader: 0 };
   /** Reports of daemons that did not come back and leaders that did not hand over. */
   readonly complaints: string[] = [];
-  readonly #options: TroublesOptions;
+  readonly #options: ChaosOptions;
   readonly #held = new Set<TestNode>();
   readonly #over = new AbortController();
-  readonly #hands: readonly Promise<void>[];
+  readonly #loops: readonly Promise<void>[];
 
-  constructor(options: TroublesOptions) {
+  constructor(options: ChaosOptions) {
     this.#options = options;
-    this.#hands = Array.from({ length: options.atOnce }, () => this.#work());
+    this.#loops = Array.from({ length: options.atOnce }, () => this.#work());
   }
 
   isHeld(node: TestNode): boolean {
@@ -56,7 +56,7 @@ export class Troubles {
   /** Resolves when every daemon is back or has timed out. */
   async stop(): Promise<void> {
     this.#over.abort();
-    await Promise.all(this.#hands);
+    await Promise.all(this.#loops);
   }
 
   async #work(): Promise<void> {
@@ -64,27 +64,27 @@ export class Troubles {
     for (;;) {
       await this.#pause(rng.exponential(everyMs));
       if (this.#over.signal.aborted) return;
-      const trouble = pickWeighted(rng, WEIGHTS);
-      this.counts[trouble]++;
+      const disruption = pickWeighted(rng, WEIGHTS);
+      this.counts[disruption]++;
       try {
-        if (trouble === 'leader') await this.#changeLeader();
-        else await this.#harm(trouble);
+        if (disruption === 'leader') await this.#changeLeader();
+        else await this.#disrupt(disruption);
       } catch (thrown) {
         const why =
           thrown instanceof Error && thrown.cause !== undefined ? `: ${thrown.cause}` : '';
-        this.complaints.push(`${trouble}: ${toBzzzError(thrown).message}${why}`);
+        this.complaints.push(`${disruption}: ${toBzzzError(thrown).message}${why}`);
       }
     }
   }
 
-  async #harm(trouble: Exclude<Trouble, 'leader'>): Promise<void> {
+  async #disrupt(disruption: Exclude<Disruption, 'leader'>): Promise<void> {
     const { nodes, spared, rng, log } = this.#options;
     const victim = rng.pick(nodes.filter((node) => node !== spared && !this.#held.has(node)));
     const awayMs = Math.min(LONGEST_MS, rng.exponential(AWAY_MS));
-    log(`${trouble} ${victim.name} for ${(awayMs / 1_000).toFixed(1)} s`);
+    log(`${disruption} ${victim.name} for ${(awayMs / 1_000).toFixed(1)} s`);
     this.#held.add(victim);
-    const isFrozen = trouble === 'freeze';
-    await victim.kill(isFrozen ? 'SIGSTOP' : trouble === 'kill' ? 'SIGKILL' : 'SIGTERM');
+    const isFrozen = disruption === 'freeze';
+    await victim.kill(isFrozen ? 'SIGSTOP' : disruption === 'kill' ? 'SIGKILL' : 'SIGTERM');
     await this.#pause(awayMs);
     if (isFrozen) await victim.kill('SIGCONT');
     else victim.spawn();

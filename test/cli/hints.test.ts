@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ERRORS } from '../../src/base/errors.ts';
 import { shellQuote } from '../../src/base/shell-quote.ts';
-import { complaint, isBare, NEEDS_MORE } from '../support/complaint.ts';
+import { isBare, MISSING_ARGUMENT, usageError } from '../support/complaint.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 
@@ -51,8 +51,8 @@ describe('hints', () => {
     expect(commands.length).toBeGreaterThan(60);
     const wrong: string[] = [];
     for (const { file, command } of commands) {
-      const reason = await complaint(command.split(' ').slice(1));
-      if (isBare(command) && NEEDS_MORE.test(reason ?? '')) continue;
+      const reason = await usageError(command.split(' ').slice(1));
+      if (isBare(command) && MISSING_ARGUMENT.test(reason ?? '')) continue;
       if (reason !== undefined) wrong.push(`${file}: ${command}: ${reason}`);
     }
     expect(wrong).toEqual([]);

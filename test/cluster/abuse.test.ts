@@ -24,9 +24,9 @@ import { jobRpc } from '../../src/election/jobs/wire.ts';
 import { ELECTION_TOPIC, encodeMessage } from '../../src/election/wire.ts';
 import { decodeGenesis } from '../../src/roster/genesis.ts';
 import { BAD_STREAMS } from '../support/bad-streams.ts';
-import { addChanged, changedPlace, takeOff } from '../support/changed.ts';
+import { addPatchedDaemon, patchedLaunchOptions, removeMember } from '../support/changed.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
-import type { Said } from '../support/faulty/puppet.ts';
+import type { ScriptedMessage } from '../support/faulty/puppet.ts';
 import { GAUGED, memoryOf } from '../support/load/gauge.ts';
 
 let cluster: Cluster;
@@ -36,7 +36,7 @@ const target = (): TestNode => cluster.node(0);
 const spared = (): TestNode => cluster.node(2);
 
 beforeAll(async () => {
-  const place = await changedPlace();
+  const place = await patchedLaunchOptions();
   cluster = await Cluster.start(4, GAUGED, (i) => (i === 4 ? place : undefined));
   const genesis = decodeGenesis(readFileSync(join(target().dataDir, 'genesis.cbor')));
   prefix = `bzzz/${genesis.tag}`;
@@ -184,11 +184,16 @@ describe('a hostile peer', () => {
 describe('an observer that has gone wrong', () => {
   let observer: TestNode;
   beforeAll(async () => {
-    observer = await addChanged(cluster, 'faulty/puppet.ts', ['--role', 'observer']);
+    observer = await addPatchedDaemon(cluster, 'faulty/puppet.ts', ['--role', 'observer']);
   });
 
-  function begin(way: Said['way'], topic: string, bytes: Uint8Array, times: number): void {
-    const said: Said = { way, topic, body: Buffer.from(bytes).toString('hex'), times };
+  function begin(
+    way: ScriptedMessage['way'],
+    topic: string,
+    bytes: Uint8Array,
+    times: number,
+  ): void {
+    const said: ScriptedMessage = { way, topic, body: Buffer.from(bytes).toString('hex'), times };
     const file = join(observer.home, 'say');
     writeFileSync(`${file}.new`, JSON.stringify(said));
     renameSync(`${file}.new`, file);
@@ -238,7 +243,7 @@ describe('an observer that has gone wrong', () => {
       },
       60_000,
     );
-    await takeOff(target(), observer, 120_000);
+    await removeMember(target(), observer, 120_000);
     expect((await status()).term).toBeLessThan(term + 100);
   });
 });

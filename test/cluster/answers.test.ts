@@ -1,7 +1,7 @@
 /** What a client has in its hands is there for everybody. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.ts';
-import { each } from '../support/records.ts';
+import { mapConcurrently } from '../support/records.ts';
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -12,7 +12,7 @@ afterAll(() => cluster?.stop());
 
 /** Results come to their places behind the answers, few at a time while a node signs. */
 it('an answer resolves on every host from the moment it is given', async () => {
-  await each(Array.from({ length: 40 }), 4, async (_none, i) => {
+  await mapConcurrently(Array.from({ length: 40 }), 4, async (_none, i) => {
     const message = Buffer.from(`at once ${i}`).toString('hex');
     const asked = cluster.node(i % 3);
     const { address } = await asked.post<{ address: string }>('/v1/sign', { key: 'all', message });

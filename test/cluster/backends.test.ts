@@ -5,14 +5,21 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { BackendMetrics } from '../../src/base/backend-meter.ts';
 import type { BackendDocument } from '../../src/node/schemas/schemas.ts';
-import { backendOf, healthOf, metricsOf, put, QUICK, resolves } from '../support/backends.ts';
+import {
+  backendOf,
+  FAST_FALLBACK,
+  healthOf,
+  metricsOf,
+  put,
+  resolves,
+} from '../support/backends.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 
 let cluster: Cluster;
 let node: TestNode;
 let file: string;
 beforeAll(async () => {
-  cluster = await Cluster.start(1, QUICK);
+  cluster = await Cluster.start(1, FAST_FALLBACK);
   node = cluster.founder;
   file = join(node.dataDir, 'config.yaml');
 });

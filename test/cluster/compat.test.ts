@@ -5,18 +5,18 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { SessionResponse as Session } from '../../src/mpc/api/responses.ts';
 import { until } from '../support/cluster.ts';
-import { Kept } from '../support/kept.ts';
+import { ArchivedCluster } from '../support/kept.ts';
 
 interface Signed {
   readonly signature: string;
   readonly cached: boolean;
 }
 
-const verify = (kept: Kept, name: string, message: string, signature: string) =>
+const verify = (kept: ArchivedCluster, name: string, message: string, signature: string) =>
   kept.node(2).cli(['verify', name, '--message', message, '--signature', signature]);
 
 /** Roster, keys and signatures are what the archive says, on every host. */
-function holds(what: () => Kept): void {
+function holds(what: () => ArchivedCluster): void {
   it('the roster and every key, on each host', async () => {
     const { nodes, expected } = what();
     for (const [i, node] of nodes.entries()) {
@@ -55,7 +55,7 @@ function holds(what: () => Kept): void {
 }
 
 /** Leaves the first host stopped, so it must come last. */
-function restores(what: () => Kept): void {
+function restores(what: () => ArchivedCluster): void {
   it('a backup of that release restores its host', async () => {
     const kept = what();
     const lost = kept.node(1);
@@ -78,9 +78,9 @@ function restores(what: () => Kept): void {
 }
 
 describe('data of release d395cbd (format 1)', () => {
-  let kept: Kept;
+  let kept: ArchivedCluster;
   beforeAll(async () => {
-    kept = await Kept.unpack('kept');
+    kept = await ArchivedCluster.unpack('kept');
     await kept.start();
   });
   afterAll(() => kept?.stop());
@@ -113,9 +113,9 @@ describe('data of release d395cbd (format 1)', () => {
 });
 
 describe('keys that changed, under a passphrase file with a byte order mark', () => {
-  let kept: Kept;
+  let kept: ArchivedCluster;
   beforeAll(async () => {
-    kept = await Kept.unpack('kept2');
+    kept = await ArchivedCluster.unpack('kept2');
     await kept.start();
   });
   afterAll(() => kept?.stop());
@@ -145,9 +145,9 @@ describe('keys that changed, under a passphrase file with a byte order mark', ()
 });
 
 describe('data of release 7c34aee0 (format 2)', () => {
-  let kept: Kept;
+  let kept: ArchivedCluster;
   beforeAll(async () => {
-    kept = await Kept.unpack('kept3');
+    kept = await ArchivedCluster.unpack('kept3');
     await kept.start();
   });
   afterAll(() => kept?.stop());

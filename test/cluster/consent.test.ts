@@ -1,7 +1,7 @@
 /** Whose key it is, over real daemons: everything here is typed on the command line. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
-import { asked, changesOf } from '../support/consents.ts';
+import { awaitPendingChange, changesOf } from '../support/consents.ts';
 
 interface Key {
   readonly keyId: string;
@@ -37,7 +37,7 @@ const shows = (who: readonly TestNode[], name: string, is: (key: Key) => boolean
     ),
   );
 const approve = async (node: TestNode, key: string): Promise<void> => {
-  const { sessionId } = await asked(node, key);
+  const { sessionId } = await awaitPendingChange(node, key);
   const ran = await node.cli(['session', 'approve', sessionId.slice(0, 16)]);
   expect(ran.code, ran.stderr).toBe(0);
 };
@@ -61,7 +61,7 @@ describe('a takeover on the command line', () => {
     expect((await sign(b, 'release', 'ours')).code).toBe(0);
     // The three others say no: it is over for good.
     for (const node of nodes.slice(0, 3)) {
-      const { sessionId } = await asked(node, 'release');
+      const { sessionId } = await awaitPendingChange(node, 'release');
       const no = await node.cli(['session', 'deny', sessionId, '--reason', 'never']);
       expect(no.code, no.stderr).toBe(0);
     }
@@ -93,7 +93,7 @@ describe('what the holders want', () => {
     const wish = ['--threshold', '2', '--participants', peers([b, c, e])];
     const asking = a.cli(['key', 'reshare', 'moving', ...wish]);
     await approve(b, 'moving');
-    const { sessionId } = await asked(c, 'moving');
+    const { sessionId } = await awaitPendingChange(c, 'moving');
     const list = await c.cli(['session', 'ls']);
     expect(list.stdout).toContain(`waits for you: bzzz session approve ${sessionId.slice(0, 16)}`);
     expect(list.stdout).toMatch(/holders +2 of n2, n3, n5; was 3 of n1, n2, n3, n4/);
@@ -120,7 +120,7 @@ describe('what the holders want', () => {
       '--policy',
       'auto',
     ]);
-    await asked(d, 'ruled');
+    await awaitPendingChange(d, 'ruled');
     await d.kill();
     await approve(b, 'ruled');
     await approve(c, 'ruled');

@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { addChanged, changedPlace } from '../support/changed.ts';
+import { addPatchedDaemon, patchedLaunchOptions } from '../support/changed.ts';
 import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
 
 interface Put {
@@ -101,10 +101,10 @@ it('rm gives it up on all hosts once every host that stored it has', async () =>
 });
 
 it('a host that others have no more room for is told so, and makes room', async () => {
-  const place = await changedPlace();
+  const place = await patchedLaunchOptions();
   const two = await Cluster.start(1, {}, (i) => (i === 1 ? place : undefined));
   try {
-    await addChanged(two, 'small-share.ts');
+    await addPatchedDaemon(two, 'small-share.ts');
     const put = async (name: string) => {
       const part = join(folder, name);
       await writeFile(part, Buffer.alloc(60_000, name));

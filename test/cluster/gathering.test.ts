@@ -5,14 +5,14 @@ import type {
   JoinEnrollmentResponse,
   KeyView,
 } from '../../src/mpc/api/responses.ts';
-import { healthOf, QUICK } from '../support/backends.ts';
+import { FAST_FALLBACK, healthOf } from '../support/backends.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 import { steps } from '../support/pages.ts';
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await Cluster.start(3, QUICK);
+  cluster = await Cluster.start(3, FAST_FALLBACK);
   for (const node of cluster.nodes) await node.kill('SIGTERM');
   for (const node of cluster.nodes) {
     node.setEnv({ BZZZ_LISTEN: `/ip4/127.0.0.1/tcp/${await freePort()}` });

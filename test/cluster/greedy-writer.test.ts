@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { PutDocument, ResolveDocument } from '../../src/node/schemas/schemas.ts';
-import { addChanged, changedPlace } from '../support/changed.ts';
+import { addPatchedDaemon, patchedLaunchOptions } from '../support/changed.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 
 const at = (name: string | number): string => `ucxl://shared:notes@lab:many/${name}`;
@@ -16,10 +16,10 @@ const addressesOn = async (node: TestNode): Promise<string> => {
 };
 
 it('is told to wait, and the others are served as before', async () => {
-  const place = await changedPlace();
+  const place = await patchedLaunchOptions();
   const cluster = await Cluster.start(2, {}, (i) => (i === 2 ? place : undefined));
   try {
-    const greedy = await addChanged(cluster, 'small-burst.ts');
+    const greedy = await addPatchedDaemon(cluster, 'small-burst.ts');
     const [a, b] = [cluster.node(0), cluster.node(1)];
     /** The middle of the times that a write on one host and a read on the other take, in ms. */
     const usual = async (round: string): Promise<number> => {

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
-import { consented } from '../support/consents.ts';
+import { withApprovals } from '../support/consents.ts';
 import { steps } from '../support/pages.ts';
 
 let cluster: Cluster;
@@ -31,7 +31,7 @@ async function changeAlone(up: readonly TestNode[], down: readonly TestNode[], r
       return peers.some(({ connected }) => connected);
     });
   }
-  await consented(up, 'release', up[0]!.json(['key', 'rules', 'release', '--max-rate', rate]));
+  await withApprovals(up, 'release', up[0]!.json(['key', 'rules', 'release', '--max-rate', rate]));
   for (const node of up) {
     await until(
       `${node.name} has the limit`,

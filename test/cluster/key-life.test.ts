@@ -1,7 +1,7 @@
 /** The life of keys on real daemons: refresh, reshare, repair of a lost share, retirement. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
-import { asked, consented } from '../support/consents.ts';
+import { awaitPendingChange, withApprovals } from '../support/consents.ts';
 import { loseShare } from '../support/lost-share.ts';
 
 interface Key {
@@ -91,7 +91,7 @@ describe('five daemons', () => {
     await shows(old, 'moving', 'active', 0);
     const wish = ['--threshold', '3', '--participants', peers(next)];
     const asking = a.json<Key>(['key', 'reshare', 'moving', ...wish]);
-    const moved = await consented(old, 'moving', asking);
+    const moved = await withApprovals(old, 'moving', asking);
     expect(moved).toMatchObject({ publicKey: key.publicKey, threshold: 3, epoch: 1 });
     await shows(next, 'moving', 'active', 1);
     await shows(old.slice(1), 'moving', 'public', 1);
@@ -132,7 +132,7 @@ describe('five daemons', () => {
     await shows(holders, 'over', 'active', 0);
     await c.kill();
     expect(await a.json<Key>(['key', 'retire', 'over'])).toMatchObject({ status: 'retired' });
-    const { sessionId } = await asked(b, 'over');
+    const { sessionId } = await awaitPendingChange(b, 'over');
     expect((await b.cli(['session', 'approve', sessionId.slice(0, 16)])).code).toBe(0);
     await c.start();
     await shows(holders, 'over', 'retired', 0);

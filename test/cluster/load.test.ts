@@ -8,7 +8,7 @@ import { quantiles, round } from '../../bench/stats.ts';
 import { createRng } from '../sim/random.ts';
 import { Cluster, type TestNode } from '../support/cluster.ts';
 import { aftermathOf, changedOf } from '../support/load/aftermath.ts';
-import { askAll } from '../support/load/clients.ts';
+import { signAll } from '../support/load/clients.ts';
 import { diskOf, GAUGED, type Memory, memoryOf, rowsOf } from '../support/load/gauge.ts';
 import { Killer } from '../support/load/killer.ts';
 
@@ -31,7 +31,7 @@ interface Key {
 }
 
 const askFrom = (nodes: readonly TestNode[], publicKey: string, signatures: number, seed: number) =>
-  askAll({
+  signAll({
     nodes,
     publicKey,
     signatures,

@@ -13,7 +13,7 @@ import type {
 } from '../../src/node/schemas/schemas.ts';
 import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
-import { UNHURRIED } from '../support/records.ts';
+import { LONG_TIMEOUTS } from '../support/records.ts';
 
 const missing = oldReleaseMissing();
 if (missing !== undefined) console.warn(`skipped: files beside old hosts: ${missing}`);
@@ -43,7 +43,7 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
 
   beforeAll(async () => {
     old = openOldRelease();
-    cluster = await Cluster.start(3, UNHURRIED, undefined, old.program);
+    cluster = await Cluster.start(3, LONG_TIMEOUTS, undefined, old.program);
     for (const node of cluster.nodes) await putBoth(node);
     await addNew();
     await addNew();

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, type TestNode } from '../support/cluster.ts';
-import { breakable, FaultRig } from '../support/faults/rig.ts';
+import { FaultRig, faultEnv } from '../support/faults/rig.ts';
 import { steps } from '../support/pages.ts';
 import { isMissing } from '../support/signing-tools.ts';
 import { lacksSsh, Sshd } from '../support/sshd.ts';
@@ -25,7 +25,7 @@ let rig: FaultRig;
 let n1: TestNode;
 let n2: TestNode;
 beforeAll(async () => {
-  cluster = await Cluster.start(3, breakable(faults));
+  cluster = await Cluster.start(3, faultEnv(faults));
   rig = new FaultRig(cluster, 3, faults);
   n1 = cluster.node(0);
   n2 = cluster.node(1);
@@ -39,7 +39,7 @@ afterAll(async () => {
 /** Does something that needs a signature in each of the three situations. */
 async function inAllWeathers(sign: (weather: string) => Promise<unknown>): Promise<void> {
   await sign('all');
-  rig.lay('sign', MIDST, 'kill', [1, 2]);
+  rig.arm('sign', MIDST, 'kill', [1, 2]);
   try {
     await sign('dying');
     expect(rig.fired()?.name, 'one died while it was asked').toMatch(/^n[23]$/);

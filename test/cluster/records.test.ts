@@ -5,7 +5,7 @@
 import { afterEach, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.ts';
 import { haveVoters } from '../support/election.ts';
-import { addObservers, loseFour, p95, UNHURRIED } from '../support/records.ts';
+import { addObservers, LONG_TIMEOUTS, loseFour, p95 } from '../support/records.ts';
 
 const RECORDS = Number(process.env.TEST_RECORDS ?? 50);
 
@@ -13,7 +13,7 @@ let cluster: Cluster;
 afterEach(() => cluster?.stop());
 
 it('R: four of nine are killed at once: every record reads, and five copies of each come back', async () => {
-  cluster = await Cluster.start(5, UNHURRIED);
+  cluster = await Cluster.start(5, LONG_TIMEOUTS);
   await haveVoters(cluster.nodes, 5);
   await addObservers(cluster, 4);
   const { after, copies } = await loseFour(cluster, {

@@ -5,18 +5,18 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PutDocument } from '../../src/node/schemas/schemas.ts';
 import {
+  type BackendName,
   backendOf,
   COMPONENTS,
   type Component,
+  FAST_FALLBACK,
   healthOf,
   metricsOf,
   put,
-  QUICK,
   reads,
   resolve,
   resolves,
   setBackend,
-  type Word,
 } from '../support/backends.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { steadyClock } from '../support/steady-clock.ts';
@@ -26,7 +26,7 @@ let one: TestNode;
 let others: readonly TestNode[];
 let self: string;
 beforeAll(async () => {
-  cluster = await Cluster.start(3, QUICK);
+  cluster = await Cluster.start(3, FAST_FALLBACK);
   one = cluster.node(0);
   others = [cluster.node(1), cluster.node(2)];
   self = one.peerId;
@@ -34,7 +34,7 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 const both = ['dht', 'discovery'] as const satisfies Component[];
-const setBoth = (word: Word) => Promise.all(both.map((name) => setBackend(one, name, word)));
+const setBoth = (word: BackendName) => Promise.all(both.map((name) => setBackend(one, name, word)));
 /** The figures once what began before the switch has ended, where it began. */
 const settled = () =>
   until(
@@ -61,7 +61,7 @@ const backInMesh = async (): Promise<void> => {
 };
 
 /** Forgets every connection of `one`, and begins on `word`. */
-async function restartOn(word: Word): Promise<void> {
+async function restartOn(word: BackendName): Promise<void> {
   await one.kill('SIGKILL');
   await one.start({ BZZZ_DISCOVERY_BACKEND: word });
   await cluster.meshed();

@@ -8,9 +8,9 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { AuditPage } from '../../src/audit/schemas.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { bzzzPath, Cluster, type TestNode } from '../support/cluster.ts';
-import { consented } from '../support/consents.ts';
+import { withApprovals } from '../support/consents.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
-import { UNHURRIED } from '../support/records.ts';
+import { LONG_TIMEOUTS } from '../support/records.ts';
 
 const RELEASE = '7c34aee0';
 const missing = oldReleaseMissing(RELEASE);
@@ -87,7 +87,7 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
     body: object,
     result: Partial<KeyState>,
   ): Promise<void> {
-    await consented(running(), name, post(node, `/v1/keys/${name}/${action}`, body));
+    await withApprovals(running(), name, post(node, `/v1/keys/${name}/${action}`, body));
     keys.set(name, { ...stateOf(name), ...result });
     await converged();
   }
@@ -147,7 +147,7 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
 
   beforeAll(async () => {
     old = openOldRelease(RELEASE);
-    cluster = await Cluster.start(3, UNHURRIED, undefined, old.program);
+    cluster = await Cluster.start(3, LONG_TIMEOUTS, undefined, old.program);
     [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
 
     // 2-of-3, with a history that ends in a rule change. It signs while any host is down.

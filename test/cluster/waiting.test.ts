@@ -10,7 +10,7 @@ import { loadGenesis } from '../../src/storage/cluster.ts';
 import { dataDirPaths } from '../../src/storage/datadir.ts';
 import { loadIdentity, peerIdOf } from '../../src/storage/identity.ts';
 import { initNode } from '../../src/storage/setup.ts';
-import { bzzzPath, type Ran, TestNode, until } from '../support/cluster.ts';
+import { bzzzPath, type RunResult, TestNode, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 
 let home: string;
@@ -58,7 +58,7 @@ async function startFounder(): Promise<TestNode> {
 }
 
 /** Runs a command as another user, who has no node. */
-function asUser(uid: number, gid: number, args: readonly string[]): Promise<Ran> {
+function asUser(uid: number, gid: number, args: readonly string[]): Promise<RunResult> {
   const env = { PATH: process.env.PATH, HOME: '/nowhere', BZZZ_GROUP_SOCKET: groupSocket };
   return new Promise((done) => {
     const options = { uid, gid, env, cwd: '/', encoding: 'utf8' } as const;

@@ -11,7 +11,7 @@ import {
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
-import { bzzzPath, type Cluster, type Ran, run, until } from '../support/cluster.ts';
+import { bzzzPath, type Cluster, type RunResult, run, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 import { lacksParamiko, lacksSsh, Sshd } from '../support/sshd.ts';
@@ -30,7 +30,7 @@ describe.skipIf(lacksSsh())('the agent, with the programs that people have', () 
   let sshd: Sshd;
 
   const file = (name: string): string => join(home, name);
-  const tried = (program: string, ...args: readonly string[]): Promise<Ran> =>
+  const tried = (program: string, ...args: readonly string[]): Promise<RunResult> =>
     run(program, args, { cwd: home, env });
   /** @returns what the program printed, if it succeeded. */
   const done = async (program: string, ...args: readonly string[]): Promise<string> => {

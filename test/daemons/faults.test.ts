@@ -1,7 +1,7 @@
 /** In each protocol one daemon dies; `test/cluster/faults-*.test.ts` try the other steps. */
 import { beforeAll, expect, it } from 'vitest';
 import { injectNear, limitOf } from '../support/faults/loop.ts';
-import { CALM_TTL_MS, newKey, PROTOCOLS, thresholdOf } from '../support/faults/protocols.ts';
+import { NO_FAULT_TTL_MS, newKey, PROTOCOLS, thresholdOf } from '../support/faults/protocols.ts';
 import type { FaultRig } from '../support/faults/rig.ts';
 import { sharedRig } from '../support/shared-cluster.ts';
 
@@ -9,8 +9,8 @@ let rig: FaultRig;
 beforeAll(async () => {
   rig = await sharedRig();
   const peers = rig.nodes.map(({ peerId }) => peerId);
-  await rig.node(0).post('/v1/keys', newKey('main', peers, thresholdOf(5), CALM_TTL_MS));
-  await rig.freshMoving();
+  await rig.node(0).post('/v1/keys', newKey('main', peers, thresholdOf(5), NO_FAULT_TTL_MS));
+  await rig.renewReshareKey();
 });
 
 /** Who dies, and at which of its steps. */

@@ -3,7 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { contentPin } from '../../src/base/codec.ts';
-import { type Cluster, type Ran, type TestNode, until } from '../support/cluster.ts';
+import { type Cluster, type RunResult, type TestNode, until } from '../support/cluster.ts';
 import { steps } from '../support/pages.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 import { type } from '../support/typed.ts';
@@ -29,7 +29,7 @@ const on = (node: TestNode | undefined): TestNode => {
 const put = (path: string, content: string | Uint8Array, ...args: string[]): Promise<Put> =>
   on(writer).json<Put>(['put', at(path), '-', ...args], content);
 /** Other hosts get a version a moment after the majority. */
-const get = async (node: TestNode | undefined, ...args: string[]): Promise<Ran> =>
+const get = async (node: TestNode | undefined, ...args: string[]): Promise<RunResult> =>
   until('the version is there', async () => {
     const ran = await on(node).cli(['get', ...args]);
     return ran.code === 4 ? undefined : ran;

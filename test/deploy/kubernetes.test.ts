@@ -68,7 +68,7 @@ function watched<T>(value: T, path: string, unread: Set<string>): T {
 }
 
 /** Returns a manifest's validation errors. */
-async function faults(manifest: Manifest): Promise<readonly string[]> {
+async function validationErrors(manifest: Manifest): Promise<readonly string[]> {
   const { apiVersion, kind } = manifest;
   // Use Node's resolver, because vitest cannot resolve a computed path in a package's exports.
   const { [kind]: Model } = load(`kubernetes-models/${apiVersion}/${kind}`);
@@ -101,16 +101,16 @@ describe('the Kubernetes manifests', () => {
   it.each(all.map((manifest) => [manifest.kind, manifest] as const))(
     '%s is valid against its schema',
     async (_, manifest) => {
-      expect(await faults(manifest)).toEqual([]);
+      expect(await validationErrors(manifest)).toEqual([]);
     },
   );
 
   it('fail validation with a wrong value or a mistyped field', async () => {
     const party = named('StatefulSet', 'party');
     const wrong = { ...party, spec: { ...party.spec, replicas: 'three' } };
-    expect((await faults(wrong)).join()).toContain('spec/replicas');
+    expect((await validationErrors(wrong)).join()).toContain('spec/replicas');
     const mistyped = { ...party, spec: { ...party.spec, replica: 3 } };
-    expect(await faults(mistyped)).toEqual(['unknown field /spec/replica']);
+    expect(await validationErrors(mistyped)).toEqual(['unknown field /spec/replica']);
   });
 
   it('start from a local image, although the tag latest means a pull by default', () => {

@@ -7,7 +7,7 @@ import { LocalRecords } from '../../src/dht/backends/local-records.ts';
 import { Counters } from '../../src/dht/counters.ts';
 import { Journal } from '../../src/dht/storage/journal.ts';
 import {
-  allOfToday,
+  allTagsSupported,
   memoryKeyValue,
   quietLogger,
   type TestClock,
@@ -63,7 +63,7 @@ export async function hybridFixture(
   const journal = new Journal({ ...shared, disk: wrap(memoryKeyValue(map)).sub('journal') });
   const dht = new DhtStore(
     { repairAfterMs: 1e9 },
-    { ...shared, journal, kad: network.kad, supports: allOfToday.supports },
+    { ...shared, journal, kad: network.kad, supports: allTagsSupported.supports },
   );
   const local = new LocalRecords({ ...shared, journal });
   const store = new HybridStore(options, { dht, local, clock, log: quietLogger });

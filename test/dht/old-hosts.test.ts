@@ -2,7 +2,7 @@
 import { afterAll, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
-import { allOfToday } from '../support/world.ts';
+import { allTagsSupported } from '../support/world.ts';
 import { mesh, type Node, onDisk, RULES, stopAll, storeNode, until } from './support.ts';
 
 afterAll(stopAll);
@@ -10,7 +10,7 @@ afterAll(stopAll);
 it('sends no replica to a host without the tag until that host is upgraded', async () => {
   const nodes: Node[] = [];
   const old = new Set<PeerId>();
-  const tags = { ...allOfToday, supports: (peer: PeerId) => !old.has(peer) };
+  const tags = { ...allTagsSupported, supports: (peer: PeerId) => !old.has(peer) };
   const members = () => nodes.map(({ id }) => id);
   for (let i = 0; i < 3; i++) nodes.push(await storeNode(members, { tags }));
   await mesh(nodes);
@@ -31,7 +31,7 @@ it('sends no replica to a host without the tag until that host is upgraded', asy
 
 it('the only upgraded host keeps such a record and reports no network failure', async () => {
   const nodes: Node[] = [];
-  const tags = { ...allOfToday, supports: (peer: PeerId) => peer === nodes[0]?.id };
+  const tags = { ...allTagsSupported, supports: (peer: PeerId) => peer === nodes[0]?.id };
   const members = () => nodes.map(({ id }) => id);
   for (let i = 0; i < 2; i++) nodes.push(await storeNode(members, { tags }));
   await mesh(nodes);

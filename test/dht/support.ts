@@ -36,7 +36,7 @@ import type { Namespace } from '../../src/dht/store.ts';
 import { openStore, type Store } from '../../src/storage/store.ts';
 import { systemRandom } from '../../src/system/system.ts';
 import { steadyClock } from '../support/steady-clock.ts';
-import { allOfToday, quietLogger, testKey } from '../support/world.ts';
+import { allTagsSupported, quietLogger, testKey } from '../support/world.ts';
 
 /** Content-addressed values: the key is the hash of the value. */
 export const CONTENT: Namespace = {
@@ -287,7 +287,7 @@ export async function storeNode(
       ...deps,
       self: bare.id,
       members,
-      supports: (options.tags ?? allOfToday).supports,
+      supports: (options.tags ?? allTagsSupported).supports,
       ...(options.refused === undefined ? {} : { refused: options.refused }),
       datastore,
       journal,

@@ -6,7 +6,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ROUTES } from '../../src/api/routes.ts';
-import { complaint, isBare, NEEDS_MORE } from '../support/complaint.ts';
+import { isBare, MISSING_ARGUMENT, usageError } from '../support/complaint.ts';
 import { blocksOf, pages, readPage, steps, typedOf } from '../support/pages.ts';
 import { commandsIn, innermost, variantsOf, wordsOf } from './shell.ts';
 
@@ -102,23 +102,23 @@ const filledIn = (word: string): string => (/^[A-Z][A-Z0-9,…]*$/.test(word) ? 
 /**
  * Whether the text only mentions a command or option: `bzzz key create`, `bzzz init --node-name`.
  */
-const isMention = (command: string, said = ''): boolean =>
-  ((isBare(command) || command.endsWith(' …')) && NEEDS_MORE.test(said)) ||
-  (/ --[\w-]+$/.test(command) && said.includes('argument missing'));
+const isMention = (command: string, parserError = ''): boolean =>
+  ((isBare(command) || command.endsWith(' …')) && MISSING_ARGUMENT.test(parserError)) ||
+  (/ --[\w-]+$/.test(command) && parserError.includes('argument missing'));
 
 /** Whether a file or folder starts with this prefix, which is how vitest matches paths. */
-const begins = (path: string): boolean =>
+const existsWithPrefix = (path: string): boolean =>
   readdirSync(dirname(path)).some((name) => name.startsWith(basename(path)));
 
 /** Returns what is wrong with a command, without running it. */
-async function faultOf({ command, inline }: Found): Promise<string | undefined> {
+async function problemOf({ command, inline }: Found): Promise<string | undefined> {
   const bare = innermost(command);
   const [, ...args] = wordsOf(bare);
   switch (programOf(command)) {
     case 'bzzz': {
       if (inline && /^(?:…|\.\.\.)?$/.test(args.join(' '))) return undefined;
-      const said = await complaint(args.map(filledIn));
-      return inline && isMention(bare, said) ? undefined : said;
+      const parserError = await usageError(args.map(filledIn));
+      return inline && isMention(bare, parserError) ? undefined : parserError;
     }
     case 'npm': {
       const script = args[0] === 'run' ? args[1] : undefined;
@@ -126,7 +126,9 @@ async function faultOf({ command, inline }: Found): Promise<string | undefined> 
     }
     case 'node':
     case 'npx': {
-      const gone = args.filter((arg) => /^(?:test|bench|src)\//.test(arg) && !begins(arg));
+      const gone = args.filter(
+        (arg) => /^(?:test|bench|src)\//.test(arg) && !existsWithPrefix(arg),
+      );
       return gone.length === 0 ? undefined : `there is no ${gone}`;
     }
     case 'curl': {
@@ -165,7 +167,7 @@ describe('commands in the docs', () => {
   it('exist and have their required arguments', async () => {
     const wrong: string[] = [];
     for (const one of found) {
-      const fault = await faultOf(one);
+      const fault = await problemOf(one);
       if (fault !== undefined) wrong.push(`${one.page}: ${one.command}: ${fault}`);
     }
     expect(wrong).toEqual([]);

@@ -8,7 +8,7 @@ import { chmodSync, cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, projectRoot, TestNode, until } from '../support/cluster.ts';
-import { examined, type Findings } from '../support/diagnosis.ts';
+import { type Findings, runDoctor } from '../support/diagnosis.ts';
 import { Lan, lanMissing } from '../support/netns.ts';
 import { mountDisk, unmountDisk, whyNoDisk } from '../support/small-disk.ts';
 
@@ -45,7 +45,7 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
     lan?.remove();
   });
 
-  const member = (i: number): Promise<Findings> => examined(cluster.node(i), lan.namespace(i));
+  const member = (i: number): Promise<Findings> => runDoctor(cluster.node(i), lan.namespace(i));
 
   it('finds nothing in a cluster that is well', async () => {
     expect(await member(0)).toEqual([]);
@@ -54,7 +54,7 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
 
   describe('without a daemon', () => {
     const look = (env: NodeJS.ProcessEnv = {}, before: readonly string[] = []) =>
-      examined(loner, lan.namespace(LONER), env, before);
+      runDoctor(loner, lan.namespace(LONER), env, before);
 
     it('nobody started it', () => expectCause(look(), 'daemon-down', 'does not run'));
 
@@ -130,7 +130,7 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
   describe('on a host that wants to join', () => {
     let joiner: TestNode;
     let peers: string;
-    const look = () => examined(joiner, lan.namespace(JOINER));
+    const look = () => runDoctor(joiner, lan.namespace(JOINER));
 
     beforeAll(async () => {
       joiner = await cluster.prepare();

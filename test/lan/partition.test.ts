@@ -13,7 +13,7 @@ import {
   oneChain,
   steadyLeader,
 } from '../support/election.ts';
-import { leaveAlone } from '../support/idle.ts';
+import { watchIdle } from '../support/idle.ts';
 import { Lan, lanMissing } from '../support/netns.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 
@@ -198,7 +198,7 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
     ['both cores busy', true],
   ])('E7: %s: nobody is elected', async (_what, busy) => {
     await cluster.meshed();
-    const seen = await leaveAlone(cluster, 30_000, busy);
+    const seen = await watchIdle(cluster, 30_000, busy);
     console.log(JSON.stringify({ test: 'idle', ...seen }));
     expect(seen.looks).toBeGreaterThan(10);
     expect(seen).toMatchObject({ termAfter: seen.termBefore, sameLeader: true });

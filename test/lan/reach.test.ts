@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { Lan, lanMissing } from '../support/netns.ts';
-import { UNHURRIED } from '../support/records.ts';
+import { LONG_TIMEOUTS } from '../support/records.ts';
 
 const missing = lanMissing();
 if (missing !== undefined) console.warn(`skipped: hosts that are hard to reach: ${missing}`);
@@ -19,7 +19,7 @@ describe.skipIf(missing !== undefined)('four hosts, two of which nobody can dial
     lan = new Lan(4);
     // What listens on loopback alone is out of reach, as behind a firewall, but dials others.
     const listen = ['0.0.0.0', '0.0.0.0', '127.0.0.1', '127.0.0.1'];
-    const env = { ...UNHURRIED, BZZZ_MDNS_ENABLED: 'true', BZZZ_SESSION_TIMEOUT: '2m' };
+    const env = { ...LONG_TIMEOUTS, BZZZ_MDNS_ENABLED: 'true', BZZZ_SESSION_TIMEOUT: '2m' };
     cluster = await Cluster.start(4, env, (i) => ({
       ...lan.place(i),
       listen: `/ip4/${listen[i]}/tcp/4750`,

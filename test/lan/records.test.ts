@@ -3,7 +3,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.ts';
 import { haveVoters } from '../support/election.ts';
 import { Lan, lanMissing } from '../support/netns.ts';
-import { addObservers, loseFour, p95, UNHURRIED } from '../support/records.ts';
+import { addObservers, LONG_TIMEOUTS, loseFour, p95 } from '../support/records.ts';
 
 const missing = lanMissing();
 if (missing !== undefined) console.warn(`skipped: records on a LAN: ${missing}`);
@@ -21,7 +21,7 @@ describe.skipIf(missing !== undefined)('nine hosts on a LAN', () => {
   it('R: four are unplugged at once: every record reads, and five copies of each come back', async () => {
     const net = new Lan(9);
     lan = net;
-    cluster = await Cluster.start(5, UNHURRIED, (i) => net.place(i));
+    cluster = await Cluster.start(5, LONG_TIMEOUTS, (i) => net.place(i));
     await haveVoters(cluster.nodes, 5);
     await addObservers(cluster, 4);
     const { nodes } = cluster;

@@ -11,7 +11,13 @@ import { series } from '../../src/ucxl/address.ts';
 import { membershipAddress } from '../../src/ucxl/protocol-addresses.ts';
 import type { RecordRules } from '../../src/ucxl/records.ts';
 import { openDisk } from '../dht/support.ts';
-import { guardOver, recordRules, resultOf, type Storable, storable } from '../support/results.ts';
+import {
+  recordRules,
+  resultOf,
+  type Storable,
+  storable,
+  validatingStoreOn,
+} from '../support/results.ts';
 import { type TestClock, testClock, testSigner } from '../support/world.ts';
 import { forever, keyEverywhere, TestCluster } from './service/cluster.ts';
 
@@ -27,7 +33,7 @@ beforeEach(async () => {
 });
 afterEach(() => disk.remove());
 
-const open = (options: DatastoreOptions) => guardOver(disk.store, kinds, clock, options);
+const open = (options: DatastoreOptions) => validatingStoreOn(disk.store, kinds, clock, options);
 const put = (guard: ValidatingDatastore, { key, value }: Storable) => guard.store(key, value);
 const content = (guard: ValidatingDatastore, text: string): Promise<Uint8Array> => {
   const bytes = utf8Bytes(text);

@@ -12,7 +12,7 @@ import {
 } from '../../src/status/warnings.ts';
 import { quotaUsage } from '../../src/ucxl/versions/quota.ts';
 import { openDisk } from '../dht/support.ts';
-import { guardOver, recordRules, resultOf } from '../support/results.ts';
+import { recordRules, resultOf, validatingStoreOn } from '../support/results.ts';
 import { testClock, testSigner } from '../support/world.ts';
 
 it.each([
@@ -44,7 +44,7 @@ it('warns when the record store is 80 % full, and names the host with the most r
   const disk = await openDisk();
   const ada = await testSigner('ada');
   const kinds = recordRules(ada.peerId);
-  const { guard } = guardOver(disk.store, kinds, testClock(), { maxRecords: 10 });
+  const { guard } = validatingStoreOn(disk.store, kinds, testClock(), { maxRecords: 10 });
   for (let i = 0; i < 8; i++) {
     expect(recordStoreWarnings(guard.space)).toEqual([]);
     const { key, value } = resultOf(kinds, ada, `${i}`);

@@ -11,10 +11,10 @@ import { type TestNode, until } from './cluster.ts';
 
 export const COMPONENTS = ['dht', 'discovery', 'resolver', 'sync'] as const;
 export type Component = (typeof COMPONENTS)[number];
-export type Word = 'local' | 'dht' | 'hybrid';
+export type BackendName = 'local' | 'dht' | 'hybrid';
 
 /** Settings that make a fallback and the recovery from it happen within seconds. */
-export const QUICK = {
+export const FAST_FALLBACK = {
   BZZZ_ELECTION_ENABLED: 'false',
   BZZZ_FALLBACK_THRESHOLD_ERRORS: '2',
   BZZZ_FALLBACK_BACKOFF: '300ms',
@@ -22,7 +22,7 @@ export const QUICK = {
   BZZZ_DISCOVERY_REFRESH: '1s',
 } as const;
 
-export const setBackend = (node: TestNode, component: Component, backend: Word) =>
+export const setBackend = (node: TestNode, component: Component, backend: BackendName) =>
   node.post<BackendDocument>(`/v1/backends/${component}`, { backend });
 
 export async function backendOf(node: TestNode, component: Component): Promise<BackendDocument> {
@@ -46,13 +46,13 @@ let written = 0;
 /**
  * Padding that makes content too large to be inlined in a version, so it goes to the record store.
  */
-const FILLING = '.'.repeat(LIMITS.contentBytes);
+const PADDING = '.'.repeat(LIMITS.contentBytes);
 
 /** Stores content that is unique to this call. */
 export const put = (node: TestNode, ack?: 'quorum'): Promise<PutDocument> =>
   node.post<PutDocument>('/v1/records/put', {
     address: `ucxl://self:test@lab:backends/${written}`,
-    bytes: `text ${written++} ${process.pid} ${FILLING}`,
+    bytes: `text ${written++} ${process.pid} ${PADDING}`,
     encoding: 'utf8',
     ...(ack === undefined ? {} : { ack }),
   });

@@ -3,22 +3,22 @@
  * the variable CHANGE, which patches the sources, and then starts the daemon.
  */
 import { resolve } from 'node:path';
-import { type Cluster, type TestNode, type TestPlace, until } from './cluster.ts';
+import { type Cluster, type LaunchOptions, type TestNode, until } from './cluster.ts';
 import { freePort } from './free-port.ts';
 
 /** Launch options for a modified daemon: this Node runtime and a free loopback port. */
-export const changedPlace = async (): Promise<TestPlace> => ({
+export const patchedLaunchOptions = async (): Promise<LaunchOptions> => ({
   prefix: [process.execPath, '--disable-proto=delete'],
   listen: `/ip4/127.0.0.1/tcp/${await freePort()}`,
 });
 
 /**
- * Adds a modified daemon to a cluster that uses {@link changedPlace} for it, and waits until it is
+ * Adds a modified daemon to a cluster that uses {@link patchedLaunchOptions} for it, and waits until it is
  * connected to all members.
  * @param change the patching module, relative to this folder.
  * @param invite options for `bzzz invite`.
  */
-export async function addChanged(
+export async function addPatchedDaemon(
   cluster: Cluster,
   change: string,
   invite: readonly string[] = [],
@@ -33,7 +33,11 @@ export async function addChanged(
 }
 
 /** Removes a member from the roster. Retries, because a busy cluster may briefly have no leader. */
-export const takeOff = (by: TestNode, { peerId }: TestNode, timeoutMs?: number): Promise<true> =>
+export const removeMember = (
+  by: TestNode,
+  { peerId }: TestNode,
+  timeoutMs?: number,
+): Promise<true> =>
   until(
     'it is off the roster',
     async () => {

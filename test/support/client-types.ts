@@ -93,10 +93,10 @@ function bodyType({ content = {} }: Content = {}): string {
 
 /** Returns the type of one route. The caller supplies `path`, `query` and `body`, where present. */
 function operationType({ parameters = [], requestBody, responses }: Operation): string {
-  const given = (place: string): readonly string[] => {
-    const own = parameters.filter((one) => one.in === place);
+  const given = (location: string): readonly string[] => {
+    const own = parameters.filter((one) => one.in === location);
     if (own.length === 0) return [];
-    return [`${place}: ${fieldsOf(own.map((p) => [p.name, p.required, p.schema]))}`];
+    return [`${location}: ${fieldsOf(own.map((p) => [p.name, p.required, p.schema]))}`];
   };
   const done = Object.entries(responses).find(([status]) => status.startsWith('2'))?.[1];
   const body = bodyType(requestBody);

@@ -20,7 +20,7 @@ process.once('exit', () => {
   for (const daemon of daemons) daemon.kill('SIGKILL');
 });
 
-export interface Ran {
+export interface RunResult {
   readonly code: number | null;
   readonly stdout: string;
   readonly stderr: string;
@@ -32,7 +32,7 @@ export function run(
   command: string,
   args: readonly string[],
   options: { env?: NodeJS.ProcessEnv; input?: string | Uint8Array; cwd?: string } = {},
-): Promise<Ran> {
+): Promise<RunResult> {
   return new Promise((done, fail) => {
     const started = performance.now();
     const child = spawn(command, args, {
@@ -81,7 +81,7 @@ export async function until<T>(
 }
 
 /** How to launch a daemon somewhere other than on this machine's loopback interface. */
-export interface TestPlace {
+export interface LaunchOptions {
   /** A command prefix, such as `ip netns exec NAME`. */
   readonly prefix: readonly string[];
   /** The multiaddr to listen on. */
@@ -100,7 +100,7 @@ export class TestNode {
   options: readonly string[] = [];
   peerId = '';
   #env: NodeJS.ProcessEnv;
-  readonly #place: TestPlace;
+  readonly #place: LaunchOptions;
   #child: ChildProcess | undefined;
   /** Whether the daemon was sent a terminating signal. */
   #ending = false;
@@ -110,7 +110,7 @@ export class TestNode {
     home: string,
     port: number,
     env: NodeJS.ProcessEnv,
-    place: TestPlace = { prefix: [], listen: `/ip4/127.0.0.1/tcp/${port}` },
+    place: LaunchOptions = { prefix: [], listen: `/ip4/127.0.0.1/tcp/${port}` },
   ) {
     this.#place = place;
     this.name = name;
@@ -150,7 +150,7 @@ export class TestNode {
   }
 
   /** Runs `bzzz ARGS` on this node. */
-  cli(args: readonly string[], input?: string | Uint8Array): Promise<Ran> {
+  cli(args: readonly string[], input?: string | Uint8Array): Promise<RunResult> {
     return run(this.program, args, { env: this.env, ...(input === undefined ? {} : { input }) });
   }
 
@@ -211,12 +211,12 @@ export class TestNode {
     daemons.add(child);
     child.once('exit', (code, signal) => {
       daemons.delete(child);
-      if (this.#child === child && !this.#ending) void this.#tellEnd(code, signal);
+      if (this.#child === child && !this.#ending) void this.#reportExit(code, signal);
     });
   }
 
   /** Reports an unexpected exit of the daemon, which is often the cause of a test failure. */
-  async #tellEnd(code: number | null, signal: NodeJS.Signals | null): Promise<void> {
+  async #reportExit(code: number | null, signal: NodeJS.Signals | null): Promise<void> {
     // Some tests make the daemon exit with 0, or kill itself at a given step.
     if (code === 0 || signal === 'SIGKILL') return;
     // Wait for its last output to reach the log file.
@@ -290,13 +290,13 @@ export class Cluster {
   readonly nodes: TestNode[] = [];
   readonly home: string;
   readonly #env: NodeJS.ProcessEnv;
-  readonly #places: (index: number) => TestPlace | undefined;
+  readonly #places: (index: number) => LaunchOptions | undefined;
   readonly #program: string;
 
   private constructor(
     home: string,
     env: NodeJS.ProcessEnv,
-    places: (index: number) => TestPlace | undefined,
+    places: (index: number) => LaunchOptions | undefined,
     program: string,
   ) {
     this.#program = program;
@@ -313,7 +313,7 @@ export class Cluster {
   static async start(
     n: number,
     env: NodeJS.ProcessEnv = {},
-    places: (index: number) => TestPlace | undefined = () => undefined,
+    places: (index: number) => LaunchOptions | undefined = () => undefined,
     program = bzzzPath,
   ): Promise<Cluster> {
     const home = mkdtempSync(join(tmpdir(), 'bzzz-test-'));

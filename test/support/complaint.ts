@@ -5,13 +5,13 @@ import { buildProgram } from '../../src/cli/run.ts';
 export const isBare = (command: string): boolean => /^bzzz(?: [a-z-]+)+$/.test(command);
 
 /** Matches the parser's error for a missing argument or option. */
-export const NEEDS_MORE = /missing required argument|required option/;
+export const MISSING_ARGUMENT = /missing required argument|required option/;
 
 /**
  * Parses CLI arguments without running the command.
  * @returns the parser's error, or undefined if the arguments are valid.
  */
-export async function complaint(args: readonly string[]): Promise<string | undefined> {
+export async function usageError(args: readonly string[]): Promise<string | undefined> {
   const silent = { write: () => true };
   const program = buildProgram(() => async () => undefined, {
     out: silent,

@@ -3,7 +3,7 @@ import type { TestNode } from './cluster.ts';
 import { until } from './cluster.ts';
 
 /** A key change that is waiting for approval. */
-export interface Waiting {
+export interface PendingChange {
   readonly sessionId: string;
   readonly state: string;
   readonly retires: boolean;
@@ -11,11 +11,11 @@ export interface Waiting {
 }
 
 /** Returns the changes of a key that a node knows about. */
-export const changesOf = async (node: TestNode, key: string): Promise<readonly Waiting[]> =>
-  (await node.get<{ changes?: Waiting[] }>(`/v1/keys/${key}`)).changes ?? [];
+export const changesOf = async (node: TestNode, key: string): Promise<readonly PendingChange[]> =>
+  (await node.get<{ changes?: PendingChange[] }>(`/v1/keys/${key}`)).changes ?? [];
 
 /** Waits until a change of the key needs the approval of this node's operator. */
-export const asked = (node: TestNode, key: string): Promise<Waiting> =>
+export const awaitPendingChange = (node: TestNode, key: string): Promise<PendingChange> =>
   until(`${node.name} asks about key ${key}`, async () => {
     const changes = await changesOf(node, key);
     return changes.find(
@@ -24,7 +24,7 @@ export const asked = (node: TestNode, key: string): Promise<Waiting> =>
   });
 
 /** Runs a request that changes a key, and approves the change on each of `nodes`. */
-export async function consented<T>(
+export async function withApprovals<T>(
   nodes: readonly TestNode[],
   key: string,
   request: Promise<T>,

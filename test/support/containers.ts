@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parse } from 'yaml';
 import { ControlClient } from '../../src/cli/terminal/client.ts';
-import { projectRoot, type Ran, run, until } from './cluster.ts';
+import { projectRoot, type RunResult, run, until } from './cluster.ts';
 import { Lan } from './netns.ts';
 import { ScratchSystem } from './scratch-system.ts';
 
@@ -190,7 +190,7 @@ export class Containers {
   }
 
   /** Runs a command in a running container. */
-  async exec(name: string, command: readonly string[]): Promise<Ran> {
+  async exec(name: string, command: readonly string[]): Promise<RunResult> {
     const into = ['--mount', '--uts', '--net', '--pid', '--root', '--wd=/'];
     const args = [`--target=${await this.#pidOf(name)}`, ...into];
     return run('nsenter', [...args, ...this.#asUser(this.#service(name), command)]);

@@ -5,13 +5,13 @@ import { run, type TestNode } from './cluster.ts';
 export type Findings = DiagnosisDocument['findings'];
 
 /** Timeout for the command, with a margin for a busy machine. */
-const MOST_MS = 40_000;
+const TIMEOUT_MS = 40_000;
 
 /**
  * Runs `bzzz doctor` in a network namespace.
  * @param before a command prefix, such as `setpriv`.
  */
-export async function examined(
+export async function runDoctor(
   node: Pick<TestNode, 'env' | 'program'>,
   namespace: string,
   env: NodeJS.ProcessEnv = {},
@@ -21,7 +21,7 @@ export async function examined(
   const ran = await run('ip', ['netns', 'exec', namespace, ...command], {
     env: { ...node.env, ...env },
   });
-  if (ran.elapsedMs > MOST_MS) throw new Error(`doctor took ${ran.elapsedMs} ms`);
+  if (ran.elapsedMs > TIMEOUT_MS) throw new Error(`doctor took ${ran.elapsedMs} ms`);
   const { findings } = JSON.parse(ran.stdout) as DiagnosisDocument;
   if (ran.code !== (findings.length === 0 ? 0 : 1)) throw new Error(`${ran.code}: ${ran.stderr}`);
   return findings;

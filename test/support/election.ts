@@ -40,9 +40,9 @@ export const votersIn = (roster: RosterView): string[] =>
 export const running = (cluster: Cluster): TestNode[] => cluster.nodes.filter((n) => n.running);
 
 /** Each poll queries every node, so polling faster would add noticeable load. */
-const LOOK_EVERY_MS = 150;
+const POLL_INTERVAL_MS = 150;
 
-export interface Led {
+export interface Leadership {
   readonly node: TestNode;
   readonly term: number;
 }
@@ -54,7 +54,7 @@ export interface Led {
 export function agreedLeader(
   among: readonly TestNode[] | (() => readonly TestNode[]),
   timeoutMs = 240_000,
-): Promise<Led> {
+): Promise<Leadership> {
   return until(
     'one leader',
     async () => {
@@ -68,12 +68,12 @@ export function agreedLeader(
         : undefined;
     },
     timeoutMs,
-    LOOK_EVERY_MS,
+    POLL_INTERVAL_MS,
   );
 }
 
 /** Waits until the same leader has been in office for `forMs`. */
-export async function steadyLeader(nodes: readonly TestNode[], forMs = 3_000): Promise<Led> {
+export async function steadyLeader(nodes: readonly TestNode[], forMs = 3_000): Promise<Leadership> {
   return until(
     'a leader that stays',
     async () => {
@@ -101,7 +101,7 @@ export function sameRoster(
       return same && first !== undefined && accept(first) ? first : undefined;
     },
     timeoutMs,
-    LOOK_EVERY_MS,
+    POLL_INTERVAL_MS,
   );
 }
 
@@ -179,7 +179,7 @@ export class HeadWatch {
   readonly #heads = new Map<number, string>();
   readonly #leaders = new Map<number, string>();
   readonly #forks: string[] = [];
-  #going = true;
+  #polling = true;
   readonly #done: Promise<void>;
 
   constructor(cluster: Cluster) {
@@ -188,9 +188,9 @@ export class HeadWatch {
   }
 
   async #watch(): Promise<void> {
-    while (this.#going) {
+    while (this.#polling) {
       await Promise.all(running(this.#cluster).map((node) => this.#look(node)));
-      await new Promise((done) => setTimeout(done, 2 * LOOK_EVERY_MS));
+      await new Promise((done) => setTimeout(done, 2 * POLL_INTERVAL_MS));
     }
   }
 
@@ -218,7 +218,7 @@ export class HeadWatch {
    * @returns the conflicts seen: two heads in one epoch, or two leaders in one term.
    */
   async stop(): Promise<readonly string[]> {
-    this.#going = false;
+    this.#polling = false;
     await this.#done;
     return this.#forks;
   }

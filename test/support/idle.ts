@@ -47,7 +47,7 @@ function burn(): { end(): void } {
 const LOOK_EVERY_MS = 500;
 
 /** Watches a stable cluster for `ms`. */
-export async function leaveAlone(cluster: Cluster, ms: number, busy: boolean): Promise<Idle> {
+export async function watchIdle(cluster: Cluster, ms: number, busy: boolean): Promise<Idle> {
   const { nodes } = cluster;
   const before = await steadyLeader(nodes);
   const spent = nodes.map((node) => cpuSeconds(node.pid));

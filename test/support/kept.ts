@@ -42,7 +42,7 @@ export interface Expected {
 }
 
 /** Three hosts with a release's data. They are not started until `start` is called. */
-export class Kept {
+export class ArchivedCluster {
   readonly home: string;
   readonly nodes: readonly TestNode[];
   readonly expected: Expected;
@@ -62,12 +62,12 @@ export class Kept {
   }
 
   /** @param archive `kept`, `kept2` or `kept3`. */
-  static async unpack(archive: string): Promise<Kept> {
+  static async unpack(archive: string): Promise<ArchivedCluster> {
     const home = mkdtempSync(join(tmpdir(), 'bzzz-kept-'));
     const file = join(projectRoot, `test/compat/${archive}.tar.gz`);
     const { code, stderr } = await run('tar', ['-xzf', file, '-C', home]);
     if (code !== 0) throw new Error(`tar ended with ${code}: ${stderr}`);
-    return new Kept(home);
+    return new ArchivedCluster(home);
   }
 
   get passphraseFile(): string {

@@ -6,7 +6,7 @@
 import { renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-const LOOK_EVERY_MS = 10;
+const SAMPLE_INTERVAL_MS = 10;
 const file = join(dirname(process.env.BZZZ_DATA_DIR), 'loop');
 
 let before = process.threadCpuUsage();
@@ -16,7 +16,7 @@ setInterval(() => {
   const usedMs = (now.user - before.user + now.system - before.system) / 1_000;
   longestMs = Math.max(longestMs, usedMs);
   before = now;
-}, LOOK_EVERY_MS).unref();
+}, SAMPLE_INTERVAL_MS).unref();
 
 process.on('SIGUSR2', () => {
   writeFileSync(`${file}.new`, String(Math.round(longestMs)));

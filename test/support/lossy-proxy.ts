@@ -2,24 +2,25 @@
 import { connect, createServer, type Server, type Socket } from 'node:net';
 
 /** A Unix socket path or a TCP address. */
-export type Place = string | { readonly host: string; readonly port: number };
+export type SocketAddress = string | { readonly host: string; readonly port: number };
 
-const placed = (place: Place) => (typeof place === 'string' ? { path: place } : place);
+const toNetOptions = (place: SocketAddress) =>
+  typeof place === 'string' ? { path: place } : place;
 
 /**
  * Refuses one in ten connections. It cuts another three in ten between or during responses, so that
  * some requests are executed but their responses are lost.
  */
 export class LossyProxy {
-  readonly place: Place;
-  readonly #target: Place;
+  readonly place: SocketAddress;
+  readonly #target: SocketAddress;
   readonly #server: Server;
   readonly #open = new Set<Socket>();
   #seed: number;
   /** The number of connections that were dropped. */
   cut = 0;
 
-  constructor(place: Place, target: Place, seed = 1) {
+  constructor(place: SocketAddress, target: SocketAddress, seed = 1) {
     this.place = place;
     this.#target = target;
     this.#seed = seed;
@@ -27,7 +28,7 @@ export class LossyProxy {
   }
 
   async start(): Promise<void> {
-    await new Promise<void>((done) => void this.#server.listen(placed(this.place), done));
+    await new Promise<void>((done) => void this.#server.listen(toNetOptions(this.place), done));
   }
 
   async stop(): Promise<void> {
@@ -36,14 +37,14 @@ export class LossyProxy {
   }
 
   /** Returns a deterministic pseudo-random number in [0, 1). */
-  #chance(): number {
+  #random(): number {
     this.#seed = (this.#seed * 48_271) % 2_147_483_647;
     return this.#seed / 2_147_483_647;
   }
 
   #take(client: Socket): void {
-    const luck = this.#chance();
-    const daemon = connect(placed(this.#target));
+    const roll = this.#random();
+    const daemon = connect(toNetOptions(this.#target));
     this.#open.add(client).add(daemon);
     const end = (): void => {
       this.#open.delete(client);
@@ -52,13 +53,13 @@ export class LossyProxy {
       daemon.destroy();
     };
     for (const socket of [client, daemon]) socket.on('error', end).on('close', end);
-    if (luck < 0.1) {
+    if (roll < 0.1) {
       this.cut++;
       end();
       return;
     }
     // The number of responses to forward before dropping one.
-    let left = luck < 0.4 ? Math.floor(this.#chance() * 4) : Number.POSITIVE_INFINITY;
+    let left = roll < 0.4 ? Math.floor(this.#random() * 4) : Number.POSITIVE_INFINITY;
     client.on('data', (part) => void daemon.write(part));
     daemon.on('data', (part) => {
       if (left-- > 0) {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Lan } from './netns.ts';
 
 /** One line of a host's output. `addrs` are the addresses of a discovered peer. */
-interface Word {
+interface HostOutput {
   readonly ready?: true;
   readonly addrs?: readonly string[];
   readonly packets?: number;
@@ -14,7 +14,7 @@ interface Word {
 export class MdnsHost {
   /** The addresses of all discovered peers. */
   readonly heard = new Set<string>();
-  last: Word = {};
+  last: HostOutput = {};
   readonly ready: Promise<void>;
   readonly #child: ChildProcess;
 
@@ -44,7 +44,7 @@ export class MdnsHost {
       const lines = `${rest}${chunk}`.split('\n');
       rest = lines.pop() ?? '';
       for (const line of lines) {
-        this.last = JSON.parse(line) as Word;
+        this.last = JSON.parse(line) as HostOutput;
         if (this.last.ready) resolve();
         for (const addr of this.last.addrs ?? []) this.heard.add(addr);
       }

@@ -13,11 +13,11 @@ interface Packet {
 }
 
 /** Packet latency, and the time from an mDNS response to an established connection. */
-const LINE_MS = 1;
+const LATENCY_MS = 1;
 const DIAL_MS = 60;
 
 /** The number of known answers that fit in one query, as in `packets.ts`. */
-const ROOM = 10;
+const MAX_KNOWN_ANSWERS = 10;
 
 /** All hosts are members of the same cluster. */
 export class MdnsLan {
@@ -92,10 +92,10 @@ export class MdnsLan {
 
   #send(from: number, type: 'query' | 'respond'): void {
     const known = this.#others(from).filter((other) => this.isConnected(from, other));
-    const packets = type === 'query' ? Math.max(1, Math.ceil(known.length / ROOM)) : 1;
+    const packets = type === 'query' ? Math.max(1, Math.ceil(known.length / MAX_KNOWN_ANSWERS)) : 1;
     for (let i = 0; i < packets; i++) this.sent.push({ at: this.#time.now, from, type });
     for (const to of this.#others(from)) {
-      this.#time.at(LINE_MS, () => {
+      this.#time.at(LATENCY_MS, () => {
         if (type === 'respond') this.#time.at(DIAL_MS, () => this.#connect(from, to));
         else this.#ask(to, from, known);
       });

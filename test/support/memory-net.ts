@@ -31,15 +31,15 @@ export class MemoryNet {
   readonly far = new Map<PeerId, number>();
   readonly #nodes = new Map<PeerId, Endpoint>();
   /** Second processes with the same identity. Each receives everything that the first one does. */
-  readonly #twins = new Map<PeerId, Endpoint>();
+  readonly #duplicates = new Map<PeerId, Endpoint>();
   readonly #cut = new Set<string>();
 
   /** Returns the round-trip time in ms. */
   roundTrip(a: PeerId, b: PeerId): number {
-    return 2 * this.#wayMs(a, b);
+    return 2 * this.#latencyMs(a, b);
   }
 
-  #wayMs(a: PeerId, b: PeerId): number {
+  #latencyMs(a: PeerId, b: PeerId): number {
     return this.delayMs + Math.max(this.far.get(a) ?? 0, this.far.get(b) ?? 0);
   }
 
@@ -48,8 +48,8 @@ export class MemoryNet {
     const node = this.#endpoint(peer);
     const former = this.#nodes.has(peer);
     this.#nodes.set(peer, node);
-    if (former) this.#tell(peer, false);
-    this.#tell(peer, true);
+    if (former) this.#notify(peer, false);
+    this.#notify(peer, true);
     return node;
   }
 
@@ -60,17 +60,17 @@ export class MemoryNet {
    */
   joinTwin(peer: PeerId): Endpoint {
     const node = this.#endpoint(peer);
-    this.#twins.set(peer, node);
+    this.#duplicates.set(peer, node);
     return node;
   }
 
   leaveTwin(peer: PeerId): void {
-    this.#twins.delete(peer);
+    this.#duplicates.delete(peer);
   }
 
   /** Delivers a frame to `to` as if `from` had sent it. Responses and errors are discarded. */
   inject(frame: SeenFrame & { readonly to: PeerId }): void {
-    for (const node of [this.#nodes.get(frame.to), this.#twins.get(frame.to)]) {
+    for (const node of [this.#nodes.get(frame.to), this.#duplicates.get(frame.to)]) {
       node?.note(frame);
       quietly(node, frame);
     }
@@ -78,7 +78,7 @@ export class MemoryNet {
 
   /** Removes the peer, as if it had been killed. */
   leave(peer: PeerId): void {
-    if (this.#nodes.delete(peer)) this.#tell(peer, false);
+    if (this.#nodes.delete(peer)) this.#notify(peer, false);
   }
 
   /**
@@ -90,13 +90,13 @@ export class MemoryNet {
       if (apart) this.#cut.add(pair);
       else this.#cut.delete(pair);
     }
-    if (!apart && this.#nodes.has(a)) this.#tell(a, true, b);
+    if (!apart && this.#nodes.has(a)) this.#notify(a, true, b);
   }
 
   /**
    * Notifies both ends, in the next turn of the event loop, that `peer` connected or disconnected.
    */
-  #tell(peer: PeerId, live: boolean, only?: PeerId): void {
+  #notify(peer: PeerId, live: boolean, only?: PeerId): void {
     const self = this.#nodes.get(peer);
     for (const [other, node] of this.#nodes) {
       if (other === peer || (only !== undefined && other !== only)) continue;
@@ -109,13 +109,13 @@ export class MemoryNet {
   }
 
   #reach(from: PeerId, to: PeerId, self: Endpoint): Endpoint | undefined {
-    const lives = this.#nodes.get(from) === self || this.#twins.get(from) === self;
+    const lives = this.#nodes.get(from) === self || this.#duplicates.get(from) === self;
     if (!lives || this.#cut.has(`${from} ${to}`)) return undefined;
     return this.#nodes.get(to);
   }
 
   #later(from: PeerId, to: PeerId, arrive: () => void): void {
-    const ms = this.#wayMs(from, to);
+    const ms = this.#latencyMs(from, to);
     if (ms === 0) setImmediate(arrive);
     else steadyClock.after(ms, arrive);
   }
@@ -137,9 +137,9 @@ export class MemoryNet {
       if (other === undefined || !this.#passes(frame)) {
         throw new BzzzError('PEER_UNREACHABLE', `${to} cannot be reached`);
       }
-      quietly(this.#twins.get(to), frame);
+      quietly(this.#duplicates.get(to), frame);
       const answer = await other.handleRequest(frame);
-      if (this.#wayMs(self, to) > 0) await new Promise<void>((ok) => this.#later(to, self, ok));
+      if (this.#latencyMs(self, to) > 0) await new Promise<void>((ok) => this.#later(to, self, ok));
       return answer;
     };
     const note: Carrier['note'] = (to, topic, body) => {
@@ -148,7 +148,7 @@ export class MemoryNet {
       if (!this.#passes(frame)) return true;
       this.#later(self, to, () => {
         this.#reach(self, to, node)?.note(frame);
-        this.#twins.get(to)?.note(frame);
+        this.#duplicates.get(to)?.note(frame);
       });
       return true;
     };

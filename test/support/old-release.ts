@@ -8,12 +8,12 @@ import { projectRoot } from './cluster.ts';
 /** The released commits. */
 type Release = 'd395cbd' | '7c34aee0';
 
-const MOST_BYTES = 256 * 1_024 * 1_024;
+const MAX_BYTES = 256 * 1_024 * 1_024;
 
 const git = (...args: readonly string[]): Buffer =>
   execFileSync('git', args, {
     cwd: projectRoot,
-    maxBuffer: MOST_BYTES,
+    maxBuffer: MAX_BYTES,
     stdio: ['ignore', 'pipe', 'pipe'],
   });
 

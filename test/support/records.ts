@@ -10,13 +10,13 @@ import { openStore } from '../../src/storage/store.ts';
 import { type Cluster, run, type TestNode, until } from './cluster.ts';
 
 /** A stored record: its address and its content hash. */
-export interface Kept {
+export interface StoredRecord {
   readonly address: string;
   readonly pin: string;
 }
 
 /** Maps over the items with at most `parallel` calls in flight. */
-export async function each<T, R>(
+export async function mapConcurrently<T, R>(
   all: readonly T[],
   parallel: number,
   work: (one: T, i: number) => Promise<R>,
@@ -37,15 +37,17 @@ const BYTES = 33_000;
  * Stores `count` contents with quorum acknowledgement, rotating through `writers`. The block list
  * of each content is one record.
  */
-async function putMany(writers: readonly TestNode[], count: number): Promise<Kept[]> {
+async function putMany(writers: readonly TestNode[], count: number): Promise<StoredRecord[]> {
   const numbers = Array.from({ length: count }, (_, i) => i);
-  return each(numbers, 4, async (i) => {
+  return mapConcurrently(numbers, 4, async (i) => {
     const node = writers[i % writers.length]!;
     const bytes = Buffer.alloc(BYTES, `record ${i} of ${node.name}`).toString('hex');
     const address = `ucxl://self:test@lab:records/${i}`;
     const body = { address, bytes, encoding: 'hex', ack: 'quorum' };
     // Retry, because a put can time out on a busy machine.
-    return until(`${address} at a quorum`, () => node.post<Kept>('/v1/records/put', body, 60_000));
+    return until(`${address} at a quorum`, () =>
+      node.post<StoredRecord>('/v1/records/put', body, 60_000),
+    );
   });
 }
 
@@ -54,8 +56,8 @@ async function putMany(writers: readonly TestNode[], count: number): Promise<Kep
  * @returns the latencies in ms.
  * @throws if a record does not resolve.
  */
-async function readAll(node: TestNode, records: readonly Kept[]): Promise<number[]> {
-  return each(records, 4, async ({ address, pin }) => {
+async function readAll(node: TestNode, records: readonly StoredRecord[]): Promise<number[]> {
+  return mapConcurrently(records, 4, async ({ address, pin }) => {
     const started = performance.now();
     const query = new URLSearchParams({ address });
     const found = await node.get<{ pin: string }>(`/v1/records/resolve?${query}`);
@@ -115,7 +117,7 @@ async function metricsOf(node: TestNode): Promise<string> {
 }
 
 /** Returns the number of repair events in a node's metrics. */
-async function looks(node: TestNode): Promise<number> {
+async function repairEventCount(node: TestNode): Promise<number> {
   const text = await metricsOf(node);
   const counts = [...text.matchAll(/event="repair(?:ed|Failed|Pass)"\} (\d+)/g)];
   if (counts.length !== 3) throw new Error(`no figures of repairs at ${node.name}`);
@@ -148,12 +150,12 @@ async function replicated(writers: readonly TestNode[]): Promise<void> {
  * Waits until no repair has happened for longer than the delay between repair ranks.
  * @returns the `performance.now()` of the last repair.
  */
-async function atRest(nodes: readonly TestNode[], quietMs = 25_000): Promise<number> {
+async function waitForRepairsToStop(nodes: readonly TestNode[], quietMs = 25_000): Promise<number> {
   let [before, since] = [-1, performance.now()];
   await until(
     'no more repairs',
     async () => {
-      const all = await Promise.all(nodes.map(looks));
+      const all = await Promise.all(nodes.map(repairEventCount));
       const total = all.reduce((sum, n) => sum + n, 0);
       if (total !== before) [before, since] = [total, performance.now()];
       return performance.now() - since > quietMs;
@@ -165,9 +167,9 @@ async function atRest(nodes: readonly TestNode[], quietMs = 25_000): Promise<num
 }
 
 /** Counts, for each record, the `nodes` that store a replica. The nodes must be stopped. */
-async function copiesOnDisk(
+async function replicasOnDisk(
   nodes: readonly TestNode[],
-  records: readonly Kept[],
+  records: readonly StoredRecord[],
 ): Promise<readonly number[]> {
   const held = await Promise.all(
     nodes.map(async (node) => {
@@ -188,7 +190,7 @@ async function copiesOnDisk(
  * Timeouts long enough for nine daemons on few cores. Fallback is off, so it cannot mask DHT
  * failures.
  */
-export const UNHURRIED = {
+export const LONG_TIMEOUTS = {
   BZZZ_DHT_BACKEND: 'dht',
   BZZZ_HEARTBEAT_INTERVAL: '500ms',
   BZZZ_ELECTION_TIMEOUT: '5s',
@@ -289,11 +291,11 @@ export async function loseFour(
   for (const node of left) after.push(...(await readAll(node, records)));
 
   const results = await repaired(left, lost, from);
-  const restMs = await atRest(left);
+  const restMs = await waitForRepairsToStop(left);
   const repairedMs = Math.round(restMs - since);
   const running = cluster.nodes.filter((node) => node.running);
   await Promise.all(running.map((node) => node.kill('SIGKILL')));
-  const copies = await copiesOnDisk(left, records);
+  const copies = await replicasOnDisk(left, records);
   const alone = await libraryReads(9, [1, 3, 7, 8], way);
   console.log(
     JSON.stringify({

@@ -45,8 +45,8 @@ export interface Storable {
 
 /** Returns a record's store key and encoded value. */
 export function storable(kinds: RecordRules, address: string, body: Uint8Array): Storable {
-  const { location: place, value } = prepareRecord(kinds, parseConcrete(address), body);
-  const key = createRules(recordNamespaces(kinds)).key(place.namespace, place.suffix);
+  const { location, value } = prepareRecord(kinds, parseConcrete(address), body);
+  const key = createRules(recordNamespaces(kinds)).key(location.namespace, location.suffix);
   return { address, key, value };
 }
 
@@ -77,7 +77,7 @@ export function resultOf(kinds: RecordRules, author: Signer, text: string): Stor
 }
 
 /** Returns a validating datastore on `store`, with the capacity given in `options`. */
-export function guardOver(
+export function validatingStoreOn(
   { db }: Pick<Store, 'db'>,
   kinds: RecordRules,
   clock: Clock,

@@ -7,13 +7,13 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Ran, run } from './cluster.ts';
+import { type RunResult, run } from './cluster.ts';
 
 /**
  * A script that mounts the view under `$1`, with the test's folder at /mnt, and waits until it is
  * stopped.
  */
-const KEEPER = `
+const MOUNT_SCRIPT = `
 set -e
 mount -t tmpfs scratch "$1"
 mkdir "$1/changes" "$1/work" "$1/root"
@@ -27,18 +27,18 @@ exec sleep infinity
 `;
 
 export class ScratchSystem {
-  readonly #place: string;
-  readonly #keeper: ChildProcess;
+  readonly #dir: string;
+  readonly #mountProcess: ChildProcess;
 
   private constructor(place: string, keeper: ChildProcess) {
-    this.#place = place;
-    this.#keeper = keeper;
+    this.#dir = place;
+    this.#mountProcess = keeper;
   }
 
   /** @param shared a folder to mount at /mnt. */
   static async open(shared: string): Promise<ScratchSystem> {
     const place = mkdtempSync(join(tmpdir(), 'bzzz-system-'));
-    const args = ['--mount', 'sh', '-c', KEEPER, 'keeper', place, shared];
+    const args = ['--mount', 'sh', '-c', MOUNT_SCRIPT, 'keeper', place, shared];
     const keeper = spawn('unshare', args, { stdio: ['ignore', 'pipe', 'inherit'] });
     const system = new ScratchSystem(place, keeper);
     const [text] = await Promise.race([once(keeper.stdout, 'data'), once(keeper, 'exit')]);
@@ -49,8 +49,8 @@ export class ScratchSystem {
 
   /** The command prefix that runs a command inside the scratch system. */
   get prefix(): readonly string[] {
-    const root = join(this.#place, 'root');
-    return ['nsenter', `--mount=/proc/${this.#keeper.pid}/ns/mnt`, 'chroot', root];
+    const root = join(this.#dir, 'root');
+    return ['nsenter', `--mount=/proc/${this.#mountProcess.pid}/ns/mnt`, 'chroot', root];
   }
 
   /**
@@ -59,24 +59,24 @@ export class ScratchSystem {
    */
   lend(dir: string, at: string): void {
     const [enter = '', mount = ''] = this.prefix;
-    const place = join(this.#place, 'root', at);
+    const place = join(this.#dir, 'root', at);
     execFileSync(enter, [mount, 'mkdir', '--parents', place]);
     execFileSync(enter, [mount, 'mount', '--bind', dir, place]);
   }
 
   /** Runs a shell command as root. */
-  sh(line: string): Promise<Ran> {
+  sh(line: string): Promise<RunResult> {
     const [command = '', ...args] = [...this.prefix, 'sh', '-c', line];
     return run(command, args, { cwd: '/' });
   }
 
   async close(): Promise<void> {
-    if (this.#keeper.exitCode === null) {
-      const ended = once(this.#keeper, 'exit');
-      this.#keeper.kill('SIGKILL');
+    if (this.#mountProcess.exitCode === null) {
+      const ended = once(this.#mountProcess, 'exit');
+      this.#mountProcess.kill('SIGKILL');
       await ended;
     }
-    rmSync(this.#place, { recursive: true, force: true });
+    rmSync(this.#dir, { recursive: true, force: true });
   }
 }
 

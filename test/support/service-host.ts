@@ -38,7 +38,7 @@ export function buildPackages(out: string, ...architectures: readonly string[]):
   return execFileSync(process.execPath, args, { encoding: 'utf8' }).trim().split('\n');
 }
 
-export interface Answer {
+export interface ServiceResponse {
   readonly code: number;
   readonly text: string;
 }
@@ -147,7 +147,7 @@ ${SYSTEMCTL}END
   }
 
   /** Sends a request directly to the owner's control socket, without the CLI. */
-  ask(path: string, method = 'GET', json?: object): Promise<Answer> {
+  ask(path: string, method = 'GET', json?: object): Promise<ServiceResponse> {
     return new Promise((done, fail) => {
       const socketPath = `/proc/${this.pid}/root/var/lib/bzzz/control.sock`;
       const headers = { 'content-type': 'application/json' };

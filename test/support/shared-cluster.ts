@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Cluster } from './cluster.ts';
-import { breakable, FaultRig } from './faults/rig.ts';
+import { FaultRig, faultEnv } from './faults/rig.ts';
 
 interface Shared {
   readonly cluster: Cluster;
@@ -18,7 +18,7 @@ let started: Promise<Shared> | undefined;
 
 async function start(): Promise<Shared> {
   const faults = mkdtempSync(join(tmpdir(), 'bzzz-faults-'));
-  const cluster = await Cluster.start(5, breakable(faults));
+  const cluster = await Cluster.start(5, faultEnv(faults));
   // The test runner terminates its workers with SIGTERM.
   process.once('SIGTERM', () => {
     for (const node of cluster.nodes) if (node.running) process.kill(node.pid, 'SIGKILL');
@@ -35,7 +35,7 @@ async function start(): Promise<Shared> {
  * Ensures that all six daemons are running and connected after an earlier file. Settings are not
  * reset.
  */
-async function whole(): Promise<Shared> {
+async function ensureRunning(): Promise<Shared> {
   started ??= start();
   const shared = await started;
   const { cluster } = shared;
@@ -50,12 +50,12 @@ async function whole(): Promise<Shared> {
 
 /** Returns the running cluster. The first node is the founder. */
 export async function sharedCluster(): Promise<Cluster> {
-  const { cluster } = await whole();
+  const { cluster } = await ensureRunning();
   return cluster;
 }
 
 /** Returns a rig that injects faults into the five persistent members, but not the observer. */
 export async function sharedRig(): Promise<FaultRig> {
-  const { cluster, faults } = await whole();
+  const { cluster, faults } = await ensureRunning();
   return new FaultRig(cluster, 5, faults);
 }

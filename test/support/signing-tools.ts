@@ -14,7 +14,7 @@ export function failureOf(
   return status === 0 ? '' : `${program} ended with ${status ?? error}: ${stderr}${stdout}`;
 }
 
-function must(dir: string, ...commands: readonly (readonly string[])[]): void {
+function runOrThrow(dir: string, ...commands: readonly (readonly string[])[]): void {
   for (const command of commands) {
     const failure = failureOf(dir, command);
     if (failure !== '') throw new Error(failure);
@@ -54,8 +54,8 @@ const SSH: SigningTool = {
     return failureOf(dir, ['ssh-keygen', '-Y', 'verify', ...args], input);
   },
   sign(dir, file) {
-    must(dir, ['ssh-keygen', '-q', '-t', 'ed25519', '-N', '', '-f', 'own-ssh']);
-    must(dir, ['ssh-keygen', '-q', '-Y', 'sign', '-n', 'file', '-f', 'own-ssh', file]);
+    runOrThrow(dir, ['ssh-keygen', '-q', '-t', 'ed25519', '-N', '', '-f', 'own-ssh']);
+    runOrThrow(dir, ['ssh-keygen', '-q', '-Y', 'sign', '-n', 'file', '-f', 'own-ssh', file]);
     renameSync(join(dir, `${file}.sig`), join(dir, 'own-ssh.sig'));
     return { key: 'own-ssh.pub', file, signature: 'own-ssh.sig' };
   },
@@ -70,8 +70,8 @@ const MINISIGN: SigningTool = {
     failureOf(dir, ['minisign', '-V', '-p', key, '-x', signature, '-m', file]),
   sign(dir, file) {
     const [key, signature] = ['own-minisign.pub', 'own-minisign.sig'];
-    must(dir, ['minisign', '-G', '-W', '-p', key, '-s', 'own-minisign']);
-    must(dir, ['minisign', '-S', '-s', 'own-minisign', '-m', file, '-x', signature]);
+    runOrThrow(dir, ['minisign', '-G', '-W', '-p', key, '-s', 'own-minisign']);
+    runOrThrow(dir, ['minisign', '-S', '-s', 'own-minisign', '-m', file, '-x', signature]);
     return { key, file, signature };
   },
 };
@@ -85,8 +85,17 @@ const SIGNIFY: SigningTool = {
     failureOf(dir, ['signify-openbsd', '-V', '-p', key, '-x', signature, '-m', file]),
   sign(dir, file) {
     const [key, signature] = ['own-signify.pub', 'own-signify.sig'];
-    must(dir, ['signify-openbsd', '-G', '-n', '-p', key, '-s', 'own-signify.sec']);
-    must(dir, ['signify-openbsd', '-S', '-s', 'own-signify.sec', '-m', file, '-x', signature]);
+    runOrThrow(dir, ['signify-openbsd', '-G', '-n', '-p', key, '-s', 'own-signify.sec']);
+    runOrThrow(dir, [
+      'signify-openbsd',
+      '-S',
+      '-s',
+      'own-signify.sec',
+      '-m',
+      file,
+      '-x',
+      signature,
+    ]);
     return { key, file, signature };
   },
 };
@@ -103,7 +112,7 @@ const OPENSSL: SigningTool = {
     ]),
   sign(dir, file) {
     const [key, signature] = ['own-openssl.pem', 'own-openssl.sig'];
-    must(
+    runOrThrow(
       dir,
       ['openssl', 'genpkey', '-algorithm', 'ed25519', '-out', 'own-openssl'],
       ['openssl', 'pkey', '-in', 'own-openssl', '-pubout', '-out', key],
@@ -121,9 +130,9 @@ function signWithGpg(dir: string, file: string, ...how: readonly string[]): Sign
   const [key, signature] = ['own-gpg.asc', 'own-gpg.sig'];
   const batch = ['gpg', '--batch', '--yes', '--homedir', dir, '--passphrase', ''];
   if (failureOf(dir, [...batch, '--list-secret-keys', 'me@lab']) !== '') {
-    must(dir, [...batch, '--quick-gen-key', 'me@lab', 'ed25519', 'sign']);
+    runOrThrow(dir, [...batch, '--quick-gen-key', 'me@lab', 'ed25519', 'sign']);
   }
-  must(
+  runOrThrow(
     dir,
     [...batch, '--armor', '--output', key, '--export', 'me@lab'],
     [...batch, '--output', signature, ...how, file],

@@ -15,16 +15,16 @@ export const unmountDisk = (folder: string): void => {
 
 /** Returns why mounting is impossible, or undefined if it works. */
 export function whyNoDisk(): string | undefined {
-  const scout = mkdtempSync(join(tmpdir(), 'bzzz-disk-'));
+  const probeDir = mkdtempSync(join(tmpdir(), 'bzzz-disk-'));
   try {
-    mountDisk(scout, 'size=64k');
-    unmountDisk(scout);
+    mountDisk(probeDir, 'size=64k');
+    unmountDisk(probeDir);
     return undefined;
   } catch (thrown) {
     const reason = `no file system can be mounted here: ${String(thrown).split('\n')[0]}`;
     console.log(`skipped: ${reason}`);
     return reason;
   } finally {
-    rmdirSync(scout);
+    rmdirSync(probeDir);
   }
 }

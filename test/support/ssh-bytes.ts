@@ -15,7 +15,7 @@ const text = (value: string | Uint8Array): Buffer => {
 };
 const publicKey = (key: Uint8Array): Buffer => Buffer.concat([text('ssh-ed25519'), text(key)]);
 
-export interface CertificateWish {
+export interface CertificateOptions {
   readonly ca: Uint8Array;
   readonly principals: readonly string[];
   /** Unix time in seconds. */
@@ -24,7 +24,7 @@ export interface CertificateWish {
 }
 
 /** Returns an unsigned user certificate. */
-export const userCertificate = ({ ca, principals, from, until }: CertificateWish): Uint8Array =>
+export const userCertificate = ({ ca, principals, from, until }: CertificateOptions): Uint8Array =>
   new Uint8Array(
     Buffer.concat([
       text('ssh-ed25519-cert-v01@openssh.com'),

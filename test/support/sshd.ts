@@ -15,7 +15,7 @@ import {
 import { connect } from 'node:net';
 import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
-import { type Ran, run, until } from './cluster.ts';
+import { type RunResult, run, until } from './cluster.ts';
 import { freePort } from './free-port.ts';
 
 /** sshd must be run by absolute path, and /usr/sbin is not in every user's PATH. */
@@ -24,7 +24,7 @@ const PROGRAM = '/usr/sbin/sshd';
  * The privilege separation directory that sshd needs when run as root. Its service normally creates
  * it.
  */
-const CELL = '/run/sshd';
+const PRIVSEP_DIR = '/run/sshd';
 
 /** Whether OpenSSH or git is missing. If so, prints which tests are skipped. */
 export function lacksSsh(): boolean {
@@ -65,7 +65,7 @@ export class Sshd {
   readonly user = userInfo().username;
   #port = 0;
   #child: ChildProcess | undefined;
-  #madeCell = false;
+  #createdPrivsepDir = false;
 
   /** @param authorities the trusted certificate authorities, one public key per line. */
   static async start(authorized: string, authorities = ''): Promise<Sshd> {
@@ -103,9 +103,9 @@ export class Sshd {
     };
     const lines = Object.entries(settings).map(([name, value]) => `${name} ${value}\n`);
     writeFileSync(file('settings'), lines.join(''));
-    if (process.getuid?.() === 0 && !existsSync(CELL)) {
-      mkdirSync(CELL, { mode: 0o755 });
-      this.#madeCell = true;
+    if (process.getuid?.() === 0 && !existsSync(PRIVSEP_DIR)) {
+      mkdirSync(PRIVSEP_DIR, { mode: 0o755 });
+      this.#createdPrivsepDir = true;
     }
     const args = ['-D', '-f', file('settings'), '-E', file('log')];
     this.#child = spawn(PROGRAM, args, { stdio: 'ignore' });
@@ -165,25 +165,25 @@ export class Sshd {
   }
 
   /** Logs in with an agent's keys and runs a command. */
-  login(agent: string, command: string, ...options: readonly string[]): Promise<Ran> {
-    const place = `${this.user}@127.0.0.1`;
-    return run('ssh', [...this.options(agent), ...options, place, command]);
+  login(agent: string, command: string, ...options: readonly string[]): Promise<RunResult> {
+    const destination = `${this.user}@127.0.0.1`;
+    return run('ssh', [...this.options(agent), ...options, destination, command]);
   }
 
   /**
    * Logs in with Paramiko, which prints `in`. It tries the agent's keys, then those in `~/.ssh`.
    * @param key a public key line, to use only that key of the agent.
    */
-  paramikoLogin(env: NodeJS.ProcessEnv, key = ''): Promise<Ran> {
+  paramikoLogin(env: NodeJS.ProcessEnv, key = ''): Promise<RunResult> {
     return run(PYTHON, ['-c', PARAMIKO_LOGIN, `${this.#port}`, this.user, key], { env });
   }
 
   stop(): void {
     this.#child?.kill();
     rmSync(this.dir, { recursive: true, force: true });
-    if (!this.#madeCell) return;
+    if (!this.#createdPrivsepDir) return;
     try {
-      rmdirSync(CELL);
+      rmdirSync(PRIVSEP_DIR);
     } catch {
       // Another server has started using it.
     }

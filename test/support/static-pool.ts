@@ -5,12 +5,12 @@ import { type AnnouncedParty, type PartyPool, whyIneligible } from '../../src/mp
 export interface StaticPool extends PartyPool {
   set(parties: readonly AnnouncedParty[]): void;
   /** Marks the pool as unreliable for the given reason. Undefined clears the mark. */
-  fail(trouble: string | undefined): void;
+  fail(reason: string | undefined): void;
 }
 
 export function staticPool(initial: readonly AnnouncedParty[]): StaticPool {
   let parties = initial;
-  let trouble: string | undefined;
+  let reason: string | undefined;
   const listeners = new Set<() => void>();
   return {
     list: () => parties,
@@ -20,9 +20,9 @@ export function staticPool(initial: readonly AnnouncedParty[]): StaticPool {
       listeners.add(listener);
       return () => void listeners.delete(listener);
     },
-    discoveryError: () => trouble,
+    discoveryError: () => reason,
     fail(why) {
-      trouble = why;
+      reason = why;
     },
     set(next) {
       parties = next;

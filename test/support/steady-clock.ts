@@ -18,10 +18,10 @@ const timers = new Set<Timer>();
 let lived = 0;
 let looked = performance.now();
 
-const sinceLook = (): number => Math.min(performance.now() - looked, STEP_MS);
+const sinceTick = (): number => Math.min(performance.now() - looked, STEP_MS);
 
-function look(): void {
-  lived += sinceLook();
+function tick(): void {
+  lived += sinceTick();
   looked = performance.now();
   const due = [...timers].filter(({ at }) => at <= lived).sort((a, b) => a.at - b.at);
   for (const timer of due) {
@@ -29,13 +29,13 @@ function look(): void {
     if (timers.delete(timer)) timer.fn();
   }
 }
-setInterval(look, 1).unref();
+setInterval(tick, 1).unref();
 
 export const steadyClock: Clock = {
   wallMs: () => Date.now(),
-  now: () => millis(lived + sinceLook()),
+  now: () => millis(lived + sinceTick()),
   after(ms, fn) {
-    const timer = { at: lived + sinceLook() + ms, fn };
+    const timer = { at: lived + sinceTick() + ms, fn };
     timers.add(timer);
     return () => void timers.delete(timer);
   },

@@ -7,7 +7,7 @@ import { chmodSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
-import { lendFile } from '../../support/lent-file.ts';
+import { writeFileWithAcl } from '../../support/lent-file.ts';
 
 const UID = 12_345;
 const KEYFILE = resolve(import.meta.dirname, '../../../src/mpc/keys/keyfile.ts');
@@ -38,7 +38,7 @@ const tryToOpen = (): string =>
 
 it('is accepted although the ACL makes its mode 0440', ({ skip }) => {
   try {
-    lendFile(path, 'correct horse', UID);
+    writeFileWithAcl(path, 'correct horse', UID);
   } catch (thrown) {
     skip(`no access lists here: ${thrown}`);
   }

@@ -24,7 +24,7 @@ import { nextTurn } from '../../../src/system/system.ts';
 import { MemoryNet } from '../../support/memory-net.ts';
 import { MemorySpools } from '../../support/memory-spool.ts';
 import { steadyClock } from '../../support/steady-clock.ts';
-import { allOfToday, memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';
+import { allTagsSupported, memoryKeyValue, testRandom, testSigner } from '../../support/world.ts';
 
 export const clusterId = 'c1'.repeat(32) as ClusterId;
 
@@ -266,7 +266,7 @@ export class TestCluster {
         addresses: () => [`/ip4/10.0.0.1/tcp/4750/p2p/${peerId}`],
         addAddresses: (peer, addresses) => this.sighted(peerId, peer, addresses),
       },
-      tags: this.#setup.tags?.(name) ?? allOfToday,
+      tags: this.#setup.tags?.(name) ?? allTagsSupported,
       keystore,
       stops: await StoppedKeys.open(kv.sub('stopped'), keystore),
       changes: kv.sub('changes'),

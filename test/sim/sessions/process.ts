@@ -14,7 +14,7 @@ import { Party } from '../../../src/mpc/service/party.ts';
 import { SessionStore } from '../../../src/mpc/sessions/store.ts';
 import { MemorySpools } from '../../support/memory-spool.ts';
 import { staticPool } from '../../support/static-pool.ts';
-import { allOfToday } from '../../support/world.ts';
+import { allTagsSupported } from '../../support/world.ts';
 import type { Endpoint } from '../endpoint.ts';
 import type { Host } from './host.ts';
 import type { CrashPoint } from './plan.ts';
@@ -153,7 +153,7 @@ export class Process {
         addresses: () => [],
         addAddresses: () => {},
       },
-      tags: allOfToday,
+      tags: allTagsSupported,
       keystore,
       stops: await StoppedKeys.open(kv.sub('stopped'), keystore),
       changes: kv.sub('changes'),

@@ -10,7 +10,7 @@ import { Exchange } from '../../../src/ucxl/versions/exchange.ts';
 import { VersionStore } from '../../../src/ucxl/versions/store.ts';
 import { WantList } from '../../../src/ucxl/versions/want-list.ts';
 import { VersionWriter } from '../../../src/ucxl/versions/writer.ts';
-import { allOfToday } from '../../support/world.ts';
+import { allTagsSupported } from '../../support/world.ts';
 import type { DiskUser } from '../disk.ts';
 import type { Endpoint } from '../endpoint.ts';
 import type { Host } from './host.ts';
@@ -110,7 +110,7 @@ export class Process implements DiskUser {
       contents,
       wantList,
       direct,
-      tags: allOfToday,
+      tags: allTagsSupported,
       clock,
       log,
       isEnabled: () => true,

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { type TestNode, until } from '../cluster.ts';
-import { CALM_TTL_MS, type Protocol, SIGN_TTL_MS, TTL_MS, thresholdOf } from './protocols.ts';
+import { NO_FAULT_TTL_MS, type Protocol, SIGN_TTL_MS, TTL_MS, thresholdOf } from './protocols.ts';
 import type { Fault, FaultRig, Fired, KeyView, Signed } from './rig.ts';
 
 export interface Case {
@@ -31,11 +31,11 @@ export interface Outcome {
 }
 
 /** Length of a short outage. The session has not expired when it ends. */
-const SOON_MS = 2_000;
+const SHORT_OUTAGE_MS = 2_000;
 /** How late a session may end on a busy machine. */
 const LATE_MS = 15_000;
 /** The longest that a signature takes on an otherwise idle machine. */
-const CALM_PACE_MS = 400;
+const BASELINE_LATENCY_MS = 400;
 /** How long changes left open by an earlier case may take to resolve once all nodes are back. */
 const OPEN_MS = 60_000;
 let cases = 0;
@@ -86,32 +86,32 @@ async function run(rig: FaultRig, each: Case): Promise<Outcome> {
   const { protocol, role, fault, step } = each;
   const what = `${protocol.name}-${role}-${fault}-${step}`;
   const id = `${what}-${++cases}`;
-  await rig.whole();
+  await rig.reconnectAll();
   await protocol.prepare(rig);
-  const paceMs = await paceOf(rig, id);
+  const paceMs = await measureLatency(rig, id);
   // Let these sessions end everywhere. Otherwise, if the requesting node dies, a node that missed
   // their result would wait until they expire.
   await rig.ended(`${id}: no fault`);
   const ttlMs = Math.round(TTL_MS * slowness(paceMs));
-  rig.lay(protocol.kind, step, fault, protocol.roles(rig)[role] ?? []);
+  rig.arm(protocol.kind, step, fault, protocol.roles(rig)[role] ?? []);
   const asked = { since: performance.now(), endedMs: 0 };
   const request = settle(protocol.request(rig, id, ttlMs)).finally(() => {
     asked.endedMs = performance.now() - asked.since;
   });
-  const fired = await firing(rig, request);
+  const fired = await waitForFault(rig, request);
   if (fired === undefined) {
     const { code, why } = await request;
-    const restMs = await rest(rig, protocol, id, code);
+    const restMs = await checkConverged(rig, protocol, id, code);
     return { fired, request: code, why, signed: [], paceMs, restMs };
   }
   const victim = rig.named(fired.name);
   const signed = await signatures(rig, protocol, victim, fired, { id, ttlMs });
   const end = (): Promise<unknown> => Promise.race([request, sleep(ttlMs + LATE_MS)]);
-  await away(fault, each, victim === rig.node(0), end);
+  await waitOutOutage(fault, each, victim === rig.node(0), end);
   await rig.restore(victim, fault);
   const { code, why } = await request;
   expect(asked.endedMs, `S1: ${what}: the request has ended`).toBeLessThan(ttlMs + LATE_MS);
-  const restMs = await rest(rig, protocol, id, code);
+  const restMs = await checkConverged(rig, protocol, id, code);
   return { fired, request: code, why, signed, paceMs, restMs };
 }
 
@@ -119,23 +119,23 @@ async function run(rig: FaultRig, each: Case): Promise<Outcome> {
  * Measures the current signing latency. Signs twice, because the first signature after a pause is
  * slower.
  */
-async function paceOf(rig: FaultRig, id: string): Promise<number> {
-  const paces: number[] = [];
+async function measureLatency(rig: FaultRig, id: string): Promise<number> {
+  const latencies: number[] = [];
   for (const time of ['first', 'second']) {
     const since = performance.now();
-    await rig.sign(rig.node(0), rig.moving, `${id}: no fault, ${time}`, CALM_TTL_MS);
-    paces.push(performance.now() - since);
+    await rig.sign(rig.node(0), rig.reshareKey, `${id}: no fault, ${time}`, NO_FAULT_TTL_MS);
+    latencies.push(performance.now() - since);
   }
-  return Math.round(Math.min(...paces));
+  return Math.round(Math.min(...latencies));
 }
 
 /** The guarantee: a surviving holder gets a signature within this time after a fault. */
-export const PROMISE_MS = 1_500;
+export const GUARANTEE_MS = 1_500;
 /** The guarantee plus a margin for a busy machine, which scales with the baseline latency. */
-export const limitOf = ({ paceMs }: Outcome): number => PROMISE_MS + 500 + 10 * paceMs;
+export const limitOf = ({ paceMs }: Outcome): number => GUARANTEE_MS + 500 + 10 * paceMs;
 
 /** The factor by which session lifetimes are extended on a busy machine. */
-const slowness = (paceMs: number): number => Math.min(6, Math.max(1, paceMs / CALM_PACE_MS));
+const slowness = (paceMs: number): number => Math.min(6, Math.max(1, paceMs / BASELINE_LATENCY_MS));
 
 interface Settled {
   /** `done` or the error code. */
@@ -156,24 +156,24 @@ const settle = (work: Promise<unknown>): Promise<Settled> =>
  * Waits for the fault to fire. Returns undefined if it has not fired shortly after the request
  * ends.
  */
-async function firing(rig: FaultRig, request: Promise<Settled>): Promise<Fired | undefined> {
+async function waitForFault(rig: FaultRig, request: Promise<Settled>): Promise<Fired | undefined> {
   const over = request.then(() => sleep(500)).then(() => true);
   for (;;) {
     const fired = rig.fired();
     if (fired !== undefined) return fired;
-    if ((await Promise.race([over, sleep(5).then(() => false)])) && rig.lift()) return undefined;
+    if ((await Promise.race([over, sleep(5).then(() => false)])) && rig.disarm()) return undefined;
   }
 }
 
 /** Waits out the outage. In every second case the node stays down until the request has ended. */
-async function away(
+async function waitOutOutage(
   fault: Fault,
   { step }: Case,
   isAsking: boolean,
   end: () => Promise<unknown>,
 ): Promise<void> {
   if (fault === 'kill') return;
-  if (step % 2 === 0 || isAsking) await sleep(SOON_MS);
+  if (step % 2 === 0 || isAsking) await sleep(SHORT_OUTAGE_MS);
   else await end();
 }
 
@@ -192,17 +192,17 @@ async function signatures(
   const key = protocol.key(rig);
   const alive = async (): Promise<readonly TestNode[]> =>
     (await holders(rig, key)).filter((node) => node !== victim);
-  const living = await alive();
-  const able = await ableOf(living, key);
+  const survivors = await alive();
+  const able = await canSign(survivors, key);
   // If signing is impossible, the error arrives only when the session expires. Keep that short.
-  const patienceMs = able ? Math.round(ttlMs * (SIGN_TTL_MS / TTL_MS)) : ttlMs;
+  const signTtlMs = able ? Math.round(ttlMs * (SIGN_TTL_MS / TTL_MS)) : ttlMs;
   const made = await Promise.all(
-    living.slice(0, 2).map(async (node) => {
+    survivors.slice(0, 2).map(async (node) => {
       const message = kind === 'sign' ? id : `${id} by ${node.name}`;
-      const signed = await rig.sign(node, key, message, patienceMs).catch((error: Error) => error);
+      const signed = await rig.sign(node, key, message, signTtlMs).catch((error: Error) => error);
       if (!(signed instanceof Error)) return [{ ...signed, ms: Math.round(Date.now() - at) }];
       // A reshare may since have removed this holder or another survivor from the key.
-      if (able && (await holds(node, key)) && (await ableOf(await alive(), key))) {
+      if (able && (await holds(node, key)) && (await canSign(await alive(), key))) {
         throw new Error(`S3: ${node.name} did not sign: ${signed.message}`);
       }
       return [];
@@ -221,8 +221,8 @@ async function holds(node: TestNode, key: string): Promise<boolean> {
 }
 
 /** Whether the surviving nodes have enough shares to sign. */
-async function ableOf(living: readonly TestNode[], key: string): Promise<boolean> {
-  const views = await Promise.all(living.map((node) => node.get<KeyView>(`/v1/keys/${key}`)));
+async function canSign(survivors: readonly TestNode[], key: string): Promise<boolean> {
+  const views = await Promise.all(survivors.map((node) => node.get<KeyView>(`/v1/keys/${key}`)));
   const active = views.filter(({ status }) => status === 'active').length;
   return active >= Math.max(...views.map(({ threshold }) => threshold));
 }
@@ -240,9 +240,14 @@ async function holders(rig: FaultRig, key: string): Promise<readonly TestNode[]>
  * Checks S1, S4, S5 and K4 on every node after a case.
  * @returns the time to converge, in ms.
  */
-async function rest(rig: FaultRig, protocol: Protocol, id: string, code: string): Promise<number> {
+async function checkConverged(
+  rig: FaultRig,
+  protocol: Protocol,
+  id: string,
+  code: string,
+): Promise<number> {
   const since = performance.now();
-  await rig.whole();
+  await rig.reconnectAll();
   const sessions = await rig.ended(id);
   const name = protocol.result(rig, id);
   let views = await rig.agreed(name);
@@ -269,7 +274,7 @@ async function rest(rig: FaultRig, protocol: Protocol, id: string, code: string)
 async function repairAgain(rig: FaultRig, protocol: Protocol, id: string): Promise<void> {
   // The cluster's automatic repair may already be running.
   await until(`${id}: the share is back`, async () => {
-    const { code } = await settle(protocol.request(rig, id, CALM_TTL_MS));
+    const { code } = await settle(protocol.request(rig, id, NO_FAULT_TTL_MS));
     return code === 'done' || code === 'CONFLICT';
   });
 }
@@ -278,7 +283,7 @@ async function repairAgain(rig: FaultRig, protocol: Protocol, id: string): Promi
 async function everyHolderSigns(rig: FaultRig, key: string, id: string): Promise<void> {
   const signed: Signed[] = [];
   for (const node of await holders(rig, key)) {
-    const made = rig.sign(node, key, `${id}: ${node.name} still signs`, CALM_TTL_MS);
+    const made = rig.sign(node, key, `${id}: ${node.name} still signs`, NO_FAULT_TTL_MS);
     const one = await made.catch((error: Error) => error);
     if (!(one instanceof Error)) signed.push(one);
     // A pending change may have been committed since, and moved the key to other holders.

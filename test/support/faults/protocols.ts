@@ -2,7 +2,7 @@
  * The protocols that faults are injected into, and the nodes' roles in each. Node 0 always makes
  * the request.
  */
-import { consented } from '../consents.ts';
+import { withApprovals } from '../consents.ts';
 import { loseShare } from '../lost-share.ts';
 import type { FaultRig, KeyView, Kind } from './rig.ts';
 
@@ -27,7 +27,7 @@ export interface Protocol {
 
 /** Session lifetimes, with an injected fault and without one. */
 export const TTL_MS = 5_000;
-export const CALM_TTL_MS = 30_000;
+export const NO_FAULT_TTL_MS = 30_000;
 /** Lifetime of the survivors' signing sessions. Hosts that only observe one may wait this long. */
 export const SIGN_TTL_MS = 12_000;
 /** The client's timeout, which exceeds any session lifetime and any freeze of its node. */
@@ -87,7 +87,7 @@ export const refresh: Protocol = {
  * Returns the holders for the next reshare. Nodes 2 and 3 swap, or with three nodes one is dropped.
  */
 async function nextHolders(rig: FaultRig): Promise<readonly string[]> {
-  const { parties } = await rig.node(0).get<KeyView>(`/v1/keys/${rig.moving}`);
+  const { parties } = await rig.node(0).get<KeyView>(`/v1/keys/${rig.reshareKey}`);
   const holders = parties.map(({ peerId }) => peerId);
   const moving = peers(rig).slice(2, 4);
   return [...peers(rig).slice(0, 2), ...moving.filter((peer) => !holders.includes(peer))];
@@ -96,19 +96,19 @@ async function nextHolders(rig: FaultRig): Promise<readonly string[]> {
 export const reshare: Protocol = {
   name: 'reshare',
   kind: 'reshare',
-  key: (rig) => rig.moving,
-  prepare: (rig) => rig.freshMoving(),
+  key: (rig) => rig.reshareKey,
+  prepare: (rig) => rig.renewReshareKey(),
   // One of nodes 2 and 3 leaves the key, and the other joins it.
   roles: (rig) =>
     rig.nodes.length === 3
       ? { asking: [0], staying: [1], moving: [2] }
       : { asking: [0], staying: [1], moving: [2, 3] },
   async request(rig, _id, timeoutMs) {
-    const wish = { threshold: 2, participants: await nextHolders(rig), timeoutMs };
-    const request = rig.node(0).post(`/v1/keys/${rig.moving}/reshare`, wish, CLIENT_MS);
-    return consented(rig.nodes, rig.moving, request);
+    const body = { threshold: 2, participants: await nextHolders(rig), timeoutMs };
+    const request = rig.node(0).post(`/v1/keys/${rig.reshareKey}/reshare`, body, CLIENT_MS);
+    return withApprovals(rig.nodes, rig.reshareKey, request);
   },
-  result: (rig) => rig.moving,
+  result: (rig) => rig.reshareKey,
 };
 
 const loserOf = ({ nodes }: FaultRig): number => nodes.length - 1;
@@ -125,11 +125,11 @@ export const repair: Protocol = {
   async prepare(rig) {
     const { keyId } = await rig.node(0).get<KeyView>('/v1/keys/main');
     await loseShare(rig.node(loserOf(rig)), keyId);
-    await rig.whole();
+    await rig.reconnectAll();
   },
   request(rig, _id, timeoutMs) {
-    const wish = { peer: rig.node(loserOf(rig)).peerId, timeoutMs };
-    return rig.node(0).post('/v1/keys/main/repair', wish, CLIENT_MS);
+    const body = { peer: rig.node(loserOf(rig)).peerId, timeoutMs };
+    return rig.node(0).post('/v1/keys/main/repair', body, CLIENT_MS);
   },
   result: () => 'main',
 };

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Cluster, projectRoot, type TestNode, until } from '../cluster.ts';
 import { Lan, lanMissing } from '../netns.ts';
-import { CALM_TTL_MS, newKey } from './protocols.ts';
+import { NO_FAULT_TTL_MS, newKey } from './protocols.ts';
 
 export type Fault = 'kill' | 'stop' | 'cut';
 export type Kind = 'keygen' | 'sign' | 'reshare' | 'repair';
@@ -40,13 +40,13 @@ export interface SessionView {
 
 const ENDED = new Set(['completed', 'failed', 'expired', 'cancelled']);
 /** How long the cluster may take to converge on a busy machine. */
-const REST_MS = 240_000;
+const CONVERGE_MS = 240_000;
 
 /** Number of reshares after which a key is replaced, well before its certificate is full. */
-const MOVES = 25;
+const MAX_RESHARES = 25;
 
 /** Returns the environment that lets a `FaultRig` using `dir` inject faults into a daemon. */
-export const breakable = (dir: string): NodeJS.ProcessEnv => ({
+export const faultEnv = (dir: string): NodeJS.ProcessEnv => ({
   NODE_OPTIONS: `--import ${join(projectRoot, 'test/support/faults/at-step.mjs')}`,
   FAULT_DIR: dir,
 });
@@ -70,7 +70,7 @@ export class FaultRig {
 
   /**
    * @param n faults are injected into the first `n` nodes of the cluster.
-   * @param dir the folder that was passed to `breakable`.
+   * @param dir the folder that was passed to `faultEnv`.
    */
   constructor(cluster: Cluster, n: number, dir: string, lan?: Lan) {
     this.cluster = cluster;
@@ -86,7 +86,7 @@ export class FaultRig {
     try {
       // A fault may hit a session that the cluster started itself. Do not wait a minute for it to
       // expire.
-      const env = { ...breakable(dir), BZZZ_SESSION_TIMEOUT: '20s' };
+      const env = { ...faultEnv(dir), BZZZ_SESSION_TIMEOUT: '20s' };
       const cluster = await Cluster.start(n, env, (i) => lan?.place(i));
       return new FaultRig(cluster, n, dir, lan);
     } catch (thrown) {
@@ -116,7 +116,7 @@ export class FaultRig {
   }
 
   /** Arms a fault. It fires on the first of `nodes` that reaches the step. */
-  lay(kind: Kind, step: number, fault: Fault, nodes: readonly number[]): void {
+  arm(kind: Kind, step: number, fault: Fault, nodes: readonly number[]): void {
     if (fault === 'cut') this.#lan?.split([]);
     rmSync(join(this.#dir, 'fired'), { force: true });
     const names = nodes.map((i) => this.node(i).name);
@@ -139,7 +139,7 @@ export class FaultRig {
    * Disarms the fault.
    * @returns false if it has already fired.
    */
-  lift(): boolean {
+  disarm(): boolean {
     try {
       rmSync(join(this.#dir, 'plan'));
       return true;
@@ -168,16 +168,16 @@ export class FaultRig {
 
   /** Brings back every node that is down. */
   async revive(): Promise<void> {
-    this.lift();
+    this.disarm();
     for (const node of this.nodes) {
       if (node.running) await node.kill('SIGCONT');
       else await node.start();
     }
-    await this.whole();
+    await this.reconnectAll();
   }
 
   /** Restores all links and waits until the cluster is fully connected. */
-  async whole(): Promise<void> {
+  async reconnectAll(): Promise<void> {
     this.#lan?.heal();
     await this.cluster.meshed();
   }
@@ -188,21 +188,21 @@ export class FaultRig {
   }
 
   /** The name of the key used for reshares. */
-  get moving(): string {
+  get reshareKey(): string {
     return `moving-${this.#moved}`;
   }
 
   /**
    * Replaces the reshare key when needed, because a certificate holds a limited number of changes.
    */
-  async freshMoving(): Promise<void> {
+  async renewReshareKey(): Promise<void> {
     const keys = await this.node(0).get<KeyView[]>('/v1/keys');
-    const now = keys.find(({ name }) => name === this.moving);
-    if (now !== undefined && now.epoch < MOVES) return;
+    const now = keys.find(({ name }) => name === this.reshareKey);
+    if (now !== undefined && now.epoch < MAX_RESHARES) return;
     if (now !== undefined) this.#moved++;
     const participants = this.nodes.slice(0, 3).map(({ peerId }) => peerId);
-    await this.node(0).post('/v1/keys', newKey(this.moving, participants, 2, CALM_TTL_MS));
-    await this.agreed(this.moving);
+    await this.node(0).post('/v1/keys', newKey(this.reshareKey, participants, 2, NO_FAULT_TTL_MS));
+    await this.agreed(this.reshareKey);
   }
 
   /** S1: waits until every session has ended on every node. */
@@ -221,7 +221,7 @@ export class FaultRig {
         open = running.filter(({ sessionId }) => !this.#stuck.has(sessionId));
         return open.length === 0 && lists.flat();
       },
-      REST_MS,
+      CONVERGE_MS,
       100,
     );
     return all.catch((error: Error) => {
@@ -253,7 +253,7 @@ export class FaultRig {
         const waits = found.some((key, i) => key !== undefined && isWaiting(key, this.node(i)));
         return !waits && new Set(marks).size === 1 && found;
       },
-      REST_MS,
+      CONVERGE_MS,
       100,
     );
     return views.catch((error: Error) => {

@@ -11,8 +11,8 @@
  */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { quantiles } from '../../../bench/stats.ts';
-import { type Case, injectNear, limitOf, type Outcome, PROMISE_MS } from './loop.ts';
-import { CALM_TTL_MS, newKey, type Protocol, thresholdOf } from './protocols.ts';
+import { type Case, GUARANTEE_MS, injectNear, limitOf, type Outcome } from './loop.ts';
+import { NO_FAULT_TTL_MS, newKey, type Protocol, thresholdOf } from './protocols.ts';
 import { cutMissing, type Fault, FaultRig } from './rig.ts';
 import { faultSample, SAMPLE_PARTS } from './sample.ts';
 
@@ -44,7 +44,7 @@ const LIST: Readonly<Record<Fault, string>> = {
   cut: '1',
 };
 /** How many of a role's steps to try: a number or `all`. */
-const askedFor = (fault: Fault, size: number): string => ASKED ?? (size === 3 ? LIST[fault] : '1');
+const stepCount = (fault: Fault, size: number): string => ASKED ?? (size === 3 ? LIST[fault] : '1');
 
 /** Picks evenly spaced steps from 1 to `last`. `salt` sets the offset. */
 function sample(asked: string, last: number, salt: number): readonly number[] {
@@ -81,8 +81,8 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
     const fresh = await FaultRig.start(size);
     rig = fresh;
     const peers = fresh.nodes.map(({ peerId }) => peerId);
-    await fresh.node(0).post('/v1/keys', newKey('main', peers, thresholdOf(size), CALM_TTL_MS));
-    await fresh.freshMoving();
+    await fresh.node(0).post('/v1/keys', newKey('main', peers, thresholdOf(size), NO_FAULT_TTL_MS));
+    await fresh.renewReshareKey();
     await record(fresh, protocol);
     return fresh;
   }
@@ -115,7 +115,7 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
   async function record(on: FaultRig, protocol: Protocol): Promise<void> {
     await protocol.prepare(on);
     const roles = protocol.roles(on);
-    await protocol.request(on, `recorded-${protocol.name}`, CALM_TTL_MS);
+    await protocol.request(on, `recorded-${protocol.name}`, NO_FAULT_TTL_MS);
     await on.ended(`recorded ${protocol.name}`);
     for (const [role, nodes] of Object.entries(roles)) {
       const counts = nodes.map((i) => on.steps(i, protocol.kind).length);
@@ -134,7 +134,7 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
         if (++cells % thinned !== SEED % thinned) continue;
         const last = steps[`${name} ${cell.role}`] ?? 0;
         expect(last, `${cell.role} has steps`).toBeGreaterThan(2);
-        for (const step of sample(askedFor(cell.fault, size), last, cells)) {
+        for (const step of sample(stepCount(cell.fault, size), last, cells)) {
           planned++;
           if (!isSampled(cells, step)) continue;
           tried++;
@@ -144,7 +144,7 @@ function faultTestsOf(size: number, protocols: readonly Protocol[], listed: numb
         }
       }
       all.push(...outcomes);
-      tell(size, name, outcomes);
+      printOutcomes(size, name, outcomes);
       expect(failures.map(({ message }) => message)).toEqual([]);
       for (const outcome of outcomes) {
         const { signed, fault, role, step } = outcome;
@@ -167,7 +167,7 @@ function timesOf(outcomes: readonly Outcome[]): object {
   if (outcomes.length === 0) return {};
   const signed = outcomes.flatMap((each) => each.signed);
   const { p50, p95, max } = quantiles(signed);
-  const over = signed.filter((ms) => ms > PROMISE_MS).length;
+  const over = signed.filter((ms) => ms > GUARANTEE_MS).length;
   const rest = quantiles(outcomes.map(({ restMs }) => restMs));
   const pace = quantiles(outcomes.map(({ paceMs }) => paceMs));
   const signedMs = { count: signed.length, p50, p95, max, over1500: over };
@@ -178,7 +178,11 @@ function timesOf(outcomes: readonly Outcome[]): object {
   };
 }
 
-function tell(size: number, protocol: string, outcomes: readonly (Outcome & Case)[]): void {
+function printOutcomes(
+  size: number,
+  protocol: string,
+  outcomes: readonly (Outcome & Case)[],
+): void {
   const ends: Record<string, number> = {};
   for (const { role, fault, request } of outcomes) {
     const key = `${role} ${fault} ${request}`;

@@ -16,7 +16,7 @@ import { GossipService } from '../../../src/net/gossip.ts';
 import { Network } from '../../../src/net/network.ts';
 import { createRng } from '../../sim/random.ts';
 import { BAD_STREAMS } from '../bad-streams.ts';
-import { LIES, noise } from './lies.ts';
+import { CORRUPTIONS, noise } from './lies.ts';
 
 const TICK_MS = 50;
 /** Messages per peer per tick. */
@@ -30,7 +30,7 @@ const SAMPLES = 32;
 
 const home = dirname(process.env.BZZZ_DATA_DIR ?? '');
 const rng = createRng(Number(process.env.LIES_SEED ?? 1));
-const told: Record<string, number> = {};
+const sentCounts: Record<string, number> = {};
 const samples = new Map<string, Uint8Array[]>();
 
 type Way = 'request' | 'send' | 'note' | 'gossip';
@@ -95,12 +95,12 @@ Network.prototype.start = async function () {
     if (!lying) return;
     for (let i = 0; i < MESSAGES; i++) lie(this);
     if (++ticks % STREAM_TICKS === 0) void badStream(this);
-    if (ticks % 20 === 0) writeFileSync(join(home, 'told'), JSON.stringify(told));
+    if (ticks % 20 === 0) writeFileSync(join(home, 'told'), JSON.stringify(sentCounts));
   }, TICK_MS);
 };
 
 const count = (what: string): void => {
-  told[what] = (told[what] ?? 0) + 1;
+  sentCounts[what] = (sentCounts[what] ?? 0) + 1;
 };
 
 /** Sends one bad message to all connected peers. */
@@ -108,9 +108,10 @@ function lie({ direct, gossip }: Network): void {
   const { topic, way } = rng.pick(topics);
   const kind = rng.chance(0.02)
     ? 'oversized'
-    : rng.pick(Object.keys(LIES) as (keyof typeof LIES)[]);
+    : rng.pick(Object.keys(CORRUPTIONS) as (keyof typeof CORRUPTIONS)[]);
   const sample = rng.pick(samples.get(topic) ?? [noise(64, rng)]);
-  const body = kind === 'oversized' ? new Uint8Array(TOO_LONG[way]) : LIES[kind](sample, rng);
+  const body =
+    kind === 'oversized' ? new Uint8Array(TOO_LONG[way]) : CORRUPTIONS[kind](sample, rng);
   count(`${way} ${topic}`);
   count(kind);
   // Peers may reject the message.

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { Network } from '../../../src/net/network.ts';
 
 /** The JSON content of the file `say`. */
-export interface Said {
+export interface ScriptedMessage {
   readonly way: 'note' | 'send';
   readonly topic: string;
   /** Hex-encoded. */
@@ -26,7 +26,7 @@ Network.prototype.start = async function () {
   }, 100);
 };
 
-function say({ direct }: Network, { way, topic, body: hex, times }: Said): void {
+function say({ direct }: Network, { way, topic, body: hex, times }: ScriptedMessage): void {
   const body = Buffer.from(hex, 'hex');
   for (const peer of direct.connected()) {
     for (let i = 0; i < times; i++) {

@@ -7,7 +7,7 @@ import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError } from '../../../src/base/errors.ts';
-import { addChanged, changedPlace, takeOff } from '../changed.ts';
+import { addPatchedDaemon, patchedLaunchOptions, removeMember } from '../changed.ts';
 import { Cluster, type TestNode, until } from '../cluster.ts';
 import { GAUGED, memoryOf } from '../load/gauge.ts';
 
@@ -19,7 +19,7 @@ export interface TrialOptions {
 }
 
 /** Totals for one kind of phase: signatures, failures and new election terms. */
-export interface Part {
+export interface PhaseTotals {
   signatures: number;
   ms: number;
   elections: number;
@@ -27,8 +27,8 @@ export interface Part {
 }
 
 export interface Trial {
-  readonly idle: Part;
-  readonly faulty: Part;
+  readonly idle: PhaseTotals;
+  readonly faulty: PhaseTotals;
   /** Growth of each daemon's live memory after garbage collection, in MiB. */
   readonly grownMib: readonly number[];
   /** Log output of each daemon during the faulty phases, in KiB per minute. */
@@ -45,23 +45,23 @@ export interface Trial {
 const THINK_MS = 250;
 
 export async function faultyMember(options: TrialOptions): Promise<Trial> {
-  const place = await changedPlace();
+  const place = await patchedLaunchOptions();
   const cluster = await Cluster.start(5, GAUGED, (i) => (i === 5 ? place : undefined));
   try {
-    return await tried(cluster, options);
+    return await runTrial(cluster, options);
   } finally {
     await cluster.stop();
   }
 }
 
-async function tried(cluster: Cluster, options: TrialOptions): Promise<Trial> {
+async function runTrial(cluster: Cluster, options: TrialOptions): Promise<Trial> {
   const five = [...cluster.nodes];
   // The member is not a voter. SECURITY.md describes the further damage that a faulty voter can do.
-  const member = await addChanged(cluster, 'faulty/liar.ts', ['--no-voter']);
+  const member = await addPatchedDaemon(cluster, 'faulty/liar.ts', ['--no-voter']);
   await prepareKeys(cluster, member);
   const flag = join(member.home, 'lie');
-  const [idle, faulty] = [newPart(), newPart()];
-  await signing(five, 5_000, newPart());
+  const [idle, faulty] = [newPhaseTotals(), newPhaseTotals()];
+  await signing(five, 5_000, newPhaseTotals());
   const heap = () => Promise.all(five.map(async (node) => alive(await memoryOf(node))));
   const before = await heap();
   const logs = five.map(() => 0);
@@ -87,7 +87,7 @@ async function tried(cluster: Cluster, options: TrialOptions): Promise<Trial> {
   };
 }
 
-const newPart = (): Part => ({ signatures: 0, ms: 0, elections: 0, failed: [] });
+const newPhaseTotals = (): PhaseTotals => ({ signatures: 0, ms: 0, elections: 0, failed: [] });
 const alive = ({ heap, buffers }: { heap: number; buffers: number }): number => heap + buffers;
 const logSize = ({ logFile }: TestNode): number => statSync(logFile).size;
 
@@ -110,7 +110,7 @@ const sign = (node: TestNode, key: string): Promise<unknown> =>
   node.post('/v1/sign', { key, message: randomBytes(32).toString('hex') }, 15_000);
 
 /** Runs one signing client per host for `ms`. */
-async function signing(nodes: readonly TestNode[], ms: number, part: Part): Promise<void> {
+async function signing(nodes: readonly TestNode[], ms: number, part: PhaseTotals): Promise<void> {
   const began = performance.now();
   const client = async (node: TestNode): Promise<void> => {
     while (performance.now() - began < ms) {
@@ -146,7 +146,7 @@ async function named(nodes: readonly TestNode[], { peerId }: TestNode): Promise<
 async function removed(nodes: readonly TestNode[], member: TestNode): Promise<number> {
   writeFileSync(join(member.home, 'lie'), '');
   const began = performance.now();
-  await takeOff(nodes[0]!, member);
+  await removeMember(nodes[0]!, member);
   await until('nobody is connected to it', async () => {
     const seen = await Promise.all(
       nodes.map((node) => node.get<{ peerId: string; connected: boolean }[]>('/v1/peers')),

@@ -2,11 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createRng, type Rng } from '../../sim/random.ts';
 import type { TestNode } from '../cluster.ts';
-import { each } from '../records.ts';
+import { mapConcurrently } from '../records.ts';
 import { type Acknowledged, isValid } from './clients.ts';
 
 /** Time allowed for every result to be replicated, by the record stores or by a witness. */
-const PATIENCE_MS = 120_000;
+const REPLICATION_TIMEOUT_MS = 120_000;
 
 export interface Aftermath {
   /** Addresses that hold no valid signature of their message. */
@@ -32,7 +32,7 @@ export async function aftermathOf(
 ): Promise<Aftermath> {
   const rng = createRng(seed);
   const began = performance.now();
-  const deadline = began + PATIENCE_MS;
+  const deadline = began + REPLICATION_TIMEOUT_MS;
   const found = new Map<Acknowledged, string>();
   let missing = answered;
   for (;;) {
@@ -48,7 +48,7 @@ export async function aftermathOf(
   const others = [...found].filter(([{ signature }, read]) => read !== signature);
   const wrong = others.filter(([one, read]) => !isValid(publicKey, { ...one, signature: read }));
   const readMs = performance.now() - began;
-  const split = await splitOf(others, nodes, performance.now() + PATIENCE_MS);
+  const split = await splitOf(others, nodes, performance.now() + REPLICATION_TIMEOUT_MS);
   return {
     lost: [...missing, ...wrong.map(([one]) => one)].map(({ address }) => address),
     replaced: others.length,
@@ -66,7 +66,9 @@ async function splitOf(
 ): Promise<readonly Acknowledged[]> {
   let split = others.map(([one]) => one);
   while (split.length > 0) {
-    const seen = await each(split, 4, (one) => Promise.all(nodes.map((node) => read(node, one))));
+    const seen = await mapConcurrently(split, 4, (one) =>
+      Promise.all(nodes.map((node) => read(node, one))),
+    );
     split = split.filter((_, i) => new Set(seen[i]).size > 1);
     if (performance.now() > deadline) return split;
     await sleep(500);
@@ -75,7 +77,7 @@ async function splitOf(
 }
 
 const readOnce = (all: readonly Acknowledged[], nodes: readonly TestNode[], rng: Rng) =>
-  each(all, 8, (one) => read(rng.pick(nodes.filter((node) => node !== one.by)), one));
+  mapConcurrently(all, 8, (one) => read(rng.pick(nodes.filter((node) => node !== one.by)), one));
 
 /** Returns the signature that a host reads at an address, or undefined if it has none yet. */
 async function read(node: TestNode, { address }: Acknowledged): Promise<string | undefined> {
@@ -110,14 +112,14 @@ export async function changedOf(
   rng: Rng,
 ): Promise<readonly string[]> {
   const changed: string[] = [];
-  await each(answered, 4, async (one) => {
+  await mapConcurrently(answered, 4, async (one) => {
     const asked = rng.pick(nodes.filter((node) => node !== one.by));
     const { signature, cached } = await asked.post<{ signature: string; cached: boolean }>(
       '/v1/sign',
       { key, message: one.message },
     );
-    const stands = await read(asked, one);
-    const known = signature === one.signature || signature === stands;
+    const stored = await read(asked, one);
+    const known = signature === one.signature || signature === stored;
     if (!known || !cached) {
       changed.push(`${one.message} ${cached ? 'cached' : 'signed'}, ${known ? 'same' : 'other'}`);
     }

@@ -62,20 +62,20 @@ export function isValid(
 }
 
 /** A client treats a daemon as dead if it does not respond within this time. */
-const ASK_MS = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
 
 /**
  * Whether to retry on another daemon: this one is down, died before responding, or has just started
  * and sees too few holders.
  */
-const isUseless = (thrown: unknown): boolean =>
+const shouldFailOver = (thrown: unknown): boolean =>
   thrown instanceof BzzzError &&
   (['DAEMON_UNREACHABLE', 'TIMEOUT', 'INSUFFICIENT_PARTIES'].includes(thrown.code) ||
     // A frozen daemon's listen backlog is full.
     (thrown.code === 'BUSY' && thrown.details.sent === false));
 
 /** Requests all signatures, `inFlight` at a time. */
-export async function askAll(options: ClientsOptions): Promise<Outcome> {
+export async function signAll(options: ClientsOptions): Promise<Outcome> {
   const { signatures, inFlight, pauseMs, publicKey, rng } = options;
   const run = rng.below(2 ** 31);
   const answered: Acknowledged[] = [];
@@ -87,7 +87,7 @@ export async function askAll(options: ClientsOptions): Promise<Outcome> {
     while (next < signatures) {
       const message = createHash('sha256').update(`${run} ${next++}`).digest('hex');
       try {
-        const got = await askOne(message, id, options);
+        const got = await signOne(message, id, options);
         answered.push(got);
         if (!isValid(publicKey, got)) wrong.push(got);
       } catch (thrown) {
@@ -103,7 +103,7 @@ export async function askAll(options: ClientsOptions): Promise<Outcome> {
 }
 
 /** @throws the daemon's error, or TIMEOUT at the deadline. */
-async function askOne(
+async function signOne(
   message: string,
   client: number,
   { nodes, key, deadlineMs }: ClientsOptions,
@@ -117,12 +117,12 @@ async function askOne(
       const { signature, address, cached } = await by.post<SignResponse>(
         '/v1/sign',
         { key, message },
-        Math.ceil(Math.min(left, ASK_MS)),
+        Math.ceil(Math.min(left, REQUEST_TIMEOUT_MS)),
       );
       const ms = performance.now() - began;
       return { message, signature, address, by, ms, cached, askedAgain: turn > 0 };
     } catch (thrown) {
-      if (!isUseless(thrown)) throw thrown;
+      if (!shouldFailOver(thrown)) throw thrown;
     }
     // Every daemon has been tried. Give them time to restart.
     if ((turn + 1) % nodes.length === 0) await sleep(50);

@@ -23,14 +23,14 @@ export interface KillerOptions {
 export class Killer {
   readonly #options: KillerOptions;
   readonly #held = new Set<TestNode>();
-  readonly #hands: Promise<void>[];
+  readonly #loops: Promise<void>[];
   readonly #stop = new AbortController();
   readonly #failed: unknown[] = [];
   #kills = 0;
 
   constructor(options: KillerOptions) {
     this.#options = options;
-    this.#hands = Array.from({ length: options.atOnce }, () =>
+    this.#loops = Array.from({ length: options.atOnce }, () =>
       this.#work().catch((thrown: unknown) => void this.#failed.push(thrown)),
     );
   }
@@ -45,7 +45,7 @@ export class Killer {
    */
   async stop(): Promise<void> {
     this.#stop.abort();
-    await Promise.all(this.#hands);
+    await Promise.all(this.#loops);
     if (this.#failed.length > 0) throw new Error('a daemon is not back', { cause: this.#failed });
   }
 

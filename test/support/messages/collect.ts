@@ -2,7 +2,7 @@
  * Statically collects every error that the source throws and every message that it logs at `warn`
  * or above.
  */
-import type { Given, Node, Source } from './source.ts';
+import type { Bindings, Node, Source } from './source.ts';
 import { childrenOf, nameOf, nodeAt, nodesAt, textsOf } from './source.ts';
 
 export interface Thrown {
@@ -28,7 +28,7 @@ interface Maker {
 }
 
 /** An expression that creates an error or logs a message. */
-interface Place {
+interface CallSite {
   readonly source: Source;
   readonly maker: Maker | undefined;
   readonly node: Node;
@@ -37,8 +37,8 @@ interface Place {
 const FUNCTION = /^(?:Arrow)?Function/;
 
 /** Returns every call and `new` expression in a source file. */
-function placesIn(source: Source): readonly Place[] {
-  const found: Place[] = [];
+function callSitesIn(source: Source): readonly CallSite[] {
+  const found: CallSite[] = [];
   const visit = (at: Node, around: Maker | undefined, called: string): void => {
     const within = FUNCTION.test(at.type)
       ? { name: nameOf(nodeAt(at, 'id')) || called, params: nodesAt(at, 'params') }
@@ -76,15 +76,15 @@ export const isOpen = (text: string): boolean => text.replaceAll(/[^\p{L}]/gu, '
  * Yields the argument bindings of the enclosing function, one map per call. Yields one empty map if
  * the function has no caller in the same file.
  */
-function* givensOf(place: Place, calls: readonly Place[], depth = 0): Generator<Given> {
-  const { maker, source } = place;
+function* bindingsOf(site: CallSite, calls: readonly CallSite[], depth = 0): Generator<Bindings> {
+  const { maker, source } = site;
   const found = depth < 3 ? callsOf(maker, source, calls) : [];
   if (maker === undefined || found.length === 0) {
     yield source.constants;
     return;
   }
   for (const call of found) {
-    for (const given of givensOf(call, calls, depth + 1)) {
+    for (const given of bindingsOf(call, calls, depth + 1)) {
       const args = nodesAt(call.node, 'arguments');
       const bound = maker.params.map((param, i) => {
         const node = args[i] ?? nodeAt(param, 'right');
@@ -98,8 +98,8 @@ function* givensOf(place: Place, calls: readonly Place[], depth = 0): Generator<
 const callsOf = (
   maker: Maker | undefined,
   source: Source,
-  calls: readonly Place[],
-): readonly Place[] =>
+  calls: readonly CallSite[],
+): readonly CallSite[] =>
   maker === undefined || maker.name === ''
     ? []
     : calls.filter((one) => one.source === source && calleeName(one.node) === maker.name);
@@ -108,8 +108,8 @@ const callsOf = (
 function propertyOf(
   node: Node | undefined,
   key: string,
-  given: Given,
-): { readonly node: Node | undefined; readonly given: Given } | undefined {
+  given: Bindings,
+): { readonly node: Node | undefined; readonly given: Bindings } | undefined {
   if (node?.type === 'Identifier') {
     const bound = given.get(nameOf(node));
     return bound?.node === node ? undefined : propertyOf(bound?.node, key, bound?.given ?? given);
@@ -130,41 +130,41 @@ function propertyOf(
   return branches.map((one) => propertyOf(nodeAt(node, one), key, given)).find((one) => one);
 }
 
-const optionText = (node: Node | undefined, key: string, given: Given): string => {
+const optionText = (node: Node | undefined, key: string, given: Bindings): string => {
   const found = propertyOf(node, key, given);
   return found === undefined ? '' : textsOf(found.node, found.given).join(' / ');
 };
 
-function thrownAt(place: Place, calls: readonly Place[]): readonly Thrown[] {
-  const [code, message, options] = nodesAt(place.node, 'arguments');
-  const plain = place.source.constants;
-  const forms = (given: Given): readonly Thrown[] =>
+function thrownAt(site: CallSite, calls: readonly CallSite[]): readonly Thrown[] {
+  const [code, message, options] = nodesAt(site.node, 'arguments');
+  const plain = site.source.constants;
+  const variants = (given: Bindings): readonly Thrown[] =>
     textsOf(code, given).flatMap((one) =>
       textsOf(message, given).map((text) => ({
-        file: place.source.file,
+        file: site.source.file,
         code: one,
         message: text,
         why: optionText(options, 'why', given),
         hint: optionText(options, 'hint', given),
       })),
     );
-  const here = forms(plain);
+  const here = variants(plain);
   const isWhole = here.every((one) => !isOpen(one.message) && /^[A-Z_]+$/.test(one.code));
-  return isWhole ? here : [...givensOf(place, calls)].flatMap(forms);
+  return isWhole ? here : [...bindingsOf(site, calls)].flatMap(variants);
 }
 
-function loggedAt(place: Place): readonly Logged[] {
-  const callee = nodeAt(place.node, 'callee');
+function loggedAt(site: CallSite): readonly Logged[] {
+  const callee = nodeAt(site.node, 'callee');
   const level = nameOf(nodeAt(callee, 'property'));
   const logger = nodeAt(callee, 'object');
-  const [fields, text] = nodesAt(place.node, 'arguments');
+  const [fields, text] = nodesAt(site.node, 'arguments');
   const isLog =
     /^(?:warn|error)$/.test(level) &&
     /^#?log(?:ger)?$/i.test(nameOf(nodeAt(logger, 'property') ?? logger) || calleeNameOf(logger));
   if (!isLog || text === undefined) return [];
-  const given = place.source.constants;
+  const given = site.source.constants;
   return textsOf(text, given).map((one) => ({
-    file: place.source.file,
+    file: site.source.file,
     level: level as Logged['level'],
     text: one,
     hint: optionText(fields, 'hint', given),
@@ -180,13 +180,13 @@ export function collect(all: readonly Source[]): {
   readonly thrown: readonly Thrown[];
   readonly logged: readonly Logged[];
 } {
-  const places = all.flatMap(placesIn);
-  const calls = places.filter(({ node }) => isCall(node));
-  const errors = places.filter(
+  const sites = all.flatMap(callSitesIn);
+  const calls = sites.filter(({ node }) => isCall(node));
+  const errors = sites.filter(
     ({ node }) => node.type === 'NewExpression' && nameOf(nodeAt(node, 'callee')) === 'BzzzError',
   );
   return {
-    thrown: errors.flatMap((place) => thrownAt(place, calls)),
+    thrown: errors.flatMap((site) => thrownAt(site, calls)),
     logged: calls.flatMap(loggedAt),
   };
 }

@@ -11,17 +11,17 @@ export interface Node {
 }
 
 /** Maps parameter names to their arguments in one call. */
-export type Given = ReadonlyMap<string, Bound>;
+export type Bindings = ReadonlyMap<string, Bound>;
 interface Bound {
   readonly node: Node | undefined;
-  readonly given: Given;
+  readonly given: Bindings;
 }
 
 export interface Source {
   readonly file: string;
   readonly tree: Node;
   /** Top-level string constants. */
-  readonly constants: Given;
+  readonly constants: Bindings;
 }
 
 const isNode = (value: unknown): value is Node =>
@@ -52,9 +52,9 @@ export function childrenOf(node: Node): readonly Node[] {
 const parse = (path: string): Node =>
   parseAst(readFileSync(join(root, path), 'utf8'), { lang: 'ts' }) as unknown as Node;
 
-const NOTHING: Given = new Map();
+const NOTHING: Bindings = new Map();
 
-function constantsOf(tree: Node): Given {
+function constantsOf(tree: Node): Bindings {
   const found = new Map<string, Bound>();
   for (const statement of nodesAt(tree, 'body')) {
     const declared = statement.type.startsWith('Export')
@@ -86,14 +86,14 @@ export function sources(): readonly Source[] {
   }));
 }
 
-const MOST_FORMS = 8;
+const MAX_VARIANTS = 8;
 const BLANK = '…';
 
 /**
  * Returns the strings that an expression can evaluate to, with `…` for parts known only at run
  * time.
  */
-export function textsOf(node: Node | undefined, given: Given): readonly string[] {
+export function textsOf(node: Node | undefined, given: Bindings): readonly string[] {
   switch (node?.type) {
     case 'Literal':
       return [String(node.value)];
@@ -124,9 +124,9 @@ const isText = (node: Node): boolean =>
   });
 
 const join2 = (left: readonly string[], right: readonly string[]): readonly string[] =>
-  left.flatMap((a) => right.map((b) => a + b)).slice(0, MOST_FORMS);
+  left.flatMap((a) => right.map((b) => a + b)).slice(0, MAX_VARIANTS);
 
-function templateTexts(node: Node, given: Given): readonly string[] {
+function templateTexts(node: Node, given: Bindings): readonly string[] {
   const inner = nodesAt(node, 'expressions').map((one) => textsOf(one, given));
   return nodesAt(node, 'quasis')
     .map(({ value }) => (value as { cooked: string }).cooked)

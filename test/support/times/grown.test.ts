@@ -1,11 +1,11 @@
 /** Tests the detection of test files that have become slower. */
 import { expect, it } from 'vitest';
-import { grownFiles, type Times } from './grown.ts';
+import { slowerFiles, type Times } from './grown.ts';
 
 const same = (seconds: number) => ({ wall: seconds, processor: seconds });
 const recorded: Times = { 'a.test.ts': same(40), 'b.test.ts': same(60), 'c.test.ts': same(20) };
 const namesOf = (took: Times): readonly string[] =>
-  grownFiles(took, recorded).map(({ file, what }) => `${file} ${what}`);
+  slowerFiles(took, recorded).map(({ file, what }) => `${file} ${what}`);
 
 it('reports a file whose wall or CPU time has more than doubled', () => {
   expect(namesOf({ ...recorded, 'c.test.ts': { wall: 45, processor: 20 } })).toEqual([

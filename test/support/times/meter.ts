@@ -42,7 +42,7 @@ function processOf(pid: string): Process | undefined {
 }
 
 /** Returns the CPU seconds used by this process and all its descendants. */
-function worked(): number {
+function cpuSeconds(): number {
   const all = new Map<number, Process>();
   for (const name of readdirSync('/proc')) {
     const found = /^\d+$/.test(name) ? processOf(name) : undefined;
@@ -57,10 +57,10 @@ function worked(): number {
 }
 
 if (process.platform === 'linux') {
-  const before = { wall: performance.now(), processor: worked() };
+  const before = { wall: performance.now(), processor: cpuSeconds() };
   // biome-ignore lint/correctness/noEmptyPattern: the runner accepts nothing else in this place
   afterAll(({}, file) => {
     const wall = (performance.now() - before.wall) / 1000;
-    file.meta.spent = { wall, processor: worked() - before.processor };
+    file.meta.spent = { wall, processor: cpuSeconds() - before.processor };
   });
 }

@@ -5,7 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
 import type { Reporter, TestModule } from 'vitest/node';
-import { grownFiles, type Spent, type Times } from './grown.ts';
+import { type Spent, slowerFiles, type Times } from './grown.ts';
 
 const tests = resolve(import.meta.dirname, '../..');
 const record = resolve(tests, 'times.json');
@@ -44,7 +44,7 @@ export class TimesReporter implements Reporter {
       write(took, recorded);
       return;
     }
-    for (const { file, what, took: now, expected } of grownFiles(took, recorded)) {
+    for (const { file, what, took: now, expected } of slowerFiles(took, recorded)) {
       const kind = what === 'wall' ? '' : ' of processor time';
       const times = `${Math.round(now)} s${kind} instead of ${Math.round(expected)} s`;
       console.warn(`SLOWER: test/${file} took ${times}; see "Tests" in CONTRIBUTING.md`);
