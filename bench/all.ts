@@ -8,7 +8,7 @@ for (const program of [
   'failover.ts',
   'records.ts',
   'files.ts',
-  'room.ts',
+  'store-size.ts',
 ]) {
   const { status } = spawnSync(process.execPath, [join(import.meta.dirname, program)], {
     stdio: 'inherit',

@@ -136,7 +136,7 @@ async function heal(
   lan?: Lan,
 ): Promise<void> {
   const { node } = old;
-  if (fault === 'cut') lan?.mend(cluster.nodes.indexOf(node));
+  if (fault === 'cut') lan?.reconnect(cluster.nodes.indexOf(node));
   else if (fault === 'stop') await node.kill('SIGCONT');
   else await node.start();
   await until('the struck node follows', async () => (await leaderOf(node)).term > old.term);

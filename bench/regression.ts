@@ -13,9 +13,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { bzzzPath, Cluster } from '../test/support/cluster.ts';
 import { openOldRelease } from '../test/support/old-release.ts';
+import { interleave } from './interleave.ts';
 import { createKey, signMany } from './signing.ts';
 import { quantiles, report, round, timed } from './stats.ts';
-import { interleave } from './turns.ts';
 
 const { values } = parseArgs({
   options: {

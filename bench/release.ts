@@ -11,9 +11,9 @@ import { cpuSeconds } from '../test/support/idle.ts';
 import { openOldRelease } from '../test/support/old-release.ts';
 import { failover, threeVoters } from './failover-rounds.ts';
 import { call } from './http.ts';
+import { interleave } from './interleave.ts';
 import { createKey, signMany } from './signing.ts';
 import { quantiles, report, round, timed } from './stats.ts';
-import { interleave } from './turns.ts';
 
 const { values } = parseArgs({
   options: { rounds: { type: 'string', default: '6' }, old: { type: 'string' } },

@@ -14,6 +14,7 @@ import { parseArgs } from 'node:util';
 import { createRng } from '../test/sim/random.ts';
 import { Cluster, type TestNode } from '../test/support/cluster.ts';
 import { GAUGED } from '../test/support/load/gauge.ts';
+import { Chaos } from './soak/chaos.ts';
 import { sendWithFailover } from './soak/client.ts';
 import { Gauges } from './soak/gauges.ts';
 import { pressureMeter } from './soak/pressure.ts';
@@ -21,7 +22,6 @@ import { copyProgram } from './soak/program.ts';
 import { Requests, type SoakKey } from './soak/requests.ts';
 import { Tally } from './soak/tally.ts';
 import { soakText } from './soak/text.ts';
-import { Chaos } from './soak/troubles.ts';
 import { round } from './stats.ts';
 
 const HELP = `npm run soak -- [options]

@@ -6,8 +6,8 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '../../src/base/errors.ts';
 import { cpuSeconds } from '../../test/support/idle.ts';
+import { interleave } from '../interleave.ts';
 import { quantiles, report, round } from '../stats.ts';
-import { interleave } from '../turns.ts';
 import type { Source, Subject, Written } from './subject.ts';
 import { bytesBetween } from './traffic.ts';
 

@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ERRORS } from '../../src/base/errors.ts';
 import { shellQuote } from '../../src/base/shell-quote.ts';
-import { isBare, MISSING_ARGUMENT, usageError } from '../support/complaint.ts';
+import { isBare, MISSING_ARGUMENT, usageError } from '../support/usage-error.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 

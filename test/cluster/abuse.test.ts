@@ -24,10 +24,10 @@ import { jobRpc } from '../../src/election/jobs/wire.ts';
 import { ELECTION_TOPIC, encodeMessage } from '../../src/election/wire.ts';
 import { decodeGenesis } from '../../src/roster/genesis.ts';
 import { BAD_STREAMS } from '../support/bad-streams.ts';
-import { addPatchedDaemon, patchedLaunchOptions, removeMember } from '../support/changed.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import type { ScriptedMessage } from '../support/faulty/puppet.ts';
 import { GAUGED, memoryOf } from '../support/load/gauge.ts';
+import { addPatchedDaemon, patchedLaunchOptions, removeMember } from '../support/patched-daemon.ts';
 
 let cluster: Cluster;
 let prefix: string;

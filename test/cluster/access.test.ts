@@ -4,11 +4,11 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Cluster, projectRoot } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
 import { freePort } from '../support/free-port.ts';
 import { bareProxy, lacksNginx, type Nginx, startNginx } from '../support/nginx.ts';
 import { mismatches, type OpenApi } from '../support/openapi.ts';
 import { steps } from '../support/pages.ts';
-import { type } from '../support/typed.ts';
 
 let cluster: Cluster;
 let place: Record<string, string>;

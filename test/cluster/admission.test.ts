@@ -195,7 +195,7 @@ describe('membership', () => {
 it('a crowd of strangers that takes more connections than are allowed keeps no member out', async () => {
   const pair = await Cluster.start(2, { BZZZ_MAX_CONNECTIONS: '8' });
   const doors = pair.nodes.map(({ port }) => `/ip4/127.0.0.1/tcp/${port}`);
-  const program = join(projectRoot, 'test/support/crowd/strangers.ts');
+  const program = join(projectRoot, 'test/support/crowd/non-members.ts');
   const crowd = spawn(process.execPath, [program, '40', ...doors], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });

@@ -4,8 +4,8 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { SessionResponse as Session } from '../../src/mpc/api/responses.ts';
+import { ArchivedCluster } from '../support/archived-cluster.ts';
 import { until } from '../support/cluster.ts';
-import { ArchivedCluster } from '../support/kept.ts';
 
 interface Signed {
   readonly signature: string;

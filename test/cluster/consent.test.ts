@@ -1,7 +1,7 @@
 /** Whose key it is, over real daemons: everything here is typed on the command line. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { awaitPendingChange, changesOf } from '../support/approvals.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
-import { awaitPendingChange, changesOf } from '../support/consents.ts';
 
 interface Key {
   readonly keyId: string;

@@ -4,8 +4,8 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { addPatchedDaemon, patchedLaunchOptions } from '../support/changed.ts';
 import { bzzzPath, Cluster, run, type TestNode, until } from '../support/cluster.ts';
+import { addPatchedDaemon, patchedLaunchOptions } from '../support/patched-daemon.ts';
 
 interface Put {
   address: string;
@@ -104,7 +104,7 @@ it('a host that others have no more room for is told so, and makes room', async 
   const place = await patchedLaunchOptions();
   const two = await Cluster.start(1, {}, (i) => (i === 1 ? place : undefined));
   try {
-    await addPatchedDaemon(two, 'small-share.ts');
+    await addPatchedDaemon(two, 'small-block-quota.ts');
     const put = async (name: string) => {
       const part = join(folder, name);
       await writeFile(part, Buffer.alloc(60_000, name));

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { PutDocument, ResolveDocument } from '../../src/node/schemas/schemas.ts';
-import { addPatchedDaemon, patchedLaunchOptions } from '../support/changed.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
+import { addPatchedDaemon, patchedLaunchOptions } from '../support/patched-daemon.ts';
 
 const at = (name: string | number): string => `ucxl://shared:notes@lab:many/${name}`;
 const put = (node: TestNode, address: string, text: string): Promise<PutDocument> =>

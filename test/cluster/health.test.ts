@@ -10,9 +10,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { DiagnosisDocument, StatusDocument } from '../../src/node/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
+import { agree, type } from '../support/doc-shell.ts';
 import { invitationIn } from '../support/lan-hosts.ts';
 import { steps } from '../support/pages.ts';
-import { agree, type } from '../support/typed.ts';
 
 /** Longer than the longest sleep of a leader's duty. */
 const DEFAULT_IDLE_SECONDS = 70;

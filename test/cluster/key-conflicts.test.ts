@@ -1,8 +1,8 @@
 /** A real fork between daemons, and the commands of docs/key-history.md. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
+import { withApprovals } from '../support/approvals.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
-import { withApprovals } from '../support/consents.ts';
 import { steps } from '../support/pages.ts';
 
 let cluster: Cluster;

@@ -1,7 +1,7 @@
 /** The life of keys on real daemons: refresh, reshare, repair of a lost share, retirement. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { awaitPendingChange, withApprovals } from '../support/approvals.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
-import { awaitPendingChange, withApprovals } from '../support/consents.ts';
 import { loseShare } from '../support/lost-share.ts';
 
 interface Key {

@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { ed25519 } from '@noble/curves/ed25519.js';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ClusterId, KeyId } from '../../src/base/brands.ts';
-import { addPatchedDaemon, patchedLaunchOptions } from '../support/changed.ts';
 import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
 import { collectShares, tapped } from '../support/frames/frames.ts';
+import { addPatchedDaemon, patchedLaunchOptions } from '../support/patched-daemon.ts';
 import { storedShare } from '../support/stored-share.ts';
 
 const frames = mkdtempSync(join(tmpdir(), 'bzzz-frames-'));
@@ -35,7 +35,7 @@ beforeAll(async () => {
   const env = { ...more, NODE_OPTIONS: `${NODE_OPTIONS} ${spy}`, SPY_DIR: spied };
   const place = await patchedLaunchOptions();
   cluster = await Cluster.start(2, env, (i) => (i === 2 ? place : undefined));
-  cheat = await addPatchedDaemon(cluster, 'faulty/driver.ts');
+  cheat = await addPatchedDaemon(cluster, 'faulty/coordinator.ts');
   const { founder } = cluster;
   ({ clusterId } = await founder.get<{ clusterId: ClusterId }>('/v1/status'));
   // A name is free again only when the session that failed has ended everywhere.

@@ -8,10 +8,10 @@ import { openInBrowser } from '../../src/cli/ui/browser.ts';
 import { serveUi } from '../../src/cli/ui/server.ts';
 import { lacksBrowser, servePage, startBrowser } from '../support/browser.ts';
 import { Cluster, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
 import { holdKeys } from '../support/held-keys.ts';
 import { bareProxy, lacksNginx, startNginx } from '../support/nginx.ts';
 import { userCertificate } from '../support/ssh-bytes.ts';
-import { type } from '../support/typed.ts';
 
 /** Where screenshots go, if somebody wants them. */
 const SHOTS = process.env.TEST_SCREENSHOTS;

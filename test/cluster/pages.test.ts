@@ -6,9 +6,9 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
+import { agree as agreeOn, type as typeOn } from '../support/doc-shell.ts';
 import { invitationIn } from '../support/lan-hosts.ts';
 import { steps } from '../support/pages.ts';
-import { agree as agreeOn, type as typeOn } from '../support/typed.ts';
 
 let cluster: Cluster;
 /** In the order in which they come. */

@@ -9,9 +9,9 @@ import type { ResolveDocument } from '../../src/node/schemas/schemas.ts';
 import { series } from '../../src/ucxl/address.ts';
 import { registryAddress } from '../../src/ucxl/protocol-addresses.ts';
 import { bzzzPath, Cluster, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { steps } from '../support/pages.ts';
-import { type } from '../support/typed.ts';
 
 describe('most hosts are off', () => {
   let cluster: Cluster;

@@ -7,11 +7,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, type TestNode } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
 import { FaultRig, faultEnv } from '../support/faults/rig.ts';
 import { steps } from '../support/pages.ts';
 import { isMissing } from '../support/signing-tools.ts';
 import { lacksSsh, Sshd } from '../support/sshd.ts';
-import { type } from '../support/typed.ts';
 
 /** Of a signing session: a holder that was asked is about to send its first answer. */
 const MIDST = 2;

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fromHex } from '../../src/base/bytes.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
 import { mountDisk, unmountDisk, whyNoDisk } from '../support/small-disk.ts';
-import { type } from '../support/typed.ts';
 
 let cluster: Cluster;
 let delegate: TestNode;

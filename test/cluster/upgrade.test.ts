@@ -7,8 +7,8 @@ import { createPublicKey, verify } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { AuditPage } from '../../src/audit/schemas.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
+import { withApprovals } from '../support/approvals.ts';
 import { bzzzPath, Cluster, type TestNode } from '../support/cluster.ts';
-import { withApprovals } from '../support/consents.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { LONG_TIMEOUTS } from '../support/records.ts';
 

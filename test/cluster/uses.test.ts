@@ -5,8 +5,8 @@ import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
+import { agree, type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
-import { agree, type } from '../support/typed.ts';
 
 const PAGE = "'ucxl://shared:notes@lab:handbook/oncall.md'";
 

@@ -6,12 +6,12 @@ import { mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { run } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
 import { noScratchSystem, ScratchSystem } from '../support/scratch-system.ts';
 import { SUDO } from '../support/service-host.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 import { isMissing } from '../support/signing-tools.ts';
-import { type } from '../support/typed.ts';
 
 const reason = noScratchSystem();
 if (reason !== undefined) console.log(`skipped: ${reason}`);

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import type { AuditPage, AuditVerified } from '../../src/audit/schemas.ts';
 import { type Cluster, type TestNode, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
-import { type } from '../support/typed.ts';
 
 let cluster: Cluster;
 let node: TestNode;

@@ -5,10 +5,10 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import type { AuditPage } from '../../src/audit/schemas.ts';
 import type { KeyView, SessionResponse, SignResponse } from '../../src/mpc/api/responses.ts';
 import { type Cluster, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
 import { userCertificate } from '../support/ssh-bytes.ts';
-import { type } from '../support/typed.ts';
 
 let cluster: Cluster;
 let folder: string;

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { contentPin } from '../../src/base/codec.ts';
 import { type Cluster, type RunResult, type TestNode, until } from '../support/cluster.ts';
+import { type } from '../support/doc-shell.ts';
 import { steps } from '../support/pages.ts';
 import { sharedCluster } from '../support/shared-cluster.ts';
-import { type } from '../support/typed.ts';
 
 interface Put {
   readonly address: string;

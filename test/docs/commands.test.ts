@@ -6,8 +6,8 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ROUTES } from '../../src/api/routes.ts';
-import { isBare, MISSING_ARGUMENT, usageError } from '../support/complaint.ts';
 import { blocksOf, pages, readPage, steps, typedOf } from '../support/pages.ts';
+import { isBare, MISSING_ARGUMENT, usageError } from '../support/usage-error.ts';
 import { commandsIn, innermost, variantsOf, wordsOf } from './shell.ts';
 
 const root = resolve(import.meta.dirname, '../..');

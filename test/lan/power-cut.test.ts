@@ -40,7 +40,7 @@ describe.skipIf(missing !== undefined)('a power cut', () => {
 
   it('is over for members as soon as they are up, whoever else is at the door', async () => {
     const quietMs = await restart(cluster.nodes);
-    const program = join(projectRoot, 'test/support/crowd/strangers.ts');
+    const program = join(projectRoot, 'test/support/crowd/non-members.ts');
     const doors = cluster.nodes.map((_, i) => lan.place(i).listen);
     const inside = [process.execPath, program, `${STRANGERS}`, ...doors];
     const [command = '', ...args] = [...lan.place(HOSTS).prefix, ...inside];

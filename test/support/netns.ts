@@ -116,7 +116,7 @@ export class Lan {
     ip('link', 'set', this.#cable(i), 'down');
   }
 
-  mend(i: number): void {
+  reconnect(i: number): void {
     ip('link', 'set', this.#cable(i), 'up');
   }
 

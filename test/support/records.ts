@@ -120,7 +120,7 @@ async function metricsOf(node: TestNode): Promise<string> {
 async function repairEventCount(node: TestNode): Promise<number> {
   const text = await metricsOf(node);
   const counts = [...text.matchAll(/event="repair(?:ed|Failed|Pass)"\} (\d+)/g)];
-  if (counts.length !== 3) throw new Error(`no figures of repairs at ${node.name}`);
+  if (counts.length !== 3) throw new Error(`no repair metrics on ${node.name}`);
   return counts.reduce((sum, [, count]) => sum + Number(count), 0);
 }
 

@@ -30,18 +30,21 @@ export class ScratchSystem {
   readonly #dir: string;
   readonly #mountProcess: ChildProcess;
 
-  private constructor(place: string, keeper: ChildProcess) {
-    this.#dir = place;
-    this.#mountProcess = keeper;
+  private constructor(dir: string, mountProcess: ChildProcess) {
+    this.#dir = dir;
+    this.#mountProcess = mountProcess;
   }
 
   /** @param shared a folder to mount at /mnt. */
   static async open(shared: string): Promise<ScratchSystem> {
-    const place = mkdtempSync(join(tmpdir(), 'bzzz-system-'));
-    const args = ['--mount', 'sh', '-c', MOUNT_SCRIPT, 'keeper', place, shared];
-    const keeper = spawn('unshare', args, { stdio: ['ignore', 'pipe', 'inherit'] });
-    const system = new ScratchSystem(place, keeper);
-    const [text] = await Promise.race([once(keeper.stdout, 'data'), once(keeper, 'exit')]);
+    const dir = mkdtempSync(join(tmpdir(), 'bzzz-system-'));
+    const args = ['--mount', 'sh', '-c', MOUNT_SCRIPT, 'mount-script', dir, shared];
+    const mountProcess = spawn('unshare', args, { stdio: ['ignore', 'pipe', 'inherit'] });
+    const system = new ScratchSystem(dir, mountProcess);
+    const [text] = await Promise.race([
+      once(mountProcess.stdout, 'data'),
+      once(mountProcess, 'exit'),
+    ]);
     if (`${text}`.trim() === 'ready') return system;
     await system.close();
     throw new Error('no copy-on-write view of this machine');
@@ -59,9 +62,9 @@ export class ScratchSystem {
    */
   lend(dir: string, at: string): void {
     const [enter = '', mount = ''] = this.prefix;
-    const place = join(this.#dir, 'root', at);
-    execFileSync(enter, [mount, 'mkdir', '--parents', place]);
-    execFileSync(enter, [mount, 'mount', '--bind', dir, place]);
+    const target = join(this.#dir, 'root', at);
+    execFileSync(enter, [mount, 'mkdir', '--parents', target]);
+    execFileSync(enter, [mount, 'mount', '--bind', dir, target]);
   }
 
   /** Runs a shell command as root. */

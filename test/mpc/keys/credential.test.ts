@@ -7,7 +7,7 @@ import { chmodSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
-import { writeFileWithAcl } from '../../support/lent-file.ts';
+import { writeFileWithAcl } from '../../support/acl-file.ts';
 
 const UID = 12_345;
 const KEYFILE = resolve(import.meta.dirname, '../../../src/mpc/keys/keyfile.ts');

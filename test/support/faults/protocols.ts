@@ -2,7 +2,7 @@
  * The protocols that faults are injected into, and the nodes' roles in each. Node 0 always makes
  * the request.
  */
-import { withApprovals } from '../consents.ts';
+import { withApprovals } from '../approvals.ts';
 import { loseShare } from '../lost-share.ts';
 import type { FaultRig, KeyView, Kind } from './rig.ts';
 

@@ -7,9 +7,9 @@ import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError } from '../../../src/base/errors.ts';
-import { addPatchedDaemon, patchedLaunchOptions, removeMember } from '../changed.ts';
 import { Cluster, type TestNode, until } from '../cluster.ts';
 import { GAUGED, memoryOf } from '../load/gauge.ts';
+import { addPatchedDaemon, patchedLaunchOptions, removeMember } from '../patched-daemon.ts';
 
 export interface TrialOptions {
   /** Each round has an idle phase followed by a faulty phase. */

@@ -23,7 +23,7 @@ An error on the terminal has its code in brackets; in the log (\`journalctl -u b
 - [Errors](#errors): by code
 `;
 
-/** The log component of each path prefix; see `logOf` in src/node/node.ts. The first match wins. */
+/** The log component of each path prefix, as assigned in src/node/assembly.ts. First match wins. */
 const COMPONENTS: readonly (readonly [folder: string, component: string])[] = [
   ['bootstrap/', 'bootstrap'],
   ['src/roster/', 'roster'],

@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import type { Times } from './grown.ts';
+import type { Times } from './slower.ts';
 
 const tests = resolve(import.meta.dirname, '../..');
 const groupOf = ({ project }: TestSpecification): number => project.config.sequence.groupOrder;

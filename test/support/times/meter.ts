@@ -4,7 +4,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { afterAll } from 'vitest';
-import type { Spent } from './grown.ts';
+import type { Spent } from './slower.ts';
 
 declare module 'vitest' {
   interface TaskMeta {

@@ -5,7 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
 import type { Reporter, TestModule } from 'vitest/node';
-import { type Spent, slowerFiles, type Times } from './grown.ts';
+import { type Spent, slowerFiles, type Times } from './slower.ts';
 
 const tests = resolve(import.meta.dirname, '../..');
 const record = resolve(tests, 'times.json');

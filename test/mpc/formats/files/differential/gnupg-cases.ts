@@ -160,7 +160,12 @@ function cases(dir: ToolDir): readonly Case[] {
       expected: 'unsupported',
     },
     { ...text('a \nb'), name: 'text mode, other line endings', file: 'a \r\nb' },
-    { ...text('a \nb'), name: 'text mode, trailing space removed', file: 'a\nb', expected: 'invalid' },
+    {
+      ...text('a \nb'),
+      name: 'text mode, trailing space removed',
+      file: 'a\nb',
+      expected: 'invalid',
+    },
     { ...text('a\nb'), name: 'text mode, CR added', file: 'a\r\r\nb', expected: 'unsupported' },
     { ...text('a\n'), name: 'text mode, CR at the end', file: 'a\n\r', expected: 'unsupported' },
     { ...text('a\rb\n'), name: 'text mode, lone CR', expected: 'unsupported' },

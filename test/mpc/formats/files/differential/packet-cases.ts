@@ -78,7 +78,11 @@ export function packetCases(): readonly Case[] {
     self({ ...signs, issuer: 'fingerprint' }),
   );
   ofKey('self-signature older than the key', 'invalid', self({ ...signs, day: -1 }));
-  ofKey('self-signature that expired after signing', 'valid', self({ hashed: [SIGN, expires(60)] }));
+  ofKey(
+    'self-signature that expired after signing',
+    'valid',
+    self({ hashed: [SIGN, expires(60)] }),
+  );
   ofDocument('no issuer', 'unsupported', { issuer: 'none' });
   ofDocument('no creation time', 'invalid', { day: null });
   ofDocument('unsigned creation time', 'invalid', { day: null, unhashed: [created(50)] });

@@ -1,6 +1,6 @@
 /**
- * `node strangers.ts COUNT ADDRESS...` runs COUNT non-member peers. Each connects to every address
- * and reconnects when it is disconnected. Prints a line once every peer has dialled every address.
+ * `node non-members.ts COUNT ADDRESS...` runs COUNT non-member peers. Each connects to every
+ * address and reconnects when it is disconnected. Prints a line once every peer has dialled every address.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { multiaddr } from '@multiformats/multiaddr';

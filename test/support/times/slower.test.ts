@@ -1,6 +1,6 @@
 /** Tests the detection of test files that have become slower. */
 import { expect, it } from 'vitest';
-import { slowerFiles, type Times } from './grown.ts';
+import { slowerFiles, type Times } from './slower.ts';
 
 const same = (seconds: number) => ({ wall: seconds, processor: seconds });
 const recorded: Times = { 'a.test.ts': same(40), 'b.test.ts': same(60), 'c.test.ts': same(20) };

@@ -1,6 +1,6 @@
 /**
- * Runs daemons with modified behaviour. `node changed.ts daemon` first imports the module named by
- * the variable CHANGE, which patches the sources, and then starts the daemon.
+ * Runs daemons with modified behaviour. `node patched-daemon.ts daemon` first imports the module
+ * named by the variable CHANGE, which patches the sources, and then starts the daemon.
  */
 import { resolve } from 'node:path';
 import { type Cluster, type LaunchOptions, type TestNode, until } from './cluster.ts';
@@ -13,8 +13,8 @@ export const patchedLaunchOptions = async (): Promise<LaunchOptions> => ({
 });
 
 /**
- * Adds a modified daemon to a cluster that uses {@link patchedLaunchOptions} for it, and waits until it is
- * connected to all members.
+ * Adds a modified daemon to a cluster that uses {@link patchedLaunchOptions} for it, and waits
+ * until it is connected to all members.
  * @param change the patching module, relative to this folder.
  * @param invite options for `bzzz invite`.
  */

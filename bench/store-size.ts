@@ -19,7 +19,7 @@ import { decodeCandidates } from '../src/ucxl/records.ts';
 import { clusterId } from '../test/mpc/service/cluster.ts';
 import { recordRules, resultOf, validatingStoreOn } from '../test/support/results.ts';
 import { quietLogger, testSigner } from '../test/support/world.ts';
-import { seededKey, seedResults } from './planted.ts';
+import { seededKey, seedResults } from './seed-results.ts';
 import { quantiles, report, round, timed } from './stats.ts';
 
 const { values } = parseArgs({
