@@ -17,18 +17,15 @@ import { approversText, changeText, shortId } from './key-changes.ts';
 
 type Row = readonly [string, string];
 
-const KINDS = {
-  keygen: 'new key',
-  sign: 'sign',
-  reshare: 'new holders',
-  repair: 'repair',
-} as const;
+/** Labels for kinds of session. Any other kind is shown by its name. */
+const KINDS: Readonly<Record<string, string>> = { keygen: 'new key', reshare: 'new holders' };
 
 /** Describes the kind of session. For a signature, adds a prefix of the message hash. */
 function kindText({ kind, refresh, change, messageHash }: SessionResponse): string {
   if (refresh === true) return 'refresh';
   if (change !== undefined) return change.after === null ? 'retirement' : 'new terms';
-  return messageHash === undefined ? KINDS[kind] : `${KINDS[kind]} ${messageHash.slice(0, 8)}`;
+  const label = KINDS[kind] ?? kind;
+  return messageHash === undefined ? label : `${label} ${messageHash.slice(0, 8)}`;
 }
 
 /** Whether the session still needs an operator's approval, on this host or another. */
