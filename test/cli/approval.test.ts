@@ -1,4 +1,4 @@
-/** What the command line shows before an operator approves, and when it asks. */
+/** Approval in the CLI: the details that an operator sees, and when confirmation is required. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { detailsText } from '../../src/cli/commands/texts/details-text.ts';
@@ -29,7 +29,7 @@ beforeAll(async () => {
 });
 afterAll(() => h.stop());
 
-/** The last session is the one that runs. */
+/** Serves these sessions. The last one is active. */
 function serve(sessions: readonly SessionResponse[], values = ['deploy', 'root']): void {
   const get = (id: string) => sessions.find((one) => one.sessionId.startsWith(id)) ?? SESSION;
   const { sessionId } = sessions.at(-1) ?? SESSION;
@@ -107,7 +107,7 @@ describe('session approve', () => {
     expect([ran.code, h.node.calls.length]).toEqual([0, 1]);
   });
 
-  it('still asks for the name of a key that is retired, after a bare --yes', async () => {
+  it('still requires the key name for a retirement after a bare --yes', async () => {
     serve([changing(null)]);
     const ran = await run([...APPROVE, '--yes'], { terminal: true, input: 'y\n' });
     expect([ran.code, h.node.calls]).toEqual([2, []]);
@@ -121,7 +121,7 @@ describe('a pending request', () => {
     expect((await run(args)).stdout).toMatch(PRINCIPALS);
   });
 
-  it('has all of its details in a list, or none', async () => {
+  it('lists either all of its details or none', async () => {
     serve([PENDING], [...Array<string>(1_000).fill('deploy'), 'root']);
     const { stdout } = await run(['session', 'ls']);
     expect(stdout).toContain('1001 lines of details, too many for this list: bzzz session show');
@@ -129,7 +129,7 @@ describe('a pending request', () => {
     expect((await run(SHOW)).stdout).toContain(' root\n');
   });
 
-  it('has a warning in their place for a caller who may not read the message', async () => {
+  it('shows a warning instead of details to a caller who may not read the message', async () => {
     const review = () => {
       throw new BzzzError('UNAUTHORISED', 'the token does not allow it');
     };

@@ -1,4 +1,4 @@
-/** What `bzzz audit` prints, asks for and refuses. */
+/** `bzzz audit` against a fake daemon: output, filters and refusals. */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ beforeEach(() => {
 const bzzz = (...args: readonly string[]): Promise<Ran> =>
   inProcess(['--socket', h.path, ...args], { home });
 
-it('shows one act a line, with control characters made visible', async () => {
+it('prints one event per line and escapes control characters', async () => {
   const row: AuditRow = {
     seq: 7,
     prev: HASH,
@@ -51,7 +51,7 @@ it('shows one act a line, with control characters made visible', async () => {
   expect(JSON.parse((await bzzz('audit', '--json')).stdout)).toEqual({ rows: [row], next: 7 });
 });
 
-it('quotes text from a client that would pass for further details', async () => {
+it('quotes client text that could be mistaken for more details', async () => {
   const row: AuditRow = {
     seq: 7,
     prev: HASH,
@@ -68,7 +68,7 @@ it('quotes text from a client that would pass for further details', async () => 
   );
 });
 
-it('asks for what the options say, and finds members by name', async () => {
+it('passes the filter options on, and resolves member names', async () => {
   const times = ['--since', '2026-01-01', '--until', '2026-01-02T08:00:00Z'];
   const about = ['--peer', 'shelf', '--action', 'key.', '--outcome', 'ok', '--limit', '5'];
   await bzzz('audit', ...times, ...about);
@@ -90,7 +90,7 @@ it('asks for what the options say, and finds members by name', async () => {
   expect(wrong).toMatchObject({ code: 2, stderr: expect.stringContaining('--since yesterday') });
 });
 
-it('names each fault, and ends with exit code 1 then', async () => {
+it('lists each verification fault and exits with 1', async () => {
   expect((await bzzz('audit', 'verify')).code).toBe(0);
   const sealedAt = '2026-01-01T00:00:00.000Z';
   const since: unknown[] = [];
@@ -117,14 +117,14 @@ it('names each fault, and ends with exit code 1 then', async () => {
   expect(since).toEqual([Date.parse(sealedAt)]);
 });
 
-it('refuses filters where they would not count', async () => {
+it('refuses filters that a subcommand would ignore', async () => {
   const file = join(home, 'some.jsonl');
   const ran = await bzzz('audit', 'archive', '--before', '1d', '--key', 'release', file);
   expect(ran).toMatchObject({ code: 2, stderr: expect.stringContaining('--key') });
   expect((await bzzz('audit', '--limit', '3', 'score')).code).toBe(2);
 });
 
-it('deletes no line whose archive cannot be verified', async () => {
+it('deletes no events if their archive cannot be verified', async () => {
   const file = join(home, 'old.jsonl');
   const { code } = await bzzz('audit', 'archive', '--before', '90d', file);
   expect(code).not.toBe(0);
@@ -132,14 +132,14 @@ it('deletes no line whose archive cannot be verified', async () => {
   expect(h.node.calls.map(([name]) => name)).toEqual(['auditPage']);
 });
 
-it('says what would raise the score', async () => {
+it('suggests how to raise the score', async () => {
   const finding = { what: 'keyFile', points: 10, text: 'no passphrase', remedy: 'set one' };
   h.node.set('audit', { ...audit, score: async () => ({ score: 90, findings: [finding] }) });
   const { stdout } = await bzzz('audit', 'score');
   expect(stdout).toBe('score  90 of 100\n+10    no passphrase: set one\n');
 });
 
-it('says what it left out, and which word fits nothing', async () => {
+it('reports omitted events, and filters that match nothing', async () => {
   const line = (seq: number, time: string): AuditRow => ({
     seq,
     prev: HASH,

@@ -1,4 +1,4 @@
-/** Commands about backends and figures: documents, tables, exit codes, what reaches the node. */
+/** The backend and metrics commands: JSON, tables, exit codes and the requests that they send. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { BACKEND, type FakeNode, METRICS } from '../api/fake-services.ts';
@@ -26,7 +26,7 @@ const json = async (...args: readonly string[]): Promise<unknown> => {
 };
 
 describe('backend', () => {
-  it('show prints what is chosen and who answers', async () => {
+  it('show prints the configured and the active backend', async () => {
     expect(await json('backend', 'show')).toEqual([BACKEND]);
     const other = { backend: 'real', percent: 30, active: 'mock', isolated: true } as const;
     h.node.set('backends', { ...h.node.backends, list: () => [{ ...BACKEND, ...other }] });
@@ -36,7 +36,7 @@ describe('backend', () => {
     );
   });
 
-  it('set takes every name of a backend, and a share', async () => {
+  it('set accepts every backend name and a percentage', async () => {
     for (const word of ['local', 'mock', 'dht', 'real', 'hybrid']) {
       await json('backend', 'set', 'dht', word);
     }
@@ -53,7 +53,7 @@ describe('backend', () => {
     );
   });
 
-  it('rollback names a component, or none; isolate names one', async () => {
+  it('rollback takes an optional component, and isolate requires one', async () => {
     expect(await json('backend', 'rollback')).toEqual(BACKEND);
     await json('backend', 'rollback', 'discovery');
     expect(await json('isolate', 'dht')).toMatchObject({ isolated: true });
@@ -64,7 +64,7 @@ describe('backend', () => {
     ]);
   });
 
-  it('fails with the exit codes of the catalogue', async () => {
+  it('fails with the documented exit codes', async () => {
     expect((await run('backend', 'set', 'dht', 'paper')).code).toBe(2);
     expect((await run('backend', 'set', 'dht', 'real', '--percent', '101')).code).toBe(2);
     expect((await run('backend', 'set', 'dht', 'real', '--percent', 'many')).code).toBe(2);

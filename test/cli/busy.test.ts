@@ -170,7 +170,7 @@ describe.each([
   ['for the first time', false],
   ['beside the socket of a killed one', true],
 ])('a daemon that is starting %s', (_name, wasKilled) => {
-  it('is named as starting, with the code on which scripts wait for it', async () => {
+  it('is reported as starting, with the error code that scripts wait on', async () => {
     const host = newHost();
     if (wasKilled) await host.start(LISTEN).then(() => host.kill());
     await host.start(LOCK_STORE);

@@ -1,4 +1,4 @@
-/** The command line against a control server: documents, exit codes, tables, streams. */
+/** CLI commands against a control server with a fake node: JSON, exit codes, tables and streams. */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -45,7 +45,7 @@ async function json(args: readonly string[], input?: string | Uint8Array): Promi
   return JSON.parse(ran.stdout);
 }
 
-/** Replaces one service for the time of `work`. */
+/** Replaces one service while `work` runs. */
 async function withService<K extends keyof FakeNode>(
   name: K,
   fn: FakeNode[K],
@@ -60,7 +60,7 @@ async function withService<K extends keyof FakeNode>(
   }
 }
 
-it('the program itself prints documents and bytes, and reads stdin', async () => {
+it('the real executable prints JSON and raw bytes, and reads stdin', async () => {
   const options = { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } };
   const status = await bzzz(['status', '--json'], options);
   expect(status).toMatchObject({ code: 0, stderr: '' });
@@ -74,7 +74,7 @@ it('the program itself prints documents and bytes, and reads stdin', async () =>
   });
 });
 
-it('status loads commander and no other library, so that it stays quick', async () => {
+it('status loads no library except commander, so that it starts quickly', async () => {
   const hook = `import { registerHooks } from 'node:module';
     registerHooks({ load(url, context, next) { process.stderr.write(url + '\\n'); return next(url, context); } });`;
   const main = resolve(import.meta.dirname, '../../src/cli/main.ts');
@@ -98,7 +98,7 @@ it('status loads commander and no other library, so that it stays quick', async 
   expect(libraries.filter((url) => !url.includes('/node_modules/commander/'))).toEqual([]);
 });
 
-describe('--json prints the documents of the control API', () => {
+describe('--json prints the responses of the control API', () => {
   it('status, peers, roster, health', async () => {
     expect(await json(['status'])).toEqual(await h.node.status());
     expect(await json(['peers'])).toEqual(h.node.peers());
@@ -195,7 +195,7 @@ describe('--json prints the documents of the control API', () => {
     expect(await json(['session', 'cancel', 'efef'])).toMatchObject({ state: 'cancelled' });
   });
 
-  it('session ls calls a refresh by its name', async () => {
+  it('session ls labels a refresh as a refresh', async () => {
     const list = () => [{ ...SESSION, kind: 'reshare' as const, refresh: true as const }];
     await withService('sessions', { ...h.node.sessions, list }, async () => {
       expect((await run(['session', 'ls'])).stdout).toMatch(/^efef\S+ +refresh .* running /m);
@@ -203,7 +203,7 @@ describe('--json prints the documents of the control API', () => {
     });
   });
 
-  it('peers --can has those that can do all of it', async () => {
+  it('peers --can lists the peers that have all given capabilities', async () => {
     const count = async (can: string) =>
       ((await json(['peers', '--can', can])) as unknown[]).length;
     const all = h.node.peers().length;
@@ -211,7 +211,7 @@ describe('--json prints the documents of the control API', () => {
     expect([await count('ed25519,observer'), await count('ed')]).toEqual([0, 0]);
   });
 
-  it('events: of one kind, session, state or role', async () => {
+  it('events filters by kind, session, state or role', async () => {
     h.node.events.emit('session.completed', { sessionId: 'aa11', author: PEER_B });
     h.node.events.emit('session.approval', { sessionId: 'bb22', state: 'waiting' });
     const kinds = async (...args: readonly string[]) => {
@@ -253,13 +253,13 @@ describe('--json prints the documents of the control API', () => {
   });
 });
 
-it('token revoke sends the id of a whole token, and not its secret', async () => {
+it('token revoke sends only the id of a full token, not its secret', async () => {
   const token = `bzzz-token1.${'ab'.repeat(8)}.${'s'.repeat(43)}.${'A'.repeat(43)}=.10.0.0.5:8750`;
   expect(await run(['token', 'revoke', token])).toMatchObject({ code: 0 });
   expect(h.node.calls.at(-1)).toEqual(['revokeToken', 'ab'.repeat(8)]);
 });
 
-it('token create leaves no token behind whose file cannot be written', async () => {
+it('token create leaves no token behind if the file cannot be written', async () => {
   const out = join(h.dir, 'taken.token');
   await writeFile(out, '');
   const made = await run(['token', 'create', '--may', 'read', '--out', out]);
@@ -268,7 +268,7 @@ it('token create leaves no token behind whose file cannot be written', async () 
 });
 
 describe('status --ready', () => {
-  it('ends with 1 while the node is not ready', async () => {
+  it('exits with 1 while the node is not ready', async () => {
     expect(await run(['status', '--ready'])).toMatchObject({ code: 0 });
     const status = { ...(await h.node.status()), ready: false };
     await withService(
@@ -283,7 +283,7 @@ describe('status --ready', () => {
 });
 
 describe('join', () => {
-  it('on a running member says that it is one, and keeps no invitation', async () => {
+  it('on a running member reports the membership and saves no invitation', async () => {
     const invitation = await invitationTo('lab');
     const env = { BZZZ_CONTROL_SOCKET: h.path, BZZZ_DATA_DIR: join(h.dir, 'member') };
     const again = (...more: string[]) =>
@@ -306,7 +306,7 @@ describe('join', () => {
     );
   });
 
-  it('beside a daemon that is no member says that it goes on with the invitation', async () => {
+  it('with a running non-member daemon reports that the daemon will use the invitation', async () => {
     const invitation = await invitationTo('lab');
     const env = { BZZZ_CONTROL_SOCKET: h.path, BZZZ_DATA_DIR: join(h.dir, 'guest') };
     const joining = (terminal: boolean) =>
@@ -322,7 +322,7 @@ describe('join', () => {
 });
 
 describe('invite', () => {
-  it('prints the string alone', async () => {
+  it('prints only the invitation', async () => {
     const ran = await run(['invite']);
     expect(ran).toMatchObject({ code: 0, stdout: 'bzzz1abc\n', stderr: '' });
     expect(h.node.calls).toEqual([
@@ -330,7 +330,7 @@ describe('invite', () => {
     ]);
   });
 
-  it('writes the string for several hosts into a file that nobody else can read', async () => {
+  it('writes a multi-host invitation to a private file', async () => {
     const file = join(h.dir, 'string');
     for (const hosts of [2, 32]) {
       const ran = await run(['invite', '--hosts', `${hosts}`, '--out', file]);
@@ -364,7 +364,7 @@ describe('sign and verify', () => {
     ]);
   });
 
-  it('--out writes the raw bytes, whatever else is printed', async () => {
+  it('--out writes the raw bytes, regardless of the output format', async () => {
     const out = join(h.dir, 'sig');
     expect(await json(['sign', 'release', '--message', 'x', '--out', out])).toEqual(SIGNED);
     expect((await readFile(out)).toString('hex')).toBe(SIGNED.signature);
@@ -374,7 +374,7 @@ describe('sign and verify', () => {
     expect(nowhere.code).toBe(1);
   });
 
-  it('128 MiB are signed, one byte more is refused with the advice to sign a digest', async () => {
+  it('sign 128 MiB, and refuse one byte more with the advice to sign a digest', async () => {
     const file = join(h.dir, 'big');
     await writeFile(file, new Uint8Array(LIMITS.signMessageBytes));
     expect(await json(['sign', 'release', '--file', file])).toEqual(SIGNED);
@@ -387,12 +387,12 @@ describe('sign and verify', () => {
     expect(h.node.calls).toHaveLength(2);
   });
 
-  it('a file that is missing or a directory', async () => {
+  it('reject a file that is missing or a directory', async () => {
     expect((await run(['sign', 'release', '--file', '/nowhere'])).code).toBe(4);
     expect((await run(['sign', 'release', '--file', h.dir])).code).toBe(2);
   });
 
-  it('verify exits 0 or 1 and says which', async () => {
+  it('verify prints the result and exits with 0 or 1', async () => {
     const good = ['verify', 'release', '--message', 'x', '--signature', SIGNED.signature];
     expect(await run(good)).toMatchObject({ code: 0, stdout: expect.stringMatching(/^valid/) });
     const bad = ['verify', 'release', '--message', 'x', '--signature', '00'];
@@ -416,13 +416,13 @@ describe('sign and verify', () => {
 });
 
 describe('records', () => {
-  it('get writes the bytes as they are', async () => {
+  it('get writes the bytes unchanged', async () => {
     const ran = await run(['get', 'ucxl://a:b@c:d/x', '--fast']);
     expect(ran.bytes).toEqual(Buffer.from([0, 255, 10]));
     expect(await json(['get', 'ucxl://a:b@c:d/x'])).toMatchObject({ bytes: '00ff0a' });
   });
 
-  it('get --fast asks the daemon for the first valid copy', async () => {
+  it('get --fast requests the first valid replica', async () => {
     const address = 'ucxl://a:b@c:d/x';
     await run(['get', address]);
     await run(['get', address, '--fast']);
@@ -452,7 +452,7 @@ describe('records', () => {
     expect(await json(['resolve', 'ucxl://a:b@c:d/x'])).toMatchObject({ pin: 'bafkreia' });
   });
 
-  it('errors have the codes of the catalogue', async () => {
+  it('errors have the documented codes', async () => {
     const ran = await run(['resolve', 'nonsense', '--json']);
     expect(ran.code).toBe(2);
     expect(JSON.parse(ran.stdout).error.code).toBe('INVALID_ADDRESS');
@@ -470,21 +470,24 @@ describe('exit codes', () => {
     ['TIMEOUT', 6],
     ['REFUSED_BY_POLICY', 7],
     ['CONFLICT', 8],
-  ] as [ErrorCode, number][])('%s is %i, with details in the document', async (code, exit) => {
-    const fail = (): never => {
-      throw new BzzzError(code, 'm', { why: 'w', hint: 'h', details: { need: 3, have: 2 } });
-    };
-    await withService('keys', fail, async () => {
-      const ran = await run(['key', 'ls', '--json']);
-      expect(ran.code).toBe(exit);
-      expect(JSON.parse(ran.stdout)).toEqual({
-        error: { code, message: 'm', why: 'w', try: 'h', details: { need: 3, have: 2 } },
+  ] as [ErrorCode, number][])(
+    '%s exits with %i and has details in the JSON output',
+    async (code, exit) => {
+      const fail = (): never => {
+        throw new BzzzError(code, 'm', { why: 'w', hint: 'h', details: { need: 3, have: 2 } });
+      };
+      await withService('keys', fail, async () => {
+        const ran = await run(['key', 'ls', '--json']);
+        expect(ran.code).toBe(exit);
+        expect(JSON.parse(ran.stdout)).toEqual({
+          error: { code, message: 'm', why: 'w', try: 'h', details: { need: 3, have: 2 } },
+        });
+        expect(ran.stderr).toBe(`error: m\nwhy: w (${code})\ntry: h\n`);
       });
-      expect(ran.stderr).toBe(`error: m\nwhy: w (${code})\ntry: h\n`);
-    });
-  });
+    },
+  );
 
-  it('health with a failed component is 1', async () => {
+  it('health exits with 1 if a component has failed', async () => {
     const failed = { ...(await h.node.health())[0], status: 'failed' } as const;
     const list = [failed as Awaited<ReturnType<FakeNode['health']>>[number]];
     await withService(
@@ -496,7 +499,7 @@ describe('exit codes', () => {
     );
   });
 
-  it('an answer that does not come in time is 6', async () => {
+  it('a timeout exits with 6', async () => {
     await withService(
       'status',
       () => new Promise(() => {}),
@@ -508,7 +511,7 @@ describe('exit codes', () => {
     );
   });
 
-  it('SIGINT is 130, and the daemon is told that nobody waits', async () => {
+  it('SIGINT exits with 130 and cancels the request', async () => {
     const seen = Promise.withResolvers<AbortSignal>();
     const hang = (_request: unknown, signal: AbortSignal): Promise<never> => {
       seen.resolve(signal);
@@ -528,8 +531,8 @@ describe('exit codes', () => {
   });
 });
 
-describe('for people', () => {
-  it('tables are at most 100 wide, ids cut in the middle unless --full', async () => {
+describe('human-readable output', () => {
+  it('tables fit 100 columns, and ids are abbreviated unless --full is given', async () => {
     const wide = { ...KEY, name: 'n'.repeat(63), publicKey: 'ab'.repeat(64) };
     await withService(
       'keys',
@@ -552,7 +555,7 @@ describe('for people', () => {
     expect((await run(['peers', '--full'])).stdout).toContain(PEER_B);
   });
 
-  it('key create says once how other hosts join while it waits, and not with --json', async () => {
+  it('a waiting key create explains once how other hosts can join, except with --json', async () => {
     const slow = async () => {
       await new Promise((resolve) => setTimeout(resolve, 3_500));
       return KEY;
@@ -574,7 +577,7 @@ describe('for people', () => {
     });
   });
 
-  it('sign says which operators have to approve it, and what to type there', async () => {
+  it('sign lists the operators who must approve, and the command to run', async () => {
     const messageHash = createHash('sha256').update('x').digest('hex');
     const refusals = [{ peerId: PEER_A, rule: 'approval', reason: 'not on a Friday' }];
     const own = { ...SESSION, messageHash, waitingFor: [PEER_B], needs: 1, refusals };
@@ -601,7 +604,7 @@ describe('for people', () => {
     });
   });
 
-  it('an error names hosts, and has their ids in JSON', async () => {
+  it('an error shows host names as text and peer ids in JSON', async () => {
     const fail = async () => {
       throw new BzzzError('SESSION_EXPIRED', 'no signature', { why: `not connected: ${PEER_B}` });
     };
@@ -621,13 +624,13 @@ describe('for people', () => {
     });
   });
 
-  it.each(['show', 'refresh', 'stop'])('key %s has names beside the ids', async (verb) => {
+  it.each(['show', 'refresh', 'stop'])('key %s shows names next to the ids', async (verb) => {
     const { stdout } = await run(['key', verb, 'release']);
     expect(stdout).toContain(`party 2     ${PEER_B} persistent (shelf)\n`);
     expect(stdout).toMatch(/^requesters {2}12D3KooW\S+ 12D3KooW\S+ \(shelf\)$/m);
   });
 
-  it('a request that the daemon refuses as bad points to the help of the command', async () => {
+  it("a BAD_REQUEST from the daemon points to the command's help", async () => {
     const bad = await run(['invite', '--role', 'king']);
     expect(bad).toMatchObject({ code: 2, stderr: expect.stringContaining('BAD_REQUEST') });
     expect(bad.stderr).toContain('try: see `bzzz invite --help`');
@@ -649,13 +652,13 @@ describe('for people', () => {
     },
   );
 
-  it('no colour and no chatter where nobody looks', async () => {
+  it('has no colour or progress messages without a terminal', async () => {
     const ran = await run(['key', 'create', 'release', '--threshold', '2']);
     expect(ran.stderr).toBe('');
     expect(ran.stdout).not.toContain('\u001b');
   });
 
-  it('control characters from other hosts are shown, not obeyed', async () => {
+  it('escapes control characters from other hosts', async () => {
     const [peer] = h.node.peers();
     const evil = { ...peer, name: 'a\u001b[2J\nb' } as ReturnType<FakeNode['peers']>[number];
     await withService(
@@ -679,7 +682,7 @@ describe('for people', () => {
 });
 
 describe('streams', () => {
-  it('events prints what happened and ends; one JSON document a line', async () => {
+  it('events prints past events as one JSON document per line and exits', async () => {
     h.node.events.emit('peer.connected', { peer: PEER_B });
     h.node.events.emit('roster.changed', { epoch: 3 });
     const ran = await run(['events', '--json']);
@@ -727,7 +730,7 @@ describe('streams', () => {
     }
   });
 
-  it('a reader that had enough is no error', async () => {
+  it('a closed output pipe is not an error', async () => {
     for (let i = 0; i < 2_000; i++) h.node.events.emit('filler', { text: 'x'.repeat(200) });
     const child = start(['events', '--json'], {
       home: h.dir,
@@ -741,8 +744,8 @@ describe('streams', () => {
   });
 });
 
-describe('a daemon that is just starting', () => {
-  it('is waited for by commands, but not by status', async () => {
+describe('a daemon that is starting', () => {
+  it('makes commands wait, except for status', async () => {
     const other = await Harness.start();
     await other.server.stop();
     const env = { BZZZ_CONTROL_SOCKET: other.path };

@@ -123,7 +123,7 @@ describe('a page with a conflict', () => {
     expect(await current()).toBe(page('tue'));
   });
 
-  it('is merged by way of a daemon that has neither `replaces` nor parents', async () => {
+  it('is merged through a daemon that supports neither `replaces` nor parents', async () => {
     await conflict();
     const { put, history } = h.node;
     const unlinked = <T extends object>(one: T) => ({ ...one, id: undefined, parents: undefined });
@@ -161,7 +161,7 @@ it('a page that is removed meanwhile stays removed until the user decides', asyn
   expect((await run(['get', PAGE])).stderr).toContain('was removed');
 });
 
-it('a page that is saved unchanged meanwhile is no obstacle', async () => {
+it('a concurrent save without changes does not block the edit', async () => {
   await putText(a, page());
   node.beforePuts.push(() => putText(b, page()));
   expect((await edit(FRIDAY)).code).toBe(0);

@@ -1,4 +1,4 @@
-/** `put` and `rm`: what they say of copies. */
+/** How `put` and `rm` report replication. */
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { PEER_A, PEER_B } from '../api/fake-services.ts';
 import { Harness } from '../api/harness.ts';
@@ -23,7 +23,7 @@ const run = (args: readonly string[], input?: Uint8Array): Promise<Ran> =>
 const SMALL = new Uint8Array(100);
 const LARGE = new Uint8Array(40_000);
 
-/** As the service answers when so many copies exist, and others are wanted. */
+/** Makes `put` report these replica holders and this number of pending replicas. */
 function reached(holders: readonly string[], pending: number): void {
   h.node.set('put', async (address) => {
     const ack = holders.length > 1 ? 'one' : 'local';
@@ -42,7 +42,7 @@ it.each([
   ['large content on one other host', LARGE, [PEER_A, PEER_B], 1, /^$/],
   ['small content on this host alone', SMALL, [PEER_A], 2, /only copy is on this host\n$/],
   ['a cluster of one host', LARGE, [PEER_A], 0, /only copy is on this host\n$/],
-] as const)('put of %s says so, and succeeds', async (_, bytes, holders, pending, said) => {
+] as const)('put of %s reports it and succeeds', async (_, bytes, holders, pending, said) => {
   reached(holders, pending);
   const ran = await run(['put', 'ucxl://self:a@lab:b/c', '-'], bytes);
   expect([ran.code, ran.stdout]).toEqual([0, expect.stringContaining('bafkreia')]);
@@ -51,7 +51,7 @@ it.each([
   expect([json.code, JSON.parse(json.stdout).pin, json.stderr]).toEqual([0, 'bafkreia', '']);
 });
 
-it('rm gives up one content, and tells where it stays; --list names what there is', async () => {
+it('rm unpins content and shows where it remains, and --list shows the stored content', async () => {
   const listed = await run(['rm', '--list']);
   expect(listed.stdout).toMatch(/bafkreia +70000 .* 2 +12D3KooW..nQ7vQb\n.* unknown\n/);
   const ran = await run(['rm', 'bafkreia']);
@@ -67,7 +67,7 @@ it('rm gives up one content, and tells where it stays; --list names what there i
   expect((await run(['rm', 'bafkreia', '--list'])).code).toBe(2);
 });
 
-it('a write without an answer says how to see it, and how to repeat it', async () => {
+it('a write that times out explains how to check and retry it', async () => {
   h.node.set('put', () => new Promise(() => {}));
   const ran = await run(['put', 'ucxl://self:a@lab:b/*c', '-', '--timeout', '200ms'], SMALL);
   expect(ran.code).toBe(6);

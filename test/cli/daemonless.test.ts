@@ -1,4 +1,4 @@
-/** Commands that need no daemon, and what all commands do without one. */
+/** Commands that need no daemon, and how the other commands fail without one. */
 import { chmod, mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ afterAll(() => rm(home, { recursive: true, force: true }));
 const run = (args: readonly string[], env: NodeJS.ProcessEnv = {}, input = ''): Promise<Ran> =>
   inProcess(args, { home, env, input });
 
-/** Three lines on stderr, nothing on stdout, and the exit code. */
+/** Expects the three error lines on stderr, empty stdout, and the given exit code. */
 function expectFailure(ran: Ran, code: number, message: RegExp, name: string): void {
   expect(ran.stderr).toMatch(/^error: .+\nwhy: .+\ntry: .+\n$/);
   expect(ran.stderr).toMatch(message);
@@ -47,7 +47,7 @@ describe('init', () => {
     expect((await stat(join(dir, 'identity.key'))).mode & 0o777).toBe(0o600);
   });
 
-  it('takes the name from the environment, and refuses bad names and none', async () => {
+  it('reads the name from the environment, and refuses an invalid or missing name', async () => {
     const BZZZ_DATA_DIR = join(home, 'env');
     const ran = await run(['init', '--json'], { BZZZ_DATA_DIR, BZZZ_CLUSTER: 'lab' });
     expect(JSON.parse(ran.stdout)).toMatchObject({ cluster: 'lab', dataDir: BZZZ_DATA_DIR });
@@ -62,7 +62,7 @@ describe('init', () => {
     expect(bad.stderr).not.toContain('config show');
   });
 
-  it('refuses a loose directory', async () => {
+  it('refuses a directory with loose permissions', async () => {
     const dir = join(home, 'loose');
     await mkdir(dir);
     await chmod(dir, 0o755);
@@ -93,7 +93,8 @@ describe('join', () => {
       origin: `file ${dir}/config.yaml: node.cluster`,
     });
 
-    // The same again, this time through stdin and broken over lines, keeps the identity.
+    // Joining again keeps the identity. This time the invitation comes from stdin, with line
+    // breaks.
     const broken = `  ${string.slice(0, 40)}\n${string.slice(40).toUpperCase()}\n`;
     const again = await run(['join', '-', '--data-dir', dir, '--json'], {}, broken);
     expect(JSON.parse(again.stdout)).toEqual(document);
@@ -102,7 +103,7 @@ describe('join', () => {
   });
 
   it.each([['0042'], ['1e3'], ['0x1f'], ['true'], ['null'], ['1_000']])(
-    'writes the name of cluster %s so that it is read as it is, after a comment too',
+    'writes cluster name %s so that it reads back unchanged, also after a comment',
     async (cluster) => {
       const dir = join(home, `named ${cluster}`);
       await mkdir(dir, { mode: 0o700 });
@@ -117,7 +118,7 @@ describe('join', () => {
     },
   );
 
-  it('keeps a configuration that is already there', async () => {
+  it('keeps an existing configuration', async () => {
     const dir = join(home, 'kept');
     await mkdir(dir, { mode: 0o700 });
     const text = '# mine\nlog:\n  level: debug\n';
@@ -126,7 +127,7 @@ describe('join', () => {
     expect(await readFile(join(dir, 'config.yaml'), 'utf8')).toBe(text);
   });
 
-  it('of a bad string is refused (2) and writes nothing', async () => {
+  it('refuses an invalid invitation (2) and writes nothing', async () => {
     const good = await invitationTo('lab');
     const dir = join(home, 'nothing');
     for (const bad of ['', 'bzzz1', 'hello', good.slice(0, -3), `${good}x`]) {
@@ -139,14 +140,14 @@ describe('join', () => {
 });
 
 describe('key passphrase', () => {
-  it('where there is no data directory names the setting of it', async () => {
+  it('names the relevant setting if there is no data directory', async () => {
     const ran = await run(['key', 'passphrase', '--none'], { BZZZ_DATA_DIR: join(home, 'none') });
     expectFailure(ran, 3, /no node in .*none\n[\s\S]*BZZZ_DATA_DIR/, 'NOT_INITIALISED');
   });
 });
 
 describe('config', () => {
-  it('show --origin tells each value and where it came from', async () => {
+  it('show --origin prints each value and its source', async () => {
     const ran = await run(['config', 'show', '--origin', '--log-level', 'debug'], {
       BZZZ_CACHE_TTL: '1m',
     });
@@ -159,7 +160,7 @@ describe('config', () => {
     );
   });
 
-  it('check names what is wrong, its source and the nearest key', async () => {
+  it('check reports the invalid setting, its source and the closest valid name', async () => {
     const good = await run(['config', 'check', '--json'], { RUSTLE_TIMEOUT_MS: '700' });
     expect(JSON.parse(good.stdout)).toEqual({ ok: true, unused: [] });
     const bad = await run(['config', 'check'], { BZZZ_LOG_LEVLE: 'info' });
@@ -180,7 +181,7 @@ describe('config', () => {
     expectFailure(forbidden, 2, /dht.backend.*node.forbid_mock/, 'BAD_CONFIG');
   });
 
-  it('check reads the files of secrets, and refuses loose and missing ones', async () => {
+  it('check reads secret files, and refuses missing ones and loose permissions', async () => {
     const path = join(home, 'pass');
     await writeFile(path, 'correct horse', { mode: 0o600 });
     const env = { BZZZ_KEY_PASSPHRASE_FILE: path };
@@ -211,7 +212,7 @@ describe('config check refuses what the daemon would refuse', () => {
     expect((await checked(env)).code).toBe(0);
   });
 
-  it('an empty passphrase file, a socket that cannot be, and a loose data directory', async () => {
+  it('an empty passphrase file, an impossible socket path, and loose directory permissions', async () => {
     const path = join(home, 'empty');
     await writeFile(path, '', { mode: 0o600 });
     const empty = await checked({ BZZZ_KEY_PASSPHRASE_FILE: path });
@@ -242,7 +243,7 @@ describe('config check refuses what the daemon would refuse', () => {
       (path: string) => writeFile(path, '127.0.0.1:4750\nwhat is this\n'),
       /^warning: \S+peers:2 .*"what is this"$/m,
     ],
-  ])('and leads with a warning if the bootstrap file %s', async (_name, create, warning) => {
+  ])('and starts with a warning if the bootstrap file %s', async (_name, create, warning) => {
     const path = join(await mkdtemp(join(home, 'bootstrap-')), 'peers');
     await create(path);
     const ran = await checked({ BZZZ_BOOTSTRAP_FILE: path });
@@ -295,12 +296,12 @@ describe('usage', () => {
     ['bzzz roster remove', ['roster', 'remove']],
     ['bzzz put', ['put', 'ucxl://a:b@c:d/x', '--message', 'hi']],
     ['bzzz', ['frobnicate']],
-  ])('whoever mistypes %s is sent to its own help', async (command, args) => {
+  ])("a mistake in %s points to that command's help", async (command, args) => {
     expect((await run(args)).stderr).toMatch(new RegExp(`^try: .*see \`${command} --help\`$`, 'm'));
   });
 
   it.each([['--version'], ['-v'], ['-V'], ['--json', '-V']])(
-    '%s %s is `version`',
+    '%s %s is the same as `version`',
     async (...args) => {
       const asked = args.filter((word) => word !== undefined);
       const { stdout } = await run(['version', ...asked.slice(0, -1)]);
@@ -308,21 +309,21 @@ describe('usage', () => {
     },
   );
 
-  it('`help COMMAND` is the help of that command, whatever follows', async () => {
+  it("`help COMMAND` shows that command's help and ignores further arguments", async () => {
     const { stdout } = await run(['key', 'retire', '--help']);
     expect(stdout).toContain('bzzz key retire release');
     expect((await run(['help', 'key', 'retire', 'release'])).stdout).toBe(stdout);
     expect((await run(['help'])).stdout).toBe((await run(['--help'])).stdout);
   });
 
-  it('help lists the settings of the daemon, and not those of programs, which commands take', async () => {
+  it("daemon help omits the client library's settings, although commands accept them", async () => {
     const { stdout } = await run(['daemon', '--help']);
     expect(stdout).toContain('--listen');
     expect(stdout).not.toMatch(/--connector/);
     expect((await run(['config', 'check', '--connector-timeout', '5s'])).code).toBe(0);
   });
 
-  it('help lists what there is', async () => {
+  it('help lists the commands', async () => {
     const help = await run(['--help']);
     expect(help.code).toBe(0);
     for (const word of ['init', 'daemon', 'leader', 'job', 'sign', 'resolve', 'watch', 'demo']) {
@@ -333,7 +334,7 @@ describe('usage', () => {
     expect(nothing.stdout).toBe('');
   });
 
-  it('with --json a failure is also one document on stdout', async () => {
+  it('with --json, an error is also one document on stdout', async () => {
     const ran = await run(['sign', 'k', '--json']);
     expect(ran.code).toBe(2);
     expect(JSON.parse(ran.stdout)).toEqual({
@@ -348,7 +349,7 @@ describe('usage', () => {
     expect(ran.stderr).toMatch(/^error: /);
   });
 
-  it('the program itself ends with the code and the three lines', async () => {
+  it('the real executable exits with the code and the three error lines', async () => {
     expectFailure(await bzzz(['stauts'], { home }), 2, /stauts/, 'BAD_USAGE');
     expect((await bzzz(['--help'], { home })).code).toBe(0);
   });
@@ -397,12 +398,12 @@ describe('without a daemon', () => {
     expectFailure(ran, 3, new RegExp(socket), 'DAEMON_UNREACHABLE');
   });
 
-  it('whoever waits for a daemon that is starting is told so, once', async () => {
+  it('a command reports once that it is waiting for a starting daemon', async () => {
     const ran = await inProcess(['peers', '--timeout', '300ms'], { home, terminal: true });
     expect(ran.stderr.match(/waiting for one that is starting/g)).toHaveLength(1);
   });
 
-  it('a socket path that is too long is told apart (2)', async () => {
+  it('a socket path that is too long has its own error (2)', async () => {
     const ran = await run(['status', '--socket', `/tmp/${'x'.repeat(200)}`]);
     expectFailure(ran, 2, /too long/, 'PATH_TOO_LONG');
   });

@@ -19,7 +19,7 @@ const run = (...args: string[]): Promise<Ran> =>
 
 const A = 'ucxl://shared:decisions@lab:web/a';
 
-it('put names what is wrong in a decision, and not an option of the same name', async () => {
+it('put reports an invalid field of a decision, not an option with the same name', async () => {
   const file = join(h.dir, 'wrong.json');
   const links = [{ to: A, type: 'needs' }];
   const decision = { id: 'a', kind: 'b', status: 'c', reasons: [], links, refs: [] };
@@ -37,7 +37,7 @@ it('put names what is wrong in a decision, and not an option of the same name', 
   ]);
 });
 
-it('put names the type of its content, and by --request a write that is repeated', async () => {
+it('put sends the content type, and identifies a retried write by --request', async () => {
   const file = join(h.dir, 'a.json');
   await writeFile(file, '{}');
   const asked: unknown[] = [];
@@ -63,7 +63,7 @@ it('put names the type of its content, and by --request a write that is repeated
   expect([long.code, long.stderr]).toEqual([2, expect.stringContaining('--request')]);
 });
 
-it('links prints every page as text, and says when some may be missing', async () => {
+it('links prints every page as text, and warns if results may be incomplete', async () => {
   const asked: unknown[] = [];
   h.node.set('query', async (address, query) => {
     asked.push([address, query]);

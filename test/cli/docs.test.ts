@@ -1,4 +1,6 @@
-/** Two pages are a contract: docs/cli.md has every command and true exits, settings.md the rest. */
+/**
+ * Checks that docs/cli.md lists every command and exit code, and docs/settings.md every setting.
+ */
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -14,7 +16,7 @@ beforeAll(async () => {
   text = await read('docs/cli.md');
 });
 
-/** Names of the commands that a help lists. */
+/** Returns the subcommands listed in a command's help. */
 async function commandsOf(...path: readonly string[]): Promise<string[]> {
   const { stdout } = await inProcess([...path, '--help'], { home: root });
   const list = stdout.split('\nCommands:\n')[1]?.split('\n\n')[0] ?? '';
@@ -23,14 +25,14 @@ async function commandsOf(...path: readonly string[]): Promise<string[]> {
   );
 }
 
-/** The line of a setting in docs/settings.md. */
+/** Returns the table row of a setting in docs/settings.md. */
 function rowOf({ env, yaml, defaultText, doc }: Setting<unknown>): string {
   const isCode = /[<=/]/.test(defaultText);
   const shown = defaultText === 'none' ? '' : isCode ? `\`${defaultText}\`` : defaultText;
   return `| \`${env}\` | \`${yaml}\` | ${shown} | ${doc} |`.replaceAll('  ', ' ');
 }
 
-it('docs/settings.md has a line for every setting; if not, put those that are missing in', async () => {
+it('docs/settings.md has a row for every setting; if not, add the missing rows', async () => {
   const page = (await read('docs/settings.md')).split('\n');
   const inUse = SETTING_LIST.map(([, setting]) => rowOf(setting));
   expect(inUse.length).toBeGreaterThan(25);
@@ -55,7 +57,7 @@ describe('docs/cli.md', () => {
     }
   });
 
-  it('states exit codes as the catalogue has them', () => {
+  it('has the same exit codes as the error catalogue', () => {
     const rows = [...text.matchAll(/^\| ((?:`[A-Z_]+`(?: · )?)+) \| (\d+) \|/gm)];
     expect(rows.length).toBeGreaterThan(5);
     for (const [, codes = '', exit] of rows) {

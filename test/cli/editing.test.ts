@@ -1,4 +1,6 @@
-/** Who can read a text that was made from encrypted ones, with a fake daemon and a real editor. */
+/**
+ * Checks who can read text derived from encrypted content, with a fake daemon and a real editor.
+ */
 import { chmod, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
@@ -27,13 +29,13 @@ interface Stored {
 
 let h: Harness;
 let [ann, ben, eve]: readonly KeyUnwrapper[] = [];
-/** What stands at the page, the newest first. */
+/** The heads of the page, newest first. */
 let open: Stored[] = [];
 const all = new Map<string, Stored>();
-/** What was put, with its readers. */
+/** The recorded puts, with their readers. */
 let puts: { readonly readers: unknown; readonly type: unknown; readonly bytes: Uint8Array }[] = [];
 let beforePut = (): void => {};
-/** The addresses for which the daemon was asked for a key. */
+/** The addresses for which the daemon was asked to unwrap a key. */
 let unsealed: string[] = [];
 
 const on = (opener: KeyUnwrapper | undefined): KeyUnwrapper => {
@@ -133,7 +135,7 @@ beforeEach(() => {
   beforePut = () => {};
 });
 
-/** Who of the three can read what was put last. */
+/** Returns which of the three members can read the last put. */
 const canRead = async (): Promise<string[]> => {
   const { readers, bytes } = puts.at(-1) ?? { readers: 'nothing', bytes: new Uint8Array() };
   if (readers !== 'some') return [`${readers}: ${toHex(bytes)}`];
@@ -145,7 +147,7 @@ const canRead = async (): Promise<string[]> => {
 };
 
 describe('an edited text', () => {
-  it('that merges two encrypted ones is for those who could read both', async () => {
+  it('that merges two encrypted versions is readable only by the readers of both', async () => {
     open = [await forSome('for ben\n', ben), await forSome('for eve\n', eve)];
     await editor(`sed -i '/^[<=>]\\{7\\}/d' "$1"`);
     const ran = await run('edit', PAGE);
@@ -153,7 +155,7 @@ describe('an edited text', () => {
     expect(await canRead()).toEqual(['ann']);
   });
 
-  it('stays with its readers where the page was given to everybody meanwhile', async () => {
+  it('keeps its readers if the page was made public meanwhile', async () => {
     open = [await forSome('one\n\n\n\ntwo\n', ben)];
     await editor(`sed -i s/two/secret/ "$1"`);
     beforePut = () => {
@@ -214,7 +216,7 @@ describe('A4: edit', () => {
   });
 });
 
-it('a text that cannot be merged stays in its file, however many others came meanwhile', async () => {
+it('text that cannot be merged stays in its file, however many versions arrive meanwhile', async () => {
   open = [forAll('one\n')];
   await editor(`printf 'mine\\0\\n' > "$1"`);
   beforePut = () => {
@@ -227,7 +229,7 @@ it('a text that cannot be merged stays in its file, however many others came mea
   expect(await readFile(file, 'latin1')).toBe('mine\0\n');
 });
 
-it('a copy is what was read when nobody had encrypted it yet', async () => {
+it('a copy uses the content as it was read, even if the source is encrypted meanwhile', async () => {
   open = [forAll('for all\n')];
   const { read } = h.node;
   h.node.set('read', async (...args) => {
@@ -243,7 +245,7 @@ it('a copy is what was read when nobody had encrypted it yet', async () => {
   expect(ran.code, ran.stderr).toBe(0);
 });
 
-describe('a request that is typed again with --for', () => {
+describe('a request that is retried with --for', () => {
   const request = (text: string, ...args: string[]): Promise<Ran> => {
     const words = ['put', PAGE, '-', '--request', 'monday', '--for', ...args];
     return inProcess(words, { home: h.dir, input: text, env: { BZZZ_CONTROL_SOCKET: h.path } });
@@ -257,7 +259,7 @@ describe('a request that is typed again with --for', () => {
     };
   };
 
-  it('sends what it stored before, as encrypting gives other bytes each time', async () => {
+  it('resends the stored ciphertext, because encryption is randomized', async () => {
     const readers = [ann, ben].sort((a, b) => (on(a).self < on(b).self ? -1 : 1));
     const bytes = await encryptedFor(
       readers.map((one) => on(one).self),
@@ -272,7 +274,7 @@ describe('a request that is typed again with --for', () => {
   it.each([
     ['another text', () => on(ben).self],
     ['text', () => on(eve).self],
-  ])('stays a conflict with another content, or other readers (%s)', async (text, reader) => {
+  ])('is still a conflict if the content or the readers differ (%s)', async (text, reader) => {
     refuse(await forSome('text', ben));
     expect((await request(text, reader())).code).toBe(8);
     expect(puts).toEqual([]);

@@ -1,4 +1,4 @@
-/** The commands that find and follow addresses, against a control server. */
+/** `discover` and `watch`, against a control server. */
 import { chmod, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -18,7 +18,7 @@ const run = (...args: string[]): Promise<Ran> =>
 
 const PATTERN = 'ucxl://any:notes@lab:any/**';
 
-it('discover prints every page, and says when something may be missing', async () => {
+it('discover prints every page, and warns if results may be incomplete', async () => {
   const time = '2026-01-01T00:00:00.000Z';
   const asked: unknown[] = [];
   const original = h.node.discover;
@@ -59,7 +59,7 @@ it('discover prints every page, and says when something may be missing', async (
 
 const ADDRESS = 'ucxl://a:config@lab:web/site.conf';
 
-/** Versions of {@link ADDRESS}, as the daemon has them: 0, 1, ... */
+/** The versions of {@link ADDRESS} in the fake daemon, numbered from 0. */
 class Site {
   contents: (string | null)[] = [];
   followers = 0;
@@ -135,7 +135,7 @@ describe('watch', () => {
     readFile(join(h.dir, name), 'utf8').catch(() => '');
   const wait = { timeout: 20_000 };
 
-  it('prints a line for each version, and goes on when the daemon is back', async () => {
+  it('prints a line for each version, and resumes after a daemon restart', async () => {
     const site = new Site();
     site.put('one');
     const { said, end } = follow('--json', '--from', 'ab.0');
@@ -157,7 +157,7 @@ describe('watch', () => {
     expect(said.stderr).toBe('');
   });
 
-  it('goes on though the daemon went before the first version', async () => {
+  it('resumes if the daemon restarts before the first version', async () => {
     const site = new Site();
     site.put('old');
     const { said, end } = follow('--quiet');
@@ -170,7 +170,7 @@ describe('watch', () => {
     await end();
   });
 
-  it('runs a program with the newest content, one after the other', async () => {
+  it('runs a program with the latest content, one run at a time', async () => {
     const site = new Site();
     site.put('overtaken before');
     site.put('one');
@@ -185,7 +185,7 @@ describe('watch', () => {
     await new Promise((done) => setTimeout(done, 300));
     await writeFile(join(h.dir, 'go'), '');
     await expect.poll(() => read('took'), wait).toContain('harm');
-    // Told of both, the program takes the second at once, and not again.
+    // Notified of both versions, the program runs once, with the second.
     site.contents.push('overtaken');
     site.put(null);
     await expect.poll(() => read('took'), wait).toContain(' rm ');
@@ -199,7 +199,7 @@ describe('watch', () => {
     ]);
   });
 
-  it('gives the program /dev/stdin, and takes it along when it is terminated', async () => {
+  it('gives the program /dev/stdin, and terminates it on exit', async () => {
     new Site().put('content');
     const script = 'cat /dev/stdin > copy; echo $$ > pid; exec sleep 60';
     const { end } = follow('--exec', 'sh', '--', '-c', script);
@@ -227,7 +227,7 @@ describe('watch', () => {
     process.kill(Number(await read('service')));
   });
 
-  it('says that a program failed, and runs it again', async () => {
+  it('reports a failed program and runs it again', async () => {
     const site = new Site();
     site.put('zero');
     const failing = await program(

@@ -1,4 +1,6 @@
-/** What people expect of any command line: questions before losses, and bare results for scripts. */
+/**
+ * CLI conventions: confirmation of destructive commands, completion, and quiet output for scripts.
+ */
 import { spawnSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -37,7 +39,7 @@ describe('a command that cannot be undone', () => {
     ],
   ];
 
-  it.each(LOSSES)('asks on a terminal for %s: %j', async (name, args, loss) => {
+  it.each(LOSSES)('asks a terminal user to type %s: %j', async (name, args, loss) => {
     const no = await run(args, { terminal: true, input: 'no\n' });
     expect(no).toMatchObject({ code: 2, stdout: '' });
     expect(no.stderr).toMatch(loss);
@@ -47,20 +49,23 @@ describe('a command that cannot be undone', () => {
     expect(h.node.calls).toHaveLength(1);
   });
 
-  it.each(LOSSES)('takes --yes %s, and no other name: %j', async (name, args) => {
+  it.each(LOSSES)('accepts --yes %s and no other name: %j', async (name, args) => {
     expect((await run([...args, '--yes', 'other'])).code).toBe(2);
     expect(h.node.calls).toEqual([]);
     const ran = await run([...args, '--yes', name], { terminal: true });
     expect([ran.code, ran.stderr]).toEqual([0, expect.not.stringContaining('Type the name')]);
   });
 
-  it.each(LOSSES)('asks no script for %s, as in the first release: %j', async (_name, args) => {
-    expect((await run(args)).code).toBe(0);
-    expect((await run([...args, '--json'], { terminal: true })).code).toBe(0);
-    expect(h.node.calls).toHaveLength(2);
-  });
+  it.each(LOSSES)(
+    'does not ask a script for %s, as in the first release: %j',
+    async (_name, args) => {
+      expect((await run(args)).code).toBe(0);
+      expect((await run([...args, '--json'], { terminal: true })).code).toBe(0);
+      expect(h.node.calls).toHaveLength(2);
+    },
+  );
 
-  describe('that others began', () => {
+  describe('that another host proposed', () => {
     const { threshold, parties, requesters, policy } = KEY;
     const before = { threshold, parties, requesters, policy };
     const asked = (after: typeof before | null, needs = 1): SessionResponse => ({
@@ -107,7 +112,7 @@ describe('a command that cannot be undone', () => {
       ['the end of a key', asked(null), /With your yes, key release ends on all hosts/],
       ['one of two yeses to it', asked(null, 2), /Once 2 operators, you among them, agree/],
       ['the loss of the share here', asked(withoutUs), /This host loses its share of key release/],
-    ])('asks for %s', async (_what, session, loss) => {
+    ])('requires confirmation for %s', async (_what, session, loss) => {
       serve(session);
       const no = await run(APPROVE, { terminal: true, input: 'no\n' });
       expect([no.code, no.stderr, h.node.calls]).toEqual([2, expect.stringMatching(loss), []]);
@@ -117,7 +122,7 @@ describe('a command that cannot be undone', () => {
       expect(h.node.calls).toHaveLength(2);
     });
 
-    it('says that the key is over', async () => {
+    it('reports that the key is retired', async () => {
       serve(asked(null));
       const ran = await run(APPROVE, { terminal: true, input: 'release\n' });
       expect(ran.stderr).toContain('key release is over: nobody signs with it any more');
@@ -125,7 +130,7 @@ describe('a command that cannot be undone', () => {
     });
   });
 
-  it('asks nothing where nothing is lost', async () => {
+  it('does not ask if nothing is lost', async () => {
     const all = ['--threshold', '2', '--participants', `${PEER_A},${PEER_B}`];
     const ran = await run(['key', 'reshare', 'release', ...all], { terminal: true });
     expect([ran.code, ran.stderr]).toEqual([0, expect.not.stringContaining('Type the name')]);
@@ -136,7 +141,7 @@ describe('--out', () => {
   const sign = (path: string, options: Partial<Options> = {}): Promise<Ran> =>
     run(['sign', 'release', '--message', 'a', '--out', path], options);
 
-  it('asks on a terminal before it replaces a file that is no signature', async () => {
+  it('asks on a terminal before it replaces a file that is not a signature', async () => {
     const path = join(h.dir, 'app.tar.gz');
     await writeFile(path, 'what was to be signed');
     expect((await sign(path, { terminal: true, input: '\n' })).code).toBe(2);
@@ -145,7 +150,7 @@ describe('--out', () => {
     expect((await readFile(path)).toString('hex')).toBe(SIGNED.signature);
   });
 
-  it('replaces a signature, and a script replaces anything', async () => {
+  it('replaces a signature without asking, and any file in a script', async () => {
     const path = join(h.dir, 'app.sig');
     expect((await sign(path)).code).toBe(0);
     expect((await sign(path, { terminal: true })).stderr).toMatch(/app\.sig is there already/);
@@ -165,7 +170,7 @@ describe('completion', () => {
     expect(await run(['completion', kind])).toMatchObject({ code: 0, stdout: words, stderr: '' });
   });
 
-  it('has none, and says nothing, without a daemon', async () => {
+  it('prints nothing without a daemon', async () => {
     const env = { BZZZ_CONTROL_SOCKET: join(h.dir, 'nobody') };
     const ran = await run(['completion', 'keys'], { env, terminal: true });
     expect(ran).toMatchObject({ code: 0, stdout: '', stderr: '' });
@@ -202,7 +207,7 @@ describe('completion', () => {
 });
 
 describe('jobs', () => {
-  it('ls gives the whole reason of a failure', async () => {
+  it('ls prints the full reason for a failure', async () => {
     const list = h.node.jobs;
     const result = 'the holder of the second share has been away for longer than anybody waits';
     h.node.set('jobs', () => [{ ...JOB, state: 'failed', result }]);
@@ -211,7 +216,7 @@ describe('jobs', () => {
     expect(stdout).toContain(`\n${JOB.id.slice(0, 16)} failed: ${result}\n`);
   });
 
-  it('submit refuses a key that there is not', async () => {
+  it('submit refuses an unknown key', async () => {
     const ran = await run(['job', 'submit', 'refresh', 'relase@3']);
     expect(ran).toMatchObject({ code: 4, stderr: expect.stringContaining('relase') });
     expect(h.node.calls).toEqual([]);
@@ -234,11 +239,11 @@ describe('--quiet prints the bare result', () => {
     expect(ran).toMatchObject({ code: 0, stderr: '', stdout: result === '' ? '' : `${result}\n` });
   });
 
-  it('and --json counts more', async () => {
+  it('unless --json is also given', async () => {
     expect(JSON.parse((await run(['key', 'ls', '-q', '--json'])).stdout)).toEqual([KEY]);
   });
 
-  it('verify takes what sign -q printed', async () => {
+  it('that verify accepts from sign -q', async () => {
     const path = join(h.dir, 'hex.sig');
     await writeFile(path, (await run(['sign', 'release', '--message', 'a', '-q'])).stdout);
     const given = ['--message', 'a', '--signature-file', path];

@@ -1,6 +1,6 @@
 /**
- * Runs the command line: as a child process where the process itself matters (signals, pipes, start
- * of the program), else in this one, which is far quicker.
+ * Runs the CLI for tests. Use a child process if the process matters (signals, pipes, startup).
+ * Otherwise run it in this process, which is much faster.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join, resolve } from 'node:path';
@@ -15,7 +15,7 @@ export interface Ran {
   readonly stderr: string;
 }
 
-/** Variables of this process that would change what the command line does. */
+/** Returns the environment without the variables that affect the CLI. */
 const clean = (): NodeJS.ProcessEnv =>
   Object.fromEntries(
     Object.entries(process.env).filter(
@@ -23,7 +23,7 @@ const clean = (): NodeJS.ProcessEnv =>
     ),
   );
 
-/** Without a node in its data directory, a command must not look for the daemon of this machine. */
+/** Keeps a command with an empty data directory from falling back to this machine's own daemon. */
 const ALONE = { BZZZ_GROUP_SOCKET: 'off' };
 
 export function start(
@@ -41,11 +41,11 @@ export interface Options {
   readonly home: string;
   readonly env?: NodeJS.ProcessEnv;
   readonly input?: string | Uint8Array;
-  /** Somebody sits at stdin and stderr. */
+  /** Whether stdin and stderr are a terminal. */
   readonly terminal?: boolean;
 }
 
-/** The same in this process. */
+/** Runs the CLI in this process. */
 export async function inProcess(args: readonly string[], options: Options): Promise<Ran> {
   const out: Buffer[] = [];
   let stderr = '';

@@ -1,6 +1,6 @@
 /**
- * People type a hint as it stands. So no hint changes files, owners or processes of the host, and
- * each command that one writes out is complete and right.
+ * Checks the hints in error messages. Users run them verbatim, so no hint may change files, owners
+ * or processes, and every command in a hint must be valid and complete.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -16,7 +16,7 @@ interface Text {
   readonly code: string;
 }
 
-/** The code without comments: what is left in quotes may reach a person. */
+/** The source files without comments. Any remaining string may be shown to a user. */
 const texts: readonly Text[] = ['src', 'bootstrap'].flatMap((folder) =>
   readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts'))
@@ -29,7 +29,9 @@ const texts: readonly Text[] = ['src', 'bootstrap'].flatMap((folder) =>
     }),
 );
 
-/** The help of a command speaks of others by name; only its hints are for typing. */
+/**
+ * Returns the text to check. Help texts mention other commands by name, so only their hints count.
+ */
 const hintsOf = ({ file, code }: Text): string =>
   file.startsWith('src/cli/commands/')
     ? code
@@ -38,7 +40,7 @@ const hintsOf = ({ file, code }: Text): string =>
         .join('\n')
     : code;
 
-/** Commands in backticks, in plain text and in templates; what a template fills in becomes `X`. */
+/** All commands in backticks, from strings and templates. A placeholder becomes `X`. */
 const commands = texts.flatMap(({ file, code }) =>
   [...hintsOf({ file, code }).matchAll(/\\?`(bzzz [a-z][^`\\]*)\\?`/g)].map(([, text = '']) => ({
     file,
@@ -47,7 +49,7 @@ const commands = texts.flatMap(({ file, code }) =>
 );
 
 describe('hints', () => {
-  it('name commands that the program has, with all that these need', async () => {
+  it('name existing commands with all required arguments', async () => {
     expect(commands.length).toBeGreaterThan(60);
     const wrong: string[] = [];
     for (const { file, command } of commands) {
@@ -59,7 +61,7 @@ describe('hints', () => {
   });
 
   it('have no command that changes files, owners or processes', () => {
-    // `bzzz rm` gives up what a member stored itself. Root may use bzzz, and let a user do so.
+    // `bzzz rm` only unpins the member's own content. Root may run bzzz or give a user access.
     const harmful =
       /['"`](?:[^'"\n]*[\s:;`])?(?<!bzzz )(?:chmod|chown|rm|mv|dd|kill|sudo(?! (?:bzzz|-u bzzz|adduser|systemctl (?:status|start) bzzz)\b)|truncate) +[^\s=(]/;
     const lines = texts.flatMap(({ file, code }) =>
@@ -72,13 +74,13 @@ describe('hints', () => {
     expect(harmful.test("hint: 'see `bzzz keys`, then rm KEY',")).toBe(true);
   });
 
-  it('stand beside every code but an interruption', () => {
+  it('exist for every error code except an interruption', () => {
     const without = Object.entries(ERRORS).filter(([, { hint }]) => hint === '');
     expect(without.map(([code]) => code)).toEqual(['INTERRUPTED']);
   });
 });
 
-describe('a word of a shell line', () => {
+describe('shellQuote', () => {
   it.each([
     ['/srv/bzzz-1.0', '/srv/bzzz-1.0'],
     ['/srv/my files', "'/srv/my files'"],

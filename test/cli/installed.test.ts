@@ -1,4 +1,7 @@
-/** The packed program in the layouts that package managers make: it finds a runtime, or names it. */
+/**
+ * The packed program in each package manager's layout. It must find a runtime or name the one it
+ * needs.
+ */
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -18,7 +21,7 @@ import { projectRoot, run } from '../support/cluster.ts';
 
 const RUNTIME = `node-linux-${process.arch}`;
 const modules = join(projectRoot, 'node_modules');
-/** A blank and a letter beyond ASCII, as in many a home directory, and what URLs read otherwise. */
+/** Contains a space and a non-ASCII letter, like many home directories, and URL metacharacters. */
 const home = mkdtempSync(join(tmpdir(), 'bzzz my täpps 100%25 #1?-'));
 const packed = join(home, 'packed/package');
 
@@ -37,7 +40,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 
-/** A folder `node_modules` with all that the program depends on, as links to the project's own. */
+/** Creates a `node_modules` directory with links to the project's dependencies. */
 function dependencies(folder: string, runtime: boolean): void {
   mkdirSync(folder, { recursive: true });
   for (const name of readdirSync(modules)) {
@@ -46,7 +49,7 @@ function dependencies(folder: string, runtime: boolean): void {
   }
 }
 
-/** A folder for PATH whose `node` is `version`; undefined: the one that runs this test. */
+/** Creates a PATH directory whose `node` reports `version`. The default is the running Node. */
 function hostNode(name: string, version?: string): string {
   const folder = join(home, name);
   mkdirSync(folder);
@@ -60,7 +63,7 @@ function hostNode(name: string, version?: string): string {
   return folder;
 }
 
-/** Runs `bzzz version` with `host` as the only place that could have another `node`. */
+/** Runs `bzzz version` with `host` as the only directory that may provide another `node`. */
 const version = (command: string, host: string) =>
   run(command, ['version'], { env: { PATH: `${host}:/usr/bin:/bin`, HOME: home }, cwd: home });
 
@@ -69,7 +72,7 @@ const RUNS = { code: 0, stderr: '', stdout: expect.stringMatching(/^bzzz \S+ \(n
 describe('with the pinned runtime', () => {
   const old = hostNode('old', 'v20.20.2');
 
-  it('beside it, as npm installs a dependency', async () => {
+  it('next to it, as npm installs a dependency', async () => {
     const project = join(home, 'hoisted/node_modules');
     dependencies(project, true);
     cpSync(packed, join(project, 'bzzz'), { recursive: true });
@@ -78,14 +81,14 @@ describe('with the pinned runtime', () => {
     expect(await version(join(project, '.bin/bzzz'), old)).toMatchObject(RUNS);
   });
 
-  it('below it, as npm installs globally', async () => {
+  it('nested in it, as npm installs globally', async () => {
     const bzzz = join(home, 'global/lib/node_modules/bzzz');
     cpSync(packed, bzzz, { recursive: true });
     dependencies(join(bzzz, 'node_modules'), true);
     expect(await version(join(bzzz, 'bin/bzzz'), old)).toMatchObject(RUNS);
   });
 
-  it('beside the folder that a link leads to, as pnpm installs', async () => {
+  it('next to the target of a link, as pnpm installs', async () => {
     const store = join(home, 'linked/node_modules/.pnpm/bzzz@1/node_modules');
     dependencies(store, true);
     cpSync(packed, join(store, 'bzzz'), { recursive: true });
@@ -111,7 +114,7 @@ describe('without the pinned runtime', () => {
   });
 
   it.each([['v18.20.8'], ['v22.19.0'], ['v24.6.1'], ['nonsense']])(
-    'says in one line which Node it needs where the host has %s',
+    'prints the required Node version in one line if the host has %s',
     async (have) => {
       const { code, stderr, stdout } = await version(command, hostNode(`has-${have}`, have));
       expect({ code, stdout }).toEqual({ code: 1, stdout: '' });

@@ -1,4 +1,4 @@
-/** Invitations without a cluster that gave them. */
+/** Creates invitations without a running cluster. */
 import type { Epoch } from '../../src/base/brands.ts';
 import { createGenesis } from '../../src/roster/genesis.ts';
 import { encodeInvitation } from '../../src/roster/invitation.ts';

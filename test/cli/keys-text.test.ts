@@ -1,4 +1,4 @@
-/** What people read of a key that cannot be used. */
+/** The text output for keys that cannot sign. */
 import { expect, it } from 'vitest';
 import { keyText, statusText } from '../../src/cli/commands/texts/keys-text.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
@@ -11,7 +11,7 @@ const ALL = new Map([
   [PEER_B, 'shelf'],
 ]);
 
-it('a key without enough holders in the cluster is not active, and says what helps', () => {
+it('a key with too few holders in the cluster is not shown as active, and has a remedy', () => {
   const left = new Map([[PEER_A, '']]);
   expect(statusText(KEY, left)).toBe('lacks holders');
   expect(keyText(context, KEY, left)).toMatch(

@@ -1,4 +1,4 @@
-/** Commands about leader, voters, recovery and jobs: documents, exit codes, confirmation, tables. */
+/** The leader, roster, recovery and job commands: JSON, exit codes, confirmation and tables. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { eventLine } from '../../src/cli/terminal/event-text.ts';
@@ -36,7 +36,7 @@ const CUT_B = `${PEER_B.slice(0, 8)}..${PEER_B.slice(-6)}`;
 const TIME = '2026-01-01T00:00:00.000Z';
 
 describe('leader', () => {
-  it('prints the document, its contract first', async () => {
+  it('prints the response with the documented fields', async () => {
     const document = await json(['leader']);
     expect(document).toEqual(LEADER);
     expect(document).toMatchObject({
@@ -55,7 +55,7 @@ describe('leader', () => {
     expect(other).toContain('votes   not seen\n');
   });
 
-  it('exits 5 when nobody leads', async () => {
+  it('exits with 5 if there is no leader', async () => {
     h.node.set('leader', () => {
       const details = { have: 1, need: 2 };
       throw new BzzzError('NO_LEADER', 'nobody leads', { why: '1 of 3 voters is here', details });
@@ -108,7 +108,7 @@ describe('roster', () => {
     expect((await run(['roster', 'demote', 'shelf'])).stdout).toBe('demoted at epoch  4\n');
   });
 
-  it('a node that is no voter refuses with 7, a changed leader with 1', async () => {
+  it('exits with 7 on a non-voter, and with 1 if the leader changed', async () => {
     for (const [code, exit] of [
       ['NOT_A_VOTER', 7],
       ['LEADERSHIP_LOST', 1],
@@ -136,7 +136,7 @@ describe('roster recover', () => {
     expect(h.node.calls).toEqual([['recoverRoster', voters]]);
   });
 
-  it('asks at a terminal, and says what is at stake', async () => {
+  it('asks on a terminal and explains the risk', async () => {
     const ran = await run(args, { terminal: true, input: ' lab \nmore\n' });
     expect(ran.code, ran.stderr).toBe(0);
     expect(ran.stderr).toContain(`The voters of cluster lab at epoch 2: ${CUT_A}\n`);
@@ -153,7 +153,7 @@ describe('roster recover', () => {
     ['an empty --yes', { terminal: true, input: 'lab\n' }, ['--yes', ''], /"" is not the name/],
     ['no terminal', { input: 'lab\n' }, [], /must be confirmed[\s\S]*no terminal[\s\S]*--yes CLU/],
   ] as [string, Partial<Options>, string[], RegExp][])(
-    '%s changes nothing and is 2',
+    '%s changes nothing and exits with 2',
     async (_name, options, more, message) => {
       const ran = await run([...args, ...more], options);
       expect(ran.code).toBe(2);
@@ -164,7 +164,7 @@ describe('roster recover', () => {
     },
   );
 
-  it('an open pipe is no terminal: the program says so and ends', async () => {
+  it('fails with an explanation if stdin is an open pipe', async () => {
     const child = start(args, { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } });
     let stderr = '';
     child.stderr?.on('data', (chunk) => (stderr += chunk));
@@ -173,7 +173,7 @@ describe('roster recover', () => {
     expect(h.node.calls).toEqual([]);
   });
 
-  it('says what to type on the other hosts, with whole ids', async () => {
+  it('prints the command for the other hosts, with full ids', async () => {
     const command = `\n  bzzz roster recover --voters ${PEER_B},${PEER_A}\n`;
     const done = await run([...args, '--yes', 'lab']);
     expect(done.stdout).toContain('state  done\n');
@@ -195,7 +195,7 @@ describe('roster recover', () => {
     expect(waiting.stdout).toContain(command);
   });
 
-  it('names from other hosts move no cursor in the question', async () => {
+  it('escapes control characters from host names in the prompt', async () => {
     const roster = h.node.roster();
     const [first] = roster.members;
     if (first === undefined) return expect.unreachable('no member');
@@ -224,7 +224,7 @@ describe('jobs', () => {
     expect(bad.stderr).toContain('kind');
   });
 
-  it('a job that ended says with what', async () => {
+  it('a finished job shows its result', async () => {
     h.node.set('submitJob', async () => ({
       ...JOB,
       state: 'done',
@@ -266,7 +266,7 @@ describe('status and peers', () => {
     expect((await run(['status'])).stdout).toMatch(/^versions +0\.1\.0 on 2, 0\.2\.0 on 1$/m);
   });
 
-  it('peers shows voter, term and lag within 100 columns, whatever the names', async () => {
+  it('peers shows voter, term and lag within 100 columns, even with long names', async () => {
     const [peer] = h.node.peers();
     if (peer === undefined) return expect.unreachable('no peer');
     const wide: PeerDocument = {
@@ -306,14 +306,14 @@ describe('status and peers', () => {
     expect(full).toContain('n'.repeat(63));
   });
 
-  it('--json is the documents as they are', async () => {
+  it('--json prints the responses unchanged', async () => {
     expect(await json(['status'])).toEqual(await h.node.status());
     expect(await json(['peers'])).toEqual(h.node.peers());
   });
 });
 
 describe('tables', () => {
-  it('the new ones are at most 100 wide', async () => {
+  it('of jobs and terms fit 100 columns', async () => {
     const long = 's'.repeat(1_024);
     h.node.set('jobs', () => [{ ...JOB, subject: long, id: long.slice(0, 63) }]);
     h.node.set('terms', () => TERMS.map((t) => ({ ...t, trigger: long })));
@@ -331,12 +331,12 @@ describe('tables', () => {
     }
   });
 
-  it('times and cut ids are whole while another column can give way', () => {
+  it('keep times and abbreviated ids intact while another column can shrink', () => {
     const line = table([], [['job', CUT_A, TIME, 's'.repeat(30)]], 60);
     expect(line).toBe(`job  ${CUT_A}  ${TIME}  ${'s'.repeat(9)}..\n`);
   });
 
-  it('the first column gives way last', () => {
+  it('shrink the first column last', () => {
     const row = ['a'.repeat(30), 'b'.repeat(30), 'c'.repeat(30)];
     expect(table([], [row], 60)).toBe(`${row[0]}  ${'b'.repeat(11)}..  ${'c'.repeat(11)}..\n`);
     const narrow = table([], [row], 30).trimEnd();
@@ -346,7 +346,7 @@ describe('tables', () => {
 });
 
 describe('events', () => {
-  it('of elections and jobs read as sentences, with ids cut', async () => {
+  it('of elections and jobs are printed as sentences with abbreviated ids', async () => {
     const line = (kind: string, data: object, full = false): string =>
       eventLine({ event: kind, data: { id: 1, time: TIME, kind, data } }, { json: false, full });
     expect(line('leader.elected', { term: 7, trigger: 'closed', votes: [PEER_A, PEER_B] })).toBe(
@@ -365,7 +365,7 @@ describe('events', () => {
     expect(line('constructor', {})).toBe(`${TIME} constructor\n`);
   });
 
-  it('reach the command, and --json leaves them as they came', async () => {
+  it('are printed by the command, and unchanged with --json', async () => {
     h.node.events.emit('leader.lost', { leader: PEER_B, term: 7 });
     const human = await run(['events']);
     expect(human.stdout).toMatch(

@@ -1,3 +1,6 @@
+/**
+ * The MCP server behind `bzzz mcp`: JSON-RPC handling, line framing and long-running signatures.
+ */
 import { Readable } from 'node:stream';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { decodeField } from '../../src/api/core/input.ts';
@@ -34,7 +37,7 @@ const textOf = (answer: { result: { content: [{ text: string }] } }) =>
   JSON.parse(answer.result.content[0].text);
 
 describe('bzzz mcp', () => {
-  it('agrees on a version, and offers tools with their input', async () => {
+  it('negotiates a version and lists tools with their input schemas', async () => {
     const begun = await ask('initialize', { protocolVersion: '2025-06-18' });
     expect(begun.result).toMatchObject({
       protocolVersion: '2025-06-18',
@@ -51,7 +54,7 @@ describe('bzzz mcp', () => {
     });
   });
 
-  it('carries out a tool, and gives content as text', async () => {
+  it('runs a tool and returns content as text', async () => {
     const got = await ask('tools/call', { name: 'get', arguments: { address: 'ucxl://a:b@c:d' } });
     expect(textOf(got)).toEqual({ version: 1, text: 'hé' });
     expect(calls.at(-1)).toEqual([
@@ -60,7 +63,7 @@ describe('bzzz mcp', () => {
     ]);
   });
 
-  it('tells the assistant why something failed', async () => {
+  it('returns the reason for a tool failure', async () => {
     const body = { key: 'lost', message: 'm', signature: 'ab' };
     const failed = await ask('tools/call', { name: 'verify', arguments: body });
     expect([failed.result.isError, textOf(failed)]).toMatchObject([true, { code: 'NOT_FOUND' }]);
@@ -68,7 +71,7 @@ describe('bzzz mcp', () => {
     expect(wrong.result).toMatchObject({ isError: true, content: [{ text: /message/ }] });
   });
 
-  it('answers what is no request by its rules', async () => {
+  it('handles notifications and invalid requests as JSON-RPC specifies', async () => {
     expect(await ask('notifications/initialized', {}, null)).toBeUndefined();
     expect(JSON.parse((await server.handleLine('{')) ?? '')).toMatchObject({
       error: { code: -32700 },
@@ -81,7 +84,7 @@ describe('bzzz mcp', () => {
     expect(await ask('ping')).toEqual({ jsonrpc: '2.0', id: 1, result: {} });
   });
 
-  it('stops what the assistant takes back, and answers no more', async () => {
+  it('aborts a cancelled request and sends no response', async () => {
     let begun = () => {};
     const isRunning = new Promise<void>((done) => {
       begun = done;
@@ -185,7 +188,7 @@ describe('text', () => {
     expect(await readLine(Readable.from(byteByByte('küche\r\n')))).toBe('küche');
   });
 
-  it('leaves the server without any character that a client could split at', async () => {
+  it('is sent without any character at which a client could split lines', async () => {
     const text = 'a\u2028b\u2029c\u0085d\r\n';
     const line = (await answering(text).handleLine(STATUS)) ?? '';
     expect(line).toMatch(/^[ -~]+$/);
@@ -234,7 +237,7 @@ describe('text', () => {
   });
 });
 
-describe('a signature that takes long', () => {
+describe('a slow signature', () => {
   afterEach(() => void vi.useRealTimers());
   const NEVER = new AbortController().signal;
 
@@ -307,7 +310,7 @@ describe('a signature that takes long', () => {
     expect(requests).toHaveLength(MAX_PENDING);
   });
 
-  it('waits for its turn in a burst of quick signatures', async () => {
+  it('is queued in a burst of quick signatures', async () => {
     const { requests, signing } = daemon(60_000);
     const burst = Array.from({ length: MAX_PENDING + 1 }, (_, i) =>
       signing.sign('k', `${i}`, NEVER),

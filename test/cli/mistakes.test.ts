@@ -1,6 +1,6 @@
 /**
- * What a person reads after a common mistake, word for word. After a change of texts read
- * mistakes.txt as that person, then renew it: add `-u` to the test's command.
+ * Snapshot of the error messages for common mistakes. After changing a message, run this test with
+ * `-u` and review mistakes.txt from the user's point of view.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,7 +18,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 
-/** In this order: the first `init` makes a node. `~` is the home directory. */
+/** The order matters, because the first `init` creates a node. `~` is the home directory. */
 const MISTAKES = `
 status
 stauts
@@ -76,12 +76,12 @@ async function answerTo(line: string): Promise<string> {
     env: { BZZZ_NODE_NAME: 'cellar', ...env },
   });
   const text = stderr.replaceAll(home, '~').replaceAll(/\b[0-9a-f]{64}\b/g, 'HEX');
-  // Usage that precedes an error is no part of it.
+  // Drop any usage text that precedes the error.
   const typed = [...words.slice(0, command), 'bzzz', ...words.slice(command)].join(' ');
   return `$ ${typed.replaceAll(home, '~')}   [${code}]\n${text.slice(Math.max(0, text.indexOf('error: ')))}`;
 }
 
-it('are three lines that say what happened and what to do', async () => {
+it('common mistakes get three lines that say what happened and what to do', async () => {
   const answers: string[] = [];
   for (const line of MISTAKES.trim().split('\n')) answers.push(await answerTo(line));
   await expect(answers.join('\n')).toMatchFileSnapshot('mistakes.txt');

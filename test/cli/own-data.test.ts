@@ -1,3 +1,4 @@
+/** Which node's settings `bzzz config` shows: the user's own or the system service's. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -28,7 +29,7 @@ const shown = async (options: SharedOptions, isInstalled: boolean) => {
   return [found.isOfService, found.effective.config.logLevel];
 };
 
-it('`config` shows the settings of the node that other commands go to', async () => {
+it('`config` shows the settings of the node that other commands connect to', async () => {
   expect(await shown({}, true)).toEqual([true, 'debug']);
   expect(await shown({}, false)).toEqual([false, 'error']);
   expect(await shown({ dataDir: home }, true)).toEqual([false, 'error']);

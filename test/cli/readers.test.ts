@@ -1,4 +1,4 @@
-/** Whom the list of `put --for` means. */
+/** Resolves the reader list of `put --for` to peer ids. */
 import { describe, expect, it } from 'vitest';
 import { resolveReaders } from '../../src/cli/commands/content/readers.ts';
 import { PEER_A, PEER_B } from '../api/fake-services.ts';
@@ -26,11 +26,11 @@ describe('the readers', () => {
       ['persistent', 'shelf'],
       [PEER_A, PEER_B, PEER_C],
     ],
-  ])('%j are these hosts, and always this one', (words, peers) => {
+  ])('%j resolve to the named hosts and this host', (words, peers) => {
     expect(called(...words)).toEqual([...peers].sort());
   });
 
-  it('are all for the word that says so', () => {
+  it('are everybody for `all`', () => {
     expect(called('all')).toBe('all');
   });
 
@@ -44,7 +44,7 @@ describe('the readers', () => {
     expect(() => called(...words)).toThrow(expect.objectContaining({ code }));
   });
 
-  it.each(['all', 'self', 'observer'])('are unclear where a host is called %s', (name) => {
+  it.each(['all', 'self', 'observer'])('are ambiguous if a host is named %s', (name) => {
     const members = [...MEMBERS, { ...MEMBERS[1], peerId: STRANGER, name }];
     expect(() => resolveReaders(members, PEER_A, [name])).toThrow(
       expect.objectContaining({ code: 'CONFLICT' }),

@@ -1,4 +1,4 @@
-/** `session ls` and `session show` for people. */
+/** The text output of `session ls` and `session show`. */
 import { expect, it } from 'vitest';
 import {
   requestsOf,
@@ -15,7 +15,7 @@ const at = (minutes: number): string => new Date(START + minutes * MINUTE).toISO
 const called = (peer: string): string => (peer === PEER_B ? 'shelf' : 'attic');
 const context = { full: false, tableWidth: 100 } as Context;
 
-/** Ten minutes of a request. */
+/** Returns a ten-minute signing session of one request. */
 const signing = (id: string, minute: number, state: string): SessionResponse => ({
   ...SESSION,
   sessionId: id.repeat(32),
@@ -29,10 +29,10 @@ const signing = (id: string, minute: number, state: string): SessionResponse => 
   expiresAt: at(minute + 10),
 });
 
-it('a request is one line, as old as its first session', () => {
+it('a request takes one line and has the age of its first session', () => {
   const waiting = { ...signing('04', 20, 'ready'), waitingFor: [PEER_B] };
   const earlier = [signing('03', 10, 'expired'), signing('02', 0, 'expired')];
-  // Another request for the same, an hour before.
+  // A separate request for the same message, an hour earlier.
   const other = { ...signing('01', -60, 'expired'), askId: 'bb'.repeat(8) };
   const sessions = [waiting, ...earlier, other];
   expect(requestsOf(sessions).map(({ session }) => session.sessionId.slice(0, 2))).toEqual([
@@ -48,7 +48,7 @@ it('a request is one line, as old as its first session', () => {
   );
 });
 
-it('a session tells what was signed, for whom and with which key, also after its end', () => {
+it('a session shows the message, requester and key, even after it has ended', () => {
   const text = sessionText(context, signing('01', 0, 'completed'), called);
   expect(text).toMatch(/^key +release$/m);
   expect(text).toMatch(/^purpose +release signing$/m);
@@ -66,7 +66,7 @@ it("the requester's note is marked as unverified, and cannot leave its quotes or
   expect(sessionsText(context, [session], called, START)).toContain(shown);
 });
 
-it('a signature waits for as many as must still say yes, and tells who said no', () => {
+it('a pending signature shows how many approvals it needs, and who denied it', () => {
   const waiting = { ...signing('01', 0, 'ready'), waitingFor: [PEER_A, PEER_B], needs: 1 };
   expect(sessionText(context, waiting, called)).toMatch(/^waits for +1 of attic, shelf$/m);
   const refusals = [{ peerId: PEER_B, rule: 'approval', reason: 'not on a Friday' }];

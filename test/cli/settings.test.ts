@@ -1,4 +1,4 @@
-/** `config set` and `config unset`, from the typed words to the file and to what is printed. */
+/** `config set` and `config unset`: the changes to the file, the output, and the undo command. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -12,7 +12,7 @@ import { inProcess, type Ran } from './harness.ts';
 
 let h: Harness;
 let file: string;
-/** Levels that the log got. */
+/** The log levels that were applied. */
 const levels: string[] = [];
 
 beforeAll(async () => {
@@ -25,7 +25,7 @@ beforeEach(() => {
   levels.length = 0;
 });
 
-/** A daemon that starts with this file, as far as its settings go. */
+/** Simulates the settings of a daemon that starts with this configuration file. */
 async function daemon(text?: string): Promise<void> {
   if (text !== undefined) writeFileSync(file, text, { mode: 0o600 });
   const load = (fileText?: string) =>
@@ -53,7 +53,7 @@ async function daemon(text?: string): Promise<void> {
 const run = (line: string): Promise<Ran> =>
   inProcess(line.split(' '), { home: h.dir, env: { BZZZ_CONTROL_SOCKET: h.path } });
 
-/** What is printed, with `FILE` for the file. */
+/** Runs a command and returns its output, with the file's path replaced by `FILE`. */
 async function type(line: string): Promise<string> {
   const ran = await run(line);
   expect(ran.code, ran.stderr).toBe(0);
@@ -63,7 +63,7 @@ async function type(line: string): Promise<string> {
 const backIn = (printed: string): string => /to go back: bzzz (.*)\n$/.exec(printed)?.[1] ?? '';
 
 describe('config set', () => {
-  it('goes back to a default by taking the line out', async () => {
+  it('can be undone to a default by removing the line', async () => {
     await daemon('# mine\n');
     const set = await type('config set log.level debug');
     expect(set).toBe(
@@ -77,7 +77,7 @@ describe('config set', () => {
     expect([readFileSync(file, 'utf8'), levels]).toEqual(['# mine\n', ['debug', 'info']]);
   });
 
-  it('goes back to a value of the file', async () => {
+  it("can be undone to the file's previous value", async () => {
     await daemon('log: {level: info}\n');
     const back = backIn(await type('config set log.level debug'));
     expect(back).toBe('config set log.level info');
@@ -85,19 +85,19 @@ describe('config set', () => {
     expect(readFileSync(file, 'utf8')).toBe('log: {level: info}\n');
   });
 
-  it('goes back to a key without a value by taking it out', async () => {
+  it('can be undone to an empty key by removing it', async () => {
     await daemon('log.level:\n');
     expect(backIn(await type('config set log.level debug'))).toBe('config unset log.level');
   });
 
-  it('goes back to no value at all', async () => {
+  it('can be undone to no value', async () => {
     await daemon();
     const set = await type('config set sessions.key_refresh 30d');
     expect(set).toMatch(/^before, it had no value; to go back: /m);
     expect(await type(backIn(set))).toMatch(/^sessions.key_refresh is taken .* is off now$/m);
   });
 
-  it('goes back where an older setting of the file gave the value', async () => {
+  it('can be undone if the value came from a legacy setting', async () => {
     await daemon('dht.enabled: false\n');
     const set = await type('config set dht.backend local');
     expect(set).toMatch(/^before, it was local; to go back: bzzz config unset dht.backend$/m);
@@ -106,7 +106,7 @@ describe('config set', () => {
 });
 
 describe('config unset', () => {
-  it('says so if the file has no such setting, and writes none', async () => {
+  it('reports a setting that is not in the file, and writes nothing', async () => {
     await daemon();
     expect(await type('config unset log.level')).toBe(
       'log.level is not in FILE, and is info now\n',
@@ -124,7 +124,7 @@ describe('config unset', () => {
     expect(levels).toEqual(['debug', 'info']);
   });
 
-  it('leaves the file for a temporary one', async () => {
+  it('does not change the file with --temporary', async () => {
     await daemon('log.level: warn\n');
     expect(await type('config unset log.level --temporary')).toBe(
       'log.level is info until the next start or reload\n',
@@ -132,7 +132,7 @@ describe('config unset', () => {
     expect([readFileSync(file, 'utf8'), levels]).toEqual(['log.level: warn\n', ['info']]);
   });
 
-  it('waits for a restart only where that is asked for', async () => {
+  it('defers to a restart only with --after-restart', async () => {
     await daemon('dht.replication: 3\n');
     expect(await run('config unset dht.replication')).toMatchObject({ code: 8, stdout: '' });
     expect(await type('config unset dht.replication --after-restart')).toBe(

@@ -1,4 +1,6 @@
-/** `key share`: the only copy of a share is in the daemon until it is safely on the disk. */
+/**
+ * `key share`: the daemon keeps the only copy of a share until the exported file is safely on disk.
+ */
 import {
   existsSync,
   mkdirSync,
@@ -32,7 +34,7 @@ const take = (out: string): Promise<Ran> =>
 const settled = () => h.node.calls.filter(([name]) => name === 'settleShare');
 
 describe('key share', () => {
-  it('says that the share is safe once the whole file is there', async () => {
+  it('confirms the export only after the file is complete', async () => {
     const out = join(h.dir, 'good');
     const original = h.node.settleShare;
     h.node.set('settleShare', (...of) => {
@@ -44,7 +46,7 @@ describe('key share', () => {
     expect(settled()).toEqual([['settleShare', 'release', 'ab', true]]);
   });
 
-  it('gives the share back when the name is taken, and leaves that file alone', async () => {
+  it('returns the share to the daemon if the file exists, and does not touch the file', async () => {
     const out = join(h.dir, 'taken');
     writeFileSync(out, 'mine');
     expect((await take(out)).code).not.toBe(0);
@@ -52,7 +54,7 @@ describe('key share', () => {
     expect(readFileSync(out, 'utf8')).toBe('mine');
   });
 
-  it('gives the share back after Ctrl-C, and leaves no file', async () => {
+  it('returns the share to the daemon after Ctrl-C, and leaves no file', async () => {
     const out = join(h.dir, 'interrupted');
     // The command would end the process 500 ms after the signal, which a busy machine may exceed.
     vi.useFakeTimers({ toFake: ['setTimeout'] });
@@ -74,7 +76,7 @@ describe('key share', () => {
     });
     expect((await take(out)).code).not.toBe(0);
     expect(existsSync(out)).toBe(false);
-    // It may be the only copy when the daemon is gone.
+    // If the daemon is gone, the file may be the only copy.
     h.node.set('settleShare', () => {
       throw new BzzzError('INTERNAL', 'gone');
     });
@@ -95,8 +97,8 @@ describe('key share', () => {
   });
 });
 
-describe.skipIf(whyNoDisk() !== undefined)('key share to a stick without room', () => {
-  it('gives the share back, and leaves nothing on the stick', async () => {
+describe.skipIf(whyNoDisk() !== undefined)('key share to a full disk', () => {
+  it('returns the share to the daemon, and leaves nothing on the disk', async () => {
     const stick = join(h.dir, 'stick');
     mkdirSync(stick);
     mountDisk(stick, 'size=4k');

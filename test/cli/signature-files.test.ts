@@ -1,4 +1,7 @@
-/** `sign --format` and `verify --key`: where signatures go, and what is never lost. */
+/**
+ * `sign --format` and `verify --key`: output files, overwrite protection and accepted input
+ * formats.
+ */
 import { generateKeyPairSync, sign, verify } from 'node:crypto';
 import { once } from 'node:events';
 import {
@@ -59,14 +62,14 @@ describe('sign --format', () => {
     ['ssh', 'app.sig'],
     ['minisign', 'app.minisig'],
     ['signify', 'app.sig'],
-  ])('%s writes %s beside the file', async (format, name) => {
+  ])('%s writes %s next to the file', async (format, name) => {
     const ran = await signApp('--format', format);
     expect(ran).toMatchObject({ code: 0, stdout: `written to ${path(name)}\n`, stderr: '' });
     expect(readdirSync(dir).sort()).toEqual(['app', name, 'key.pub']);
     expect(await verifyApp(path(name))).toMatchObject({ code: 0 });
   });
 
-  it('of stdin, a text or with --out - it prints the signature', async () => {
+  it('prints the signature for stdin, --message or --out -', async () => {
     const printed = [
       await run(['sign', 'release', '-', '--format', 'minisign'], 'hello'),
       await run(['sign', 'release', '--message', 'hello', '--format', 'minisign']),
@@ -80,7 +83,7 @@ describe('sign --format', () => {
     expect(readdirSync(dir)).toHaveLength(3);
   });
 
-  it('replaces an earlier signature and says so, and nothing else', async () => {
+  it('replaces an earlier signature with a notice, but no other file', async () => {
     await signApp('--format', 'minisign');
     const again = await signApp('--format', 'minisign', '--comment', 'second');
     expect(again.stderr).toBe(`${path('app.minisig')} is there already, and will be replaced\n`);
@@ -107,7 +110,7 @@ describe('sign --format', () => {
     });
   });
 
-  it('refuses options that a format does not have, before it asks anybody', async () => {
+  it('refuses options that the format does not support, before contacting the daemon', async () => {
     const before = h.node.calls.length;
     for (const wrong of [
       ['--namespace', 'x'],
@@ -124,7 +127,7 @@ describe('sign --format', () => {
 });
 
 it.each(['ssh', 'minisign', 'signify', 'openpgp'])(
-  'verify with the name of a key knows its signatures for %s',
+  'verify with a key name accepts its %s signatures',
   async (format) => {
     await signApp('--format', format, '--out', path('signature'));
     const args = ['verify', 'release', '--signature-file', path('signature')];
@@ -135,7 +138,7 @@ it.each(['ssh', 'minisign', 'signify', 'openpgp'])(
   },
 );
 
-describe('verify reads what people save', () => {
+describe('verify accepts', () => {
   const exitCodes = async (key: readonly string[], signature: string | Uint8Array) => {
     writeFileSync(path('saved'), signature);
     const args = ['verify', ...key, '--signature-file', path('saved'), '--message'];
@@ -172,7 +175,7 @@ describe('verify reads what people save', () => {
     }
   });
 
-  it('and does not judge keys and signatures of other suites', async () => {
+  it('but no keys or signatures of other suites', async () => {
     const [key, hex] = [point.toString('hex'), raw.toString('hex')];
     expect(await exitCodes(savedKey(`02${key}`), raw)).toEqual([2, 2]);
     expect(await exitCodes(savedKey(`suite  secp256k1-tr\npublic key  ${key}`), raw)).toEqual([
@@ -234,7 +237,7 @@ it.each([0o000, 0o022, 0o027, 0o077])(
   },
 );
 
-it('ui says which port it cannot have', async () => {
+it('ui reports the port that it cannot bind', async () => {
   const blocker = createServer().listen(0, '127.0.0.1');
   await once(blocker, 'listening');
   const { port } = blocker.address() as AddressInfo;
@@ -245,7 +248,7 @@ it('ui says which port it cannot have', async () => {
   expect((await run(['ui', '--no-open', '--port', '99999'])).code).toBe(2);
 });
 
-it('verify --key needs no daemon, and takes no name beside it', async () => {
+it('verify --key needs no daemon, and refuses an additional key name', async () => {
   await signApp('--format', 'minisign');
   const args = ['verify', '--key', path('key.pub'), '--signature-file', path('app.minisig')];
   const alone = { home: dir, env: { BZZZ_CONTROL_SOCKET: path('nobody') }, input: 'hello' };

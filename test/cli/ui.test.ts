@@ -80,7 +80,7 @@ it.each([
   ['has no restriction', ''],
   ['asks for more', 'X-Bzzz-May: read,operate\r\n'],
 ])(
-  'a restricted connection to the daemon stays so if a later request %s',
+  'a restricted connection to the daemon stays restricted if a later request %s',
   async (_what, header) => {
     const socket = await h.raw();
     socket.write(

@@ -1,4 +1,4 @@
-/** What a terminal shows while a command waits. */
+/** Progress messages and retries while a command waits. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
@@ -8,7 +8,7 @@ import { type FakeNode, KEY, PEER_B, SESSION, SIGNED } from '../api/fake-service
 import { Harness } from '../api/harness.ts';
 import { inProcess } from './harness.ts';
 
-/** Shorter than the time of a request that waits for hours. */
+/** The server's time limit, which a long-running request must outlast. */
 const LIMIT_MS = 300;
 const SLOW_MS = 1_500;
 
@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 afterAll(() => h.stop());
 
-/** Runs a command on a terminal whose daemon answers late. */
+/** Runs a command on a terminal against a daemon that responds slowly. */
 async function slowly<K extends 'sign' | 'createKey' | 'changeKey'>(
   name: K,
   answer: Awaited<ReturnType<FakeNode[K]>>,
@@ -45,16 +45,19 @@ describe('a command that takes longer than a second', () => {
     ['sign', SIGNED, ['sign', 'release', '--message', 'x'], { kind: 'sign' }],
     ['createKey', KEY, ['key', 'create', 'release', '--threshold', '2'], { kind: 'keygen' }],
     ['changeKey', KEY, ['key', 'refresh', 'release'], { kind: 'reshare', refresh: true }],
-  ] as const)('%s says for whom it waits, past all time limits of the server', async (...row) => {
-    const [name, answer, args, about] = row;
-    const messageHash = '2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881';
-    const own = { ...SESSION, ...about, key: 'release', messageHash, parties };
-    const { sessions } = h.node;
-    h.node.set('sessions', { ...sessions, list: () => [own] });
-    const { code, stderr } = await slowly(name, answer, args);
-    h.node.set('sessions', sessions);
-    expect([code, stderr]).toEqual([0, expect.stringMatching(/^waits for shelf/m)]);
-  });
+  ] as const)(
+    "%s shows which hosts it waits for, and outlasts the server's timeouts",
+    async (...row) => {
+      const [name, answer, args, about] = row;
+      const messageHash = '2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881';
+      const own = { ...SESSION, ...about, key: 'release', messageHash, parties };
+      const { sessions } = h.node;
+      h.node.set('sessions', { ...sessions, list: () => [own] });
+      const { code, stderr } = await slowly(name, answer, args);
+      h.node.set('sessions', sessions);
+      expect([code, stderr]).toEqual([0, expect.stringMatching(/^waits for shelf/m)]);
+    },
+  );
 });
 
 describe('a request that waits for hours', () => {
@@ -62,7 +65,7 @@ describe('a request that waits for hours', () => {
   const gone = (code: string) =>
     new BzzzError('DAEMON_UNREACHABLE', 'gone', { cause: Object.assign(new Error(), { code }) });
 
-  it('is made again when the daemon was restarted', async () => {
+  it('is retried after a daemon restart', async () => {
     const left: (number | undefined)[] = [];
     const starting = new BzzzError('BUSY', 'starting', { details: { sent: false } });
     const answers = [gone('ECONNRESET'), gone('ENOENT'), starting, undefined];
@@ -74,7 +77,7 @@ describe('a request that waits for hours', () => {
     expect([done, left.length, (left[2] ?? 0) < (left[0] ?? 0)]).toEqual(['signed', 4, true]);
   });
 
-  it('fails at once where there was no daemon', async () => {
+  it('fails immediately if no daemon was running', async () => {
     const asked = retryAcrossRestarts(context, 3_600_000, () => Promise.reject(gone('ENOENT')));
     await expect(asked).rejects.toMatchObject({ code: 'DAEMON_UNREACHABLE' });
   });

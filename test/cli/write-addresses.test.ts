@@ -1,4 +1,4 @@
-/** A write goes to the address that was typed, or fails, whichever front end it comes through. */
+/** In every front end, a write goes to exactly the given address or fails. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { TOOLS } from '../../src/cli/mcp/tools.ts';
 import { ControlClient } from '../../src/cli/terminal/client.ts';
@@ -39,7 +39,10 @@ const run = (...args: string[]) =>
 const query = (address: string): string => `?address=${encodeURIComponent(address)}`;
 const stored = (): number => node.hosts[0].store.end;
 
-/** @param write resolves with the code of its error. */
+/**
+ * Expects every inexact address to be refused.
+ * @param write resolves with its error code.
+ */
 async function expectRefusals(write: (address: string) => Promise<unknown>): Promise<void> {
   const before = stored();
   for (const address of INEXACT) {
@@ -53,7 +56,7 @@ const codeOf = (write: Promise<unknown>): Promise<unknown> =>
     ({ code }) => code,
   );
 
-describe('an address of which a part would be dropped is refused', () => {
+describe('an address that would be truncated is refused', () => {
   it.each([['put -'], [`put --copy ${TEAM}`], ['rm'], ['edit']])('by the command %s', (words) =>
     expectRefusals(
       async (address) => (await run(...words.split(' ').toSpliced(1, 0, address), '--json')).stdout,

@@ -1,6 +1,7 @@
 /**
- * Peers that misbehave on every protocol that a real daemon speaks, as a stranger and as a member:
- * garbage, a frame that claims to be huge, and one that never ends. The others are served meanwhile.
+ * Misbehaving peers, both non-members and members, on every protocol of a real daemon. They send
+ * garbage, a frame with a huge declared length, and a frame that never ends. The daemon must keep
+ * serving other clients.
  */
 import { randomBytes } from 'node:crypto';
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -32,7 +33,7 @@ import { addPatchedDaemon, patchedLaunchOptions, removeMember } from '../support
 let cluster: Cluster;
 let prefix: string;
 const target = (): TestNode => cluster.node(0);
-/** Holds a share like the target, and is left alone: the reference for memory. */
+/** The baseline for memory use: a share holder like the target that is not attacked. */
 const spared = (): TestNode => cluster.node(2);
 
 beforeAll(async () => {
@@ -68,7 +69,7 @@ const serve = (text: string): Promise<unknown> =>
     json: { key: 'main', message: Buffer.from(text).toString('hex') },
   });
 
-/** What is alive after a collection: what a process got of the system comes and goes. In MiB. */
+/** Returns the live memory after garbage collection, in MiB. Resident size fluctuates too much. */
 async function aliveMib(node: TestNode): Promise<number> {
   const { heap, buffers } = await memoryOf(node);
   return heap + buffers;
@@ -91,7 +92,7 @@ async function attackAll(key: PrivateKey): Promise<{ protocols: string[]; open: 
         const label = `${protocol} ${name}`;
         try {
           if (evil.getConnections().length === 0) {
-            // Cut off: comes back as somebody who has nothing to lose would.
+            // The daemon closed the connection. Reconnect, as a persistent attacker would.
             await evil.stop();
             evil = await attacker(key);
             await evil.dial(dial, { signal: AbortSignal.timeout(5_000) });
@@ -106,7 +107,7 @@ async function attackAll(key: PrivateKey): Promise<{ protocols: string[]; open: 
           if (ended === false) open.push(label);
           stream.abort(new Error('done'));
         } catch {
-          // Refused at the door is as good as closed behind it.
+          // A stream that is refused counts as closed.
         }
       }
     }
@@ -127,8 +128,8 @@ describe('a hostile peer', () => {
         return privateKeyFromProtobuf(readFileSync(join(insider.dataDir, 'identity.key')));
       },
     ],
-  ] as const)('%s: every protocol closes what it must not accept', async (_who, key) => {
-    // A young heap grows by itself; what counts is what the attack adds to it.
+  ] as const)('%s: every protocol closes streams with invalid input', async (_who, key) => {
+    // Warm up first, because the heap of a new process grows without any attack.
     for (let i = 0; i < 60; i++) await serve(`warm-up ${i} ${_who}`);
     const before = await aliveOf();
     const attack = attackAll(await key());
@@ -148,21 +149,21 @@ describe('a hostile peer', () => {
     const grown = (await aliveOf()).map((mib, i) => mib - (before[i] ?? 0));
     const [attacked = 0, reference = 0] = grown.map(Math.round);
     console.log(JSON.stringify({ test: 'abuse', who: _who, served, attacked, reference }));
-    // Both served the same requests; the one was attacked, the other was not.
+    // Both daemons served the same requests, so the difference is the cost of the attack.
     expect(attacked - reference).toBeLessThan(20);
     expect((await target().json<{ ready: boolean }>(['status'])).ready).toBe(true);
   });
 
-  it('on the control socket: garbage, a huge body and a slow request end; others are served', async () => {
+  it('cannot block the control socket with garbage, a huge body or a slow request', async () => {
     const path = join(target().dataDir, 'control.sock');
-    // In one write: behind a second one, into a closed door, the answer to the first would be lost.
+    // Use a single write. A second write to a closed socket would discard the response.
     const talk = (said: string | Uint8Array): Promise<string> =>
       new Promise((done, fail) => {
         const socket = connect(path);
         let text = '';
         socket.on('data', (chunk) => (text += chunk));
         socket.once('close', () => done(text));
-        // A daemon that hangs up on what it has not read resets: that too is an end, after `text`.
+        // Closing a socket with unread data resets it. Treat the reset as the end of the response.
         socket.on('error', (error: NodeJS.ErrnoException) => {
           if (error.code !== 'ECONNRESET' && error.code !== 'EPIPE') fail(error);
         });
@@ -181,7 +182,7 @@ describe('a hostile peer', () => {
   });
 });
 
-describe('an observer that has gone wrong', () => {
+describe('a faulty observer', () => {
   let observer: TestNode;
   beforeAll(async () => {
     observer = await addPatchedDaemon(cluster, 'faulty/puppet.ts', ['--role', 'observer']);
@@ -201,7 +202,7 @@ describe('an observer that has gone wrong', () => {
   const end = (): void => rmSync(join(observer.home, 'say'));
   const status = () => target().get<{ term: number; warnings: string[] }>('/v1/status');
 
-  it('P3: floods others with forged announcements: few lines in a log, and it is named', async () => {
+  it('P3: is reported for a flood of forged announcements, in few log lines', async () => {
     const lines = (): number => readFileSync(target().logFile, 'utf8').split('\n').length;
     const before = lines();
     begin('send', 'announce/sync', encode([{ age: 0, sealed: randomBytes(64) }]), 50);
@@ -211,7 +212,7 @@ describe('an observer that has gone wrong', () => {
     expect((await status()).warnings.join()).toContain(observer.peerId);
   });
 
-  it('asks for a refresh of a key in which it has no part: no such job is given out', async () => {
+  it('cannot submit a refresh job for a key in which it has no role', async () => {
     await cluster.meshed();
     const submit = (kind: JobKind, id: string): void => {
       const job = { v: 1, term: 0 as Term, kind, id, subject: 'main' } as const;
@@ -228,7 +229,7 @@ describe('an observer that has gone wrong', () => {
     expect(jobs).not.toContain('not-its-own');
   });
 
-  it('E7: claims the largest term without end: the voters elect, and remove it', async () => {
+  it('E7: cannot prevent an election or its removal by repeatedly claiming the largest term', async () => {
     await cluster.meshed();
     const { term } = await status();
     const claim = { type: 'beat-reply', term: Number.MAX_SAFE_INTEGER as Term, round: 1 } as const;

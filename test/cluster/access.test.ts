@@ -1,4 +1,4 @@
-/** What docs/access.md says, typed as it stands there. */
+/** Remote access to the HTTP API: runs the examples of docs/access.md against real daemons. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ let cluster: Cluster;
 let place: Record<string, string>;
 /** The daemon's address, for plain HTTP. */
 let daemon: string;
-/** With a token that has every permission. */
+/** Request headers with a token that has every permission. */
 let headers: Record<string, string>;
 
 const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
@@ -48,14 +48,14 @@ const hasGo = (() => {
   }
 })();
 
-describe('a program with a token signs the same', () => {
+describe('a client with a token gets the same signature as a local command', () => {
   const signs = async (lines: string): Promise<void> => {
     const attic = cluster.node(0);
     const signed = await type(attic, 'bzzz -q sign release --file app.tar.gz');
     expect(await type(attic, lines)).toContain(signed.trim());
   };
 
-  it('with bzzz itself', () => signs(steps('access:elsewhere', 'docs/access.md')));
+  it('with the bzzz command', () => signs(steps('access:elsewhere', 'docs/access.md')));
   it('with curl', () => signs(steps('access:curl', 'docs/access.md', place)));
   it('with Python', () => signs(steps('access:python', 'docs/access.md', place)));
   it.skipIf(!hasGo)('with Go', () => signs(steps('access:go', 'docs/access.md', place)));
@@ -68,7 +68,7 @@ const put = (base: string, body: Uint8Array<ArrayBuffer> | string): Promise<Resp
     body,
   });
 
-describe('the status of a large upload that is refused reaches', () => {
+describe('the HTTP status of a rejected large upload reaches', () => {
   const PYTHON = `import http.client, sys
 connection = http.client.HTTPConnection(sys.argv[1])
 connection.request('POST', '/v1/sign?key=release', bytes(40_000_000))
@@ -116,7 +116,7 @@ console.log(JSON.stringify([
 ]));
 `;
 
-  it('gives a generated client that works', async () => {
+  it('generates a working client', async () => {
     const attic = cluster.node(0);
     const generator = join(projectRoot, 'node_modules/.bin/swagger-typescript-api');
     const node = `'${process.execPath}' --no-warnings --experimental-transform-types`;
@@ -127,7 +127,7 @@ console.log(JSON.stringify([
     expect(JSON.parse(printed)).toEqual([true, true, 9, 'NOT_FOUND']);
   });
 
-  it('has schemas that fit the responses of a daemon', async () => {
+  it('has schemas that match the responses of a daemon', async () => {
     const api = (await (await fetch(`${daemon}/openapi.json`, { headers })).json()) as OpenApi;
     const found: string[] = [];
     const refused: string[] = [];
@@ -165,7 +165,7 @@ console.log(JSON.stringify([
     await call('DELETE /v1/records', at);
     await call('GET /v1/records/content');
     expect(found).toEqual([]);
-    // The message of a finished session is not kept for long.
+    // The message of a finished session expires quickly.
     const unexpected = refused.filter((route) => !/\/(?:message|review)$/.test(route));
     expect(unexpected).toEqual(['GET /v1/records/content']);
   });
@@ -183,7 +183,7 @@ describe.skipIf(lacksNginx('a reverse proxy'))('behind nginx', () => {
   it.each([
     ['/v1/events', 'retry: '],
     [`/v1/records/watch?address=${PAGE}`, 'event: put'],
-  ])('with its defaults, %s is not buffered', async (path, wanted) => {
+  ])('does not buffer %s with default settings', async (path, wanted) => {
     const { body } = await fetch(proxy + path, { headers, signal: AbortSignal.timeout(30_000) });
     expect((await put(proxy, path)).status).toBe(201);
     let text = '';
@@ -194,14 +194,14 @@ describe.skipIf(lacksNginx('a reverse proxy'))('behind nginx', () => {
     expect(text).toContain(wanted);
   });
 
-  it('with its defaults, a download has a length, so that a broken one is noticed', async () => {
+  it('keeps Content-Length with default settings, so that a truncated download is detected', async () => {
     await put(daemon, new Uint8Array(3_000_000));
     const response = await fetch(`${proxy}/v1/records/content?address=${PAGE}`, { headers });
     expect(response.headers.get('content-length')).toBe('3000000');
     expect((await response.arrayBuffer()).byteLength).toBe(3_000_000);
   });
 
-  it('with the documented configuration, a large file is signed', async () => {
+  it('signs a large file with the documented configuration', async () => {
     const attic = cluster.node(0);
     const [certificate, key] = [join(attic.home, 'proxy.crt'), join(attic.home, 'proxy.key')];
     await type(

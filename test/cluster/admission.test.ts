@@ -1,4 +1,6 @@
-/** Who gets in: invitations of every kind, strangers, removal, members that were away. */
+/**
+ * Admission to a cluster of real daemons: invitations, non-members, removal and offline members.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
@@ -23,7 +25,7 @@ interface Status {
 const invite = async (node: TestNode, ...args: string[]): Promise<string> =>
   (await node.json<{ invitation: string }>(['invite', ...args])).invitation;
 
-/** A second name for the environment of a host that is not in the cluster's list. */
+/** Creates a test host that is not listed in `cluster.nodes`. */
 async function host(name: string): Promise<TestNode> {
   const { TestNode } = await import('../support/cluster.ts');
   const { freePort } = await import('../support/free-port.ts');
@@ -34,7 +36,7 @@ async function host(name: string): Promise<TestNode> {
   return node;
 }
 
-/** Starts a host that must not be admitted, and waits until it says why. */
+/** Starts a host that must be refused, and waits until it logs the reason. */
 async function refused(node: TestNode, reason: RegExp): Promise<void> {
   node.spawn();
   await until(`${node.name} refused`, async () => reason.test(await node.log()), 180_000);
@@ -47,7 +49,7 @@ async function refused(node: TestNode, reason: RegExp): Promise<void> {
 }
 
 describe('invitations', () => {
-  it('a used one is refused, with the reason on both sides', async () => {
+  it('a used invitation is refused, and both hosts report the reason', async () => {
     const string = await invite(cluster.founder);
     const first = await host('first');
     await first.json(['join', string]);
@@ -58,7 +60,7 @@ describe('invitations', () => {
     expect(await cluster.founder.log()).toMatch(/INVITATION_USED/);
   });
 
-  it('names addresses from the first moment that the control socket answers', async () => {
+  it('an invitation contains addresses as soon as the control socket responds', async () => {
     for (let round = 0; round < 3; round++) {
       await cluster.founder.kill();
       cluster.founder.spawn();
@@ -69,7 +71,7 @@ describe('invitations', () => {
     await cluster.founder.ready();
   });
 
-  it('one string at two members at once admits exactly one host', async () => {
+  it('an invitation that two hosts use concurrently admits exactly one', async () => {
     const string = await invite(cluster.founder);
     const pair = await Promise.all([host('pair1'), host('pair2')]);
     await Promise.all(pair.map((node) => node.json(['join', string])));
@@ -90,7 +92,7 @@ describe('invitations', () => {
     await Promise.all(pair.map((node) => node.kill()));
   });
 
-  it('an expired one is refused', async () => {
+  it('an expired invitation is refused', async () => {
     const string = await invite(cluster.founder, '--ttl', '1s');
     const late = await host('late');
     await late.json(['join', string]);
@@ -98,7 +100,7 @@ describe('invitations', () => {
     await refused(late, /INVITATION_EXPIRED/);
   });
 
-  it('a revoked one is refused', async () => {
+  it('a revoked invitation is refused', async () => {
     const string = await invite(cluster.founder);
     const open = (
       await cluster.founder.json<{ id: string; state: string }[]>(['invite', 'ls'])
@@ -109,7 +111,7 @@ describe('invitations', () => {
     await refused(revoked, /INVITATION_REVOKED/);
   });
 
-  it('one for another cluster is refused, and garbage is not an invitation', async () => {
+  it('an invitation to another cluster and a malformed one are refused', async () => {
     const other = await host('other');
     await other.json(['init', '--cluster', 'elsewhere']);
     await other.start();
@@ -124,14 +126,14 @@ describe('invitations', () => {
     await other.kill();
   });
 
-  it('a host without any invitation does not start as a member', async () => {
+  it('a host without an invitation does not start as a member', async () => {
     const none = await host('none');
     const ran = await none.cli(['daemon']);
     expect(ran.code).toBe(3);
     expect(ran.stderr).toMatch(/NOT_INITIALISED|init --cluster/);
   });
 
-  it('only a voter invites', async () => {
+  it('only a voter can invite', async () => {
     const onlooker = await cluster.add('observer');
     const ran = await onlooker.cli(['invite', '--json']);
     expect(ran.code).toBe(7);
@@ -140,7 +142,7 @@ describe('invitations', () => {
 });
 
 describe('membership', () => {
-  it('a node that was off while another joined is a member at once when it returns', async () => {
+  it('a host that was offline while another joined is a member as soon as it restarts', async () => {
     const away = cluster.node(2);
     await away.kill();
     const joined = await cluster.add();
@@ -154,7 +156,7 @@ describe('membership', () => {
     expect(steadyClock.now() - started).toBeLessThan(20_000);
   });
 
-  it('a removed member is cut off within 2 s and told why', async () => {
+  it('a removed member is disconnected within 2 s and learns the reason', async () => {
     const gone = await cluster.add();
     await cluster.meshed();
     const before = steadyClock.now();
@@ -173,7 +175,7 @@ describe('membership', () => {
     if (status !== undefined) expect(status.ready).toBe(false);
   });
 
-  it('leave takes the own name off the roster', async () => {
+  it('`leave` removes the host from the roster', async () => {
     const leaver = await cluster.add();
     await leaver.json(['leave', '--timeout', '1m']);
     const roster = await cluster.founder.json<{ members: { peerId: string }[] }>(['roster']);
@@ -192,7 +194,7 @@ describe('membership', () => {
   });
 });
 
-it('a crowd of strangers that takes more connections than are allowed keeps no member out', async () => {
+it('members still connect when non-members exceed the connection limit', async () => {
   const pair = await Cluster.start(2, { BZZZ_MAX_CONNECTIONS: '8' });
   const doors = pair.nodes.map(({ port }) => `/ip4/127.0.0.1/tcp/${port}`);
   const program = join(projectRoot, 'test/support/crowd/non-members.ts');

@@ -1,4 +1,4 @@
-/** What a client has in its hands is there for everybody. */
+/** Read-after-write consistency of signatures: a returned address resolves on every host. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.ts';
 import { mapConcurrently } from '../support/records.ts';
@@ -10,8 +10,10 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-/** Results come to their places behind the answers, few at a time while a node signs. */
-it('an answer resolves on every host from the moment it is given', async () => {
+/**
+ * Signatures are replicated after the response, and only a few at a time while a host is signing.
+ */
+it('a signature resolves on every host as soon as the client has received it', async () => {
   await mapConcurrently(Array.from({ length: 40 }), 4, async (_none, i) => {
     const message = Buffer.from(`at once ${i}`).toString('hex');
     const asked = cluster.node(i % 3);

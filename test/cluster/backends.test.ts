@@ -1,4 +1,6 @@
-/** Switching the backends of a real daemon: by command, by SIGHUP, over a restart; its figures. */
+/**
+ * Switches the backends of a real daemon by command, SIGHUP and restart, and checks its metrics.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
@@ -31,7 +33,7 @@ interface Told {
 }
 let seen = 0;
 async function events(): Promise<readonly Told[]> {
-  // Not by the command line, which reads the same configuration, also a bad one.
+  // Bypass the CLI, which loads the same configuration and fails if it is invalid.
   const all: Told[] = [];
   for await (const { data } of node.control(10_000).events({ after: '0.0', follow: false })) {
     all.push(data as Told);
@@ -41,7 +43,7 @@ async function events(): Promise<readonly Told[]> {
   return fresh.filter(({ kind }) => /^(backend|config)\./.test(kind));
 }
 
-/** The text of a path on the control socket. */
+/** Sends a GET request to the control socket and returns the response as text. */
 const fetchText = (path: string): Promise<{ status: number; type: string; text: string }> =>
   new Promise((done, fail) => {
     const outgoing = request({ socketPath: node.socketPath, path, agent: false }, (answer) => {
@@ -56,10 +58,10 @@ const fetchText = (path: string): Promise<{ status: number; type: string; text: 
     outgoing.end();
   });
 
-describe('by command', () => {
+describe('switching by command', () => {
   beforeEach(() => events());
 
-  it('set, rollback and isolate take effect at once, and are events', async () => {
+  it('set, rollback and isolate take effect immediately and emit events', async () => {
     const local = await node.json<BackendDocument>(['backend', 'set', 'dht', 'local']);
     expect(local).toMatchObject({ backend: 'mock', active: 'mock', generation: 1 });
     const back = await node.json<BackendDocument>(['backend', 'rollback']);
@@ -83,14 +85,14 @@ describe('by command', () => {
     ]);
   });
 
-  it('what cannot be is refused with its exit code', async () => {
+  it('an invalid request fails with the documented exit code', async () => {
     expect((await node.cli(['backend', 'set', 'dhd', 'local'])).code).toBe(4);
     expect((await node.cli(['backend', 'set', 'dht', 'paper'])).code).toBe(2);
     expect((await node.cli(['backend', 'rollback'])).code).toBe(8);
     expect(await events()).toEqual([]);
   });
 
-  it('a share of the records is on the network, always the same ones', async () => {
+  it('--percent routes a stable subset of the records to the network', async () => {
     await node.json(['backend', 'set', 'dht', 'dht', '--percent', '30']);
     const before = await metricsOf(node, 'dht');
     const kept = await Promise.all(Array.from({ length: 100 }, () => put(node)));
@@ -104,7 +106,7 @@ describe('by command', () => {
   });
 });
 
-describe('by SIGHUP', () => {
+describe('switching by SIGHUP', () => {
   let original: string | undefined;
   beforeAll(() => {
     try {
@@ -126,7 +128,7 @@ describe('by SIGHUP', () => {
     return told;
   }
 
-  it('applies what changed, and names what needs a restart', async () => {
+  it('applies changed settings and lists those that need a restart', async () => {
     const told = await hangUp('dht: {backend: local, rollout_percent: 40, replication: 4}\n');
     expect(told).toMatchObject([
       { kind: 'backend.switched', data: { component: 'dht', to: 'mock', by: 'configuration' } },
@@ -144,14 +146,14 @@ describe('by SIGHUP', () => {
     expect([value('dht.backend'), value('dht.replication')]).toEqual(['mock', 5]);
   });
 
-  it('a bad configuration changes nothing, and the daemon goes on', async () => {
+  it('ignores an invalid configuration and keeps running', async () => {
     const told = await hangUp('dht: {backend: paper}\n');
     expect(told).toMatchObject([{ kind: 'config.refused', data: { code: 'BAD_CONFIG' } }]);
     expect(await backendOf(node, 'dht')).toMatchObject({ backend: 'mock' });
     expect((await put(node)).ack).toBe('quorum');
   });
 
-  it('a restart brings back what the configuration says, not what a command said', async () => {
+  it('a restart restores the configured backend and discards a switch by command', async () => {
     await hangUp('dht: {backend: dht}\n');
     await node.json(['backend', 'set', 'dht', 'local']);
     await node.kill('SIGTERM');
@@ -162,8 +164,8 @@ describe('by SIGHUP', () => {
   });
 });
 
-describe('by setting', () => {
-  it('a node starts on the backends that its settings name', async () => {
+describe('switching by setting', () => {
+  it('a host starts with the configured backends', async () => {
     await node.kill('SIGTERM');
     await node.start({
       BZZZ_USE_REAL_DHT: 'false',
@@ -179,7 +181,7 @@ describe('by setting', () => {
       ['mock', 'mock'],
       ['real', 'real'],
     ]);
-    // Never refused, and named where an operator looks.
+    // Mock backends in production cause a status warning, not an error.
     const { warnings } = await node.get<{ warnings: string[] }>('/v1/status');
     const told = warnings.filter((warning) => warning.includes('NODE_ENV'));
     expect(told.map((warning) => warning.split(' ')[0])).toEqual(['dht', 'discovery', 'resolver']);
@@ -195,8 +197,8 @@ describe('by setting', () => {
   });
 });
 
-describe('figures', () => {
-  it('have the documented names, as JSON and for Prometheus', async () => {
+describe('metrics', () => {
+  it('have the documented names in JSON and Prometheus format', async () => {
     await put(node);
     const [dht] = await node.json<BackendMetrics[]>(['metrics']);
     expect(Object.keys(dht ?? {})).toEqual([
@@ -213,7 +215,7 @@ describe('figures', () => {
     expect(text).toMatch(/^process_resident_memory_bytes [1-9]\d{6,}$/m);
   });
 
-  it('health rows are live: a check has a time, and takes some', async () => {
+  it('health checks report a timestamp and a latency', async () => {
     const rows = await node.json<{ component: string }[]>(['health']);
     expect(rows.find(({ component }) => component === 'dht')).toMatchObject({
       status: 'healthy',
@@ -229,7 +231,7 @@ describe('figures', () => {
     });
   });
 
-  it('are not told when they are switched off', async () => {
+  it('are not served when disabled', async () => {
     await node.kill('SIGTERM');
     await node.start({ BZZZ_METRICS_ENABLED: 'false' });
     expect((await fetchText('/metrics')).status).toBe(404);

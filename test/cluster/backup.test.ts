@@ -1,4 +1,6 @@
-/** A host whose disk is gone comes back from its backup, and an old share stays unused. */
+/**
+ * Restores a host from its backup after disk loss, and checks that an outdated share is not used.
+ */
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -55,7 +57,7 @@ const TWO_HOURS_LATER = {
 };
 
 describe('backup and restore', () => {
-  it('a lost disk: the host is who it was, signs, and keeps silent as a voter', async () => {
+  it('after disk loss, a restored host has its identity and signs, but does not vote', async () => {
     const lost = cluster.node(2);
     await active('main');
     await active('spare');
@@ -90,7 +92,7 @@ describe('backup and restore', () => {
     // Both other holders must confirm a restored key first.
     await active('main');
     await cluster.node(1).kill();
-    // Two of three: the restored share is needed.
+    // The key is 2-of-3, so this signature needs the restored share.
     const signed = await cluster.founder.json<{ signers: string[] }>([
       ...['sign', 'main', '--message', 'after the fire'],
     ]);
@@ -104,7 +106,7 @@ describe('backup and restore', () => {
     await cluster.meshed();
   });
 
-  it('E3: demoted once and started again, it votes as everybody does', async () => {
+  it('E3: a restored host votes again after a demotion and a restart', async () => {
     const lost = cluster.node(2);
     await until('a leader', () => cluster.founder.get('/v1/leader').then(() => true));
     const watchers = [cluster.founder, lost];
@@ -120,7 +122,7 @@ describe('backup and restore', () => {
     expect(readFileSync(lost.logFile, 'utf8')).not.toContain('knows no messages');
   });
 
-  it('is older than the shares after a refresh, and every host says so in time', async () => {
+  it('every host warns that its backup is outdated after a refresh', async () => {
     const lost = cluster.node(2);
     await cluster.meshed();
     expect(await backupsOn(lost)).toMatchObject({ missing: [], outdated: [] });
@@ -137,7 +139,7 @@ describe('backup and restore', () => {
     expect(stdout).toMatch(/warning +backups are older than the shares on .*there/);
   });
 
-  it('an old backup brings no old epoch back unnoticed', async () => {
+  it('restoring an outdated backup does not silently revive an old epoch', async () => {
     const lost = cluster.node(2);
     await lost.kill();
     const credentialsOf = [file('third.backup'), ...credentials()];

@@ -1,4 +1,4 @@
-/** `bzzz bundle` packs what helps, and no secret. */
+/** `bzzz bundle` creates a support bundle that contains no secrets. */
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,13 +13,13 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-/** Bytes as they could stand in a text. */
+/** Returns the text encodings in which the bytes could appear. */
 const formsOf = (bytes: Uint8Array): readonly string[] => {
   const buffer = Buffer.from(bytes);
   return [buffer.toString('latin1'), buffer.toString('hex'), buffer.toString('base64')];
 };
 
-it('has all parts, and neither share, key, invitation, passphrase nor message', async () => {
+it('the bundle has all sections and no share, key, invitation, passphrase or message', async () => {
   const node = cluster.node(1);
   const message = 'canary of a message';
   const wish = ['--threshold', '2', '--parties', '2', '--purpose', 'canary of a purpose'];
@@ -51,7 +51,7 @@ it('has all parts, and neither share, key, invitation, passphrase nor message', 
   const shareKey = readFileSync(join(node.dataDir, 'share.key'));
   const secrets = [
     ...[message, 'canary of a purpose', 'canary of a passphrase', invitation],
-    // Behind the seed of an identity key stands its public half, which is no secret.
+    // An identity key is the seed followed by the public key. Only the seed is secret.
     ...[signingShare, identity.subarray(4, 36), shareKey].flatMap(formsOf),
   ];
   for (const secret of secrets) expect(text.includes(secret)).toBe(false);

@@ -1,6 +1,6 @@
 /**
- * Hosts come and go while signatures are made and leaders are killed: no request fails, and the
- * chain never forks.
+ * Membership churn during signing and leader crashes. No request may fail, and the roster chain
+ * must not fork.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
@@ -14,10 +14,10 @@ afterEach(() => cluster?.stop());
 const HOLDERS = 3;
 const KILLS = 6;
 
-/** The daemon went away, or the operator typed a voter's command on a host that is none. */
+/** Errors that call for another host: the daemon is down, or the command needs a voter. */
 const ASK_ELSEWHERE: ReadonlySet<string> = new Set(['DAEMON_UNREACHABLE', 'NOT_A_VOTER']);
 
-/** Requests that stand open at a node; a client whose daemon is killed asks another one. */
+/** Sends requests with failover: if a daemon is killed, the request is retried on another host. */
 class Requests {
   #asked = 0;
   #repeated = 0;
@@ -27,7 +27,7 @@ class Requests {
     return { asked: this.#asked, repeated: this.#repeated, failed: this.failures.length };
   }
 
-  /** Asks one of `nodes` that runs, and the next one only where that one says so. */
+  /** Sends a request to a running host. Tries the next host only after a failover error. */
   async ask<T>(
     what: string,
     nodes: () => readonly TestNode[],
@@ -53,7 +53,7 @@ class Requests {
   }
 }
 
-/** Each of the nodes that belong by now sees the others ready: the next one may be killed. */
+/** Waits until all current members see each other as ready, so that another can be killed. */
 const whole = (current: () => readonly TestNode[]): Promise<unknown> =>
   until(
     'all are back',
@@ -75,7 +75,7 @@ const whole = (current: () => readonly TestNode[]): Promise<unknown> =>
     250,
   );
 
-it('E8, S3: two hosts join and two are removed amid signatures and kills of leaders', async () => {
+it('E8, S3: two hosts join and two are removed during signing and leader crashes', async () => {
   cluster = await Cluster.start(5);
   await haveVoters(cluster.nodes, 5);
   const holders = cluster.nodes.slice(0, HOLDERS);
@@ -103,12 +103,14 @@ it('E8, S3: two hosts join and two are removed amid signatures and kills of lead
       await sleep(20);
     }
   };
-  /** One at a time: of three holders two must be there, of five voters three. */
+  /**
+   * Kills one leader at a time, because two of three holders and three of five voters must stay up.
+   */
   const killing = async (): Promise<void> => {
     for (let kills = 0; kills < KILLS; kills++) {
       await sleep(500 + Math.random() * 1_000);
       victim = (await agreedLeader(staying)).node;
-      // It may have been removed since it was chosen: the next look finds another leader.
+      // The leader may have been removed meanwhile. The next iteration finds its successor.
       if (gone.has(victim)) continue;
       await victim.kill();
       await sleep(Math.random() * 500);

@@ -1,4 +1,4 @@
-/** The connector in a real browser, on the page of a real host. */
+/** The client library in a real browser, on the web UI of a real daemon. */
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { pageFile } from '../../src/frontends/http/page-files.ts';
@@ -41,7 +41,7 @@ describe.skipIf(lacksBrowser('the connector on the page of a host'))('in a brows
     return lossySubjectIn(browser, url, { key: KEY, task: 'lossy' }, { tokens });
   });
 
-  it('writes outlast the host and the page, and are delivered once', async () => {
+  it('queued writes survive a host outage and a page reload, and are delivered once', async () => {
     const context = await newContext(browser);
     const page = await openTab(context, url);
     const address = 'ucxl://shared:test@lab:reload/note';
@@ -51,7 +51,7 @@ describe.skipIf(lacksBrowser('the connector on the page of a host'))('in a brows
     for (let i = 1; i < 10; i++) {
       expect(await before.put(address, `text ${i}`)).toMatchObject({ queued: true });
     }
-    // As if another program served the page meanwhile.
+    // Simulate another server that serves the page during the outage.
     const { bytes, headers } = await pageFile('/');
     const kept = { body: Buffer.from(bytes), headers };
     await page.route(url, (route) => route.fulfill(kept));

@@ -1,4 +1,4 @@
-/** Hosts whose clocks are ten minutes apart, which is as far as they may be, and one far ahead. */
+/** Clock skew: hosts that differ by the allowed maximum of ten minutes, and one far beyond it. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
@@ -7,7 +7,7 @@ import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.t
 import { agreedLeader, haveVoters } from '../support/election.ts';
 
 const MINUTE_MS = 60_000;
-/** Of the second and the third host. */
+/** Clock offsets of the second and third host. */
 const AHEAD_MS = [10 * MINUTE_MS, 5 * MINUTE_MS];
 
 let cluster: Cluster;
@@ -22,7 +22,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-/** One more host, whose clock is ahead. */
+/** Prepares another host whose clock is ahead by `aheadMs`. */
 async function prepare(aheadMs: number): Promise<TestNode> {
   const node = await cluster.prepare();
   node.setEnv({
@@ -37,7 +37,7 @@ const clockOf = async (node: TestNode): Promise<number> => {
   return Date.parse(part?.last_check ?? '');
 };
 
-it('they elect, make a key, sign and refresh it, and resolve what each of them wrote', async () => {
+it('hosts with skewed clocks elect a leader, create, use and refresh a key, and resolve records', async () => {
   const { nodes, founder } = cluster;
   const ahead = (await clockOf(cluster.node(1))) - (await clockOf(founder));
   expect(ahead).toBeGreaterThan(9 * MINUTE_MS);
@@ -62,7 +62,7 @@ it('they elect, make a key, sign and refresh it, and resolve what each of them w
   }
 });
 
-it('a host two days ahead is not ready, says why, and gets a share only when it is needed', async () => {
+it('a host two days ahead reports why it is not ready, and gets a share only if it is needed', async () => {
   const late = await prepare(2 * 24 * 60 * MINUTE_MS);
   late.spawn();
   const { peerId } = await until('it knows', async () => {

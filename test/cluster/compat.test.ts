@@ -1,4 +1,6 @@
-/** Data that a release wrote opens today, and everything in it is what it was (test/compat/). */
+/**
+ * Opens data directories written by earlier releases (see test/compat) and checks their contents.
+ */
 import { createHash } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,22 +17,22 @@ interface Signed {
 const verify = (kept: ArchivedCluster, name: string, message: string, signature: string) =>
   kept.node(2).cli(['verify', name, '--message', message, '--signature', signature]);
 
-/** Roster, keys and signatures are what the archive says, on every host. */
+/** Defines tests that compare the roster, keys and signatures of every host with the archive. */
 function holds(what: () => ArchivedCluster): void {
-  it('the roster and every key, on each host', async () => {
+  it('has the roster and every key on each host', async () => {
     const { nodes, expected } = what();
     for (const [i, node] of nodes.entries()) {
       expect(await node.get('/v1/roster')).toMatchObject(expected.roster);
       for (const [name, key] of Object.entries(expected.keys)) {
         const { status, ...everywhere } = key;
-        // The first host answered then; one that holds no share says `public`.
+        // The status was recorded on the first host. A host without a share reports `public`.
         const own = i === 0 && status !== undefined ? { status } : {};
         expect(await node.get(`/v1/keys/${name}`)).toMatchObject({ ...everywhere, ...own });
       }
     }
   });
 
-  it('sessions tell which key signed what, and who asked', async () => {
+  it('has the key, message and requester of each session', async () => {
     const { nodes, expected } = what();
     const lists = await Promise.all(nodes.map((node) => node.get<Session[]>('/v1/sessions')));
     const roster = JSON.stringify(expected.roster);
@@ -42,7 +44,7 @@ function holds(what: () => ArchivedCluster): void {
     }
   });
 
-  it('every signature: it verifies, and the same request has the same answer', async () => {
+  it('verifies every signature and returns it again for the same request', async () => {
     const kept = what();
     for (const { name, message, signature, address } of kept.expected.signatures) {
       expect(await verify(kept, name, message, signature)).toMatchObject({ code: 0 });
@@ -56,7 +58,7 @@ function holds(what: () => ArchivedCluster): void {
 
 /** Leaves the first host stopped, so it must come last. */
 function restores(what: () => ArchivedCluster): void {
-  it('a backup of that release restores its host', async () => {
+  it('restores a host from a backup made by that release', async () => {
     const kept = what();
     const lost = kept.node(1);
     await lost.kill();
@@ -68,7 +70,7 @@ function restores(what: () => ArchivedCluster): void {
       return (await lost.get<{ status: string }>('/v1/keys/release')).status === 'active';
     });
     await kept.node(0).kill();
-    // Two of three: the restored share is needed.
+    // The key is 2-of-3, so this signature needs the restored share.
     const request = ['sign', 'release', '--message', 'after the restore'];
     const { signature } = await lost.json<Signed>(request);
     expect(await verify(kept, 'release', 'after the restore', signature)).toMatchObject({
@@ -87,7 +89,7 @@ describe('data of release d395cbd (format 1)', () => {
 
   holds(() => kept);
 
-  it('signs with the shares of every key that can sign', async () => {
+  it('signs with every active key', async () => {
     for (const name of ['release', 'taproot']) {
       const message = `today for ${name}`;
       const { signature, cached } = await kept
@@ -98,7 +100,7 @@ describe('data of release d395cbd (format 1)', () => {
     }
   });
 
-  it('has the content, small and in blocks', async () => {
+  it('has both small and multi-block content', async () => {
     for (const { address, sha256 } of kept.expected.content ?? []) {
       const hash = createHash('sha256');
       const octets = kept.node(2).control(60_000).octets('GET', '/v1/records/content', {
@@ -112,7 +114,7 @@ describe('data of release d395cbd (format 1)', () => {
   restores(() => kept);
 });
 
-describe('keys that changed, under a passphrase file with a byte order mark', () => {
+describe('changed keys, with a passphrase file that starts with a byte order mark', () => {
   let kept: ArchivedCluster;
   beforeAll(async () => {
     kept = await ArchivedCluster.unpack('kept2');
@@ -122,7 +124,7 @@ describe('keys that changed, under a passphrase file with a byte order mark', ()
 
   holds(() => kept);
 
-  it('signs with a reshared key and with an imported one, and not with a retired one', async () => {
+  it('signs with a reshared and an imported key, but not with a retired key', async () => {
     for (const name of ['moved', 'brought']) {
       const { signature } = await kept.node(0).json<Signed>(['sign', name, '--message', 'today']);
       expect(await verify(kept, name, 'today', signature)).toMatchObject({ code: 0 });
@@ -132,7 +134,7 @@ describe('keys that changed, under a passphrase file with a byte order mark', ()
     expect(gone.stderr).toContain('gone');
   });
 
-  it('asks the operators of a key with policy `approve`', async () => {
+  it('requires operator approval for a key with policy `approve`', async () => {
     const answer = kept.node(0).json<Signed>(['sign', 'asked', '--message', 'please']);
     const { sessionId } = await until('the others are asked', async () => {
       const sessions = await kept.node(1).get<Session[]>('/v1/sessions');

@@ -1,4 +1,4 @@
-/** Whose key it is, over real daemons: everything here is typed on the command line. */
+/** Key changes need the consent of the holders. These tests drive real daemons through the CLI. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { awaitPendingChange, changesOf } from '../support/approvals.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
@@ -44,8 +44,8 @@ const approve = async (node: TestNode, key: string): Promise<void> => {
 const sign = (node: TestNode, name: string, text: string) =>
   node.cli(['sign', name, '--message', text]);
 
-describe('a takeover on the command line', () => {
-  it('by two holders of a 3-of-5 key ends without a share for them alone', async () => {
+describe('an attempted key takeover', () => {
+  it('by two holders of a 3-of-5 key does not give them control', async () => {
     await create('release', nodes);
     const [a, b, , x, y] = nodes;
     const wish = ['--threshold', '2', '--participants', peers([x, y]), '--timeout', '15s'];
@@ -59,7 +59,7 @@ describe('a takeover on the command line', () => {
     const { epoch, threshold } = await a.json<Key>(['key', 'show', 'release']);
     expect([epoch, threshold]).toEqual([0, 3]);
     expect((await sign(b, 'release', 'ours')).code).toBe(0);
-    // The three others say no: it is over for good.
+    // Three denials reject the change permanently.
     for (const node of nodes.slice(0, 3)) {
       const { sessionId } = await awaitPendingChange(node, 'release');
       const no = await node.cli(['session', 'deny', sessionId, '--reason', 'never']);
@@ -68,7 +68,7 @@ describe('a takeover on the command line', () => {
     await until('it is over', async () => (await changesOf(x, 'release')).length === 0);
   });
 
-  it('by a requester without a share gives it nothing', async () => {
+  it('by a requester without a share fails', async () => {
     const [a, b, c, r, m] = nodes;
     await create('asked', [a, b, c], ['--requester', r.peerId]);
     const wish = ['--threshold', '2', '--participants', peers([r, m]), '--timeout', '3s'];
@@ -80,14 +80,14 @@ describe('a takeover on the command line', () => {
       });
     }
     expect((await sign(r, 'asked', 'what it may')).code).toBe(0);
-    // Nor can it end the key: the holders go on.
+    // It cannot retire the key either: the key stays active on the holders.
     expect((await r.cli(['key', 'retire', 'asked'])).code).toBe(0);
     expect((await a.json<Key>(['key', 'show', 'asked'])).status).toBe('active');
   });
 });
 
-describe('what the holders want', () => {
-  it('a key goes to other holders though the one who asked is killed', async () => {
+describe('a key change that the holders approve', () => {
+  it('reshares the key even if the requesting host is killed', async () => {
     const [a, b, c, d, e] = nodes;
     const { publicKey } = await create('moving', [a, b, c, d]);
     const wish = ['--threshold', '2', '--participants', peers([b, c, e])];
@@ -108,7 +108,7 @@ describe('what the holders want', () => {
     await shows([a, d], 'moving', ({ status, epoch }) => status === 'public' && epoch === 1);
   });
 
-  it('new rules hold on every host, also on one that was killed meanwhile', async () => {
+  it('applies new rules on every host, including one that was down', async () => {
     const [a, b, c, d, e] = nodes;
     await create('ruled', [a, b, c, d]);
     const asking = a.cli([
@@ -133,7 +133,7 @@ describe('what the holders want', () => {
     expect((await sign(b, 'ruled', 'no more')).code).toBe(7);
   });
 
-  it('one host stops a key at once; the others end it together', async () => {
+  it('stops a key on one host immediately, and retires it with the other holders', async () => {
     const [a, b, c, d] = nodes;
     await create('old', [a, b, c, d]);
     expect((await a.json<Key>(['key', 'stop', 'old'])).status).toBe('stopped');

@@ -1,4 +1,4 @@
-/** Content of megabytes through real daemons: it outlives its writer. */
+/** Multi-megabyte content on real daemons: replication, size limits, quotas and unpinning. */
 import { createHash } from 'node:crypto';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -30,7 +30,7 @@ beforeAll(async () => {
     createHash('sha256').update(`film ${at}`).digest().copy(bytes, at);
   }
   await writeFile(file, bytes);
-  // Two holders of three, so that one of the others has to fetch it.
+  // Two replicas on three hosts, so that one host has to fetch the content.
   cluster = await Cluster.start(3, { BZZZ_REPLICATION: '2' });
   await cluster.meshed();
 });
@@ -39,7 +39,7 @@ afterAll(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-/** What `bzzz get` writes to a file. */
+/** Runs `bzzz get` with its output redirected to a file, and returns the bytes. */
 async function got(node: TestNode, address: string): Promise<Buffer> {
   const to = join(folder, `${node.name}.out`);
   const script = `exec ${bzzzPath} get "$1" > "$2"`;
@@ -48,7 +48,7 @@ async function got(node: TestNode, address: string): Promise<Buffer> {
   return readFile(to);
 }
 
-it('5 MiB put on one: another gets them, and both others after the writer was killed', async () => {
+it('5 MiB of content can be read on other hosts, even after the writer is killed', async () => {
   const [writer, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
   const address = 'ucxl://self:films@lab:holidays/beach.bin';
   const started = performance.now();
@@ -71,7 +71,7 @@ it('5 MiB put on one: another gets them, and both others after the writer was ki
   expect(Buffer.compare(await got(writer, put.address), bytes)).toBe(0);
 });
 
-it('too large for JSON, or for anything, is said in words', async () => {
+it('content that is too large for JSON or for storage gets a clear error', async () => {
   const node = cluster.node(1);
   const { address } = await node.json<Put>(['put', 'ucxl://self:a@lab:b/c', '--file', file]);
   const asJson = await node.cli(['get', address, '--json']);
@@ -86,7 +86,7 @@ it('too large for JSON, or for anything, is said in words', async () => {
   expect(refused.stderr).toContain('67108864');
 });
 
-it('rm gives it up on all hosts once every host that stored it has', async () => {
+it('rm deletes content everywhere after every host that stored it has unpinned it', async () => {
   interface Removed {
     gone: string[];
     kept: string[];
@@ -100,7 +100,7 @@ it('rm gives it up on all hosts once every host that stored it has', async () =>
   expect(ran).toMatchObject({ code: 4 });
 });
 
-it('a host that others have no more room for is told so, and makes room', async () => {
+it('a host that exceeds its quota on other hosts gets an error and can free space', async () => {
   const place = await patchedLaunchOptions();
   const two = await Cluster.start(1, {}, (i) => (i === 1 ? place : undefined));
   try {
@@ -120,7 +120,7 @@ it('a host that others have no more room for is told so, and makes room', async 
   }
 });
 
-it('what a removed host stored is given up by each holder, and its room is free', async () => {
+it('each replica can unpin the content of a removed host, which frees the space', async () => {
   interface Listed {
     pin: string;
     storedBy: string[];

@@ -1,4 +1,4 @@
-/** The Debian package: what is in it, and a service that is installed, replaced and removed. */
+/** The Debian package: its contents, and the installation, upgrade and removal of the service. */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -21,7 +21,7 @@ if (!hasDpkg) console.log('skipped: there is no dpkg-deb');
 const reason = hasDpkg ? noScratchSystem() : 'no dpkg-deb';
 if (hasDpkg && reason !== undefined) console.log(`skipped: ${reason}`);
 
-/** No test listens to the network. */
+/** Tests listen on loopback only. */
 const LOOPBACK = 'BZZZ_LISTEN=/ip4/127.0.0.1/tcp/0 BZZZ_MDNS_ENABLED=false';
 
 let home: string;
@@ -37,8 +37,8 @@ const packageOf = (architecture: Architecture): string => {
   return join(home, 'first', name);
 };
 
-describe.skipIf(!hasDpkg)('the files', () => {
-  /** The machines of the programs and libraries in a package, and the names of all files. */
+describe.skipIf(!hasDpkg)('the packages', () => {
+  /** Returns the ELF machine types of a package's binaries, and the names of all its files. */
   function contents(architecture: Architecture) {
     const dir = join(home, architecture);
     execFileSync('dpkg-deb', ['--extract', packageOf(architecture), dir]);
@@ -50,7 +50,7 @@ describe.skipIf(!hasDpkg)('the files', () => {
     return { names, machines };
   }
 
-  it('are the same for both processors, but for what was compiled', () => {
+  it('differ between architectures only in compiled files', () => {
     const [amd64, arm64] = [contents('amd64'), contents('arm64')];
     expect(amd64.machines).toEqual([MACHINES.amd64, MACHINES.amd64]);
     expect(arm64.machines).toEqual([MACHINES.arm64, MACHINES.arm64]);
@@ -82,7 +82,7 @@ describe.skipIf(!hasDpkg)('the files', () => {
     rmSync(dir, { recursive: true });
   });
 
-  it('come out the same from the same sources, whoever builds', () => {
+  it('are reproducible, regardless of the build environment', () => {
     const hash = (path = ''): string =>
       createHash('sha256').update(readFileSync(path)).digest('hex');
     const before = process.umask(0o077);
@@ -92,7 +92,7 @@ describe.skipIf(!hasDpkg)('the files', () => {
   });
 });
 
-it('the service is closed to what it does not need', async ({ skip }) => {
+it('contain a hardened systemd unit', async ({ skip }) => {
   const args = ['security', '--offline=true', '--no-pager', 'packaging/bzzz.service'];
   const ran = await run('systemd-analyze', args).catch(() => undefined);
   const found = /exposure level for \S+ (\d+\.\d+)/.exec(ran?.stdout ?? '');
@@ -125,15 +125,15 @@ describe.skipIf(reason !== undefined)('the service', () => {
     expect(await host.sh(`bash -c '${script}; ${complete}'`)).toBe('create\n');
   });
 
-  it('loses nothing but its connections when it is replaced, and its data when it is removed', async () => {
+  it('loses only its connections on upgrade, and keeps its data on removal', async () => {
     await host.sh('useradd --create-home --groups bzzz member; useradd stranger');
-    // No node of the user's own is begun in place of the service's.
+    // `init` must not create a per-user node when the service is installed.
     const early = await host.as('member', 'bzzz init --cluster lab --timeout 1s || ls -A');
     expect(early).toMatch(/systemctl status bzzz/);
     expect(await host.sh('find /home/member -name identity.key')).toBe('');
     await host.start();
     await until('the service answers', status);
-    // As it stands in the README, by somebody who may use the group's socket.
+    // Run the README's commands as a member of the socket's group.
     expect(await host.as('member', steps('package:founder'))).toMatch(/^bzzz1/m);
     await isReady();
     const { peerId } = await status();
@@ -150,7 +150,7 @@ describe.skipIf(reason !== undefined)('the service', () => {
     await host.sh(`/var/lib/dpkg/info/bzzz.postinst configure 0.2.0; rm ${policy}`);
     expect(await host.told()).not.toContain('restart');
 
-    // From here on there is nothing that could be loaded.
+    // Remove the program files, so that the running daemon cannot load anything more.
     await host.sh('dpkg --remove bzzz');
     expect(await host.sh('ls /usr/lib | grep -c ^bzzz || true')).toBe('0\n');
     const { paths } = JSON.parse((await host.ask('/openapi.json')).text);
@@ -173,7 +173,7 @@ describe.skipIf(reason !== undefined)('the service', () => {
     await install();
     expect(await host.told()).toMatch(/ start bzzz\.service/);
     await host.sh('dpkg --purge bzzz');
-    // An operator's settings beside the data, where earlier versions had them.
+    // Earlier versions kept the operator's settings in the data directory.
     await host.sh('echo "log.level: debug" >>/var/lib/bzzz/config.yaml');
     await install();
     const dropIn = '/etc/systemd/system/bzzz.service.d/settings.conf';
@@ -184,7 +184,7 @@ describe.skipIf(reason !== undefined)('the service', () => {
     expect(await host.stop()).toEqual([0, null]);
   });
 
-  it('comes back from a backup by the steps of the docs', async () => {
+  it('is restored from a backup by the documented steps', async () => {
     await host.start();
     await isReady();
     const { peerId } = await status();
@@ -205,7 +205,7 @@ describe.skipIf(reason !== undefined)('the service', () => {
     expect(await host.stop()).toEqual([0, null]);
   });
 
-  it('takes a passphrase by the steps of the docs', async () => {
+  it('gets a passphrase by the documented steps', async () => {
     const typed = `${SUDO}\ncd /root; echo "correct horse battery" >passphrase.txt`;
     await host.sh(`${typed}\n${steps('service:passphrase', 'docs/service.md')}`);
     await host.start();

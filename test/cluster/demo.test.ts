@@ -1,4 +1,4 @@
-/** The first thing that a newcomer runs: it comes to its end, and is never silent for long. */
+/** Runs `bzzz demo` to completion and checks that it reports progress regularly. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
@@ -7,7 +7,7 @@ import { bzzzPath } from '../support/cluster.ts';
 
 const run = promisify(execFile);
 
-it('the demo says something at least every 5 s, succeeds, and leaves a cluster', async () => {
+it('the demo prints progress at least every 5 s, succeeds, and leaves a cluster running', async () => {
   const child = spawn(bzzzPath, ['demo', '--keep'], { stdio: ['ignore', 'pipe', 'inherit'] });
   let text = '';
   let last = performance.now();
@@ -21,7 +21,7 @@ it('the demo says something at least every 5 s, succeeds, and leaves a cluster',
   expect(text).toMatch(/\ndone in [\d.]+ s\n/);
   expect(longest).toBeLessThan(5_000);
 
-  // What it printed for its reader works as typed.
+  // The commands that the demo suggests must work verbatim.
   const host = /export BZZZ_DATA_DIR=(\S+)/.exec(text)?.[1];
   const folder = /bzzz demo --end (\S+)/.exec(text)?.[1] ?? '';
   try {

@@ -1,4 +1,6 @@
-/** Real daemons elect: alone, three, five, all at once, with an onlooker, and not at all. */
+/**
+ * Leader election with real daemons: growing clusters, cold start, observers, elections disabled.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -37,7 +39,7 @@ const statusOf = (node: TestNode): Promise<Status> => node.get<Status>('/v1/stat
 const promote = (by: TestNode, whom: TestNode): Promise<{ epoch: number }> =>
   by.post('/v1/roster/promote', { peer: whom.peerId });
 
-/** What a command that must fail says. */
+/** Runs a command that must fail, and returns its error. */
 async function failing(
   node: TestNode,
   args: readonly string[],
@@ -47,8 +49,8 @@ async function failing(
   return { ...(JSON.parse(stdout) as Failed), exit: code };
 }
 
-describe('clusters that grow', () => {
-  it('the founder alone leads, with its own vote, and says that one voter is few', async () => {
+describe('a growing cluster', () => {
+  it('a lone founder elects itself and warns that there is only one voter', async () => {
     cluster = await Cluster.start(1);
     const { founder } = cluster;
     await agreedLeader([founder]);
@@ -59,7 +61,7 @@ describe('clusters that grow', () => {
     expect((await founder.cli(['status'])).stdout).toMatch(/\b(1|one) voter/);
   });
 
-  it('three daemons become three voters by themselves; all name the same leader', async () => {
+  it('three daemons become voters automatically and agree on the leader', async () => {
     cluster = await Cluster.start(3);
     const roster = await haveVoters(cluster.nodes, 3);
     const { node, term } = await agreedLeader(cluster.nodes);
@@ -75,7 +77,7 @@ describe('clusters that grow', () => {
     await oneChain(cluster.nodes);
   });
 
-  it('five daemons become five voters, and a sixth stays a member', async () => {
+  it('five daemons become voters, and a sixth remains a non-voting member', async () => {
     cluster = await Cluster.start(6);
     await haveVoters(cluster.nodes, 5);
     await agreedLeader(cluster.nodes);
@@ -83,7 +85,7 @@ describe('clusters that grow', () => {
     expect(votersIn(await rosterOf(cluster.founder))).toHaveLength(5);
   });
 
-  it('two and four voters are warned about', async () => {
+  it('two or four voters cause a warning', async () => {
     cluster = await Cluster.start(4, MANUAL);
     for (const [i, few] of [
       [1, /\b(2|two) voters/],
@@ -100,7 +102,7 @@ describe('clusters that grow', () => {
 });
 
 describe('cold start', () => {
-  it('E2, E6: five hosts off and on at once: one leader, a newer term, changes go through', async () => {
+  it('E2, E6: five hosts that restart together elect one leader in a newer term and accept changes', async () => {
     cluster = await Cluster.start(5);
     await haveVoters(cluster.nodes, 5);
     const before = await agreedLeader(cluster.nodes);
@@ -126,7 +128,7 @@ describe('cold start', () => {
 describe('the leader record', () => {
   const ADDRESS = 'ucxl://leader:slurp@lab:election/current';
 
-  /** The chain as anybody can build it from what an onlooker holds. */
+  /** Rebuilds the roster chain from an observer's data, as an outside verifier would. */
   async function offlineChain(onlooker: TestNode): Promise<Chain> {
     const genesis = new Uint8Array(readFileSync(join(onlooker.dataDir, 'genesis.cbor')));
     const entries = await chainOf(onlooker);
@@ -137,7 +139,7 @@ describe('the leader record', () => {
     return chain;
   }
 
-  it('an onlooker resolves it, and it verifies offline; after a failover it is the new one', async () => {
+  it('resolves on an observer, verifies offline, and is replaced after a failover', async () => {
     cluster = await Cluster.start(3);
     const onlooker = await cluster.add('observer');
     await haveVoters(cluster.nodes, 3);
@@ -162,7 +164,7 @@ describe('the leader record', () => {
     expect(after.verified).toMatchObject({ term: second.term, leader: second.node.peerId });
     const chain = await offlineChain(onlooker);
     expect(verifyLeaderCertificate(after.certificate, chain).voters.length).toBeGreaterThan(1);
-    // The check can fail: one altered byte, and a chain of which the votes know nothing.
+    // Negative controls: an altered byte, and a chain that does not match the votes.
     const altered = after.certificate.slice();
     altered[altered.length - 1] = (altered.at(-1) ?? 0) ^ 1;
     expect(() => verifyLeaderCertificate(altered, chain)).toThrow(/claims to lead/);
@@ -189,7 +191,7 @@ describe('BZZZ_ELECTION_ENABLED=false', () => {
     }
   }
 
-  it('admission by the lone voter, key generation, signing and resolving work as before', async () => {
+  it('a lone voter admits hosts, and key generation, signing and resolving work', async () => {
     cluster = await Cluster.start(3, OFF);
     const onlooker = await cluster.add('observer');
     await cluster.meshed();
@@ -201,7 +203,7 @@ describe('BZZZ_ELECTION_ENABLED=false', () => {
     expect(votersIn(await rosterOf(onlooker))).toEqual([cluster.founder.peerId]);
   });
 
-  it('of three voters: the roster stands still with a clear error, all else works', async () => {
+  it('with three voters, roster changes fail with a clear error and everything else works', async () => {
     cluster = await Cluster.start(3);
     const onlooker = await cluster.add('observer');
     await haveVoters(cluster.nodes, 3);
@@ -219,7 +221,7 @@ describe('BZZZ_ELECTION_ENABLED=false', () => {
     for (const node of cluster.nodes) node.setEnv({ BZZZ_ELECTION_ENABLED: 'true' });
     await Promise.all(cluster.nodes.map((node) => node.start()));
     await agreedLeader(cluster.nodes);
-    // Who does not vote hears of the leader a few beats later.
+    // Non-voters learn of the leader a few heartbeats later.
     await until('the onlooker follows', async () => (await leaderOf(onlooker)).term > 0);
   });
 });

@@ -1,4 +1,4 @@
-/** Leaders that end in order, are killed, or never come back. */
+/** Leader failover with real daemons: clean shutdown, crash and permanent loss. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
@@ -30,7 +30,7 @@ const codeOf = (thrown: unknown): string =>
   thrown instanceof Error && 'code' in thrown ? String(thrown.code) : String(thrown);
 
 describe('SIGTERM', () => {
-  it('P1: the leader hands over to the next term and ends cleanly within 5 s', async () => {
+  it('P1: the leader transfers leadership and exits cleanly within 5 s', async () => {
     cluster = await Cluster.start(3);
     await haveVoters(cluster.nodes, 3);
     for (let round = 0; round < 3; round++) {
@@ -39,7 +39,7 @@ describe('SIGTERM', () => {
       const exit = before.node.kill('SIGTERM');
       const after = await agreedLeader(cluster.nodes.filter((n) => n !== before.node));
       expect(after.term).toBe(before.term + 1);
-      // It was handed over: the others did not wait to see the connection close.
+      // The election was triggered by the transfer, not by the closed connection.
       const terms = await after.node.get<{ term: number; trigger: string }[]>('/v1/leader/history');
       expect(terms.find(({ term }) => term === after.term)?.trigger).toBe('transfer');
       expect(await exit).toBe(0);
@@ -50,7 +50,7 @@ describe('SIGTERM', () => {
     }
   });
 
-  it('P1: a leader that is all alone ends as fast', async () => {
+  it('P1: a lone leader exits just as quickly', async () => {
     cluster = await Cluster.start(1);
     await agreedLeader([cluster.founder]);
     const began = steadyClock.now();
@@ -66,7 +66,7 @@ describe('SIGKILL of the leader during roster changes', () => {
     readonly epoch: number;
   }
 
-  /** Gives a fourth member the vote and takes it again until told to stop; asks any living node. */
+  /** Promotes and demotes a fourth member through any running host until `stop` is aborted. */
   async function changing(spare: TestNode, stop: AbortSignal, done: Acknowledged[]) {
     let kind: 'promote' | 'demote' = 'promote';
     let tries = 0;
@@ -76,7 +76,7 @@ describe('SIGKILL of the leader during roster changes', () => {
         done.push({ kind, epoch: (await change(by, kind, spare)).epoch });
       } catch (thrown) {
         const code = codeOf(thrown);
-        // The node asked was the one killed, or knows no leader yet. Perhaps it was done.
+        // The host was killed or knows no leader yet. The change may still have been committed.
         if (!MAY_HAVE_HAPPENED.has(code)) throw thrown;
         if (code !== 'CONFLICT') continue;
       }
@@ -105,7 +105,7 @@ describe('SIGKILL of the leader during roster changes', () => {
     }
   }
 
-  it('P2, E1, E8: ten kills at any instant: back within 3 s, nothing acknowledged lost, one chain', async () => {
+  it('P2, E1, E8: ten random kills: recovery within 3 s, no acknowledged change lost, no fork', async () => {
     cluster = await Cluster.start(4, MANUAL);
     for (const i of [1, 2]) await change(cluster.founder, 'promote', cluster.node(i));
     await haveVoters(cluster.nodes, 3);
@@ -135,7 +135,7 @@ describe('SIGKILL of the leader during roster changes', () => {
     expect(await watch.stop()).toEqual([]);
     expect(done.length).toBeGreaterThan(KILLS);
     expectKept(chain, done, spare.peerId);
-    // On a machine that others load as well, a restart in peace takes longer too.
+    // Measure an undisturbed restart as a baseline, because a loaded machine slows it too.
     const calm = Math.max(calmBefore, await restartMs(spare));
     restarts.sort((a, b) => a - b);
     console.log(
@@ -151,8 +151,8 @@ describe('SIGKILL of the leader during roster changes', () => {
   });
 });
 
-describe('gone for good', () => {
-  it('the founder: others remove it, invite, admit, sign, and are three voters again', async () => {
+describe('permanent loss of a host', () => {
+  it('without the founder, the others remove it, admit a host, sign, and have three voters again', async () => {
     cluster = await Cluster.start(3);
     await haveVoters(cluster.nodes, 3);
     const { founder } = cluster;
@@ -172,7 +172,7 @@ describe('gone for good', () => {
     await oneChain(nodes);
   });
 
-  it('the leader leaves: it hands over first, and the rest go on', async () => {
+  it('a leader that leaves transfers leadership first, and the cluster continues', async () => {
     cluster = await Cluster.start(4);
     await haveVoters(cluster.nodes, 3);
     const { node } = await agreedLeader(cluster.nodes);
@@ -183,7 +183,7 @@ describe('gone for good', () => {
     expect((await agreedLeader(rest)).node).not.toBe(node);
   });
 
-  it('one of two: no leader until `roster recover`; the lost one is refused until it consents', async () => {
+  it('losing one of two voters needs `roster recover`, and the lost host is refused until it consents', async () => {
     cluster = await Cluster.start(2, MANUAL);
     const [left, lost] = [cluster.node(0), cluster.node(1)];
     await change(left, 'promote', lost);
@@ -210,11 +210,11 @@ describe('gone for good', () => {
     const added = await cluster.add('persistent', {}, left);
     await sameRoster([left, added]);
 
-    // The lost one comes back with the old voters, and is told what happened and what to type.
+    // The lost host returns with the old voter set. It logs the recovery and the command to run.
     lost.spawn();
     const reason = /not followed: epoch 3 is a recovery/;
     await until('the lost one says why', async () => reason.test(await lost.log()));
-    // Once, however often it is offered, and in its status for whoever comes later.
+    // It logs this once, however often it receives the entry, and keeps it in its status.
     await sleep(3_000);
     const told = (await lost.log()).split('\n').filter((line) => reason.test(line));
     expect(told).toHaveLength(1);

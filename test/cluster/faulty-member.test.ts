@@ -1,6 +1,6 @@
 /**
- * A member that has gone wrong and sends everything that it should not, beside five that sign.
- * `node test/support/faulty/run.ts --minutes 10` has the same for longer.
+ * A faulty member misuses every protocol while five healthy daemons sign. For a longer run, use
+ * `node test/support/faulty/run.ts --minutes 10`.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ beforeAll(async () => {
 
 const rate = ({ signatures, ms }: Trial['idle']): number => signatures / ms;
 
-describe('beside a faulty member', () => {
+describe('with a faulty member', () => {
   it('every protocol and topic of the table in SECURITY.md was misused', () => {
     const text = readFileSync(join(projectRoot, 'SECURITY.md'), 'utf8');
     const rows = text.split('\n').filter((line) => /^\| (?:notes on )?`/.test(line));
@@ -31,14 +31,14 @@ describe('beside a faulty member', () => {
     expect(names.filter((name) => !told.some((what) => what.includes(name)))).toEqual([]);
   });
 
-  it('five daemons sign as quickly as beside an idle one', () => {
+  it('five daemons sign about as fast as with an idle member', () => {
     expect(trial.faulty.failed).toEqual([]);
-    // Nine tenths at least on a machine that does nothing else; here others may work beside it.
+    // The ratio is at least 0.9 on an idle machine. The margin allows for other load.
     expect(rate(trial.faulty) / rate(trial.idle)).toBeGreaterThan(0.6);
   });
 
-  it('E7: nobody is elected on its account', () => {
-    // A machine that stands still for seconds has elections of its own, by chance more or fewer.
+  it('E7: it causes no elections', () => {
+    // A machine that stalls for seconds causes a random number of elections by itself.
     const usual = (trial.idle.elections / trial.idle.ms) * trial.faulty.ms;
     expect(trial.faulty.elections).toBeLessThanOrEqual(3 * usual + 2);
   });
@@ -48,7 +48,7 @@ describe('beside a faulty member', () => {
     expect(Math.max(...trial.logKibPerMinute)).toBeLessThan(256);
   });
 
-  it('the status names it, and it can be removed', () => {
+  it('the status reports it, and it can be removed', () => {
     expect(trial.namedBy).toBeGreaterThan(0);
     expect(trial.removedMs).toBeGreaterThan(0);
   });

@@ -1,4 +1,4 @@
-/** A member whose disk is full: writes there are refused, and everything else goes on. */
+/** A member with a full disk refuses writes and keeps serving everything else. */
 import { mkdirSync, statfsSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
@@ -25,7 +25,7 @@ describe.skipIf(whyNoDisk() !== undefined)('a member with a full disk', () => {
     await cluster?.stop();
   });
 
-  it('refuses to write, reads on, and writes again when there is room', async () => {
+  it('refuses writes, serves reads, and writes again when space is available', async () => {
     cluster = await Cluster.start(2);
     const { founder } = cluster;
     const { invitation } = await founder.json<{ invitation: string }>(['invite']);
@@ -40,7 +40,7 @@ describe.skipIf(whyNoDisk() !== undefined)('a member with a full disk', () => {
 
     const ballast = join(node.dataDir, 'ballast');
     const { bavail, bsize } = statfsSync(node.dataDir);
-    // The daemon writes as well, at any time.
+    // The daemon may also write at any time.
     writeFileSync(ballast, Buffer.alloc(bavail * bsize - 262_144));
     let n = 0;
     const refusal = await until('a write is refused', async () => {

@@ -1,4 +1,7 @@
-/** Real daemons that all moved to other ports, with nothing left that tells where to. */
+/**
+ * Enrollment by token when discovery is down: all daemons moved to ports that the others do not
+ * know.
+ */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type {
   EnrollmentView,
@@ -26,8 +29,8 @@ const connected = async (node: TestNode): Promise<number> => {
   return peers.filter((peer) => peer.connected).length;
 };
 
-describe('discovery down', () => {
-  it('a key waits, is made with the hosts that join by token, and signs', async () => {
+describe('when discovery is down', () => {
+  it('key generation waits for hosts to join by token, and the key then signs', async () => {
     const [founder, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
     await until('discovery has failed', async () => {
       const { reason = '' } = await healthOf(founder, 'discovery');
@@ -52,7 +55,7 @@ describe('discovery down', () => {
     const { code, stderr } = await created;
     expect(code, stderr).toBe(0);
     expect(await founder.get('/v1/sessions/gatherings')).toEqual([]);
-    // Those who joined found each other by what the host in the middle knows of them.
+    // The enrolled hosts learned each other's addresses from the host that they joined.
     await cluster.meshed();
     await until('the key there', async () => {
       const key = await third.get<KeyView>('/v1/keys/late');

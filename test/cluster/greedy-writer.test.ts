@@ -1,4 +1,4 @@
-/** One member writes versions as fast as it can, while the others write and read now and then. */
+/** Write rate limiting: one member writes as fast as it can while the others work normally. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { PutDocument, ResolveDocument } from '../../src/node/schemas/schemas.ts';
@@ -15,13 +15,13 @@ const addressesOn = async (node: TestNode): Promise<string> => {
   );
 };
 
-it('is told to wait, and the others are served as before', async () => {
+it('a greedy writer is throttled, and other members are still served', async () => {
   const place = await patchedLaunchOptions();
   const cluster = await Cluster.start(2, {}, (i) => (i === 2 ? place : undefined));
   try {
     const greedy = await addPatchedDaemon(cluster, 'small-burst.ts');
     const [a, b] = [cluster.node(0), cluster.node(1)];
-    /** The middle of the times that a write on one host and a read on the other take, in ms. */
+    /** Returns the median time of a write on one host plus a read on the other, in ms. */
     const usual = async (round: string): Promise<number> => {
       const times: number[] = [];
       for (let n = 0; n < 15; n++) {
@@ -59,7 +59,7 @@ it('is told to wait, and the others are served as before', async () => {
     await Promise.all(writers);
     console.log(`${written} written, ${refused} refused; others: ${before} ms, then ${during} ms`);
     expect(written).toBeGreaterThanOrEqual(200);
-    // A client that asks again at once still takes time on a machine that all hosts share.
+    // A client that retries immediately still uses CPU time on the machine that all hosts share.
     expect(during).toBeLessThan(10 * before + 1_000);
     await until('all have the same', async () => {
       const [first, ...rest] = await Promise.all(cluster.nodes.map(addressesOn));

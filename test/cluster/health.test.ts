@@ -1,6 +1,6 @@
 /**
- * The ordinary life of three hosts with default settings. At each stage, `health`, `status` and
- * `doctor` on every host must report what is true and nothing else, and so must the logs.
+ * Normal operation of three hosts with default settings. At each stage, `health`, `status`,
+ * `doctor` and the logs of every host must report the real problems and no false alarms.
  *
  * `TEST_IDLE_SECONDS` sets the length of the first idle stage.
  */
@@ -14,7 +14,7 @@ import { agree, type } from '../support/doc-shell.ts';
 import { invitationIn } from '../support/lan-hosts.ts';
 import { steps } from '../support/pages.ts';
 
-/** Longer than the longest sleep of a leader's duty. */
+/** Longer than the longest interval of a leader task. */
 const DEFAULT_IDLE_SECONDS = 70;
 const IDLE_SECONDS = Number(process.env.TEST_IDLE_SECONDS ?? DEFAULT_IDLE_SECONDS);
 /** A stage has settled when this many checks in a row, half a second apart, agree. */
@@ -31,15 +31,15 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-/** What a host should report; by default nothing. */
+/** The problems that a host should report. By default there are none. */
 interface Truth {
   /** The ids of `doctor`'s findings. */
   readonly findings?: readonly string[];
   /** The warnings of `status`, in their order. */
   readonly warnings?: readonly RegExp[];
-  /** The components that `health` does not call healthy. */
+  /** The components that `health` does not report as healthy. */
   readonly degraded?: readonly string[];
-  /** The only messages that its log may have gained at the levels warn and error. */
+  /** The only new log messages allowed at the levels warn and error. */
   readonly logs?: readonly RegExp[];
 }
 
@@ -93,7 +93,7 @@ async function checkCommands(node: TestNode, truth: Truth): Promise<readonly str
   ];
 }
 
-/** Waits until all hosts report the truth, checks their logs, and prints what they said. */
+/** Waits until all hosts report the expected problems, checks their logs, and prints a summary. */
 async function stage(name: string, truthOf: (node: TestNode) => Truth = () => ({})): Promise<void> {
   const settled = async () => {
     // Components may change their state several times in the first seconds after a start.
@@ -118,7 +118,7 @@ async function stage(name: string, truthOf: (node: TestNode) => Truth = () => ({
   console.log(report.join('\n'));
 }
 
-/** No host may report anything at any time. */
+/** Checks that no host reports a problem for the given time. */
 async function idle(name: string, seconds: number): Promise<void> {
   const end = performance.now() + 1_000 * seconds;
   while (performance.now() < end) {
@@ -150,7 +150,7 @@ it(
   1_000 * IDLE_SECONDS + 600_000,
 );
 
-it('the first key asks for a backup on each host, until that host has one', async () => {
+it('after the first key, each host warns until it has a backup', async () => {
   await attic.json(['key', 'create', 'release', '--threshold', '2', '--parties', '3']);
   await work(attic, 'first');
   await stage('first key', () => NO_BACKUP);
@@ -171,7 +171,7 @@ it('clean restarts leave no warning', async () => {
   await stage('restart of all hosts');
 });
 
-it('a restore causes one warning, which ends with its steps', async () => {
+it('a restore causes one warning, which clears after the recommended steps', async () => {
   await shed.kill();
   rmSync(shed.dataDir, { recursive: true });
   await stage('disk lost', () => ({

@@ -1,4 +1,4 @@
-/** Fifty jobs are under way when the leader is killed: each of them is done, and done once. */
+/** Kills the leader while fifty jobs are in progress. Each job must complete exactly once. */
 import { afterEach, expect, it } from 'vitest';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { agreedLeader, haveVoters } from '../support/election.ts';
@@ -19,7 +19,7 @@ afterEach(async () => {
   await cluster?.stop();
 });
 
-/** Keeps every event of jobs from here on, also of a node that is killed later. */
+/** Collects a host's job events in `seen`, so that they are available after the host is killed. */
 async function follow(node: TestNode, seen: [kind: string, id: string, where: string][]) {
   const control = node.control(10_000, following.signal);
   try {
@@ -33,7 +33,7 @@ async function follow(node: TestNode, seen: [kind: string, id: string, where: st
   }
 }
 
-it('fifty jobs open when the leader dies: each is done exactly once', async () => {
+it('fifty jobs that are open when the leader dies each complete exactly once', async () => {
   cluster = await Cluster.start(3);
   await haveVoters(cluster.nodes, 3);
   const { address } = await cluster.founder.json<{ address: string }>([
@@ -57,7 +57,7 @@ it('fifty jobs open when the leader dies: each is done exactly once', async () =
     ids.map(async (id, i) => {
       const by = rest[i % rest.length];
       await by?.post('/v1/jobs', { id, kind: 'repair', subject: address }, 40_000);
-      // Some are given out, some wait, some are still on their way to the leader.
+      // Some jobs are now assigned, some are queued, and some have not reached the leader.
       if (++acknowledged < JOBS / 2 || killed !== undefined) return;
       openAtKill = ids.filter((one) => count('job.done', one) === 0).length;
       killed = leader.kill();
@@ -79,7 +79,7 @@ it('fifty jobs open when the leader dies: each is done exactly once', async () =
   );
   expect(table.map((job) => job.state)).toEqual(ids.map(() => 'done'));
   expect(new Set(table.map((job) => job.id)).size).toBe(JOBS);
-  // The same again is the same job.
+  // Resubmitting a job is idempotent.
   const seventh = { id: 'job-7', kind: 'repair', subject: address };
   const again = await rest[0]?.post<Job>('/v1/jobs', seventh);
   expect(again).toMatchObject({ id: 'job-7', state: 'done' });
@@ -99,7 +99,7 @@ it('fifty jobs open when the leader dies: each is done exactly once', async () =
     }),
   );
   for (const { id, term } of table) {
-    // What the killed leader told last may have been lost with it, but never told twice.
+    // The killed leader's last events may be lost, but no event may be duplicated.
     const told = count('job.done', id);
     expect(told === 1 || (told === 0 && term === oldTerm), `${id} was done ${told} times`).toBe(
       true,

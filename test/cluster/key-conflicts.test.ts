@@ -1,4 +1,4 @@
-/** A real fork between daemons, and the commands of docs/key-history.md. */
+/** Forks a key's history between real daemons, and runs the commands of docs/key-history.md. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
 import { withApprovals } from '../support/approvals.ts';
@@ -74,7 +74,7 @@ it('`key resolve` gives both sides of a fork the rules of the chosen host', asyn
   expect(await a.json(['key', 'refresh', 'release'])).toMatchObject({ epoch: 1 });
 });
 
-it('`key forget` deletes a key of other hosts, and `--undo` brings it back', async () => {
+it('`key forget` deletes a key held by other hosts, and `--undo` restores it', async () => {
   const holders = `${a.peerId},${b.peerId}`;
   const made = await a.json<KeyView>([
     'key',
@@ -94,7 +94,7 @@ it('`key forget` deletes a key of other hosts, and `--undo` brings it back', asy
   await until('it is back', () => knows(c, 'other'));
 });
 
-it('`key trust` names what is wrong with a hash', async () => {
+it('`key trust` explains why a hash is invalid', async () => {
   const trust = async (hash: string) =>
     (await a.cli(argumentsOf(steps('history:trust', 'docs/key-history.md', { HASH: hash }))))
       .stderr;

@@ -1,4 +1,4 @@
-/** The life of keys on real daemons: refresh, reshare, repair of a lost share, retirement. */
+/** The key lifecycle on real daemons: refresh, reshare, repair of a lost share and retirement. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { awaitPendingChange, withApprovals } from '../support/approvals.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
@@ -37,7 +37,7 @@ const shows = (nodes: readonly TestNode[], name: string, status: string, epoch: 
       }),
     ),
   );
-/** The pin of what stands at the address of a key, once a majority of those that keep it answers. */
+/** Returns the pin of the certificate at a key's address, once a majority of replicas responds. */
 const certificate = (node: TestNode, address: string): Promise<string> =>
   until(`${node.name} resolves ${address}`, async () => {
     const query = new URLSearchParams({ address });
@@ -45,7 +45,7 @@ const certificate = (node: TestNode, address: string): Promise<string> =>
     const found = await node.get<Found>(`/v1/records/resolve?${query}`);
     return !found.stale && found.pin;
   });
-/** Hosts that were started a moment ago may still have to be heard of. */
+/** Creates a key. Retries, because recently started hosts may not have been discovered yet. */
 const create = (name: string, nodes: readonly TestNode[], threshold: number): Promise<Key> => {
   const wish = ['--threshold', String(threshold), '--parties', String(nodes.length)];
   const [first] = nodes as [TestNode];
@@ -58,12 +58,12 @@ const create = (name: string, nodes: readonly TestNode[], threshold: number): Pr
 };
 
 describe('five daemons', () => {
-  it('A2, K2: refresh a key of 2 of 3, restart its holders, and sign', async () => {
+  it('A2, K2: refresh a 2-of-3 key, restart its holders, and sign', async () => {
     const holders = cluster.nodes.slice(0, 3);
     const [a, b, c] = holders as [TestNode, TestNode, TestNode];
     const key = await create('fresh', holders, 2);
     await shows(holders, 'fresh', 'active', 0);
-    // A host without a part in the key.
+    // This host has no role in the key.
     const other = cluster.nodes[4] as TestNode;
     const first = await certificate(other, key.address);
     const fresh = await b.json<Key>(['key', 'refresh', 'fresh']);
@@ -83,7 +83,7 @@ describe('five daemons', () => {
     }
   });
 
-  it('K2: hand a key of 2 of 3 on to 3 of 3, two of them new; the others are out', async () => {
+  it('K2: reshare a 2-of-3 key to 3-of-3 with two new holders, and exclude the old ones', async () => {
     const old = cluster.nodes.slice(0, 3);
     const next = [...cluster.nodes.slice(3), cluster.nodes[0] as TestNode];
     const [a, b] = old as [TestNode, TestNode];
@@ -103,7 +103,7 @@ describe('five daemons', () => {
     expect((await show(d, 'moving')).parties).toHaveLength(3);
   });
 
-  it('K1: rebuild the share that a disk has lost, and sign with it', async () => {
+  it('K1: repair a lost share and sign with it', async () => {
     const holders = cluster.nodes.slice(0, 3);
     const [a, b, c] = holders as [TestNode, TestNode, TestNode];
     const key = await create('mended', holders, 2);
@@ -117,7 +117,7 @@ describe('five daemons', () => {
       return ran.code === 0 ? true : undefined;
     });
     await shows([c], 'mended', 'active', 0);
-    // Only with the rebuilt share are there two holders now.
+    // With this holder down, signing needs the repaired share.
     await b.kill();
     const { publicKey, signers } = await sign(c, 'mended', 'with the rebuilt share');
     expect(publicKey).toBe(key.publicKey);
@@ -125,7 +125,7 @@ describe('five daemons', () => {
     await b.start();
   });
 
-  it('retire a key: no holder signs any more, also not one that was away', async () => {
+  it('retire a key, after which no holder signs, including one that was offline', async () => {
     const holders = cluster.nodes.slice(0, 3);
     const [a, b, c] = holders as [TestNode, TestNode, TestNode];
     await create('over', holders, 2);
@@ -143,7 +143,7 @@ describe('five daemons', () => {
     }
   });
 
-  it('the leader has an old key refreshed, as its setting says', async () => {
+  it('refresh an old key automatically, as configured on the leader', async () => {
     const [founder] = cluster.nodes as [TestNode];
     const holders = cluster.nodes.slice(0, 2);
     const key = await create('weekly', holders, 2);

@@ -1,7 +1,7 @@
 /**
- * Signatures by the thousand while daemons are killed and started again. `TEST_SIGNATURES=10000`
- * asks for so many of each key, and without it nothing runs. `TEST_SEED` repeats the moments of a
- * run as far as a real machine can.
+ * Load test: thousands of signatures while daemons are killed and restarted. It runs only if
+ * `TEST_SIGNATURES` sets the number of signatures per key, for example 10000. `TEST_SEED` repeats
+ * the kill schedule, as far as real timing allows.
  */
 import { afterEach, expect, it } from 'vitest';
 import { quantiles, round } from '../../bench/stats.ts';
@@ -18,9 +18,9 @@ const SEED = Number(process.env.TEST_SEED ?? Date.now() % 1_000_000);
 const IN_FLIGHT = 8;
 const RUN_MS = Math.max(25_000, SIGNATURES * 30);
 const DEADLINE_MS = 30_000;
-/** Mean time to the next death, ms: a start costs a machine of two cores many signatures. */
+/** Mean time between kills, in ms. On two cores, each restart delays many signatures. */
 const KILL_EVERY_MS = SIGNATURES > 1_000 ? 8_000 : 3_000;
-/** Half a second each, on a machine that does other things too. */
+/** Allows half a second per signature, for a loaded machine. */
 const LONG = { timeout: 600_000 + SIGNATURES * 500 };
 
 let cluster: Cluster;
@@ -42,7 +42,9 @@ const askFrom = (nodes: readonly TestNode[], publicKey: string, signatures: numb
     rng: createRng(seed),
   });
 
-/** Half of the signatures before: caches that are bounded are as full then as they will get. */
+/**
+ * Signs while daemons are killed. Warms up with half as many signatures, to fill bounded caches.
+ */
 async function underFire(shape: readonly [number, number], spared: TestNode | undefined) {
   const { nodes } = cluster;
   const [threshold, parties] = shape;

@@ -1,4 +1,4 @@
-/** A daemon goes on whatever happens to its log (P5): signing must not depend on who reads it. */
+/** P5: a daemon keeps running when its log output fails or blocks. */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import {
   closeSync,
@@ -55,7 +55,7 @@ function daemon(stderr: number | 'pipe'): ChildProcess & { readonly pid: number 
   return Object.assign(child, { pid });
 }
 
-/** Each SIGHUP has the daemon write a line. */
+/** Sends SIGHUP, which logs a line each time, until the daemon reports lost log lines. */
 async function losesLines(pid: number): Promise<void> {
   const { logLinesLost, warnings } = await until('lost lines', async () => {
     process.kill(pid, 'SIGHUP');
@@ -73,7 +73,7 @@ async function stopsCleanly(child: ChildProcess): Promise<void> {
   expect(await end).toBe(0);
 }
 
-it('whose reader went away', async () => {
+it('a daemon survives a closed log pipe', async () => {
   const child = daemon('pipe');
   await ready();
   child.stderr?.destroy();
@@ -81,7 +81,7 @@ it('whose reader went away', async () => {
   await stopsCleanly(child);
 });
 
-it('whose disk is full', async () => {
+it('a daemon survives a full log disk', async () => {
   const full = openSync('/dev/full', 'w');
   const child = daemon(full);
   closeSync(full);
@@ -90,7 +90,7 @@ it('whose disk is full', async () => {
   await stopsCleanly(child);
 });
 
-it('whose reader stands still; it gets everything later', async () => {
+it('a daemon survives a stalled log reader, which gets all lines later', async () => {
   const path = join(home, 'fifo');
   execFileSync('mkfifo', [path]);
   const reader = openSync(path, constants.O_RDWR | constants.O_NONBLOCK);
@@ -115,10 +115,10 @@ it('whose reader stands still; it gets everything later', async () => {
   await stopsCleanly(child);
 });
 
-it('whose terminal was closed', async () => {
+it('a daemon survives a closed terminal', async () => {
   const pidFile = join(home, 'pid');
   const line = `echo $$ > '${pidFile}'; exec '${bzzzPath}' daemon`;
-  // script(1) gives the command a terminal, which goes when script does.
+  // script(1) provides a terminal, which closes when script exits.
   const terminal = spawn('script', ['-qc', line, '/dev/null'], {
     env: { ...process.env, ...node.env, SHELL: '/bin/sh' },
     stdio: ['pipe', 'ignore', 'ignore'],

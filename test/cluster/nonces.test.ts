@@ -1,6 +1,6 @@
 /**
- * Nonces of real daemons, one of which cheats as a driver of signatures: it sends the holders
- * another message than it proposed, and names their nonce pairs twice.
+ * Nonce safety with a malicious coordinator among real daemons. It sends the holders a different
+ * message than it proposed, and uses their nonce pairs twice.
  */
 import { createHash } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -38,7 +38,7 @@ beforeAll(async () => {
   cheat = await addPatchedDaemon(cluster, 'faulty/coordinator.ts');
   const { founder } = cluster;
   ({ clusterId } = await founder.get<{ clusterId: ClusterId }>('/v1/status'));
-  // A name is free again only when the session that failed has ended everywhere.
+  // Use a new name: a failed session holds its name until it has ended on every host.
   ({ keyId, name: keyName } = await until('a key', () => {
     const name = `key${++keys}`;
     return founder.post<Key>('/v1/keys', { name, suite: 'ed25519', threshold: 2, parties: 3 });
@@ -49,7 +49,7 @@ afterAll(async () => {
   for (const dir of [frames, spied]) rmSync(dir, { recursive: true, force: true });
 });
 
-/** Asks the cheat for a signature while it cheats in this way. */
+/** Requests signatures from the malicious coordinator while it runs the given attack. */
 async function signWith(
   way: string,
   count: number,
@@ -66,13 +66,13 @@ async function sign(node: TestNode, message: string): Promise<void> {
   answers.push(JSON.stringify(await node.post('/v1/sign', body)));
 }
 
-it('S2: holders refuse a message that the proposal does not name', async () => {
+it('S2: holders refuse a message that differs from the proposal', async () => {
   const [end] = await signWith('swap', 1);
   expect(end?.status).toBe('rejected');
   await sign(cheat, 'the one that was proposed');
 });
 
-it('N1, N2: a pair that two packages name at once makes one signature share', async () => {
+it('N1, N2: a nonce pair in two concurrent signing packages yields one signature share', async () => {
   await signWith('twice', 16);
   expect(Number(readFileSync(join(cheat.home, 'named'), 'utf8'))).toBeGreaterThan(3);
   const witness = cluster.node(1);
@@ -82,7 +82,7 @@ it('N1, N2: a pair that two packages name at once makes one signature share', as
   expect(found.shares).toBeGreaterThan(8);
 });
 
-it('N3: no file, log, message or answer contains a nonce', async () => {
+it('N3: no file, log, message or response contains a nonce', async () => {
   for (const node of cluster.nodes) await node.kill('SIGTERM');
   const linesOf = (kind: string): readonly Buffer[] =>
     readdirSync(spied)
@@ -92,7 +92,7 @@ it('N3: no file, log, message or answer contains a nonce', async () => {
   const sent = Buffer.concat(linesOf('.sent'));
   const shares = await Promise.all(cluster.nodes.map((n) => storedShare(n, clusterId, keyId)));
   const { BASE, Fn } = ed25519.Point;
-  // RFC 9591 §4.1 and §6.1. A nonce is one when its commitment was sent.
+  // Derive candidates as in RFC 9591 §4.1 and §6.1. Keep those whose commitment was sent.
   const tag = Buffer.from('FROST-ED25519-SHA512-v1nonce');
   const nonces = linesOf('.draws')
     .flatMap((draw) => shares.map(({ signingShare }) => Buffer.concat([tag, draw, signingShare])))
@@ -120,7 +120,9 @@ it('N3: no file, log, message or answer contains a nonce', async () => {
   expect(findAny(all, [BASE.multiply(nonce).toBytes()]), 'the search finds').not.toBe(-1);
 });
 
-/** Where one of many texts begins; -1 when none is there. Each has four bytes or more. */
+/**
+ * Returns the offset of any of `texts` in `all`, or -1. Each text must have at least four bytes.
+ */
 function findAny(all: Buffer, texts: readonly Uint8Array[]): number {
   const byStart = Map.groupBy(texts, (text) => Buffer.from(text).readUInt32LE());
   for (let at = 0; at + 4 <= all.length; at++) {

@@ -1,4 +1,4 @@
-/** The npm package, in the places where people install it. */
+/** Installs the npm package locally, globally and without optional dependencies, and runs it. */
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,14 +6,14 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { projectRoot, run, TestNode } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 
-/** The package itself. With its dependencies and the runtime, 275 MB are installed. */
+/** Size limit of the tarball. With dependencies and the runtime, an installation takes 275 MB. */
 const MOST_BYTES = 2_500_000;
 const PINNED = /^bzzz \d+\.\d+\.\d+ \(node v24\.21\./;
 
 let home: string;
 let tarball: string;
 
-/** Without what the npm that runs these tests says of this project. */
+/** The environment without the variables set by the npm process that runs these tests. */
 const env = Object.fromEntries(
   Object.keys(process.env)
     .filter((name) =>
@@ -36,7 +36,10 @@ function place(name: string): string {
   return dir;
 }
 
-/** Founds a cluster with an installed program, and stops it. @param path of commands. */
+/**
+ * Creates a cluster with an installed program, then stops it.
+ * @param path the value of PATH.
+ */
 async function firstCommands(program: string, path = process.env.PATH): Promise<void> {
   const node = new TestNode('first', mkdtempSync(join(home, 'node-')), await freePort(), {
     PATH: path,
@@ -47,9 +50,9 @@ async function firstCommands(program: string, path = process.env.PATH): Promise<
   expect(await node.kill('SIGTERM')).toBe(0);
 }
 
-/** Programs: in a project, for all projects, and with nothing optional. */
+/** The installed programs: in a project, global, and without optional dependencies. */
 let programs: Readonly<Record<'project' | 'global' | 'bare', string>>;
-/** The folder of a Node that is just new enough. */
+/** The directory of the oldest supported Node version. */
 let oldNode: string;
 
 beforeAll(async () => {
@@ -75,18 +78,18 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 
-it('is small', () => {
+it('the package is small', () => {
   expect(statSync(tarball).size).toBeLessThan(MOST_BYTES);
 });
 
-// npm puts the runtime beside the package in a project, and else below it.
-it.each(['project', 'global'] as const)('brings its runtime: %s', async (where) => {
+// In a project, npm installs the runtime next to the package. Otherwise it nests it.
+it.each(['project', 'global'] as const)('the package includes its runtime: %s', async (where) => {
   expect((await run(programs[where], ['version'])).stdout).toMatch(PINNED);
   await firstCommands(programs[where]);
 });
 
-describe('without optional packages, each package with its own dependencies only', () => {
-  /** Commands with a Node that says that it has this version. */
+describe('without optional or hoisted dependencies', () => {
+  /** Returns a PATH whose `node` reports the given version. */
   function withNode(version: string): string {
     const bin = join(home, version);
     mkdirSync(bin);
@@ -95,14 +98,14 @@ describe('without optional packages, each package with its own dependencies only
     return `${bin}:/usr/bin:/bin`;
   }
 
-  it.each(['v20.20.2', 'v22.19.0', 'v24.6.0'])('says that Node %s is too old', async (old) => {
+  it.each(['v20.20.2', 'v22.19.0', 'v24.6.0'])('reports that Node %s is too old', async (old) => {
     const ran = await run(programs.bare, ['version'], { env: { PATH: withNode(old) } });
     expect(ran.code).toBe(1);
     expect(ran.stderr).toMatch(/^error: bzzz needs Node 24\.7 or later, found: .*\n$/);
     expect(ran.stderr).toContain(old);
   });
 
-  it('runs with the Node of the host from 24.7 on', async () => {
+  it('runs with a system Node of version 24.7 or later', async () => {
     const path = `${oldNode}:/usr/bin:/bin`;
     const { stdout } = await run(programs.bare, ['version'], { env: { PATH: path } });
     expect(stdout).toContain('(node v24.7.0)');

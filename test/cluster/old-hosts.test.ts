@@ -1,7 +1,7 @@
 /**
- * Files in a cluster in which some hosts still run the first release. Those keep contents and no
- * versions, so a pin leads to a content on every host, and an address to its newest version on the
- * hosts of this version only.
+ * Files in a cluster where some hosts run the first release. Those hosts store content but not
+ * versions. A pin therefore resolves on every host, but an address resolves to its latest version
+ * only on upgraded hosts.
  */
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -21,7 +21,7 @@ if (missing !== undefined) console.warn(`skipped: files beside old hosts: ${miss
 const SIZES = { small: 200, large: 2 * LIMITS.contentBytes } as const;
 const SHARED = 'ucxl://shared:notes@lab:files';
 
-/** What a host put. */
+/** Content that a host has stored. */
 interface Kept {
   readonly by: string;
   readonly address: string;
@@ -62,12 +62,12 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
   const namesOf = ({ holders }: PutDocument) =>
     cluster.nodes.filter(({ peerId }) => holders.includes(peerId)).map(({ name }) => name);
 
-  /** A small and a large content of a host, with the pin in the address. */
+  /** Stores small and large content through `node`, and records the pinned addresses. */
   const putBoth = async (node: TestNode): Promise<void> => {
     for (const [size, bytes] of Object.entries(SIZES)) {
       const hex = randomBytes(bytes).toString('hex');
       const to = `ucxl://self:notes@lab:files/${size}-${kept.length}`;
-      // On a machine that is busy with other things a put may take longer than its time.
+      // Retry, because a put may time out on a loaded machine.
       const { address } = await until(`${to} at a quorum`, () =>
         write(node, to, hex, { ack: 'quorum' }),
       );
@@ -75,11 +75,11 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
     }
   };
 
-  /** Every running host reads everything that was put so far. */
+  /** Checks that every running host can read everything stored so far. */
   const allReadAll = async (): Promise<void> => {
     for (const node of cluster.nodes.filter(({ running }) => running)) {
       for (const { by, address, hex } of kept) {
-        // Copies are made behind the answer to a put.
+        // Replication continues after the put has returned.
         const found = await until(`${node.name} reads what ${by} put`, () => get(node, address));
         expect(found === hex, `${by}, at ${node.name}`).toBe(true);
       }
@@ -102,10 +102,10 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
     await cluster.meshed();
   };
 
-  it('--if-version needs a majority of new voters, and writes nothing without', async () => {
+  it('--if-version writes nothing without a majority of upgraded voters', async () => {
     const address = `${SHARED}/job`;
     const wish = ['put', address, '-', '--if-version', '0'];
-    // Both first have to know of all five.
+    // Both new hosts must first learn of all five voters.
     const ran = await until('two voters agree', async () => {
       const tried = await cluster.node(3).cli(wish, 'mine');
       return tried.stderr.includes('2 of 5 voters agreed') ? tried : undefined;
@@ -116,12 +116,12 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
     }
   });
 
-  it('what old hosts put resolves by its pin on new ones that join', async () => {
+  it('content from old hosts resolves by pin on new hosts that join', async () => {
     await putBoth(cluster.founder);
     await allReadAll();
   });
 
-  it('what new hosts put resolves by its pin on old ones, also while the writer is away', async () => {
+  it('content from new hosts resolves by pin on old hosts, even while the writer is offline', async () => {
     for (const node of newHosts()) await putBoth(node);
     await allReadAll();
     const writer = cluster.node(4);
@@ -131,7 +131,7 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
     await cluster.meshed();
   });
 
-  it('while most hosts are old, put counts those that have the content', async () => {
+  it('while most hosts are old, put counts the replicas of the content', async () => {
     const hex = randomBytes(SIZES.small).toString('hex');
     const put = await until('a quorum', () =>
       write(cluster.node(3), `${SHARED}/counted`, hex, { ack: 'quorum' }),
@@ -139,7 +139,7 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
     expect(namesOf(put).length).toBeGreaterThanOrEqual(3);
   });
 
-  /** Two hosts write in turn; all new hosts have the same history in the end. */
+  /** Writes alternately on two hosts, and checks that all new hosts converge on one history. */
   const agree = async (name: string): Promise<void> => {
     const address = `${SHARED}/${name}`;
     const [one, other] = [cluster.node(3), cluster.node(4)];
@@ -158,9 +158,9 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
     }
   };
 
-  it('two new hosts agree on versions beside three old ones', () => agree('two'));
+  it('two new hosts agree on versions alongside three old hosts', () => agree('two'));
 
-  it('a host that is updated in place still has what it stored', async () => {
+  it('a host that is upgraded in place keeps its content', async () => {
     const host = cluster.node(1);
     await update(host);
     await allReadAll();
@@ -168,7 +168,7 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
     await allReadAll();
   });
 
-  it('three new hosts of five agree, also on conditions, and are what put counts', async () => {
+  it('three new hosts of five agree on versions and conditional writes, and form the quorum for put', async () => {
     await agree('three');
     const hex = randomBytes(SIZES.small).toString('hex');
     const wish = { ifVersion: 0, ack: 'quorum', request: randomBytes(16).toString('hex') };
@@ -181,7 +181,7 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
     await expect(second).rejects.toMatchObject({ code: 'CONFLICT' });
   });
 
-  it('everything resolves when the last ones are updated', async () => {
+  it('everything resolves after the last hosts are upgraded', async () => {
     for (const node of [cluster.node(0), cluster.node(2)]) await update(node);
     await allReadAll();
     await agree('five');

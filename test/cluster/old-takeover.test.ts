@@ -15,7 +15,7 @@ interface Key {
   readonly conflicts?: readonly { readonly configHash: string }[];
 }
 
-describe.skipIf(missing !== undefined)('a key that old hosts handed on', () => {
+describe.skipIf(missing !== undefined)('a key that old hosts reshared', () => {
   let old: OldRelease;
   let cluster: Cluster;
   beforeAll(async () => {
@@ -27,7 +27,7 @@ describe.skipIf(missing !== undefined)('a key that old hosts handed on', () => {
     old?.remove();
   });
 
-  it('stays what it was at a holder that was updated, until its operator trusts the new state', async () => {
+  it('is unchanged on an upgraded holder until its operator trusts the new state', async () => {
     const [a, b, c] = [cluster.node(0), cluster.node(1), cluster.node(2)];
     await a.json(['key', 'create', 'release', '--threshold', '2', '--parties', '3']);
     const show = () => c.get<Key>('/v1/keys/release');
@@ -43,7 +43,7 @@ describe.skipIf(missing !== undefined)('a key that old hosts handed on', () => {
     const [conflict] = (await show()).conflicts ?? [];
     expect(await show()).toMatchObject({ epoch: 0, status: 'active' });
     expect((await c.cli(['key', 'show', 'release'])).stdout).toMatch(/removed holder/);
-    // It stands after a restart too.
+    // The conflict is still reported after a restart.
     await c.kill('SIGTERM');
     await c.start();
     await until('c sees it again', async () => (await show()).conflicts !== undefined);

@@ -1,6 +1,6 @@
 /**
- * Hosts whose disks go back in time while the cluster writes on: restored from a backup, or with an
- * earlier copy of the data directory. No version is lost, and the others are told.
+ * Rolls back a host's disk, to a backup or to an earlier copy of its data directory, while the
+ * cluster keeps writing. No version may be lost, and the other hosts must learn of the rollback.
  */
 import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -10,7 +10,7 @@ import type { HistoryDocument, PutDocument } from '../../src/node/schemas/schema
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 
 const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
-/** Written by one host only. */
+/** An address that only one host writes to. */
 let own = '';
 let cluster: Cluster;
 
@@ -28,7 +28,7 @@ const history = (node: TestNode, address: string): Promise<HistoryDocument[]> =>
 const warnings = async (node: TestNode): Promise<string> =>
   (await node.get<{ warnings: string[] }>('/v1/status')).warnings.join('\n');
 
-/** All hosts have the same `count` versions there, and none beside another. */
+/** Waits until all hosts have the same `count` versions of `address`, without siblings. */
 const allHave = (address: string, count: number): Promise<true> =>
   until(`all have ${count} versions of ${address}`, async () => {
     const all = await Promise.all(cluster.nodes.map((node) => history(node, address)));
@@ -39,7 +39,7 @@ const allHave = (address: string, count: number): Promise<true> =>
 async function wentBack(back: (host: TestNode) => Promise<void>): Promise<void> {
   const host = cluster.node(2);
   const [shared, mine] = [(await history(host, PAGE)).length, (await history(host, own)).length];
-  // The disk that it gets back has none of these.
+  // The rolled-back disk will contain none of these writes.
   for (let n = 0; n < 6; n++) {
     await put(host, own, `own ${n} ${mine}`);
     await put(cluster.node(n % 3), PAGE, `shared ${n} ${shared}`);
@@ -67,7 +67,7 @@ async function wentBack(back: (host: TestNode) => Promise<void>): Promise<void> 
   }
 }
 
-it('a data directory that was put back', async () => {
+it('no version is lost when a data directory is rolled back', async () => {
   const host = cluster.node(2);
   await put(host, PAGE, 'in the copy');
   await host.kill('SIGTERM');
@@ -81,7 +81,7 @@ it('a data directory that was put back', async () => {
   });
 });
 
-it('a backup, whose host then agrees to no write on condition', async () => {
+it('no version is lost when a backup is restored, and that host refuses conditional writes', async () => {
   const host = cluster.node(2);
   await cluster.meshed();
   const passphrase = join(cluster.home, 'passphrase');

@@ -1,7 +1,6 @@
 /**
- * N1 on real daemons: every share that leaves one is collected, and no commitment is in two of them,
- * whatever happens to the disks: copied and run twice at once, put back to an earlier day, restored
- * from a backup.
+ * N1 on real daemons: no nonce commitment is used for two signature shares. The tests collect every
+ * share that is sent while a disk is cloned and run twice, rolled back, or restored from a backup.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -20,7 +19,7 @@ let cluster: Cluster;
 let clusterId: ClusterId;
 let twin: TestNode | undefined;
 let texts = 0;
-/** Texts with a signature. */
+/** The number of messages signed so far. */
 let signatures = 0;
 
 beforeAll(async () => {
@@ -41,7 +40,7 @@ afterAll(async () => {
   rmSync(dir, { recursive: true, force: true });
 });
 
-/** Signs; with two hosts of one identity about, a request may also end with a reason. */
+/** Requests a signature. It may fail with an error while two hosts have the same identity. */
 async function sign(node: TestNode): Promise<string> {
   const message = `text ${texts++}`;
   const body = { key: 'main', message, encoding: 'utf8', fresh: true, timeoutMs: 8_000 };
@@ -59,7 +58,7 @@ async function sign(node: TestNode): Promise<string> {
 const burst = async (nodes: readonly TestNode[], each = 4): Promise<readonly string[]> =>
   Promise.all(nodes.flatMap((node) => Array.from({ length: each }, () => sign(node))));
 
-/** With owners and modes, as whoever clones a host does it. */
+/** Copies a directory with its owners and modes, as when cloning a host. */
 const copyDisk = (from: string, to: string): void => void execFileSync('cp', ['-a', from, to]);
 
 const signed = (ends: readonly string[]): number => ends.filter((end) => end === 'signed').length;
@@ -74,8 +73,9 @@ interface Part {
 }
 
 /**
- * Two runs of one identity may have used one commitment each, which proves that identity faulty.
- * Its host takes part again when an operator, who has stopped the other one, starts it anew.
+ * Restarts blamed hosts, as an operator would. Two instances of one identity may each have used a
+ * commitment, which proves the identity faulty. It participates again after the clone is stopped
+ * and the host is restarted.
  */
 async function lookedAfter(): Promise<void> {
   let open = 'no answer';
@@ -100,8 +100,8 @@ async function lookedAfter(): Promise<void> {
 }
 
 /**
- * No signature of two of three comes about before a share has left a host.
- * @param witness is stopped for it, and runs again behind it.
+ * Checks that no commitment has two shares. Every 2-of-3 signature sends at least one share.
+ * @param witness a host that is stopped during the check and restarted afterwards.
  */
 async function expectOneShareEach(what: string, witness: TestNode) {
   await witness.kill();
@@ -116,7 +116,7 @@ async function expectOneShareEach(what: string, witness: TestNode) {
   await lookedAfter();
 }
 
-it('N1: a data directory that is copied, and runs twice at once', async () => {
+it('N1: no nonce is reused when two copies of a data directory run concurrently', async () => {
   const [a, b, c] = cluster.nodes as [TestNode, TestNode, TestNode];
   await burst(cluster.nodes);
   await b.kill();
@@ -126,7 +126,7 @@ it('N1: a data directory that is copied, and runs twice at once', async () => {
   twin = copy;
   copyDisk(b.dataDir, copy.dataDir);
   await Promise.all([b.start(), copy.start()]);
-  // The others talk to one of the two, whichever that is; the other one may hear nobody.
+  // The other hosts connect to either instance. The second instance may be isolated.
   await cluster.meshed(300_000, [a, c]);
   const ends: string[] = [];
   for (let round = 0; round < 3; round++) ends.push(...(await burst([a, b, copy, c])));
@@ -137,7 +137,7 @@ it('N1: a data directory that is copied, and runs twice at once', async () => {
   await expectOneShareEach('copied', a);
 });
 
-it('N1: a disk that goes back to an earlier day', async () => {
+it('N1: no nonce is reused after a disk rollback', async () => {
   const [a, b] = cluster.nodes as [TestNode, TestNode];
   const old = join(cluster.home, 'old');
   await b.kill();
@@ -155,7 +155,7 @@ it('N1: a disk that goes back to an earlier day', async () => {
   await expectOneShareEach('gone back', a);
 });
 
-it('N1: a disk that comes from a backup, while its nonces were with the others', async () => {
+it('N1: no nonce is reused after a restore, while other hosts still have its commitments', async () => {
   const [a, , c] = cluster.nodes as [TestNode, TestNode, TestNode];
   const passphrase = join(cluster.home, 'passphrase');
   writeFileSync(passphrase, 'five random words are better\n', { mode: 0o600 });

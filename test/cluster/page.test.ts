@@ -1,4 +1,4 @@
-/** The page, in a real browser against real daemons. */
+/** The web UI in a real browser, against real daemons. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -13,7 +13,7 @@ import { holdKeys } from '../support/held-keys.ts';
 import { bareProxy, lacksNginx, startNginx } from '../support/nginx.ts';
 import { userCertificate } from '../support/ssh-bytes.ts';
 
-/** Where screenshots go, if somebody wants them. */
+/** The directory for screenshots. None are taken if it is unset. */
 const SHOTS = process.env.TEST_SCREENSHOTS;
 
 let cluster: Cluster;
@@ -43,7 +43,7 @@ async function open(
 
 const section = (page: Page, name: string) => page.getByRole('region', { name });
 
-describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
+describe.skipIf(lacksBrowser('the page'))('the web UI', () => {
   beforeAll(async () => {
     cluster = await Cluster.start(3, { BZZZ_MIN_TERM: '1s' });
     url = `https://127.0.0.1:${await servePage(cluster.founder)}/`;
@@ -57,7 +57,7 @@ describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
     await cluster?.stop();
   });
 
-  it('says which keys can sign, also if a host were off', async () => {
+  it('shows which keys can sign, and simulates an outage', async () => {
     const page = await open('read');
     const keys = section(page, 'Keys');
     await keys.getByText('can sign, 1 host to spare').waitFor();
@@ -84,7 +84,7 @@ describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
     await page.close();
   });
 
-  it('takes an approval from a click to a signature, on a narrow screen', async () => {
+  it('approves a signature with a click, on a narrow screen', async () => {
     const page = await open('read,approve', { viewport: { width: 400, height: 900 } });
     const signed = cluster
       .node(1)
@@ -98,7 +98,7 @@ describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
     expect(widest).toBe(400);
     await questions.getByRole('button', { name: 'Yes, sign' }).click();
     await page.getByText('You said yes.').first().waitFor();
-    // The host that asks needs no operator of its own.
+    // The requesting host needs no approval from its own operator.
     expect((await signed).signature).toMatch(/^[0-9a-f]{128}$/);
     await section(page, 'Last signatures')
       .getByText(/signed/)
@@ -107,7 +107,7 @@ describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
   });
 
   it.skipIf(lacksNginx('the page behind a proxy'))(
-    'takes an approval behind nginx with default settings',
+    'approves a signature behind nginx with default settings',
     async () => {
       const nginx = await startNginx(bareProxy(`http://${new URL(url).host}`));
       onTestFinished(() => nginx.stop());
@@ -185,7 +185,7 @@ describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
     await expect(asked).rejects.toThrow();
   });
 
-  it('shows a host that dies and returns, and a new leader', async () => {
+  it('shows a host that crashes and returns, and a new leader', async () => {
     const page = await open('read');
     const victim = cluster.node(2);
     await victim.kill('SIGKILL');
@@ -196,7 +196,7 @@ describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
     const leader = async (): Promise<string> =>
       (await cluster.founder.get<{ peerId: string }>('/v1/leader')).peerId;
     let before = '';
-    // The host that came back is a while behind the others.
+    // Retry, because the restarted host needs time to catch up.
     await until('the leader hands over', async () => {
       before = await leader();
       return cluster.founder.json(['leader', 'transfer']);
@@ -210,7 +210,7 @@ describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
     });
   });
 
-  it('has no fault that an automatic check of accessibility finds', async () => {
+  it('passes an automated accessibility check', async () => {
     for (const colorScheme of ['light', 'dark'] as const) {
       const page = await open('read,approve', { colorScheme, bypassCSP: true });
       await page.addScriptTag({
@@ -224,7 +224,7 @@ describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
     }
   });
 
-  it.skipIf(SHOTS === undefined)('is drawn in three widths, light and dark', async () => {
+  it.skipIf(SHOTS === undefined)('renders at three widths in light and dark mode', async () => {
     mkdirSync(SHOTS ?? '', { recursive: true });
     for (const colorScheme of ['light', 'dark'] as const) {
       for (const width of [400, 900, 1_600]) {
@@ -239,39 +239,36 @@ describe.skipIf(lacksBrowser('the page'))('the page of a host', () => {
   });
 });
 
-/** As many as a cluster may have, about. */
+/** Approximately the maximum number of keys in a cluster. */
 const KEYS = 4_000;
 
-describe.skipIf(lacksBrowser('the page with many keys'))(
-  'the page of a host with many keys',
-  () => {
-    beforeAll(async () => {
-      cluster = await Cluster.start(2);
-      url = `https://127.0.0.1:${await servePage(cluster.founder)}/`;
-      await holdKeys(cluster, KEYS);
-      browser = await startBrowser();
-    });
-    afterAll(async () => {
-      await browser?.close();
-      await cluster?.stop();
-    });
+describe.skipIf(lacksBrowser('the page with many keys'))('the web UI with many keys', () => {
+  beforeAll(async () => {
+    cluster = await Cluster.start(2);
+    url = `https://127.0.0.1:${await servePage(cluster.founder)}/`;
+    await holdKeys(cluster, KEYS);
+    browser = await startBrowser();
+  });
+  afterAll(async () => {
+    await browser?.close();
+    await cluster?.stop();
+  });
 
-    it('finds each of them, and says at once that none can sign without a host', async () => {
-      const page = await open('read');
-      const keys = section(page, 'Keys');
-      await page.getByText(`all ${KEYS} keys can sign`).waitFor();
-      await keys.getByRole('button', { name: 'Show 40 more' }).click();
-      await keys.getByText(`And ${KEYS - 50} keys`).waitFor();
-      await keys.getByRole('searchbox').fill('device-399');
-      await keys.getByText('device-3999', { exact: true }).waitFor();
-      expect(await keys.locator('li .name').allTextContents()).toEqual(
-        ['', ...'0123456789'].map((digit) => `device-399${digit}`),
-      );
-      const overview = await cluster.founder.get('/v1/overview');
-      expect(JSON.stringify(overview).length).toBeLessThan(32_768);
-      await cluster.node(1).kill('SIGKILL');
-      await page.getByText(`${KEYS} keys cannot sign`).waitFor();
-      await keys.getByText('cannot sign: 1 host missing').first().waitFor();
-    });
-  },
-);
+  it('finds any key, and promptly shows that none can sign during a host outage', async () => {
+    const page = await open('read');
+    const keys = section(page, 'Keys');
+    await page.getByText(`all ${KEYS} keys can sign`).waitFor();
+    await keys.getByRole('button', { name: 'Show 40 more' }).click();
+    await keys.getByText(`And ${KEYS - 50} keys`).waitFor();
+    await keys.getByRole('searchbox').fill('device-399');
+    await keys.getByText('device-3999', { exact: true }).waitFor();
+    expect(await keys.locator('li .name').allTextContents()).toEqual(
+      ['', ...'0123456789'].map((digit) => `device-399${digit}`),
+    );
+    const overview = await cluster.founder.get('/v1/overview');
+    expect(JSON.stringify(overview).length).toBeLessThan(32_768);
+    await cluster.node(1).kill('SIGKILL');
+    await page.getByText(`${KEYS} keys cannot sign`).waitFor();
+    await keys.getByText('cannot sign: 1 host missing').first().waitFor();
+  });
+});

@@ -1,6 +1,6 @@
 /**
- * The commands of the docs, typed as they stand on hosts that are called as in the docs. These are
- * lost one after the other, and come back as docs/recovery.md says.
+ * Runs the commands in the docs verbatim, on hosts with the names that the docs use. The last tests
+ * lose hosts and recover them as described in docs/recovery.md.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,12 +11,12 @@ import { invitationIn } from '../support/lan-hosts.ts';
 import { steps } from '../support/pages.ts';
 
 let cluster: Cluster;
-/** In the order in which they come. */
+/** Host names, in the order in which the hosts join. */
 const NAMES = ['attic', 'cellar', 'office', 'shed'] as const;
 type Name = (typeof NAMES)[number];
 const host = (name: Name): TestNode => cluster.node(NAMES.indexOf(name));
 
-/** Types lines on a host. The names of hosts in them are those of the docs. */
+/** Runs shell lines on a host, translating the host names used in the docs. */
 const type = (at: Name, lines: string, answer?: string): Promise<string> =>
   typeOn(
     host(at),
@@ -49,8 +49,8 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-describe('a whole cluster', () => {
-  it('is looked at, and a part is taken out of service', async () => {
+describe('a healthy cluster', () => {
+  it('can be inspected, and a component can be isolated', async () => {
     expect(await type('cellar', `set +e\n${steps('trouble:look', 'docs/trouble.md')}`)).toMatch(
       /^ready +yes/m,
     );
@@ -68,7 +68,7 @@ describe('a whole cluster', () => {
     expect(isolated).toMatch(/^dht +hybrid +(?:real|network|dht) *$/m);
   });
 
-  it('changes settings, compares them, and gives metrics', async () => {
+  it('changes and compares settings, and serves metrics', async () => {
     const { home, socketPath } = host('cellar');
     const set = await type('cellar', steps('monitoring:set', 'docs/monitoring.md'));
     expect(set).toMatch(/^log.level is changed[\s\S]*^log.level is taken out of /m);
@@ -86,7 +86,7 @@ describe('a whole cluster', () => {
     expect(written).toMatch(/^bzzz_real_errors_total\{component="dht"\} \d+$/m);
   });
 
-  it('says who leads, and hands over', async () => {
+  it('shows the leader and transfers leadership', async () => {
     expect(await type('attic', steps('voters:leader', 'docs/voters.md'))).toMatch(/^1 .* start/m);
     const { peerId } = await host('attic').get<{ peerId: string }>('/v1/leader');
     const next = NAMES.slice(0, 3).find((name) => host(name).peerId !== peerId) ?? 'office';
@@ -94,7 +94,7 @@ describe('a whole cluster', () => {
     expect(await type('attic', transfer)).toContain(host(next).peerId);
   });
 
-  it('reads and writes at addresses, and gives content up', async () => {
+  it('reads, writes and unpins content', async () => {
     const home = host('attic').home;
     writeFileSync(join(home, 'page.md'), '# A page\n');
     writeFileSync(join(home, 'beach.mp4'), Buffer.alloc(100_000, 7));
@@ -112,7 +112,7 @@ describe('a whole cluster', () => {
     expect(given).toMatch(/^gone from .*n2/m);
   });
 
-  it('keeps a file with its versions', async () => {
+  it('stores the versions of a file', async () => {
     const written = await type('attic', steps('versions:write', 'docs/versions.md'));
     expect(written).toMatch(/^version +1$[\s\S]*^# A page$[\s\S]*^VERSION +TIME/m);
     expect(await type('cellar', steps('versions:find', 'docs/versions.md'))).toMatch(
@@ -127,12 +127,12 @@ describe('a whole cluster', () => {
     );
   });
 
-  it('finds what decisions rest on, and repeats a write', async () => {
+  it('follows links between decisions, and repeats a write', async () => {
     await type('attic', steps('decisions:write', 'docs/decisions.md'));
     const links = await type('cellar', steps('decisions:links', 'docs/decisions.md'));
     expect(links).toMatch(/^1 +depends-on +ucxl:\/\/shared:decisions@lab:web\/hosts$/m);
     expect(links).toMatch(/^1 +depends-on +accepted +architecture +ucxl:\S+\/store$/m);
-    // A decision that is edited or copied stays one.
+    // An edited or copied decision keeps its content type.
     const at = 'ucxl://shared:decisions@lab:web';
     await type('attic', `EDITOR='sed -i s/accepted/rejected/' bzzz edit '${at}/store'`);
     await type('attic', `bzzz put '${at}/copy' --copy '${at}/*~1/store'`);
@@ -156,7 +156,7 @@ describe('a whole cluster', () => {
     expect(found).toMatchObject({ pin, holders: [host('cellar').peerId] });
   });
 
-  it('prints new versions as they come', async () => {
+  it('prints new versions as they arrive', async () => {
     const watch = steps('versions:watch', 'docs/versions.md').trimEnd();
     const write = "echo new | bzzz put 'ucxl://shared:notes@lab:handbook/new.md' - > put";
     await type('attic', `${watch} > seen &\nuntil grep -q ^put seen; do ${write}; done\nkill $!\n`);
@@ -166,7 +166,7 @@ describe('a whole cluster', () => {
     );
   });
 
-  it('gives keys to other tools, and takes them', async () => {
+  it('exports and imports keys', async () => {
     const exported = await type('attic', steps('forms:public', 'docs/forms.md'));
     expect(exported).toMatch(/ED25519 Public-Key[\s\S]*^ssh-ed25519 /m);
     const names = ['attic', 'cellar', 'office'] as const;
@@ -183,8 +183,8 @@ describe('a whole cluster', () => {
   });
 });
 
-describe('a key with operators', () => {
-  it('signs what one of them lets pass, though another one does not', async () => {
+describe('a key that requires approval', () => {
+  it('signs when one operator approves, although another denies', async () => {
     await type('attic', steps('policy:create', 'docs/policy.md', { release: 'paid' }));
     writeFileSync(join(host('attic').home, 'SHA256SUMS'), 'sums');
     const lines = steps('policy:approve', 'docs/policy.md', { release: 'paid' }).split('\n');
@@ -201,7 +201,7 @@ describe('a key with operators', () => {
 });
 
 describe('lost hosts', () => {
-  it('one that is gone for good is replaced', async () => {
+  it('a permanently lost host is replaced', async () => {
     await host('office').kill();
     const printed = await type('attic', steps('recovery:remove', 'docs/recovery.md'));
     expect(printed).toContain('release');
@@ -219,14 +219,14 @@ describe('lost hosts', () => {
     const changed = type('attic', reshare);
     await agree('cellar', look);
     expect(await changed).toMatch(/^threshold +2 of 3$/m);
-    // On its old data.
+    // The removed host rejoins with its old data directory.
     const again = invitationIn(await type('attic', 'bzzz invite'));
     await type('office', `bzzz join ${again}`);
     await host('office').start();
     await cluster.meshed();
   });
 
-  it('a majority of the voters is replaced by what is left', async () => {
+  it('the remaining hosts recover from losing a majority of voters', async () => {
     type Member = { readonly peerId: string; readonly voter: boolean };
     const voters = await until('three voters', async () => {
       const { members } = await host('attic').get<{ members: Member[] }>('/v1/roster');
@@ -245,7 +245,7 @@ describe('lost hosts', () => {
     expect(await type(first, recover, 'lab\n')).toMatch(/\bstate +waiting/);
     expect(await type(second, recover, 'lab\n')).toMatch(/\bstate +done/);
     await leads(first);
-    // They come back without having gone on, and are brought in by the same line.
+    // The lost voters return with no new entries, and run the same command to rejoin.
     for (const name of lost) {
       await host(name).start();
       await type(name, recover, 'lab\n');
@@ -253,7 +253,7 @@ describe('lost hosts', () => {
     await cluster.meshed();
   });
 
-  it('all of them come back from their backups', async () => {
+  it('all hosts are restored from their backups', async () => {
     const onEach = (work: (name: Name) => Promise<unknown>) => Promise.all(NAMES.map(work));
     await onEach((name) => {
       writeFileSync(join(host(name).home, 'pass'), 'five random words\n', { mode: 0o600 });
@@ -269,7 +269,7 @@ describe('lost hosts', () => {
     await signs('shed', 'before anybody leads');
     await expect(type('attic', 'bzzz leader')).rejects.toThrow('NO_LEADER');
     const line = steps('recovery:one-voter', 'docs/recovery.md');
-    // The others wait for the new voter's word.
+    // The other hosts wait for the new voter's confirmation.
     expect(await type('attic', line)).toMatch(/^state +done/m);
     await onEach(async (name) => expect(await type(name, line)).toMatch(/^state +done/m));
     await restart(NAMES);

@@ -1,6 +1,7 @@
 /**
- * What is left of a key's session and of its hosts, for members that were away meanwhile, and
- * beside hosts of the first release. Clusters of its own: most of the hosts are off at the end.
+ * Session reports and host registry records, as seen by members that were offline and in a cluster
+ * with hosts of the first release. These tests stop most hosts, so they do not use the shared
+ * cluster.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -13,15 +14,15 @@ import { type } from '../support/doc-shell.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 import { steps } from '../support/pages.ts';
 
-describe('most hosts are off', () => {
+describe('with most hosts offline', () => {
   let cluster: Cluster;
   beforeAll(async () => {
-    // Each read shows who has a copy now.
+    // Disable the cache, so that each read reflects the current replicas.
     cluster = await Cluster.start(5, { BZZZ_CACHE_ENABLED: 'false' });
   });
   afterAll(() => cluster?.stop());
 
-  it('a member that was off finds out why a key was not made, while all parties are off', async () => {
+  it('a member that was offline learns why key generation failed, while all participants are offline', async () => {
     const [a, b, c, other, away] = [0, 1, 2, 3, 4].map((i) => cluster.node(i));
     if (!a || !b || !c || !other || !away) throw new Error('five hosts');
     await away.kill();
@@ -53,7 +54,7 @@ describe('most hosts are off', () => {
       version: null,
     });
 
-    // It heard nothing of them itself since its start, but has it from the one that did.
+    // It has had no announcement from that host since it started, but another member has one.
     const place = series(registryAddress('lab', a.peerId as PeerId));
     const last = await until('it is known to be silent', async () => {
       const found = await away.json<ResolveDocument>(['resolve', place]);
@@ -66,7 +67,7 @@ describe('most hosts are off', () => {
 const missing = oldReleaseMissing();
 if (missing !== undefined) console.warn(`skipped: places beside old hosts: ${missing}`);
 
-describe.skipIf(missing !== undefined)('beside hosts of the first release', () => {
+describe.skipIf(missing !== undefined)('with hosts of the first release', () => {
   let old: OldRelease;
   let mixed: Cluster;
   beforeAll(async () => {
@@ -85,7 +86,7 @@ describe.skipIf(missing !== undefined)('beside hosts of the first release', () =
     old?.remove();
   });
 
-  it('keys are made together; the new hosts leave reports, and send none to the old', async () => {
+  it('key generation works, and new hosts store reports without sending them to old hosts', async () => {
     const [a, b, c, d] = [0, 1, 2, 3].map((i) => mixed.node(i));
     if (!a || !b || !c || !d) throw new Error('four hosts');
     const wish = ['key', 'create', 'both', '--threshold', '2', '--parties', '4'];
@@ -96,7 +97,7 @@ describe.skipIf(missing !== undefined)('beside hosts of the first release', () =
       const found = await until(`${at} is there`, () => d.json<ResolveDocument>(['resolve', at]));
       expect([c.peerId, d.peerId]).toEqual(expect.arrayContaining([...found.holders]));
     }
-    // Old hosts are known by what they announce, like all others.
+    // Old hosts appear in the registry through their announcements, like any other host.
     const place = series(registryAddress('lab', b.peerId as PeerId));
     expect(await d.json<ResolveDocument>(['resolve', place])).toMatchObject({ stale: false });
     await b.json(['sign', 'both', '--message', 'still']);

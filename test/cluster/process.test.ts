@@ -1,4 +1,6 @@
-/** One daemon whose process meets what no code of it handles: an error, and too many open files. */
+/**
+ * Process-level failures of a daemon: unhandled errors, a flood of streams and too many open files.
+ */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { Agent, request } from 'node:http';
@@ -47,7 +49,10 @@ interface Answer<T> {
   readonly body: T;
 }
 
-/** A connection to the control socket that stays open: a daemon without files takes no new one. */
+/**
+ * A keep-alive connection to the control socket. A daemon without free descriptors accepts no new
+ * one.
+ */
 class OpenLine {
   readonly #agent = new Agent({ keepAlive: true, maxSockets: 1 });
 
@@ -73,7 +78,7 @@ class OpenLine {
 const limitFiles = (count: number): void =>
   void execFileSync('prlimit', ['--pid', `${node.pid}`, `--nofile=${count}:`]);
 
-/** A process that takes streams and has `loop-probe.mjs`, which writes to `home`. */
+/** A process that accepts streams and runs `loop-probe.mjs`, which writes to `home`. */
 interface Probed {
   readonly pid: number;
   readonly port: number;
@@ -82,7 +87,7 @@ interface Probed {
 
 const PROBE = join(projectRoot, 'test/support/loop-probe.mjs');
 
-/** How long the event loop of a process was held up at most since the last call, ms. */
+/** Returns the longest event loop delay of a process since the last call, in ms. */
 async function heldUpMs({ pid, home: place }: Probed): Promise<number> {
   const file = join(place, 'loop');
   rmSync(file, { force: true });
@@ -90,7 +95,9 @@ async function heldUpMs({ pid, home: place }: Probed): Promise<number> {
   return Number(await until('the probe answers', () => readFileSync(file, 'utf8')));
 }
 
-/** What 1,000 streams at once cost a process, ms, while `others` want something of it. */
+/**
+ * Measures the delay that 1,000 concurrent streams cause, in ms, while `others` use the process.
+ */
 async function burst(
   stranger: Libp2p,
   target: Probed,
@@ -109,7 +116,7 @@ async function burst(
   return ms;
 }
 
-/** A host of libp2p alone, which says what the same streams cost on this machine now. */
+/** Starts a plain libp2p host, as a baseline for the cost of the same streams on this machine. */
 async function startBare(protocol: string): Promise<Probed & { readonly child: ChildProcess }> {
   const place = join(home, 'bare');
   mkdirSync(place);
@@ -122,7 +129,7 @@ async function startBare(protocol: string): Promise<Probed & { readonly child: C
   return { child, pid: child.pid ?? 0, port, home: place };
 }
 
-it('1,000 streams that a stranger opens at once hold nobody up', async () => {
+it('1,000 concurrent streams from a non-member do not block other clients', async () => {
   const { tag } = decodeGenesis(readFileSync(join(node.dataDir, 'genesis.cbor')));
   const protocol = `/bzzz/${tag}/roster/1.0.0`;
   await node.start({ NODE_OPTIONS: `--import ${PROBE}` });
@@ -143,14 +150,14 @@ it('1,000 streams that a stranger opens at once hold nobody up', async () => {
     await stranger.stop();
   }
   console.log(JSON.stringify({ test: 'streams', daemon_ms: daemonMs, bare_ms: bareMs }));
-  // A daemon usually takes no longer than the bare host. What else the machine does adds to either.
+  // The daemon is usually no slower than the baseline. Machine load can slow either of them.
   expect(Math.min(...daemonMs)).toBeLessThan(2 * Math.max(...bareMs));
   expect((await node.get<StatusDocument>('/v1/status')).ready).toBe(true);
 });
 
-it('P5: too many open files: the node says so, refuses writes, and loses none it took', async () => {
+it('P5: with too many open files, the node warns, refuses writes, and loses no acknowledged write', async () => {
   const CREATED = 201;
-  /** Fewer than any daemon has open: it gets no other one. */
+  /** A descriptor limit below what any daemon already uses, so that every open fails. */
   const NO_MORE = 10;
   await node.start();
   const line = new OpenLine();
@@ -167,7 +174,7 @@ it('P5: too many open files: the node says so, refuses writes, and loses none it
 
   expect(await put()).toBe(true);
   limitFiles(NO_MORE);
-  // The store writes to the files that it has, until it needs a new one.
+  // Writes succeed until the store needs to open a new file.
   while (await put()) expect(kept.length).toBeLessThan(100);
   expect((await status()).warnings.join()).toMatch(/nothing can be written.*Too many open files/);
   expect((await status()).ready).toBe(false);

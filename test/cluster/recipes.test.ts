@@ -1,6 +1,6 @@
 /**
- * docs/recipes.md, typed as it stands by a team of three hosts: while all are there, while one is off,
- * and while one dies in the middle of a request.
+ * Runs docs/recipes.md verbatim on three hosts: with all hosts up, with one crashing during a
+ * request, and with one offline.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,7 +13,7 @@ import { steps } from '../support/pages.ts';
 import { isMissing } from '../support/signing-tools.ts';
 import { lacksSsh, Sshd } from '../support/sshd.ts';
 
-/** Of a signing session: a holder that was asked is about to send its first answer. */
+/** The step of a signing session at which a participant is about to send its first response. */
 const MIDST = 2;
 
 const sshIsMissing = lacksSsh();
@@ -21,7 +21,7 @@ const sshIsMissing = lacksSsh();
 const faults = mkdtempSync(join(tmpdir(), 'bzzz-faults-'));
 let cluster: Cluster;
 let rig: FaultRig;
-/** Where people type, unless it is said otherwise. */
+/** The host on which commands run by default. */
 let n1: TestNode;
 let n2: TestNode;
 beforeAll(async () => {
@@ -36,21 +36,21 @@ afterAll(async () => {
   rmSync(faults, { recursive: true, force: true });
 });
 
-/** Does something that needs a signature in each of the three situations. */
+/** Runs `sign` with all hosts up, with one crashing during the request, and with one offline. */
 async function inAllWeathers(sign: (weather: string) => Promise<unknown>): Promise<void> {
   await sign('all');
   rig.arm('sign', MIDST, 'kill', [1, 2]);
   try {
     await sign('dying');
     expect(rig.fired()?.name, 'one died while it was asked').toMatch(/^n[23]$/);
-    // It is still down.
+    // The crashed host is still down.
     await sign('less');
   } finally {
     await rig.revive();
   }
 }
 
-/** Changes one byte of a file: in the middle of its longest word, as no reader overlooks it. */
+/** Corrupts one byte of a file, in the middle of its longest word, where no parser ignores it. */
 function spoil(node: TestNode, name: string): void {
   const path = join(node.home, name);
   const bytes = readFileSync(path);
@@ -65,7 +65,7 @@ describe.skipIf(sshIsMissing)('signed commits', () => {
   const TYPED = { attic: 'n1' };
   const commit = steps('commits:sign', 'docs/recipes.md');
 
-  it('verify with git on another host, and no changed ones', async () => {
+  it('verify with git on another host, unless they were altered', async () => {
     for (const [node, name] of [[n1, 'ada'] as const, [n2, 'ben'] as const]) {
       const key = steps('commits:key', 'docs/recipes.md', { ...TYPED, ada: name });
       await type(node, key.replace(TYPED.attic, node.name));
@@ -90,8 +90,8 @@ describe.skipIf(sshIsMissing)('signed commits', () => {
     }
   });
 
-  it('come from their author only', async () => {
-    // Ben asks for Ada's signature on his own host.
+  it('can be signed only by their author', async () => {
+    // Ben requests a signature with Ada's key from his own host.
     const forge = `git config user.signingKey ${n1.home}/.ssh/ada.pub; echo ben > lock; git add lock`;
     await expect(type(n2, `cd repository; ${forge}\n${commit}`)).rejects.toThrow(
       'No private key found',
@@ -99,11 +99,11 @@ describe.skipIf(sshIsMissing)('signed commits', () => {
   });
 });
 
-describe.skipIf(sshIsMissing)('an SSH authority', () => {
+describe.skipIf(sshIsMissing)('an SSH certificate authority', () => {
   let sshd: Sshd;
   afterAll(() => sshd?.stop());
 
-  /** Types lines whose `ssh` and `scp` log in with this key only. */
+  /** Runs shell lines in which `ssh` and `scp` log in with only the given key. */
   function typeWith(key: string, lines: string): Promise<string> {
     writeFileSync(join(n1.home, 'ssh_config'), sshd.settingsFor('web1', join(n1.home, key)));
     const tools = ['ssh', 'scp'].map(
@@ -112,7 +112,7 @@ describe.skipIf(sshIsMissing)('an SSH authority', () => {
     return type(n1, `${tools.join('')}${lines}`);
   }
 
-  it('opens the servers for hours, and no more to what is revoked', async () => {
+  it('grants access for a few hours, and denies it after revocation', async () => {
     await type(
       n1,
       "for key in admin .ssh/id_ed25519; do ssh-keygen -q -t ed25519 -N '' -f $key; done",
@@ -154,10 +154,10 @@ describe('signed releases', () => {
     gpgv: steps('releases:gpgv', 'docs/recipes.md'),
   }).filter(([program]) => !isMissing(program));
 
-  it('verify with the tools that people have, and no changed ones', async () => {
+  it('verify with standard tools, unless they were altered', async () => {
     await type(n1, steps('releases:key', 'docs/recipes.md'));
     await inAllWeathers(async () => {
-      // Larger than what travels between hosts.
+      // Larger than a single message between hosts.
       await type(n1, `head -c 3M /dev/urandom > tool; tar -czf ${TAR} tool`);
       await type(n1, steps('releases:sign', 'docs/recipes.md'));
       for (const [, verify] of verifiers) await type(n1, verify);
@@ -171,7 +171,7 @@ describe('signed releases', () => {
   });
 });
 
-/** Settings with which apt works in a folder of its own, and installs nothing. */
+/** Settings that confine apt to its own directory and make it install nothing. */
 const aptSettings = (root: string): string => `
   Dir "${root}";
   Dir::State::status "${root}/status";
@@ -186,10 +186,10 @@ const aptIsMissing = ['apt-get', 'apt-ftparchive', 'dpkg-deb'].filter(isMissing)
 describe.skipIf(aptIsMissing)('an apt repository', () => {
   const PACKAGE =
     'Package: tool\nVersion: 1.2\nArchitecture: all\nMaintainer: Ada <ada@lab.example>';
-  /** Of the machine that installs packages. */
+  /** The root directory of the machine that installs packages. */
   const ROOT = 'machine';
 
-  it('is taken as the hosts signed it, and not otherwise', async () => {
+  it('is accepted as signed, and rejected if altered', async () => {
     const [pool, root] = [join(n1.home, 'debian'), join(n1.home, ROOT)];
     await type(n1, steps('apt:key', 'docs/recipes.md'));
     await type(

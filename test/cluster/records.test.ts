@@ -1,6 +1,6 @@
 /**
- * Records at nine daemons, four of which are killed at once. `TEST_RECORDS=1000` puts as many; fewer
- * by default, because nine daemons share the cores of one machine.
+ * Record replication on nine daemons, four of which are killed together. `TEST_RECORDS` sets the
+ * number of records, for example 1000. The default is low because all daemons share one machine.
  */
 import { afterEach, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.ts';
@@ -12,7 +12,7 @@ const RECORDS = Number(process.env.TEST_RECORDS ?? 50);
 let cluster: Cluster;
 afterEach(() => cluster?.stop());
 
-it('R: four of nine are killed at once: every record reads, and five copies of each come back', async () => {
+it('R: after four of nine hosts are killed, every record is readable and returns to five replicas', async () => {
   cluster = await Cluster.start(5, LONG_TIMEOUTS);
   await haveVoters(cluster.nodes, 5);
   await addObservers(cluster, 4);
@@ -24,6 +24,6 @@ it('R: four of nine are killed at once: every record reads, and five copies of e
   });
   expect(after).toHaveLength(5 * RECORDS);
   expect(Math.min(...copies)).toBe(5);
-  // Several times what is wanted of a machine of its own.
+  // Several times the target latency on a dedicated machine.
   expect(p95(after)).toBeLessThan(2_000);
 });

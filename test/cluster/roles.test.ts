@@ -1,4 +1,4 @@
-/** A delegate on a real host: its share is in its memory and with its operator, and nowhere else. */
+/** The delegate role on a real daemon. Its share exists only in memory and with its operator. */
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -24,7 +24,7 @@ const allFiles = (dir: string): string[] =>
     .filter((entry) => entry.isFile())
     .map((entry) => join(entry.parentPath, entry.name));
 
-/** An empty file fits, the share does not. */
+/** Exports the share to a disk that has space for an empty file but not for the share. */
 async function toFullStick(): Promise<void> {
   const stick = join(cluster.home, 'stick');
   mkdirSync(stick);
@@ -40,7 +40,7 @@ async function toFullStick(): Promise<void> {
 }
 
 describe('a delegate', () => {
-  it('gives its share out once, signs with it, and leaves no trace of it on its host', async () => {
+  it('exports its share once, signs with it, and leaves no trace of it on the host', async () => {
     const typed = steps('policy:delegate', 'docs/policy.md').split('\n');
     const [create = '', take = '', sign = ''] = typed;
     await type(cluster.founder, create);

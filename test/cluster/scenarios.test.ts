@@ -1,6 +1,6 @@
 /**
- * All components on each of their backends, with and without the network, on three real daemons.
- * The first one is looked at; the others are stopped to make its network fail.
+ * Every component on each of its backends, with and without a network, on three real daemons. The
+ * tests observe the first daemon, and stop the other two to simulate a network failure.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PutDocument } from '../../src/node/schemas/schemas.ts';
@@ -35,7 +35,7 @@ afterAll(() => cluster?.stop());
 
 const both = ['dht', 'discovery'] as const satisfies Component[];
 const setBoth = (word: BackendName) => Promise.all(both.map((name) => setBackend(one, name, word)));
-/** The figures once what began before the switch has ended, where it began. */
+/** Returns the metrics after the calls that started on the previous backend have finished. */
 const settled = () =>
   until(
     'calls on the network have ended',
@@ -49,7 +49,7 @@ const settled = () =>
   );
 const partition = () => Promise.all(others.map((node) => node.kill('SIGSTOP')));
 const heal = () => Promise.all(others.map((node) => node.kill('SIGCONT')));
-/** The hybrid backend has found the network: at a start it may look before the others are there. */
+/** Waits until the hybrid backend uses the network. Its first probe may run before peers are up. */
 const onNetwork = (node: TestNode, name: Component) =>
   until(`${name} on the network`, async () => (await backendOf(node, name)).active === 'real');
 const connected = async (node: TestNode): Promise<number> =>
@@ -60,20 +60,20 @@ const backInMesh = async (): Promise<void> => {
   await cluster.meshed();
 };
 
-/** Forgets every connection of `one`, and begins on `word`. */
+/** Restarts `one` with the given discovery backend, which drops all its connections. */
 async function restartOn(word: BackendName): Promise<void> {
   await one.kill('SIGKILL');
   await one.start({ BZZZ_DISCOVERY_BACKEND: word });
   await cluster.meshed();
 }
 
-/** What an operator may rely on for every component and backend (R130). */
-describe('R130: a component does its work, counts it and gives its health', () => {
+/** R130: the guarantees that hold for every component on every backend. */
+describe('R130: a component serves requests, counts them and reports its health', () => {
   const NAMES = { local: 'mock', dht: 'real', hybrid: 'hybrid' } as const;
-  /** Has the component do something, which `hybrid` does on the network while there is one. */
+  /** Makes the component do work that `hybrid` routes to the network when it is available. */
   const use = async (component: Component, kept: PutDocument): Promise<void> => {
     if (component === 'resolver') expect(await resolves(one, kept.address)).toBe(true);
-    // Discovery searches by itself.
+    // Discovery runs without being asked.
     else if (component !== 'discovery') await put(one);
   };
   const served = async (component: Component, arm: 'mock' | 'real'): Promise<number> =>
@@ -101,7 +101,7 @@ describe('R130: a component does its work, counts it and gives its health', () =
       const set = await setBackend(one, component, word);
       expect(set).toMatchObject({ component, backend: NAMES[word], isolated: false });
       await hasHealth(component, NAMES[word], 'healthy');
-      // What the resolver finds on the disk takes no network.
+      // The resolver does not use the network for a record that is on the local disk.
       const isHere = word === 'local' || (word === 'hybrid' && component === 'resolver');
       await works(component, isHere ? 'mock' : 'real');
       if (set.generation === before.generation) return;
@@ -110,7 +110,7 @@ describe('R130: a component does its work, counts it and gives its health', () =
     });
   });
 
-  describe('with a network that fails', () => {
+  describe('during a network failure', () => {
     beforeAll(async () => {
       for (const component of COMPONENTS) await onNetwork(one, component);
       await partition();
@@ -126,7 +126,7 @@ describe('R130: a component does its work, counts it and gives its health', () =
       expect((await metricsOf(one, component)).fallback_events).toBeGreaterThan(0);
     });
 
-    it('all of them return to it', async () => {
+    it('all components return to the network afterwards', async () => {
       await backInMesh();
       for (const component of COMPONENTS) {
         await hasHealth(component, 'hybrid', 'healthy');
@@ -136,12 +136,12 @@ describe('R130: a component does its work, counts it and gives its health', () =
   });
 });
 
-describe('versions and their resolution', () => {
+describe('version sync and resolution', () => {
   const at = (name: string): string => `ucxl://shared:test@lab:backends/${name}`;
   const write = (node: TestNode, address: string, more = {}): Promise<PutDocument> =>
     node.post('/v1/records/put', { address, bytes: address, encoding: 'utf8', ...more });
 
-  it('local: neither side gets versions; after the switch back both have all at once', async () => {
+  it('local: no versions are exchanged, and both sides catch up promptly after switching back', async () => {
     await setBackend(one, 'sync', 'local');
     expect(await write(one, at('here'))).toMatchObject({ ack: 'local', holders: [self] });
     await write(cluster.node(1), at('there'));
@@ -158,11 +158,11 @@ describe('versions and their resolution', () => {
       );
       return (await Promise.all(found)).every(Boolean);
     });
-    // Hosts follow each other every minute anyway.
+    // Must be faster than the periodic sync, which runs every minute.
     expect(steadyClock.now() - started).toBeLessThan(20_000);
   });
 
-  it('resolver, local: what is not on this disk is not found, and the error says why', async () => {
+  it('resolver, local: a record that is not on this disk is not found, and the error says why', async () => {
     await setBackend(one, 'resolver', 'local');
     const { address } = await put(cluster.node(1));
     const other = address.replace(/(?<=bafkrei).{8}/, 'aaaaaaaa');
@@ -173,7 +173,7 @@ describe('versions and their resolution', () => {
     await setBackend(one, 'resolver', 'hybrid');
   });
 
-  it('dht, cut off: nothing is written or read, but with --ack local', async () => {
+  it('dht, partitioned: reads and writes fail, except with --ack local', async () => {
     await write(one, at('kept'));
     await setBackend(one, 'sync', 'dht');
     await setBackend(one, 'resolver', 'dht');
@@ -193,7 +193,7 @@ describe('versions and their resolution', () => {
 });
 
 describe('record store, network up', () => {
-  it('pure local: a write is on this disk alone', async () => {
+  it('local: a write is stored only on this disk', async () => {
     await setBackend(one, 'dht', 'local');
     const before = await settled();
     const done = await put(one);
@@ -207,7 +207,7 @@ describe('record store, network up', () => {
     expect(await healthOf(one, 'dht')).toMatchObject({ backend: 'mock' });
   });
 
-  it('pure real: a write is read back from the others', async () => {
+  it('real: a write can be read from the other hosts', async () => {
     await setBackend(one, 'dht', 'dht');
     const before = await metricsOf(one, 'dht');
     const done = await put(one, 'quorum');
@@ -219,7 +219,7 @@ describe('record store, network up', () => {
     expect(await healthOf(one, 'dht')).toMatchObject({ backend: 'real' });
   });
 
-  it('hybrid: the same as real while the network answers', async () => {
+  it('hybrid: behaves like real while the network responds', async () => {
     await setBackend(one, 'dht', 'hybrid');
     await onNetwork(one, 'dht');
     const done = await put(one, 'quorum');
@@ -232,13 +232,13 @@ describe('record store, network up', () => {
     expect(await backendOf(one, 'dht')).toMatchObject({ backend: 'hybrid', active: 'real' });
   });
 
-  it('mixed: each node on another backend reads what reached the network', async () => {
+  it('mixed: hosts on different backends read all records that reached the network', async () => {
     const [two, three] = [cluster.node(1), cluster.node(2)];
     await onNetwork(one, 'dht');
     await setBackend(two, 'dht', 'local');
     await setBackend(three, 'dht', 'dht');
     const [fromHybrid, fromReal, fromLocal] = [await put(one), await put(three), await put(two)];
-    // With three members each holds a copy, so a node on local serves and reads it too.
+    // With three members, each has a replica, so a host on local can also serve and read it.
     expect([fromHybrid.ack, fromReal.ack, fromLocal.ack]).toEqual(['quorum', 'quorum', 'local']);
     for (const node of cluster.nodes) await reads(node, [fromHybrid, fromReal]);
     expect(await resolves(one, fromLocal.address)).toBe(false);
@@ -248,7 +248,7 @@ describe('record store, network up', () => {
 });
 
 describe('discovery, network up', () => {
-  it('local: finds all by the addresses of earlier runs', async () => {
+  it('local: finds all members by their saved addresses', async () => {
     await restartOn('local');
     expect(await healthOf(one, 'discovery')).toMatchObject({ backend: 'mock' });
     await until('healthy', async () => (await healthOf(one, 'discovery')).status === 'healthy');
@@ -256,14 +256,14 @@ describe('discovery, network up', () => {
     expect((await metricsOf(one, 'discovery')).real_requests).toBe(0);
   });
 
-  it('real: finds all by announcements, the DHT and whoever comes', async () => {
+  it('real: finds all members through announcements, the DHT and inbound connections', async () => {
     await restartOn('dht');
     await until('a sweep', async () => (await metricsOf(one, 'discovery')).real_requests > 0);
     expect(await healthOf(one, 'discovery')).toMatchObject({ backend: 'real', status: 'healthy' });
     expect((await metricsOf(one, 'discovery')).mock_requests).toBe(0);
   });
 
-  it('hybrid: finds all by any of them, and is switched to at run time', async () => {
+  it('hybrid: finds all members by either method, and can be selected at run time', async () => {
     expect(await setBackend(one, 'discovery', 'hybrid')).toMatchObject({ backend: 'hybrid' });
     await onNetwork(one, 'discovery');
     await cluster.meshed();
@@ -274,7 +274,7 @@ describe('discovery, network up', () => {
   });
 });
 
-describe('failure: local, cut off from all others', () => {
+describe('local backend, partitioned from all other hosts', () => {
   let errors: number;
   beforeAll(async () => {
     await setBoth('local');
@@ -283,7 +283,7 @@ describe('failure: local, cut off from all others', () => {
     await partition();
   });
 
-  it('record store: nothing changes', async () => {
+  it('record store: is unaffected', async () => {
     const started = steadyClock.now();
     const done = await put(one);
     expect(done.ack).toBe('local');
@@ -292,7 +292,7 @@ describe('failure: local, cut off from all others', () => {
     await until('healthy', async () => (await healthOf(one, 'dht')).status === 'healthy');
   });
 
-  it('discovery: says who is missing, and has them back as soon as they are', async () => {
+  it('discovery: reports missing members, and reconnects as soon as they return', async () => {
     await alone();
     expect(await healthOf(one, 'discovery')).toMatchObject({
       backend: 'mock',
@@ -305,26 +305,26 @@ describe('failure: local, cut off from all others', () => {
   });
 });
 
-describe('failure: real, cut off from all others', () => {
+describe('real backend, partitioned from all other hosts', () => {
   let atFirst: PutDocument;
   beforeAll(async () => {
     await setBoth('dht');
     await partition();
   });
 
-  it('record store: keeps what it is given, and never claims more than it reached', async () => {
+  it('record store: keeps writes, and never reports more replicas than it reached', async () => {
     atFirst = await put(one);
     expect(atFirst).toMatchObject({ ack: 'local', holders: [self] });
     expect(atFirst.pending).toBeGreaterThan(0);
     await expect(put(one, 'quorum')).rejects.toMatchObject({ code: 'NO_QUORUM' });
     expect(await resolves(one, atFirst.address)).toBe(true);
     await until('degraded', async () => (await healthOf(one, 'dht')).status === 'degraded');
-    // The write that wanted a quorum, on either side of the moment when the others were given up.
+    // The quorum write failed either before or after the peers were marked as down.
     const { error_rate_mock, error_rate_real } = await metricsOf(one, 'sync');
     expect(error_rate_mock + error_rate_real).toBeGreaterThan(0);
   });
 
-  it('discovery: has failed, and works again when the others do', async () => {
+  it('discovery: reports failure, and recovers when the other hosts return', async () => {
     await alone();
     await until('failed', async () => (await healthOf(one, 'discovery')).status === 'failed');
     expect((await backendOf(one, 'discovery')).active).toBe('real');
@@ -334,7 +334,7 @@ describe('failure: real, cut off from all others', () => {
   });
 });
 
-describe('failure: hybrid, cut off from all others', () => {
+describe('hybrid backend, partitioned from all other hosts', () => {
   const during: PutDocument[] = [];
   let falls: number;
   beforeAll(async () => {
@@ -344,7 +344,7 @@ describe('failure: hybrid, cut off from all others', () => {
     await partition();
   });
 
-  it('fallback: the record store answers from the disk, at once', async () => {
+  it('fallback: the record store responds from disk without delay', async () => {
     await until('fallen back', async () => {
       during.push(await put(one));
       return (await backendOf(one, 'dht')).active === 'mock';
@@ -357,14 +357,14 @@ describe('failure: hybrid, cut off from all others', () => {
       during.push(after);
       expect(after).toMatchObject({ ack: 'local', holders: [self] });
     }
-    // Each would wait a second for the others. A busy machine delays one or two as long.
+    // Without fallback every write would wait a second. Load may delay one or two as much.
     expect(Math.min(...took)).toBeLessThan(1_000);
     await expect(put(one, 'quorum')).rejects.toMatchObject({ code: 'NO_QUORUM' });
     expect(await healthOf(one, 'dht')).toMatchObject({ backend: 'hybrid', status: 'degraded' });
     expect((await metricsOf(one, 'dht')).fallback_events).toBe(falls + 1);
   });
 
-  it('partition: both sides keep what they write, and discovery falls back too', async () => {
+  it('partition: both sides keep their writes, and discovery also falls back', async () => {
     await alone();
     await until('fallen back', async () => (await backendOf(one, 'discovery')).active === 'mock');
     const { status, reason } = await healthOf(one, 'discovery');
@@ -372,7 +372,7 @@ describe('failure: hybrid, cut off from all others', () => {
     for (const { address } of during) expect(await resolves(one, address)).toBe(true);
   });
 
-  it('recovery: calls go to the network again, and it has all that was written', async () => {
+  it('recovery: calls use the network again, and all writes are replicated', async () => {
     await heal();
     const healed = steadyClock.now();
     for (const name of both) await onNetwork(one, name);
@@ -392,13 +392,13 @@ describe('failure: hybrid, cut off from all others', () => {
 });
 
 describe('A7: switching backends loses no acknowledged write', () => {
-  it('what was written under local is on the network soon after the switch', async () => {
+  it('writes made on local are replicated soon after the switch', async () => {
     await setBackend(one, 'dht', 'local');
     const kept = await Promise.all(Array.from({ length: 5 }, () => put(one)));
     expect(kept.map(({ ack }) => ack)).toEqual(Array(5).fill('local'));
     for (const { address } of kept) expect(await resolves(one, address)).toBe(true);
     await setBackend(one, 'dht', 'dht');
-    // The pass that follows a start was over long ago, and the next one is an hour away.
+    // The repair pass at startup is long over, and the next periodic one is an hour away.
     for (const node of others) await reads(node, kept);
   });
 });

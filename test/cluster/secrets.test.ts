@@ -1,6 +1,7 @@
 /**
- * Shares on the disks of real daemons: nowhere in plain text, refused when the passphrase is wrong,
- * the files are open to others, or a share was altered. Too few of the disks do not yield the key.
+ * Shares at rest on real daemons. They are never stored in plaintext. A wrong passphrase, loose
+ * file permissions and a tampered share are refused. Fewer disks than the threshold do not reveal
+ * the key.
  */
 import { chmodSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,7 +28,7 @@ const passphrase = () => join(cluster.node(2).home, 'passphrase');
 beforeAll(async () => {
   cluster = await Cluster.start(3);
   const third = cluster.node(2);
-  // A node that has no share yet may still be given a passphrase: its store is made at the start.
+  // A new host can still be given a passphrase, because its store is created at first start.
   await third.kill();
   writeFileSync(passphrase(), 'correct horse battery staple\n', { mode: 0o600 });
   const fresh = await cluster.prepare();
@@ -57,7 +58,7 @@ const shareOf = (node: TestNode, id = keyId): Promise<KeyShare> =>
     node === cluster.node(3) ? passphraseFile(passphrase()) : undefined,
   );
 
-/** What a thief of disks who has every passphrase can compute: the secret behind these shares. */
+/** Interpolates the secret from shares, as an attacker with the disks and passphrases could. */
 function interpolated(shares: readonly KeyShare[]): bigint {
   const { Fn } = ed25519.Point;
   return shares.reduce((sum, { index, signingShare }) => {
@@ -70,7 +71,7 @@ function interpolated(shares: readonly KeyShare[]): bigint {
   }, Fn.ZERO);
 }
 
-/** Every choice of `count` of them. */
+/** Returns all combinations of `count` elements. */
 function choices<T>(all: readonly T[], count: number): readonly (readonly T[])[] {
   if (count === 0) return [[]];
   return all.flatMap((one, i) =>
@@ -78,7 +79,9 @@ function choices<T>(all: readonly T[], count: number): readonly (readonly T[])[]
   );
 }
 
-/** As it would lie in a file: bytes in either order, hex, base64. */
+/**
+ * Returns the encodings in which a secret could be stored: either byte order, raw, hex or base64.
+ */
 function formsOf(secret: Uint8Array): readonly Buffer[] {
   return [secret, Uint8Array.from(secret).reverse()].flatMap((bytes) => {
     const b = Buffer.from(bytes);
@@ -105,7 +108,7 @@ describe('shares at rest', () => {
         for (const form of forms) expect(content.includes(form), file).toBe(false);
       }
     }
-    // The search finds what is there: the public key stands in some file.
+    // Positive control: the same search finds the key id.
     const id = Buffer.from(keyId);
     expect(all.some((file) => readFileSync(file).includes(id))).toBe(true);
   });
@@ -114,7 +117,7 @@ describe('shares at rest', () => {
     ['main', 2],
     ['all', 3],
   ] as const)(
-    'K5: %s: the disks of %i holders yield the key, those of fewer do not',
+    'K5: %s: the disks of %i holders reveal the key, and fewer do not',
     async (name, t) => {
       const { keyId: id, publicKey } = keys[name];
       const shares = await Promise.all(holders().map((node) => shareOf(node, id)));
@@ -123,7 +126,7 @@ describe('shares at rest', () => {
         BASE.multiply(interpolated(few)).toHex() === publicKey;
       expect(choices(shares, t).map(found)).toEqual(choices(shares, t).map(() => true));
       expect(choices(shares, t - 1).map(found)).toEqual(choices(shares, t - 1).map(() => false));
-      // Nor does the key itself lie anywhere, since no host ever had it.
+      // The full private key is in no file either, because no host ever had it.
       const secret = formsOf(Fn.toBytes(interpolated(shares)));
       for (const file of cluster.nodes.flatMap((node) => files(node.home))) {
         const content = readFileSync(file);
@@ -132,7 +135,7 @@ describe('shares at rest', () => {
     },
   );
 
-  it('every file of a data directory is closed to others', () => {
+  it('the files of a data directory are private to their owner', () => {
     for (const node of holders()) {
       expect(statSync(node.dataDir).mode & 0o077, node.dataDir).toBe(0);
       for (const name of ['identity.key', 'share.key', 'genesis.cbor']) {
@@ -143,7 +146,7 @@ describe('shares at rest', () => {
     }
   });
 
-  /** Starts a daemon that must not come up, and gives what it said. */
+  /** Starts a daemon that must fail to start, and returns its output. */
   async function refuses(node: TestNode): Promise<string> {
     const ran = await node.cli(['daemon']);
     expect(ran.code).not.toBe(0);
@@ -151,7 +154,7 @@ describe('shares at rest', () => {
     return ran.stderr;
   }
 
-  it('a wrong passphrase is refused, the right one opens', async () => {
+  it('a wrong passphrase is refused, and the right one is accepted', async () => {
     const node = cluster.node(3);
     writeFileSync(passphrase(), 'wrong horse\n', { mode: 0o600 });
     expect(await refuses(node)).toMatch(/WRONG_PASSPHRASE/);
@@ -163,7 +166,7 @@ describe('shares at rest', () => {
     await node.kill('SIGTERM');
   });
 
-  it('loose modes of identity, key file, passphrase file and directory are refused', async () => {
+  it('loose permissions on the identity, key file, passphrase file or directory are refused', async () => {
     const [plain, secret] = [cluster.node(1), cluster.node(3)];
     const loose: [TestNode, string, number, number][] = [
       [plain, join(plain.dataDir, 'identity.key'), 0o644, 0o600],
@@ -178,7 +181,7 @@ describe('shares at rest', () => {
     }
   });
 
-  it('a tampered share is named and refused; the node itself goes on', async () => {
+  it('a tampered share is reported and refused, and the node keeps running', async () => {
     const node = cluster.node(1);
     const store = await openStore(join(node.dataDir, 'db'), 'existing');
     const shares = store.root.sub('shares');

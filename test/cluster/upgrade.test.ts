@@ -180,7 +180,7 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
   it('tells a second upgraded host of a rule change that it missed', () =>
     restart(b, bzzzPath, () => limit(c, 'two', 700)));
 
-  it('takes meta with the old host as a party, and shows it on the upgraded ones', async () => {
+  it('accepts meta with the old host as a participant, and shows it on the upgraded hosts', async () => {
     const meta = 'ticket 7';
     const wish = { name: 'noted', suite: 'ed25519', threshold: 3, parties: 3, meta };
     const key = await post<KeyView>(a, '/v1/keys', wish);

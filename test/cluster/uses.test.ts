@@ -1,4 +1,4 @@
-/** The commands of docs/uses.md, typed as they stand on five hosts and a machine without a share. */
+/** Runs the commands of docs/uses.md verbatim, on five hosts and a machine without a share. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -28,12 +28,12 @@ const program = (path: string, lines: string): void => {
 };
 
 describe('a shared notebook', () => {
-  /** Types the command on a host whose editor is this script, with the page as `$1`. */
+  /** Runs the edit command with `script` as the editor. The script gets the page as `$1`. */
   const edit = (on: TestNode, script: string): Promise<string> => {
     program(join(on.home, 'editor'), script);
     return type(on, `export EDITOR=./editor\n${steps('uses:edit', 'docs/uses.md')}`);
   };
-  /** What another host does while the editor is open. */
+  /** Returns a script that changes the page on another host while the editor is open. */
   const meanwhile = (on: TestNode, change: string): string => `
     export BZZZ_DATA_DIR=${on.dataDir}
     if [ ! -e written ]; then
@@ -41,7 +41,7 @@ describe('a shared notebook', () => {
     fi`;
   const read = (on: TestNode): Promise<string> => type(on, `bzzz get ${PAGE}`);
 
-  it('begins, is changed elsewhere, and shows by whom', async () => {
+  it('is created, is edited on another host, and shows the authors', async () => {
     expect(await edit(n1, "printf '# On call\\nann: pager 1\\n\\nbob: pager 2\\n' > $1")).toMatch(
       /^version +1$/m,
     );
@@ -53,12 +53,12 @@ describe('a shared notebook', () => {
     expect(await type(n3, steps('uses:grep', 'docs/uses.md'))).toMatch(/oncall.md:bob: pager 2$/m);
   });
 
-  it('keeps what two people changed at once', async () => {
+  it('merges concurrent edits', async () => {
     await edit(n1, `sed -i s/anna/ann/ $1${meanwhile(n2, 's/bob/ben/')}`);
     expect(await read(n3)).toBe('# On call\nann: pager 1\n\nben: pager 2\n');
   });
 
-  it('shows both where they changed one line, and takes no marks for text', async () => {
+  it('shows conflicting edits of one line, and does not save conflict markers', async () => {
     const both = `if grep -q '^=======$' $1; then cp $1 seen; MORE; else sed -i s/ann/eve/ $1; fi
       ${meanwhile(n2, 's/ann/amy/')}`;
     await type(n1, 'rm written');
@@ -74,7 +74,7 @@ describe('a shared notebook', () => {
     expect(await read(n3)).toBe('# On call\neve: pager 1\nada: pager 1\n\nben: pager 2\n');
   });
 
-  it('merges what was written on hosts out of touch', async () => {
+  it('merges edits made during a partition', async () => {
     await type(n3, 'bzzz backend set sync local');
     const write = (change: string): string => `bzzz get ${PAGE} | sed '${change}' > page
       bzzz put ${PAGE} --file page`;
@@ -89,11 +89,11 @@ describe('a shared notebook', () => {
   });
 });
 
-describe('configuration that hosts follow', () => {
+describe('configuration that hosts watch', () => {
   let service: ChildProcess | undefined;
   afterAll(() => service?.kill('SIGKILL'));
 
-  /** Starts the service of a unit as systemd would: no shell, and little in the environment. */
+  /** Starts a unit's service as systemd would, without a shell and with a minimal environment. */
   const start = (on: TestNode): void => {
     const unit = readFileSync(join(on.home, 'follow-site.service'), 'utf8').replaceAll('\\\n', ' ');
     const [command = '', ...args] = /^ExecStart=(.*)$/m.exec(unit)?.[1]?.split(/\s+/) ?? [];
@@ -108,7 +108,7 @@ describe('configuration that hosts follow', () => {
     await ended;
   };
 
-  it('comes, is refused, goes back, and stays when the owner is gone', async () => {
+  it('is delivered, rejected if invalid, rolled back, and available while its owner is offline', async () => {
     const { home } = n2;
     const bin = join(home, 'bin');
     mkdirSync(bin);
@@ -146,7 +146,7 @@ describe('configuration that hosts follow', () => {
     await type(n1, steps('uses:back', 'docs/uses.md'));
     await holds('live', 'first');
 
-    // The follower starts again without the owner, and lost the file meanwhile.
+    // Restart the follower without its file while the owner is offline.
     await stop();
     await Promise.all([n1.kill(), n2.kill('SIGTERM')]);
     await type(n2, 'rm live site.conf; touch live');
@@ -163,7 +163,7 @@ describe('configuration that hosts follow', () => {
 });
 
 describe('signed releases', () => {
-  it('are installed when three of five have agreed, and not otherwise', async () => {
+  it('are installed only if three of five hosts approved them', async () => {
     await type(n1, `${steps('uses:key', 'docs/uses.md')}mkdir -p tool\necho 1.2 > tool/version`);
     await type(n1, 'tar -czf tool-1.2.tar.gz tool');
     const signed = type(n1, steps('uses:sign', 'docs/uses.md'));
@@ -186,7 +186,7 @@ describe('signed releases', () => {
     expect(await type(machine, install)).toContain('tool-1.2.tar.gz: OK');
     expect(await type(machine, 'cat tool/version')).toBe('1.2\n');
 
-    // The build host alone.
+    // The build host tries to release without approval.
     await type(n1, 'echo 1.10 > tool/version; tar -czf tool-1.10.tar.gz tool');
     const alone = steps('uses:release', 'docs/uses.md').replaceAll('1.2', '1.10');
     await type(n1, `sha256sum tool-1.10.tar.gz > SHA256SUMS\n${alone}`);

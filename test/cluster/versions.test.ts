@@ -1,6 +1,6 @@
 /**
- * Hosts of the first release and of this version in one cluster: updated one after the other on the
- * same data, and one of them taken back; and hosts that find each other by mDNS alone.
+ * A cluster that mixes the first release with the current version: a rolling upgrade, a downgrade
+ * of one host, and discovery by mDNS alone.
  */
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,10 +9,10 @@ import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
 import { Lan, lanMissing } from '../support/netns.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
 
-/** Log lines about a member that counts as hostile when there are many of them. */
+/** Log messages about protocol violations. A member that causes many is treated as hostile. */
 const REFUSED = new RegExp(
   [
-    // Of 0.1.0, then of this version.
+    // The messages of 0.1.0, then those of the current version.
     ...['a message was refused', 'gossip was refused', 'closed a stream'],
     ...['a request of another host was refused', 'is not valid, and is dropped'],
     'messages of a host were given up',
@@ -30,7 +30,7 @@ afterAll(() => old?.remove());
 
 describe.skipIf(missing !== undefined)('old and new hosts side by side', () => {
   let cluster: Cluster;
-  /** Keys that were made, and the signature of each first message. */
+  /** The signature of the first message of each key, by key name. */
   const made = new Map<string, string>();
 
   beforeAll(async () => {
@@ -51,7 +51,10 @@ describe.skipIf(missing !== undefined)('old and new hosts side by side', () => {
       return [...made.keys()].every((name) => active.includes(name));
     });
 
-  /** A key is made at `maker`; every host has all keys, signs, and knows what was signed before. */
+  /**
+   * Creates a key on `maker`. Checks that every host has all keys, signs, and has earlier
+   * signatures.
+   */
   const works = async (stage: string, maker: TestNode): Promise<void> => {
     await maker.json(['key', 'create', stage, '--threshold', '2', '--parties', '3']);
     made.set(stage, await sign(maker, stage, 'first'));
@@ -70,7 +73,7 @@ describe.skipIf(missing !== undefined)('old and new hosts side by side', () => {
     await cluster.meshed();
   };
 
-  /** Small contents of versions are no records on new hosts, but old ones know nothing else. */
+  /** Checks small content across versions. Old hosts store it as records, and new hosts do not. */
   const readsContents = async (oldHost: TestNode, newHost: TestNode): Promise<void> => {
     const address = 'ucxl://shared:notes@lab:handbook/page.md';
     const wish = { address, bytes: 'for all', encoding: 'utf8' };
@@ -80,14 +83,14 @@ describe.skipIf(missing !== undefined)('old and new hosts side by side', () => {
     expect(Buffer.from(bytes, 'hex').toString()).toBe('for all');
   };
 
-  it('three of the first release work', () => works('old', cluster.founder));
+  it('three hosts of the first release work', () => works('old', cluster.founder));
 
-  it.each([0, 1, 2])('all sign and make keys after host %i was updated', async (i) => {
+  it.each([0, 1, 2])('all hosts sign and create keys after host %i is upgraded', async (i) => {
     await restartWith(cluster.node(i), bzzzPath);
     await works(`new-${i}`, cluster.node((i + 1) % 3));
   });
 
-  it('a host goes back to the first release, loses nothing, and is updated again', async () => {
+  it('a host is downgraded to the first release, loses nothing, and is upgraded again', async () => {
     await restartWith(cluster.node(1), old.program);
     await works('back', cluster.node(1));
     await readsContents(cluster.node(1), cluster.node(0));
@@ -96,7 +99,7 @@ describe.skipIf(missing !== undefined)('old and new hosts side by side', () => {
     const { versions } = await cluster.node(1).get<{ versions: object }>('/v1/status');
     expect(Object.values(versions).reduce((sum, hosts) => sum + hosts, 0)).toBe(3);
   });
-  it('nothing that they sent each other was refused', async () => {
+  it('no message between the hosts was rejected', async () => {
     const logs = await Promise.all(cluster.nodes.map(({ logFile }) => readFile(logFile, 'utf8')));
     const refused = logs.flatMap((log) => log.split('\n').filter((line) => REFUSED.test(line)));
     expect(refused).toEqual([]);
@@ -106,7 +109,7 @@ describe.skipIf(missing !== undefined)('old and new hosts side by side', () => {
 const notHere = missing ?? lanMissing();
 if (notHere !== undefined) console.warn(`skipped: old and new hosts by mDNS: ${notHere}`);
 
-describe.skipIf(notHere !== undefined)('old and new hosts that know no address', () => {
+describe.skipIf(notHere !== undefined)('old and new hosts without known addresses', () => {
   let lan: Lan;
   let cluster: Cluster;
   let lastAddress = 100;
@@ -121,7 +124,7 @@ describe.skipIf(notHere !== undefined)('old and new hosts that know no address',
     lan?.remove();
   });
 
-  /** What the others remember of a host is worth nothing then. */
+  /** Changes the hosts' IP addresses, which invalidates all saved addresses. */
   const moveAll = (): void => {
     for (const i of [0, 1]) lan.readdress(i, `10.77.0.${++lastAddress}`);
   };
@@ -135,20 +138,20 @@ describe.skipIf(notHere !== undefined)('old and new hosts that know no address',
   it.each([
     ['an old host', 'a new one', 0],
     ['a new host', 'an old one', 1],
-  ])('%s that is there already and %s find each other', async (_first, _second, first) => {
+  ])('%s that is already running and %s find each other', async (_first, _second, first) => {
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
     moveAll();
     cluster.node(1).program = bzzzPath;
     const alone = cluster.node(first);
     alone.spawn();
     await until('it runs', () => alone.get<object>('/v1/status'));
-    // It has asked in vain, and a new one asks less and less.
+    // Let its first queries go unanswered. A new host then backs off.
     await sleep(5_000);
     await cluster.node(1 - first).start();
     await isMet();
   });
 
-  it('an old host finds the new ones that it is to join', async () => {
+  it('an old host finds the new hosts that it was invited to join', async () => {
     await cluster.founder.kill('SIGTERM');
     cluster.founder.program = bzzzPath;
     await cluster.founder.start();

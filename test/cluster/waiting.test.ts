@@ -1,4 +1,4 @@
-/** `bzzz daemon --wait` before its host belongs to a cluster, with real daemons and users. */
+/** `bzzz daemon --wait` on a host that has no cluster yet, with real daemons and system users. */
 import { execFile } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -20,7 +20,7 @@ const others: TestNode[] = [];
 
 beforeEach(async () => {
   home = mkdtempSync(join(tmpdir(), 'bzzz-wait-'));
-  // Members of the group get as far as the directory of their socket.
+  // Let members of the group reach the directory of the group socket.
   chmodSync(home, 0o711);
   mkdirSync(join(home, 'run'));
   chmodSync(join(home, 'run'), 0o750);
@@ -38,7 +38,7 @@ afterEach(async () => {
 const status = (): Promise<Omit<StatusDocument, 'cluster'> & { cluster: string | null }> =>
   node.get('/v1/status');
 
-/** The identity in the data directory is that of the cluster's founder. */
+/** Checks that the identity in the data directory belongs to the cluster's founder. */
 async function expectWhole(cluster: string): Promise<void> {
   const paths = dataDirPaths(node.dataDir);
   const [key, genesis] = [await loadIdentity(paths), await loadGenesis(paths)];
@@ -47,7 +47,7 @@ async function expectWhole(cluster: string): Promise<void> {
   expect(await status()).toMatchObject({ cluster, peerId: genesis?.founder });
 }
 
-/** A host of cluster `lab` that can invite. */
+/** Starts the founder of cluster `lab`, which can issue invitations. */
 async function startFounder(): Promise<TestNode> {
   const founder = new TestNode('founder', join(home, 'founder'), await freePort(), {});
   others.push(founder);
@@ -57,7 +57,7 @@ async function startFounder(): Promise<TestNode> {
   return founder;
 }
 
-/** Runs a command as another user, who has no node. */
+/** Runs a command as another user, who has no data directory. */
 function asUser(uid: number, gid: number, args: readonly string[]): Promise<RunResult> {
   const env = { PATH: process.env.PATH, HOME: '/nowhere', BZZZ_GROUP_SOCKET: groupSocket };
   return new Promise((done) => {
@@ -69,7 +69,7 @@ function asUser(uid: number, gid: number, args: readonly string[]): Promise<RunR
 }
 
 describe('a daemon without a cluster', () => {
-  it('says so and what to type, and ends with 0 when it is stopped', async () => {
+  it('reports its state and the next command, and exits with 0 when stopped', async () => {
     const shown = await node.cli(['status']);
     expect(shown.code).toBe(0);
     expect(shown.stdout).toMatch(/cluster +none\nready +no\n[\s\S]*`bzzz init --cluster NAME`/);
@@ -78,7 +78,7 @@ describe('a daemon without a cluster', () => {
     expect(await node.kill('SIGTERM')).toBe(0);
   });
 
-  it('begins one for a member of the group, and goes on as the node', async ({ skip }) => {
+  it('creates a cluster for a member of the group, and continues as its node', async ({ skip }) => {
     const gid = process.getgid?.() ?? 0;
     const probe = await asUser(65_534, gid, ['version']).catch((thrown: Error) => thrown);
     if (probe instanceof Error || probe.code !== 0) {
@@ -91,7 +91,7 @@ describe('a daemon without a cluster', () => {
     const made = await asUser(65_534, gid, ['init', '--cluster', 'lab', '--json']);
     expect(made.code, made.stderr).toBe(0);
     expect(JSON.parse(made.stdout)).toMatchObject({ dataDir: node.dataDir, created: true });
-    // At once, as in `bzzz init && bzzz invite`.
+    // Invite immediately, as in `bzzz init && bzzz invite`.
     const invited = await asUser(65_534, gid, ['invite']);
     expect([invited.code, invited.stdout]).toEqual([0, expect.stringMatching(/^bzzz1/)]);
     await node.ready();
@@ -103,14 +103,14 @@ describe('a daemon without a cluster', () => {
     expect([leaving.code, leaving.stderr]).toEqual([7, expect.stringContaining('sudo bzzz leave')]);
   });
 
-  it('joins one, with the output of a join without a daemon', async () => {
+  it('joins a cluster, with the same output as a join without a daemon', async () => {
     const founder = await startFounder();
     const { invitation } = await founder.json<{ invitation: string }>(['invite']);
     const bad = await node.cli(['join', `${invitation}x`]);
     expect([bad.code, bad.stderr]).toEqual([2, expect.stringContaining('INVALID_INVITATION')]);
     expect((await status()).cluster).toBeNull();
     const joined = await node.json<object>(['join', invitation]);
-    // The next command finds a member.
+    // The host is already a member when the next command runs.
     expect(await status()).toMatchObject({ role: 'persistent' });
     const alone = new TestNode('alone', join(home, 'alone'), 0, {});
     expect(Object.keys(joined)).toEqual(Object.keys(await alone.json(['join', invitation])));
@@ -121,7 +121,7 @@ describe('a daemon without a cluster', () => {
   });
 });
 
-it('a host that was refused, or removed, joins again without a new start', async () => {
+it('joins again without a restart after it was refused or removed', async () => {
   const founder = await startFounder();
   const invite = async (): Promise<string> =>
     (await founder.json<{ invitation: string }>(['invite'])).invitation;
@@ -141,8 +141,8 @@ it('a host that was refused, or removed, joins again without a new start', async
   expect(node.pid).toBe(pid);
 });
 
-describe('orders that cross leave one whole identity, or none', () => {
-  it('of several clients at once: one is obeyed', async () => {
+describe('racing setup requests leave one complete identity or none', () => {
+  it('only one of several concurrent requests succeeds', async () => {
     const names = ['lab', 'home', 'den', 'attic'];
     const ran = await Promise.allSettled(
       names.map((cluster) => node.post<{ cluster: string }>('/v1/setup/init', { cluster })),
@@ -157,7 +157,7 @@ describe('orders that cross leave one whole identity, or none', () => {
     await expectWhole(made[0] ?? '');
   });
 
-  it('of a client that goes away: it is carried out', async () => {
+  it('a request completes even if its client disconnects', async () => {
     const body = JSON.stringify({ cluster: 'lab' });
     const socket = connect(node.socketPath);
     const head = 'POST /v1/setup/init HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n';
@@ -166,7 +166,7 @@ describe('orders that cross leave one whole identity, or none', () => {
     await expectWhole('lab');
   });
 
-  it('of one that fails: the host waits on, and takes the next', async () => {
+  it('after a failed request, the daemon keeps waiting and accepts the next', async () => {
     writeFileSync(join(node.dataDir, 'db'), 'in the way');
     expect((await node.cli(['init', '--cluster', 'home'])).code).toBe(1);
     expect((await status()).cluster).toBeNull();
@@ -176,7 +176,7 @@ describe('orders that cross leave one whole identity, or none', () => {
     await expectWhole('lab');
   });
 
-  it('of a command that did not ask the daemon: it goes on with what it finds', async () => {
+  it('the daemon picks up a data directory that was initialized without it', async () => {
     await initNode(node.dataDir, 'lab', 'fresh');
     await node.ready();
     await expectWhole('lab');

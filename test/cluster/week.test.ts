@@ -1,4 +1,4 @@
-/** Everybody is off for a week, and starts again at once. */
+/** All hosts are offline for a week and then restart together. */
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
@@ -29,7 +29,7 @@ async function startAll(env: NodeJS.ProcessEnv): Promise<void> {
   await cluster.meshed();
 }
 
-it('A3: after a week off everything that proves itself resolves, and no old head passes for fresh', async () => {
+it('A3: after a week offline, self-certifying records resolve and no stale head is reported as fresh', async () => {
   cluster = await Cluster.start(3);
   await haveVoters(cluster.nodes, 3);
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode];
@@ -53,7 +53,7 @@ it('A3: after a week off everything that proves itself resolves, and no old head
   });
   await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
 
-  // With nobody leading, nobody makes a new head.
+  // Without a leader, no new head is published.
   await startAll({ ...shifted, BZZZ_ELECTION_ENABLED: 'false' });
   const day = Date.parse((await n1.get<{ last_check: string }[]>('/v1/health'))[0]!.last_check);
   expect(day - Date.now()).toBeGreaterThan(WEEK_MS - 600_000);
@@ -74,7 +74,7 @@ it('A3: after a week off everything that proves itself resolves, and no old head
   }
   await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
 
-  // And with a leader there is a new one.
+  // With a leader, a new head is published.
   await startAll(shifted);
   const fresh = await until('a new head', async () => {
     const found = await resolve(n3, HEAD);

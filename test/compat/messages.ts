@@ -1,4 +1,4 @@
-/** One message of each kind that hosts of the first release get, made of fixed values. */
+/** Builds one message of each kind that hosts of the first release receive, from fixed values. */
 import type { ClusterId, Epoch, KeyId, SessionId, Term } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import { signVote } from '../../src/election/machine/vote.ts';
@@ -21,7 +21,7 @@ const sid = 'ab'.repeat(32) as SessionId;
 const keyId = 'cd'.repeat(32) as KeyId;
 const bytes = (length: number) => new Uint8Array(length).fill(7);
 
-/** What a host says of itself where another member does not know newer fields. */
+/** Returns the announcement that a host sends if another member does not support newer fields. */
 async function announced(): Promise<Uint8Array> {
   const published: Uint8Array[] = [];
   const state = { partyReady: true, draining: false, suites: ['ed25519'], protocols: ['wire/2'] };
@@ -61,7 +61,7 @@ async function announced(): Promise<Uint8Array> {
   return published[0] ?? bytes(0);
 }
 
-/** The bytes of each, by name. */
+/** Returns the encoded messages by name. */
 export async function messages(): Promise<Readonly<Record<string, Uint8Array>>> {
   const standing = { rosterTerm: 1 as Term, epoch: 2 as Epoch };
   const pairs = [{ hiding: bytes(32), binding: bytes(32) }];
@@ -122,7 +122,7 @@ export async function messages(): Promise<Readonly<Record<string, Uint8Array>>> 
       clusterId,
       ada,
     ),
-    // Old hosts refuse an event of any other kind.
+    // Old hosts reject events of any other kind.
     'kinds of session events': encode([...EVENT_KINDS]),
   };
 }

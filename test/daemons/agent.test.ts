@@ -1,4 +1,4 @@
-/** ssh, ssh-keygen and git sign with keys of the cluster, as docs/ssh.md says. */
+/** The ssh-agent: ssh, ssh-keygen and git sign with cluster keys, as described in docs/ssh.md. */
 import { spawn } from 'node:child_process';
 import {
   appendFileSync,
@@ -21,9 +21,9 @@ interface AgentDocument {
   readonly keys: readonly { readonly name: string; readonly fingerprint: string }[];
 }
 
-describe.skipIf(lacksSsh())('the agent, with the programs that people have', () => {
+describe.skipIf(lacksSsh())('the ssh-agent with standard tools', () => {
   let cluster: Cluster;
-  /** The home directory of whoever types. */
+  /** The home directory of the user who runs the commands. */
   let home: string;
   let env: NodeJS.ProcessEnv;
   let socket: string;
@@ -32,7 +32,10 @@ describe.skipIf(lacksSsh())('the agent, with the programs that people have', () 
   const file = (name: string): string => join(home, name);
   const tried = (program: string, ...args: readonly string[]): Promise<RunResult> =>
     run(program, args, { cwd: home, env });
-  /** @returns what the program printed, if it succeeded. */
+  /**
+   * Runs a program and returns its output.
+   * @throws if the program fails.
+   */
   const done = async (program: string, ...args: readonly string[]): Promise<string> => {
     const { code, stdout, stderr } = await tried(program, ...args);
     if (code !== 0) throw new Error(`${program} ${args.join(' ')}: ${code}\n${stderr}${stdout}`);
@@ -74,7 +77,7 @@ describe.skipIf(lacksSsh())('the agent, with the programs that people have', () 
     if (home !== undefined) rmSync(home, { recursive: true, force: true });
   });
 
-  it('ssh-add shows the keys that `bzzz agent` lists, and changes none', async () => {
+  it('ssh-add lists the same keys as `bzzz agent`, and cannot change them', async () => {
     const { keys } = await cluster.founder.json<AgentDocument>(['agent']);
     const lines = keys.map(({ name, fingerprint }) => `256 ${fingerprint} ${name} (ED25519)\n`);
     expect(await done('ssh-add', '-l')).toBe(lines.join(''));
@@ -92,7 +95,7 @@ describe.skipIf(lacksSsh())('the agent, with the programs that people have', () 
     expect(await sshd.login(socket, 'echo in')).toMatchObject({ code: 0, stdout: 'in\n' });
   });
 
-  it('ssh is refused where the rules of the key name another user', async () => {
+  it("ssh is refused if the key's rules allow only another user", async () => {
     await makeKey('eve', '--allow', 'ssh-login:user=nobody');
     sshd.letIn(readFileSync(file('eve.pub'), 'utf8'));
     const only = ['-o', 'IdentitiesOnly=yes', '-o', `IdentityFile=${file('eve.pub')}`];
@@ -110,12 +113,12 @@ describe.skipIf(lacksSsh())('the agent, with the programs that people have', () 
     await type('git verify-commit HEAD; git tag -s -m First v1; git verify-tag v1');
   });
 
-  it('git shows an operator the author and the subject, by `bzzz-git`', async () => {
+  it('git with `bzzz-git` shows the author and subject to the approving operator', async () => {
     await makeKey('hopper', '--allow', 'ssh-sig:namespace=git', '--policy', 'approve');
     appendFileSync(file('signers'), `ada@lab ${readFileSync(file('hopper.pub'), 'utf8')}`);
     await type(steps('ssh:text', 'docs/ssh.md'));
     const commit = 'git commit -q -S --allow-empty -m "Open the gate"';
-    // With a terminal, where people type it.
+    // Run it on a terminal, as a user would.
     const typed = `git config --global user.signingKey ${file('hopper.pub')}; ${commit}`;
     const signed = done('script', '-qfec', typed, file('seen'));
     const asked = await until('an operator is asked', async () => {
@@ -129,7 +132,7 @@ describe.skipIf(lacksSsh())('the agent, with the programs that people have', () 
     await cluster.node(1).json(['session', 'approve', asked.sessionId]);
     await signed;
     await type('git verify-commit HEAD');
-    // Keys that are none of the cluster's are for ssh-keygen.
+    // Keys that do not belong to the cluster are passed to ssh-keygen.
     await type(`git config --global user.signingKey ${file('own')}; ${commit}`);
     expect(await done('git', 'log', '-1', '--format=%GK')).toMatch(/^SHA256:/);
   });
@@ -141,7 +144,7 @@ describe.skipIf(lacksSsh())('the agent, with the programs that people have', () 
     await expect(type(`echo other | ${verify}`)).rejects.toThrow('incorrect signature');
   });
 
-  it('ssh-keygen issues a certificate, and a server that trusts the key lets it in', async () => {
+  it('ssh-keygen issues a certificate that a server trusting the key accepts', async () => {
     await type("ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519");
     await type(steps('ssh:certificate', 'docs/ssh.md', { deploy: sshd.user }));
     const options = ['-o', `IdentityFile=${file('.ssh/id_ed25519')}`];
@@ -150,7 +153,7 @@ describe.skipIf(lacksSsh())('the agent, with the programs that people have', () 
     expect((await sshd.login('none', 'echo in', ...options)).code).toBe(255);
   });
 
-  it.skipIf(lacksParamiko())('Paramiko logs in past keys that refuse to sign', async () => {
+  it.skipIf(lacksParamiko())('Paramiko skips keys that refuse to sign, and logs in', async () => {
     // The older key `eve`, which is for another user, is listed before this one.
     await makeKey('adam', '--allow', `ssh-login:user=${sshd.user}`);
     const adam = readFileSync(file('adam.pub'), 'utf8');
@@ -168,7 +171,7 @@ describe.skipIf(lacksSsh())('the agent, with the programs that people have', () 
     }
   });
 
-  it('a forwarded connection logs in elsewhere, and signs nothing else', async () => {
+  it('a forwarded agent can log in to another server, but signs nothing else', async () => {
     const there = `${sshd.options('SSH_AUTH_SOCK').join(' ')} ${sshd.user}@127.0.0.1`;
     const far = await sshd.login(socket, `ssh ${there} echo far`, '-A');
     expect(far).toMatchObject({ code: 0, stdout: 'far\n' });

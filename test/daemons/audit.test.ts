@@ -1,4 +1,6 @@
-/** The audit log of real daemons: who asked, who signed, a kill, an archive, the other members. */
+/**
+ * The audit log of real daemons: signing events, crash recovery, archives and witness checkpoints.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
@@ -21,7 +23,7 @@ beforeAll(async () => {
 const linesOf = (of: TestNode, ...filter: readonly string[]): Promise<AuditPage> =>
   of.json<AuditPage>(['audit', '--limit', '1000', ...filter]);
 
-it('says on the asking host and at each signer what was signed, for whom', async () => {
+it('the requester and each signer log what was signed and for whom', async () => {
   const signed = await node.json<{ messageHash: string; signers: string[] }>([
     ...['sign', 'audited', '--message', 'for the log'],
   ]);
@@ -39,7 +41,7 @@ it('says on the asking host and at each signer what was signed, for whom', async
   }
 });
 
-it('finds a request by key id under the name, the id and a prefix', async () => {
+it("a request by key id is found by the key's name, id or id prefix", async () => {
   const { keyId } = await node.get<{ keyId: string }>('/v1/keys/audited');
   await node.post('/v1/sign', { key: keyId, message: 'by id', encoding: 'utf8', meta: 'by id' });
   for (const key of ['audited', keyId, keyId.slice(0, 8)]) {
@@ -48,7 +50,7 @@ it('finds a request by key id under the name, the id and a prefix', async () => 
   }
 });
 
-it('has reads only while the setting is on', async () => {
+it('reads are logged only while the setting is enabled', async () => {
   const address = 'ucxl://shared:notes@lab:audited/a.md';
   await node.post('/v1/records/put', { address, bytes: 'hello', encoding: 'utf8' });
   const get = () => node.cli(['get', address]);
@@ -61,7 +63,7 @@ it('has reads only while the setting is on', async () => {
   expect(rows).toMatchObject([{ actor: 'owner', outcome: 'ok' }]);
 });
 
-it('is whole after a kill, by the word of the other members too', async () => {
+it('the log verifies after a crash, also against the checkpoints of other members', async () => {
   await node.json(['key', 'stop', 'audited']);
   const { next } = await linesOf(node);
   await node.kill();
@@ -78,12 +80,12 @@ it('is whole after a kill, by the word of the other members too', async () => {
   await node.json(['key', 'start', 'audited']);
 });
 
-it('is read and rated by the lines of the docs', async () => {
+it('the documented commands read and score the log', async () => {
   expect(await type(node, steps('audit:read', 'docs/audit.md'))).toMatch(/ key\.stop +ok +audited/);
   expect(await type(node, steps('audit:score', 'docs/audit.md'))).toMatch(/^score +\d+ of 100/);
 });
 
-it('moves into an archive that is checked without a daemon', async () => {
+it('old events move to an archive that verifies without a daemon', async () => {
   const file = join(cluster.home, 'audit.jsonl');
   const moved = await node.json<{ rows: number; last: number }>([
     ...['audit', 'archive', '--before', '0s', file],
@@ -101,7 +103,7 @@ it('moves into an archive that is checked without a daemon', async () => {
   expect(typed).toMatch(/^valid +yes/m);
 });
 
-it('comes with a score, and with the violations of each member', async () => {
+it('the audit score and the violations of each member are reported', async () => {
   const { score } = await node.json<{ score: number }>(['audit', 'score']);
   expect(score).toBeLessThan(100);
   const peers = await node.json<{ violations: object }[]>(['peers']);

@@ -1,4 +1,4 @@
-/** The connector with real daemons, of which some end while it is used. */
+/** The client library against real daemons, some of which are killed while it runs. */
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -65,7 +65,7 @@ clientSuite('on a network that loses connections', async () => {
   });
 });
 
-/** Whatever a test did to them. */
+/** Restarts either daemon if an earlier test stopped it. */
 async function bothRun(): Promise<void> {
   for (const node of [first, second]) {
     if (!node.running) node.spawn();
@@ -73,7 +73,7 @@ async function bothRun(): Promise<void> {
   }
 }
 
-it('of 1,000 signatures none fails when one of two endpoints is killed', async () => {
+it('all of 1,000 signatures succeed when one of two endpoints is killed', async () => {
   await bothRun();
   const { bzzz, end } = await subject('kill', {
     backend: 'real',
@@ -94,7 +94,7 @@ it('of 1,000 signatures none fails when one of two endpoints is killed', async (
   await end();
 });
 
-it('without any daemon it goes on, and delivers in order when one is back', async () => {
+it('writes are queued while no daemon runs, and delivered in order when one returns', async () => {
   await bothRun();
   const endpoints = [first.socketPath, second.socketPath];
   const { bzzz, end } = await subject('gone', { endpoints });
@@ -115,7 +115,7 @@ it('without any daemon it goes on, and delivers in order when one is back', asyn
   const deliveredMs = Math.round(performance.now() - back);
   console.log(JSON.stringify({ test: 'without daemons', fallbackMs, recoveryMs, deliveredMs }));
   expect(await bzzz.get(page)).toMatchObject({ version: 51, stale: false });
-  // The endpoint that has just come back may still lack some.
+  // The restarted endpoint may still lack some versions.
   const history = await until('a host has them all', async () => {
     const all = await bzzz.call('GET /v1/records/history', { query: { address: page } });
     return all.length === 51 && all;
@@ -128,7 +128,7 @@ it('without any daemon it goes on, and delivers in order when one is back', asyn
   await end();
 });
 
-it('docs/client.md: a program uses the package as it is written there', async () => {
+it('the example program in docs/client.md works', async () => {
   await bothRun();
   const home = mkdtempSync(join(tmpdir(), 'bzzz-program-'));
   try {

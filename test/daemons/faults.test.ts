@@ -1,4 +1,7 @@
-/** In each protocol one daemon dies; `test/cluster/faults-*.test.ts` try the other steps. */
+/**
+ * Kills one daemon at one step of each protocol. test/cluster/faults-*.test.ts cover the other
+ * steps.
+ */
 import { beforeAll, expect, it } from 'vitest';
 import { injectNear, limitOf } from '../support/faults/loop.ts';
 import { NO_FAULT_TTL_MS, newKey, PROTOCOLS, thresholdOf } from '../support/faults/protocols.ts';
@@ -13,7 +16,7 @@ beforeAll(async () => {
   await rig.renewReshareKey();
 });
 
-/** Who dies, and at which of its steps. */
+/** The role that is killed in each protocol, and the step at which it is killed. */
 const DEATHS: Readonly<Record<string, readonly [role: string, step: number]>> = {
   sign: ['asking', 3],
   keygen: ['other', 4],
@@ -23,7 +26,7 @@ const DEATHS: Readonly<Record<string, readonly [role: string, step: number]>> = 
 };
 
 it.each(PROTOCOLS.map((protocol) => [protocol.name, protocol] as const))(
-  'S1, S3, S4, S5, K2, K4: %s: the others sign, all of it ends, nothing is lost, nobody is blamed',
+  'S1, S3, S4, S5, K2, K4: %s: the others sign, sessions terminate, nothing is lost, nobody is blamed',
   async (name, protocol) => {
     const [role = '', step = 0] = DEATHS[name] ?? [];
     const outcome = await injectNear(rig, { protocol, role, step, fault: 'kill' });

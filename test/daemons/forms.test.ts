@@ -1,4 +1,4 @@
-/** Real daemons read what they sign. */
+/** Message formats on real daemons: holders parse a message before they sign it. */
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -19,7 +19,7 @@ beforeAll(async () => {
 
 const nowS = (): number => Math.floor(Date.now() / 1_000);
 
-describe('a key for certificates of one user', () => {
+describe("a key restricted to one user's certificates", () => {
   let ca: Uint8Array;
   beforeAll(async () => {
     await type(cluster.founder, steps('policy:allow', 'docs/policy.md', { ca: 'user-ca' }));
@@ -35,7 +35,7 @@ describe('a key for certificates of one user', () => {
     return file;
   };
 
-  it('signs them, and nothing else; every log says what it was', async () => {
+  it('signs only those, and every audit log describes the certificate', async () => {
     const signed = await cluster.founder.json<SignResponse>([
       ...['sign', 'user-ca', '--file', certificate('deploy')],
     ]);
@@ -55,8 +55,8 @@ describe('a key for certificates of one user', () => {
   });
 });
 
-describe('an operator who is asked', () => {
-  it('reads what it is, and has the bytes written to a new file', async () => {
+describe('an approving operator', () => {
+  it('sees the parsed message, and can save its bytes to a new file', async () => {
     const { founder } = cluster;
     const wish = ['--threshold', '2', '--parties', '5', '--policy', 'approve'];
     await founder.json(['key', 'create', 'looked-at', ...wish]);

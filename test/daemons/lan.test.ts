@@ -1,6 +1,6 @@
 /**
- * The README's LAN steps, typed as they stand, on hosts that are network namespaces on one bridge:
- * default ports, default data directories, real multicast.
+ * Runs the README's LAN steps verbatim. The hosts are network namespaces on one bridge, with
+ * default ports, default data directories and real multicast.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Hosts, invitationIn, meshMs, type Peer } from '../support/lan-hosts.ts';
@@ -17,7 +17,7 @@ describe.skipIf(missing !== undefined)('the LAN steps of the README', () => {
   });
   afterAll(() => hosts?.remove());
 
-  it('five hosts with mDNS only; all off and on at once', async () => {
+  it('five hosts connect by mDNS alone, also after all restart together', async () => {
     const invitations = [
       invitationIn(await hosts.at(0).type(steps('lan:founder', 'docs/install.md'))),
     ];

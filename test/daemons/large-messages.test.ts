@@ -1,4 +1,4 @@
-/** A file of 100 MiB is signed by real daemons, and openssl accepts the signature. */
+/** Real daemons sign a 100 MiB file, and openssl verifies the signature. */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -17,7 +17,7 @@ if (!openssl) console.warn('openssl is missing: it verifies no signature of a la
 let cluster: Cluster;
 let file: string;
 
-/** Open files without a name that belong to the spool. */
+/** Counts the unlinked spool files that a process has open. */
 const spooled = (pid: number): number =>
   spawnSync('ls', ['-l', `/proc/${pid}/fd`], { encoding: 'utf8' })
     .stdout.split('\n')
@@ -33,9 +33,9 @@ beforeAll(async () => {
 });
 
 describe('a file of 100 MiB', () => {
-  it('is signed without being in the memory of a daemon, and leaves nothing there', async () => {
+  it('is signed without being loaded into memory, and leaves no spool file', async () => {
     const pids = [0, 1, 2].map((i) => cluster.node(i).pid);
-    // A daemon that works for the first time grows by what it needs for any file.
+    // Warm up first: the first request allocates memory regardless of the file size.
     const other = join(cluster.home, 'other.bin');
     writeNoise(other, 25 * MIB, 'other');
     const warm = watchMemory(pids);
@@ -48,7 +48,7 @@ describe('a file of 100 MiB', () => {
     const most = watched();
     const hash = createHash('sha256').update(readFileSync(file)).digest('hex');
     expect(signed).toMatchObject({ messageHash: hash, cached: false });
-    // V8 lets some 60 MiB of buffers pile up, whatever the size of the file.
+    // V8 accumulates about 60 MiB of buffers before collecting, regardless of the file size.
     const grown = most.map((mib, i) => mib - (before[i] ?? 0));
     expect(Math.max(...grown), `grown by ${grown.map(Math.round)} MiB`).toBeLessThan(80);
     await until('the files are gone', async () => pids.every((pid) => spooled(pid) === 0));
@@ -84,7 +84,7 @@ describe('a file of 100 MiB', () => {
     });
   });
 
-  it('is refused while the room for such files is full', async () => {
+  it('is refused while the spool is full', async () => {
     const open = [1, 2].map((n) => unfinished(n, 127));
     await Promise.all(open.map(({ sent }) => sent));
     const small = join(cluster.home, 'small.bin');
@@ -98,7 +98,10 @@ describe('a file of 100 MiB', () => {
   });
 });
 
-/** An upload that stays open. @param mib of it that are sent. */
+/**
+ * Starts an upload that never finishes.
+ * @param mib the amount to send, in MiB.
+ */
 function unfinished(n: number, mib: number) {
   const upload = request({
     socketPath: cluster.founder.socketPath,
@@ -106,7 +109,7 @@ function unfinished(n: number, mib: number) {
     method: 'POST',
     headers: { 'content-type': 'application/octet-stream' },
   });
-  // It is destroyed at the end.
+  // The test destroys the request when it ends.
   upload.on('error', () => {});
   const send = async (): Promise<void> => {
     for (let i = 0; i < mib; i++) {

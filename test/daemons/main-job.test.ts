@@ -1,4 +1,6 @@
-/** The main job on real daemons: join, make a key, sign, survive kills, resolve, verify. */
+/**
+ * The main use case on real daemons: join, create a key, sign, survive crashes, resolve and verify.
+ */
 import { createHash, createPublicKey, verify as nodeVerify } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -60,7 +62,7 @@ describe('five daemons and an observer', () => {
   let signed: Signed;
   const file = join(projectRoot, 'README.md');
 
-  it('every node shows its services up', async () => {
+  it('every node reports its services as up', async () => {
     for (const node of cluster.nodes) {
       let now: Status | undefined;
       const status = await until(
@@ -86,7 +88,7 @@ describe('five daemons and an observer', () => {
     }
   });
 
-  it('generate a 3-of-5 key, the same on every node, also one that took no part', async () => {
+  it('a 3-of-5 key is generated and is the same on every node, including a non-participant', async () => {
     key = await cluster
       .node(1)
       .json<Key>([
@@ -155,7 +157,7 @@ describe('five daemons and an observer', () => {
     expect(no.code).toBe(1);
   });
 
-  it('P2: all killed nodes come back ready and sign again; a third asks for the same: cached', async () => {
+  it('P2: killed nodes restart and sign, and a repeated request gets the cached signature', async () => {
     await Promise.all(cluster.nodes.filter((n) => !n.running).map((n) => n.start()));
     await cluster.meshed();
     const again = await byIndex(key, 2).json<Signed>(['sign', 'release', '--file', file]);
@@ -169,7 +171,7 @@ describe('five daemons and an observer', () => {
     expect(other).toMatchObject({ cached: false });
   });
 
-  it('secp256k1-tr gives BIP 340 signatures', async () => {
+  it('secp256k1-tr produces BIP 340 signatures', async () => {
     const tr = await cluster
       .node(2)
       .json<Key>([
@@ -189,7 +191,7 @@ describe('five daemons and an observer', () => {
     expect(pem.stderr).toMatch(/^error: .*\nwhy: .*\ntry: /m);
   });
 
-  it('A name in use is a conflict (8), an observer or stranger to the key may not sign (7)', async () => {
+  it('a duplicate key name exits with 8, and signing by an observer or non-requester with 7', async () => {
     const twice = await cluster
       .node(3)
       .cli([
@@ -201,7 +203,7 @@ describe('five daemons and an observer', () => {
     expect(refused.code).toBe(7);
   });
 
-  it('P1: SIGTERM drains and ends cleanly within 5 s', async () => {
+  it('P1: SIGTERM drains and exits cleanly within 5 s', async () => {
     const node = cluster.node(4);
     const started = steadyClock.now();
     expect(await node.kill('SIGTERM')).toBe(0);

@@ -1,4 +1,4 @@
-/** What stands at the fixed addresses of hosts. */
+/** The registry records at the well-known addresses of hosts. */
 import { beforeAll, expect, it } from 'vitest';
 import type { DiscoverDocument, ResolveDocument } from '../../src/node/schemas/schemas.ts';
 import type { Cluster, TestNode } from '../support/cluster.ts';
@@ -12,7 +12,7 @@ beforeAll(async () => {
 const resolve = (at: TestNode, address: string): Promise<ResolveDocument> =>
   at.json<ResolveDocument>(['resolve', address]);
 
-it('every member knows what each host announced', async () => {
+it('every member resolves the announcement of each host', async () => {
   const [asked, other] = [cluster.node(1), cluster.node(4)];
   const own = await resolve(other, 'ucxl://self:node@lab:registry/self');
   expect(own).toMatchObject({ writer: other.peerId, source: 'local', stale: false });

@@ -1,4 +1,4 @@
-/** Rules of keys on real daemons: an operator's word, and a program's. */
+/** Signing policy on real daemons: operator approval and policy programs. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -26,7 +26,7 @@ beforeAll(async () => {
   await cluster.founder.json(['key', 'create', 'asked', ...common, '--policy', 'approve']);
   await cluster.founder.json(['key', 'create', 'judged', ...common, '--max-message', '16']);
 });
-/** The daemon is somebody else's next. */
+/** Remove the policy program, because other test files share this daemon. */
 afterAll(async () => {
   const judge = cluster.node(1);
   judge.setEnv({ BZZZ_POLICY_PROGRAM: undefined });
@@ -40,7 +40,7 @@ const waiting = (i: number): Promise<Session> =>
   });
 
 describe('policy on real daemons', () => {
-  it('approve: one operator’s yes, by the prefix that the table shows, makes the signature', async () => {
+  it('approve: one approval, by the id prefix in the table, completes the signature', async () => {
     const answer = cluster.founder.json<{ signers: string[] }>([
       ...['sign', 'asked', '--message', '100 to Ann', '--meta', 'invoice 7 & more'],
     ]);
@@ -65,7 +65,7 @@ describe('policy on real daemons', () => {
     });
   });
 
-  it('deny: the requester reads the reasons, and exits with 7', async () => {
+  it('deny: the requester sees the reasons and exits with 7', async () => {
     const answer = cluster.founder.cli(['sign', 'asked', '--message', '100 to Ben', '--json']);
     for (const i of [1, 2]) {
       const { sessionId } = await waiting(i);
@@ -78,7 +78,7 @@ describe('policy on real daemons', () => {
     expect(JSON.stringify(error.details.refused)).toContain('denied by an operator: Ben is off 2');
   });
 
-  it('at the end of its time a request names who has not answered', async () => {
+  it('a request that times out lists the hosts that did not respond', async () => {
     const args = ['sign', 'asked', '--message', '100 to Dan', '--timeout', '2s'];
     const { code, stderr } = await cluster.founder.cli(args);
     expect(code).toBe(6);
@@ -89,7 +89,7 @@ describe('policy on real daemons', () => {
     }
   });
 
-  it('a request outlives its sessions and a killed host: each operator answers once', async () => {
+  it('a request survives session expiry and a host crash, and each operator decides once', async () => {
     const asker = cluster.node(2);
     await asker.kill('SIGTERM');
     asker.program = shortSessions(cluster.home, 4_000);
@@ -114,7 +114,7 @@ describe('policy on real daemons', () => {
     await cluster.founder.start();
     const sessions = await later(4);
     expect((await waiting(1)).sessionId).not.toBe(first.sessionId);
-    // The first id leads to the session that runs.
+    // The first session id resolves to the current session.
     await cluster.node(1).json(['session', 'approve', first.sessionId]);
     const { code, stderr, stdout } = await answer;
     expect(code, stderr).toBe(0);
@@ -131,7 +131,7 @@ describe('policy on real daemons', () => {
     await asker.start();
   });
 
-  it('a program on a holder: its no is that holder’s, and a size over the limit goes nowhere', async () => {
+  it('a policy program denies for its own holder only, and an oversized message is never sent', async () => {
     const judge = cluster.node(1);
     await judge.kill('SIGTERM');
     judge.setEnv({ BZZZ_POLICY_PROGRAM: program });

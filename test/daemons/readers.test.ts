@@ -1,4 +1,7 @@
-/** Content that only some members can read: docs/readers.md as it is typed, and what others get. */
+/**
+ * Content encrypted for selected members: the commands of docs/readers.md, and what non-readers
+ * get.
+ */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -28,7 +31,7 @@ const on = (node: TestNode | undefined): TestNode => {
 };
 const put = (path: string, content: string | Uint8Array, ...args: string[]): Promise<Put> =>
   on(writer).json<Put>(['put', at(path), '-', ...args], content);
-/** Other hosts get a version a moment after the majority. */
+/** Runs `get` with retries, because a version reaches some hosts only after the majority has it. */
 const get = async (node: TestNode | undefined, ...args: string[]): Promise<RunResult> =>
   until('the version is there', async () => {
     const ran = await on(node).cli(['get', ...args]);
@@ -38,7 +41,7 @@ const get = async (node: TestNode | undefined, ...args: string[]): Promise<RunRe
 describe('docs/readers.md', () => {
   const filled = { cellar: 'n2', attic: 'n3' };
 
-  it('gives a file to some, and takes one of them off the list', async () => {
+  it('shares a file with selected members, then removes one reader', async () => {
     writeFileSync(join(on(writer).home, 'password'), 'first\n');
     const written = await type(on(writer), steps('readers:write', 'docs/readers.md', filled));
     expect(written).toMatch(/^readers +(?:n[123](?:, )?){3}$/m);
@@ -56,8 +59,8 @@ describe('docs/readers.md', () => {
   });
 });
 
-describe('content for some members', () => {
-  it('is plain for them, and closed to others, who learn whose it is', async () => {
+describe('encrypted content', () => {
+  it('is readable by its readers, and other members see only who the readers are', async () => {
     const { pin, address, readers } = await put('page', 'for two\n', '--for', 'n2');
     expect([...readers].sort()).toEqual([on(writer).peerId, on(reader).peerId].sort());
     for (const node of [writer, reader]) {
@@ -80,7 +83,7 @@ describe('content for some members', () => {
     expect(stored.stdout).not.toContain('for two');
   });
 
-  it('shows in history and resolve', async () => {
+  it('is marked as encrypted in history and resolve', async () => {
     await put('shown', 'x', '--for', 'self');
     const history = await on(writer).cli(['history', at('shown')]);
     expect(history.stdout).toMatch(/ encrypted +bafkrei/);
@@ -90,13 +93,13 @@ describe('content for some members', () => {
     expect(entry?.type).toBe('application/vnd.bzzz.sealed');
   });
 
-  it('goes to all that have a role', async () => {
+  it('can be addressed to all members with a role', async () => {
     await put('role', 'watch this\n', '--for', 'observer');
     expect((await get(observer, at('role'))).stdout).toBe('watch this\n');
     expect((await get(stranger, at('role'))).code).toBe(7);
   });
 
-  it('can be large, and is never in the store in plain bytes', async () => {
+  it('can be large, and is never stored in plaintext', async () => {
     const large = Buffer.alloc(3_000_000, 'a secret line\n');
     const { pin } = await put('large', large, '--for', 'n2');
     const file = join(on(reader).home, 'large');
@@ -110,7 +113,7 @@ describe('content for some members', () => {
     expect(stored.length).toBeGreaterThan(large.length);
   });
 
-  it('runs the programs of readers that follow it, and tells the others once', async () => {
+  it('triggers `watch --exec` for readers, and warns non-readers once', async () => {
     const seen = join(on(reader).home, 'followed');
     const follow = `bzzz watch '${at('followed')}' --exec sh -- -c 'cat > got; mv got followed'`;
     const wait = 'until [ -e followed ]; do sleep 0.1; done; kill $!\n';
@@ -126,8 +129,8 @@ describe('content for some members', () => {
   });
 });
 
-describe('content for everybody', () => {
-  it('is refused where the newest was for some, unless it is meant so', async () => {
+describe('unencrypted content', () => {
+  it('does not replace an encrypted version unless that is explicit', async () => {
     await put('mixed', 'one', '--for', 'n2');
     const refused = await on(writer).cli(['put', at('mixed'), '-'], 'two');
     expect(refused.code).toBe(7);
@@ -144,7 +147,7 @@ describe('content for everybody', () => {
     await until('all read it', async () => (await get(stranger, at('mixed'))).stdout === 'three');
   });
 
-  it('comes back unchanged, also if it looks encrypted', async () => {
+  it('is returned unchanged, even if it looks encrypted', async () => {
     const { pin } = await put('copied', 'inside', '--for', 'n2');
     const stored = join(on(writer).home, 'stored');
     await type(on(writer), `bzzz get '${at('copied')}' --sealed > stored\n`);
@@ -166,7 +169,7 @@ describe('content for everybody', () => {
   });
 });
 
-describe('refuses', () => {
+describe('put refuses', () => {
   it.each([
     [['--for', 'nobody'], 4, /there is no member nobody/],
     [['--for', ''], 2, /--for names nobody/],
@@ -178,7 +181,7 @@ describe('refuses', () => {
     expect(ran.stderr).toMatch(says);
   });
 
-  it('programs that say it is encrypted when it is not, or is so for another address', async () => {
+  it('content that is falsely labelled as encrypted, or encrypted for another address', async () => {
     const ask = (query: string, bytes: Uint8Array) =>
       on(writer)
         .control(30_000)

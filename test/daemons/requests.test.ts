@@ -1,4 +1,4 @@
-/** Requests at the edge: the same one twice, too few parties, nonsense. */
+/** Edge cases of requests: duplicates, too few participants and invalid input. */
 import { rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -34,8 +34,8 @@ interface Session {
 }
 
 /**
- * Keys and signatures that this node was asked for. Sessions of others may come to be known at any
- * time, and nodes begin repairs by themselves.
+ * Returns the key generation and signing sessions that this node requested. It ignores the sessions
+ * of other hosts, which may arrive at any time, and automatic repairs.
  */
 async function ownSessions(i: number): Promise<ReadonlySet<string>> {
   const { peerId } = cluster.node(i);
@@ -46,7 +46,7 @@ async function ownSessions(i: number): Promise<ReadonlySet<string>> {
   return new Set(own.map(({ sessionId }) => sessionId));
 }
 
-/** Old ones may be forgotten meanwhile. */
+/** Expects no new session since `before`. Old sessions may have been evicted meanwhile. */
 async function expectNoneSince(before: ReadonlySet<string>, i: number): Promise<void> {
   const now = [...(await ownSessions(i))];
   expect(now.filter((id) => !before.has(id))).toEqual([]);
@@ -58,8 +58,8 @@ const fails = async (args: readonly string[], node = 0): Promise<Failed & { exit
   return { ...(JSON.parse(shown) as Failed), exit: ran.code ?? -1 };
 };
 
-describe('S6: the same request once', () => {
-  it('two nodes ask at once: one result; a third asks later: answered without a session', async () => {
+describe('S6: duplicate requests', () => {
+  it('concurrent requests get one result, and a later one needs no session', async () => {
     const before = await ownSessions(2);
     for (let round = 0; round < 10; round++) {
       const ask = (i: number) =>
@@ -80,8 +80,8 @@ describe('S6: the same request once', () => {
   });
 });
 
-describe('too few, or nonsense, fails fast and sends nothing', () => {
-  it('names need and have by role, with exit code 5, and leaves no session', async () => {
+describe('an impossible or invalid request fails fast and sends nothing', () => {
+  it('reports required and available hosts by role, exits with 5, and leaves no session', async () => {
     const before = await ownSessions(0);
     const failed = await fails([
       ...['key', 'create', 'big', '--suite', 'ed25519', '--threshold', '3', '--parties', '7'],
@@ -117,7 +117,7 @@ describe('too few, or nonsense, fails fast and sends nothing', () => {
     await expectNoneSince(before, 0);
   });
 
-  it('a message over 128 MiB is refused at once, with the advice to sign a digest', async () => {
+  it('a message over 128 MiB is refused immediately, with the advice to sign a digest', async () => {
     const file = join(cluster.home, 'large');
     writeFileSync(file, '');
     truncateSync(file, 134_217_729);
@@ -127,7 +127,7 @@ describe('too few, or nonsense, fails fast and sends nothing', () => {
     expect(ran.stdout + ran.stderr).toMatch(/TOO_LARGE[\s\S]*digest/);
   });
 
-  it('two of three can sign; one alone ends with a reason and exit code 5 or 6', async () => {
+  it('two of three holders can sign, and one alone fails with a reason and exit code 5 or 6', async () => {
     await cluster.node(2).kill();
     await cluster.node(0).json(['sign', 'edge', '--message', 'two are enough']);
     await cluster.node(1).kill();

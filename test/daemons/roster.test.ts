@@ -1,4 +1,4 @@
-/** Who belongs and who leads, while hosts come, go and die. */
+/** Membership and leadership while hosts join, leave and crash. */
 import { beforeAll, expect, it } from 'vitest';
 import type { Cluster, TestNode } from '../support/cluster.ts';
 import { until } from '../support/cluster.ts';
@@ -10,7 +10,7 @@ beforeAll(async () => {
   cluster = await sharedCluster();
 });
 
-it('a host joins with an invitation; removed, it is cut off and told why', async () => {
+it('a host joins by invitation, and on removal is disconnected and learns the reason', async () => {
   const guest = await cluster.add();
   try {
     await cluster.meshed();
@@ -25,12 +25,12 @@ it('a host joins with an invitation; removed, it is cut off and told why', async
     }
   } finally {
     await guest.kill();
-    // It belongs to this file alone.
+    // Other test files share the cluster and must not see this host.
     cluster.nodes.splice(cluster.nodes.indexOf(guest), 1);
   }
 });
 
-it('P2, E8: the leader is killed: another leads and certifies changes; all keep one chain', async () => {
+it('P2, E8: after the leader is killed, its successor certifies changes and the chain does not fork', async () => {
   const five = cluster.nodes.slice(0, 5);
   const first = await agreedLeader(five);
   await first.node.kill();
@@ -43,7 +43,7 @@ it('P2, E8: the leader is killed: another leads and certifies changes; all keep 
   await oneChain(five);
 });
 
-it('a renamed host is found by both names, and by the new one while it is away', async () => {
+it('a renamed host is found by both names, and by the new one while it is offline', async () => {
   const renamed = cluster.node(3);
   const [asked, other] = [cluster.node(1), cluster.node(2)];
   const nameAt = async (node: TestNode): Promise<string | undefined> =>

@@ -1,4 +1,4 @@
-/** Files that the cluster signs, and the programs of other people that verify them. */
+/** Interoperability of the cluster's file signatures with third-party signing tools. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { sharedCluster } from '../support/shared-cluster.ts';
 import { failureOf, isMissing, SIGNING_TOOLS, type Signed } from '../support/signing-tools.ts';
 
 const KEY = 'files';
-/** As people have them. */
+/** A realistic file name, with spaces and non-ASCII letters. */
 const FILE = 'Grüße aus Köln.txt';
 const dir = mkdtempSync(join(tmpdir(), 'bzzz-files-'));
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
@@ -25,13 +25,13 @@ beforeAll(async () => {
   writeFileSync(join(dir, FILE), 'first line\r\nsecond line, without an end');
 });
 
-/** Exit code of `bzzz verify` without a daemon. */
+/** Returns the exit code of `bzzz verify` without a daemon. */
 async function verify({ key, file, signature }: Signed): Promise<number | null> {
   const args = ['--key', join(dir, key), '--signature-file', join(dir, signature)];
   return (await inProcess(['verify', ...args, '--file', join(dir, file)], { home: dir })).code;
 }
 
-/** Writes a copy of which one byte differs: in the middle of its longest word. */
+/** Writes a copy of a file with one byte changed, in the middle of its longest word. */
 function changed(name: string): string {
   const bytes = readFileSync(join(dir, name));
   const words = bytes.toString('latin1').split(/\s/);
@@ -45,7 +45,7 @@ function changed(name: string): string {
 describe.each(SIGNING_TOOLS)('$program', (tool) => {
   const missing = isMissing(tool.program);
 
-  it.skipIf(missing)('accepts the file, and no changed one; `verify` agrees', async () => {
+  it.skipIf(missing)('accepts the file and rejects an altered one, as does `verify`', async () => {
     const key = `${tool.program}.key`;
     await node.json(['key', 'export', KEY, '--format', tool.keyFormat, '--out', join(dir, key)]);
     const path = join(dir, FILE);
@@ -80,7 +80,7 @@ it('every requester exports the same OpenPGP key', async () => {
   expect(texts.size).toBe(1);
 });
 
-it.skipIf(isMissing('gpg'))('gpg accepts a text in one file with its signature', async () => {
+it.skipIf(isMissing('gpg'))('gpg accepts a clearsigned text', async () => {
   const [key, path] = [join(dir, 'inline.key'), join(dir, 'inline.txt')];
   writeFileSync(path, '- Änderungen  \n-----BEGIN nothing-----\r\n\nFrom me\t');
   await node.json(['key', 'export', KEY, '--format', 'openpgp', '--out', key]);

@@ -1,5 +1,5 @@
 /**
- * The compose file's services, started by hand as an engine would, with the commands of the docs.
+ * Starts the compose file's services as a container engine would, and runs the documented commands.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { run, until } from '../support/cluster.ts';
@@ -36,7 +36,7 @@ describe.skipIf(missing !== undefined)('the services of the compose file', () =>
       return here.length === 3 && Object.fromEntries(here.map(({ name, role }) => [name, role]));
     });
 
-  /** Types lines such as `docker compose exec party-1 bzzz status`. */
+  /** Runs lines such as `docker compose exec party-1 bzzz status`. */
   async function type(lines: string): Promise<string> {
     let printed = '';
     for (const [, name = '', command = ''] of lines.matchAll(/ exec (\S+) (.*)$/gm)) {
@@ -47,7 +47,7 @@ describe.skipIf(missing !== undefined)('the services of the compose file', () =>
     return printed;
   }
 
-  it('make a cluster by themselves, which signs', async () => {
+  it('form a cluster automatically and sign', async () => {
     const begun = performance.now();
     await containers.up();
     expect(await joined()).toEqual({
@@ -62,7 +62,7 @@ describe.skipIf(missing !== undefined)('the services of the compose file', () =>
     console.log(JSON.stringify({ bench: 'compose-first-signature', ms }));
   });
 
-  it('end with 0 when they are stopped, and come back as they were', async () => {
+  it('exit with 0 when stopped, and keep their state across a restart', async () => {
     const codes = await containers.down();
     expect(new Set(Object.values(codes))).toEqual(new Set([0]));
     await containers.up();

@@ -1,6 +1,6 @@
 /**
- * `bzzz doctor` names the cause on hosts that were set up wrongly, and finds nothing where all is
- * well. Every set-up mends what it broke.
+ * `bzzz doctor` finds the cause of each misconfiguration, and reports nothing on a healthy cluster.
+ * Each test undoes its misconfiguration.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,7 +15,7 @@ import { mountDisk, unmountDisk, whyNoDisk } from '../support/small-disk.ts';
 const missing = lanMissing() ?? whyNoDisk();
 if (missing !== undefined) console.warn(`skipped: ${missing}`);
 
-/** Numbers of hosts on the LAN: three members, one that joins, one with a cluster of its own. */
+/** LAN indexes of a joining host and a host with its own cluster. Hosts 0 to 2 are members. */
 const [JOINER, LONER] = [3, 4];
 let lan: Lan;
 let cluster: Cluster;
@@ -24,7 +24,7 @@ let loner: TestNode;
 const ip = (host: number, ...args: string[]): Buffer =>
   execFileSync('ip', ['-n', lan.namespace(host), ...args], { stdio: 'pipe' });
 
-/** Only the first finding counts: the others may be there or not. */
+/** Checks the first finding and ignores any others. */
 async function expectCause(found: Promise<Findings>, id: string, text: string): Promise<void> {
   const [first] = await found;
   expect([first?.id, first?.text]).toEqual([id, expect.stringContaining(text)]);
@@ -47,7 +47,7 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
 
   const member = (i: number): Promise<Findings> => runDoctor(cluster.node(i), lan.namespace(i));
 
-  it('finds nothing in a cluster that is well', async () => {
+  it('finds nothing in a healthy cluster', async () => {
     expect(await member(0)).toEqual([]);
     expect(await member(1)).toEqual([]);
   });
@@ -56,20 +56,20 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
     const look = (env: NodeJS.ProcessEnv = {}, before: readonly string[] = []) =>
       runDoctor(loner, lan.namespace(LONER), env, before);
 
-    it('nobody started it', () => expectCause(look(), 'daemon-down', 'does not run'));
+    it('it was never started', () => expectCause(look(), 'daemon-down', 'does not run'));
 
     it('there is no node', async () => {
       const env = { BZZZ_DATA_DIR: join(loner.home, 'none') };
       await expectCause(look(env), 'no-cluster', 'belongs to no cluster');
     });
 
-    it('the configuration file has a mistake', async () => {
+    it('the configuration file is invalid', async () => {
       const file = join(loner.home, 'mistake.yaml');
       writeFileSync(file, 'node.listn: /ip4/0.0.0.0/tcp/4750\n', { mode: 0o600 });
       await expectCause(look({ BZZZ_CONFIG: file }), 'settings', 'node.listn');
     });
 
-    it('others may enter the data directory', async () => {
+    it('other users can access the data directory', async () => {
       chmodSync(loner.dataDir, 0o755);
       await expectCause(look(), 'permissions', 'other users have access');
       chmodSync(loner.dataDir, 0o700);
@@ -80,12 +80,12 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
       await expectCause(look(env), 'passphrase', 'there is no passphrase file');
     });
 
-    it('the host lacks the address to listen on', async () => {
+    it('the listen address is not on any interface', async () => {
       const env = { BZZZ_LISTEN: '/ip4/10.99.0.1/tcp/4750' };
       await expectCause(look(env), 'no-address-to-listen', '10.99.0.1');
     });
 
-    it('another program has the port', async () => {
+    it('another program uses the port', async () => {
       const other = listener();
       await once(other.stdout ?? other, 'data');
       await expectCause(look(), 'port-taken', `(pid ${other.pid})`);
@@ -127,7 +127,7 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
     });
   });
 
-  describe('on a host that wants to join', () => {
+  describe('on a joining host', () => {
     let joiner: TestNode;
     let peers: string;
     const look = () => runDoctor(joiner, lan.namespace(JOINER));
@@ -137,7 +137,7 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
       peers = join(joiner.home, 'peers');
       writeFileSync(peers, '');
       joiner.setEnv({ BZZZ_BOOTSTRAP_FILE: peers, BZZZ_MDNS_ENABLED: 'true' });
-      // Nobody has the hardware address that it knows of the others.
+      // Map the members' addresses to a MAC address that no host has.
       for (const host of [0, 1, 2]) {
         const nobody = ['lladdr', '02:00:00:00:00:01', 'nud', 'permanent', 'dev', 'eth0'];
         ip(JOINER, 'neigh', 'replace', lan.address(host), ...nobody);
@@ -146,16 +146,16 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
       await until('it answers', () => joiner.get('/v1/status'));
     });
 
-    it('the one that invited it does not answer', () =>
+    it('the inviting host does not respond', () =>
       expectCause(look(), 'not-admitted', `nothing answers on ${lan.address(0)}:4750`));
 
-    it('its interface passes no multicast', async () => {
+    it('its interface has multicast disabled', async () => {
       ip(JOINER, 'link', 'set', 'eth0', 'multicast', 'off');
       await expectCause(look(), 'no-multicast', 'eth0');
       ip(JOINER, 'link', 'set', 'eth0', 'multicast', 'on');
     });
 
-    it('the bootstrap node is not there, or its name has no address', async () => {
+    it('the bootstrap node is down, or its name does not resolve', async () => {
       writeFileSync(peers, '10.77.0.99:4750\n');
       await expectCause(look(), 'bootstrap-silent', '10.77.0.99:4750');
       writeFileSync(peers, 'nobody.invalid:4750\n');
@@ -196,7 +196,7 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
   });
 
   describe('on a member', () => {
-    /** Starts a member anew. */
+    /** Restarts a member. */
     async function restart(i: number, env: NodeJS.ProcessEnv, program?: string): Promise<void> {
       const node = cluster.node(i);
       await node.kill('SIGTERM');
@@ -206,13 +206,13 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
       await cluster.meshed();
     }
 
-    it('two hosts have one name', async () => {
+    it('two hosts have the same name', async () => {
       await restart(2, { BZZZ_NODE_NAME: 'n2' });
       await until('the name is known', async () => (await member(0))[0]?.id === 'equal-names');
       await restart(2, { BZZZ_NODE_NAME: 'n3' });
     });
 
-    it('its clock is wrong, or that of another one', async () => {
+    it("its own or another member's clock is wrong", async () => {
       const shift = join(projectRoot, 'test/support/clock-shift.mjs');
       await restart(2, { NODE_OPTIONS: `--import ${shift}`, TEST_CLOCK_SHIFT_MS: '125000' });
       await expectCause(member(2), 'clock', 'this host is 2m');
@@ -220,7 +220,7 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
       await restart(2, { NODE_OPTIONS: '', TEST_CLOCK_SHIFT_MS: '0' });
     });
 
-    it('one is of an older version', async () => {
+    it('a member runs an older version', async () => {
       const old = join(cluster.home, 'old');
       for (const part of ['bin', 'dist']) {
         cpSync(join(projectRoot, part), join(old, part), { recursive: true });
@@ -233,8 +233,8 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
       await restart(2, {}, program);
     });
 
-    it('its port is closed to others, who can be dialled', async () => {
-      // What it would answer on the port is dropped, as a firewall drops the question.
+    it('its port is blocked for inbound connections', async () => {
+      // Drop the replies from the port, which looks like a firewall that drops the requests.
       const rule = ['ipproto', 'tcp', 'sport', '4750', 'blackhole'];
       ip(1, 'rule', 'add', ...rule);
       await until('the others hear it again', async () => {
@@ -255,7 +255,7 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
       await cluster.meshed();
     });
 
-    it('its passphrase file has another passphrase', async () => {
+    it('its passphrase file has the wrong passphrase', async () => {
       const node = cluster.node(2);
       const [right, wrong] = ['right', 'wrong'].map((word) => {
         const file = join(node.home, word);
@@ -285,7 +285,7 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
       rmSync(cluster.nodes.pop()?.home ?? '', { recursive: true });
     });
 
-    it('another one is off, then most of the voters, and then it is cut off', async () => {
+    it('another member is offline, then most voters are, and then it is isolated', async () => {
       await cluster.node(2).kill();
       await expectCause(member(0), 'member-away', 'n3 is away: its host is on');
       await cluster.node(1).kill();
@@ -296,11 +296,11 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
       await Promise.all([1, 2].map((i) => cluster.node(i).start()));
     });
 
-    it('two daemons have one identity', async () => {
+    it('two daemons have the same identity', async () => {
       const twin = new TestNode('twin', join(loner.home, 'twin'), 4750, {}, lan.place(LONER));
       const { BZZZ_KEY_PASSPHRASE_FILE } = cluster.node(2).env;
       twin.setEnv({ BZZZ_KEY_PASSPHRASE_FILE });
-      // The last set-up, as a host counts as copied for two minutes more.
+      // This test must be last, because a duplicate identity is reported for two more minutes.
       await cluster.node(2).kill('SIGTERM');
       cpSync(cluster.node(2).dataDir, twin.dataDir, { recursive: true });
       chmodSync(twin.dataDir, 0o700);
@@ -311,7 +311,7 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
     });
   });
 
-  /** Does nothing but listen. */
+  /** Starts a process that only occupies the port. */
   function listener(): ChildProcess {
     const code = "require('net').createServer().listen(4750, () => console.log('listening'))";
     const args = ['netns', 'exec', lan.namespace(LONER), process.execPath, '-e', code];

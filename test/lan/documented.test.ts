@@ -1,6 +1,6 @@
 /**
- * The configuration that the documents of the system before this one print, on the hosts that it
- * names: one port for peers and programs, and a program on another machine.
+ * Runs the example configuration of the predecessor system on the addresses that it names. Peers
+ * and clients share one port, and a client runs on another machine.
  */
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,14 +13,14 @@ import { steps } from '../support/pages.ts';
 const missing = lanMissing();
 if (missing !== undefined) console.warn(`skipped: the documented configuration: ${missing}`);
 
-/** Of the two hosts in the configuration, and of a third one, where the program runs. */
+/** The two hosts in the configuration, and a third on which the client runs. */
 const ADDRESSES = ['192.168.1.100', '192.168.1.101', '192.168.1.102'];
 const DOCUMENTED = join(projectRoot, 'test/config/documented');
 const PORTS = 'export BZZZ_LISTEN=:8080 BZZZ_HTTP_LISTEN=:8080 BZZZ_MDNS_ENABLED=false';
 
 /**
- * Signs, writes and reads until it is ended, and prints a line for each time. Without a daemon there
- * is no new signature: on a busy machine the host that is left may be silent for seconds.
+ * A client that signs, writes and reads in a loop, and prints a line per round. Signing needs a
+ * daemon, and on a loaded machine the remaining host may not respond for seconds.
  */
 const PROGRAM = `
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -46,7 +46,7 @@ interface Round {
   readonly n: number;
   readonly signed: number;
   readonly read: string;
-  /** Whether no daemon took the write at once. */
+  /** Whether the write was queued because no daemon accepted it. */
   readonly queued: boolean;
 }
 
@@ -77,13 +77,13 @@ describe.skipIf(missing !== undefined).each([
   afterAll(() => hosts?.remove());
 
   const printed = (): string => readFileSync(join(third.home, 'printed'), 'utf8');
-  /** Rounds that the program has finished. */
+  /** Returns the rounds that the client has completed. */
   const rounds = (): readonly Round[] =>
     printed()
       .split('\n')
       .slice(0, -1)
       .map((line) => JSON.parse(line) as Round);
-  /** Waits for writes that a daemon has taken. */
+  /** Waits until a daemon has accepted more writes. */
   const goesOn = async (): Promise<void> => {
     const taken = (): number => rounds().filter(({ queued }) => !queued).length;
     const before = taken();
@@ -91,13 +91,13 @@ describe.skipIf(missing !== undefined).each([
     await until(what, () => taken() >= before + 5);
   };
 
-  it('leads the hosts to each other', async () => {
+  it('connects the hosts', async () => {
     const peers = await third.json<Peer[]>('peers');
     const found = peers.filter(({ sources }) => sources.includes('bootstrap'));
     expect(found).toHaveLength(2);
   });
 
-  it('a program signs, writes and reads, whichever of the two hosts is killed', async () => {
+  it('lets a client sign, write and read when either host is killed', async () => {
     await first.type('bzzz key create release --threshold 2 --parties 3');
     for (const [host, name] of [
       [first, 'attic'],

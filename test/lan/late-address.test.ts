@@ -15,7 +15,7 @@ const NAMESPACE = `bzlate${process.pid}`;
 const ADDRESS = '10.78.0.1';
 const ip = (...args: string[]): Buffer => execFileSync('ip', args, { cwd: tmpdir() });
 
-describe.skipIf(missing !== undefined)('an address to listen on that is not there yet', () => {
+describe.skipIf(missing !== undefined)('a listen address that does not exist yet', () => {
   let home: string;
   let node: TestNode;
 
@@ -36,13 +36,13 @@ describe.skipIf(missing !== undefined)('an address to listen on that is not ther
     rmSync(home, { recursive: true, force: true });
   });
 
-  it('ends the start without --wait', async () => {
+  it('fails the start without --wait', async () => {
     node.spawn();
     await node.ended();
     expect(await node.log()).toContain('cannot listen on');
   });
 
-  it('is waited for with --wait: the host is not ready, says why, and can be stopped', async () => {
+  it('is awaited with --wait: the host reports why it is not ready, and can be stopped', async () => {
     node.options = ['--wait'];
     node.spawn();
     const status = (): Promise<StatusDocument> => node.get('/v1/status');

@@ -1,4 +1,4 @@
-/** The mDNS code with other implementations and clients, in network namespaces. */
+/** mDNS interoperability with other implementations and clients, in network namespaces. */
 import { execFileSync, spawn } from 'node:child_process';
 import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -105,7 +105,7 @@ describe.skipIf(missing !== undefined)('an mDNS host', () => {
     },
   );
 
-  it('answers no one-shot query from another subnet, and few of many from its own', async () => {
+  it('ignores one-shot queries from another subnet, and rate-limits those from its own', async () => {
     const outside = await query('10.78.0.2', 20_001);
     const started = performance.now();
     const flood = await query(lan.address(1), 20_002, 100);

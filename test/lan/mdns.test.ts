@@ -1,4 +1,4 @@
-/** Finding each other by multicast where the default route leads elsewhere. */
+/** mDNS discovery on an interface that does not have the default route. */
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -11,17 +11,17 @@ import { steps } from '../support/pages.ts';
 const missing = lanMissing();
 if (missing !== undefined) console.warn(`skipped: hosts that find each other: ${missing}`);
 
-describe.skipIf(missing !== undefined)('by mDNS', () => {
+describe.skipIf(missing !== undefined)('mDNS discovery', () => {
   const ends: (() => void)[] = [];
   afterEach(() => {
     for (const end of ends.splice(0).reverse()) end();
   });
 
-  it('members meet on a cable without a route, with addresses that are not private or IPv6', async () => {
+  it('finds members on a link without a route, with public or IPv6 addresses', async () => {
     const hosts = new Hosts(3);
     ends.push(() => hosts.remove());
     const three = hosts.first(3);
-    // Nothing leaves these namespaces.
+    // The address is public, but no packet leaves these namespaces.
     for (const i of three.keys()) hosts.lan.divert(i, `11.78.0.${i + 1}`);
     hosts.lan.useIpv6(2, false);
     const invitations = [await invitationBy(hosts.at(0), steps('lan:founder', 'docs/install.md'))];
@@ -31,7 +31,7 @@ describe.skipIf(missing !== undefined)('by mDNS', () => {
     }
     await meshMs(three, performance.now());
 
-    // What hosts remember of each other is worth nothing now.
+    // Change the addresses, which invalidates those that the hosts have saved.
     hosts.lan.useIpv6(2, true);
     await Promise.all(three.map((host) => host.type('kill -9 $!; wait')));
     for (const i of three.keys()) hosts.lan.divert(i, `fd78::${i + 101}`);
@@ -43,7 +43,7 @@ describe.skipIf(missing !== undefined)('by mDNS', () => {
     expect(peers.flatMap((peer) => peer.sources)).toContain('mdns');
   });
 
-  it('clusters with equal names leave each other alone, and fall silent', async () => {
+  it('keeps clusters with the same name apart, and stops querying', async () => {
     const lan = new Lan(5);
     ends.push(() => lan.remove());
     const counter = new MdnsHost(lan, 4, 'count', ['counter']);
@@ -61,7 +61,7 @@ describe.skipIf(missing !== undefined)('by mDNS', () => {
     );
     try {
       await until('packets are counted', () => (counter.last.packets ?? 0) > 0);
-      // Hosts look every 5 s who is missing. Those that go on would ask 7 and 15 s after the start.
+      // Hosts check for missing members every 5 s. Further queries would come at 7 s and 15 s.
       await sleep(6_000);
       const before = counter.last.packets;
       await sleep(10_000);

@@ -1,4 +1,4 @@
-/** From the Debian package to the first signature on three hosts, with the README's own lines. */
+/** Runs the README's commands on three hosts, from the Debian package to the first signature. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -32,7 +32,7 @@ describe.skipIf(missing !== undefined)('the package steps of the README', () => 
     rmSync(place, { recursive: true, force: true });
   });
 
-  it('lead to a signature', async () => {
+  it('produce a signature', async () => {
     const [first, ...others] = hosts;
     if (first === undefined) throw new Error('no host');
     const times: Record<string, number> = {};
@@ -48,7 +48,7 @@ describe.skipIf(missing !== undefined)('the package steps of the README', () => 
       expect(await host.told()).toMatch(/ start bzzz\.service/);
       await host.start();
     }
-    // Nobody waits for the service: the first commands do.
+    // Do not wait for the service here. The first commands must wait for it themselves.
     const invited = [await first.as('member', steps('package:founder'))];
     while (invited.length < others.length) invited.push(await first.as('member', 'bzzz invite'));
     lap('init');

@@ -1,6 +1,6 @@
 /**
- * Five hosts in network namespaces: a cable between two switches is pulled, a leader sleeps, and
- * nothing at all happens.
+ * Leader election on five hosts in network namespaces: a partition, a suspended leader, and a
+ * stable network.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
@@ -21,7 +21,7 @@ const missing = lanMissing();
 if (missing !== undefined) console.warn(`skipped: the partition tests: ${missing}`);
 
 const TIMEOUT_MS = 1_000;
-/** What a shared machine may add to any bound. */
+/** Added to every time bound, to allow for a loaded machine. */
 const SLACK_MS = 8_000;
 
 interface Signed {
@@ -42,7 +42,7 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
     lan?.remove();
   });
 
-  // A test that fails half way must not leave the next one a LAN in two parts.
+  // Heal the partition even if a test fails midway.
   afterEach(() => lan.heal());
 
   const indexOf = (node: TestNode): number => cluster.nodes.indexOf(node);
@@ -51,7 +51,7 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
   const leadsNobody = async (node: TestNode): Promise<boolean> =>
     (await node.get<{ leader: unknown }>('/v1/status')).leader === null;
 
-  /** Ms until no node of `nodes` knows a leader. */
+  /** Returns the time until none of `nodes` knows a leader, in ms. */
   async function leaderless(nodes: readonly TestNode[], since: number): Promise<number> {
     await until('no leader there', async () =>
       (await Promise.all(nodes.map(leadsNobody))).every((none) => none),
@@ -59,13 +59,16 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
     return Math.round(steadyClock.now() - since);
   }
 
-  /** Writes a record where the writer is; the address has its hash. */
+  /** Writes a record on `node` and returns its pinned address. */
   const note = async (node: TestNode): Promise<string> => {
     const address = 'ucxl://self:test@lab:partition/note';
     const body = { address, bytes: `${node.name} was here`, encoding: 'utf8' };
     return (await node.post<{ address: string }>('/v1/records/put', body)).address;
   };
-  /** @throws when it does not resolve, or might be an old one. */
+  /**
+   * Returns the pin at an address.
+   * @throws if it does not resolve or may be stale.
+   */
   const pinAt = async (node: TestNode, address: string): Promise<string> => {
     const query = new URLSearchParams({ address });
     type Found = { readonly pin: string; readonly stale: boolean };
@@ -74,7 +77,7 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
     return pin;
   };
 
-  it('E4: the side of two has no leader, resolves and signs; healing deposes nobody', async () => {
+  it('E4: the minority has no leader but resolves and signs, and healing keeps the leader', async () => {
     const holders = cluster.nodes.slice(0, 3);
     const participants = holders.map((node) => node.peerId).join(',');
     const { address } = await cluster.founder.json<{ address: string }>([
@@ -121,7 +124,7 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
     console.log(JSON.stringify({ test: 'partition', leaderless_ms: ms, led_again_ms: back }));
   });
 
-  it('A5, E1, E4: a leader among the two steps down, the three elect, the heal deposes nobody', async () => {
+  it('A5, E1, E4: a minority leader steps down, the majority elects another, and healing keeps it', async () => {
     const old = await steadyLeader(cluster.nodes);
     const few = [old.node, ...without([old.node]).slice(0, 1)];
     const many = without(few);
@@ -149,7 +152,7 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
     console.log(JSON.stringify({ test: 'partition-leader', stepped, elected }));
   });
 
-  it('E5: a leader that slept too long follows; nothing that it did late counts', async () => {
+  it('E5: a leader that was suspended too long becomes a follower and commits nothing late', async () => {
     const old = await steadyLeader(cluster.nodes);
     const rest = without([old.node]);
     const [spared] = rest;
@@ -158,11 +161,11 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
     let late: Promise<unknown>;
     let next: Awaited<ReturnType<typeof agreedLeader>>;
     try {
-      // It lies in the socket of the sleeper, who will believe that it leads when it reads this.
+      // The request waits in the socket. The host still believes that it leads when it reads it.
       late = old.node
         .post<{ epoch: number }>('/v1/roster/demote', { peer: spared?.peerId }, 40_000)
         .catch((thrown: Error) => thrown);
-      // Sound asleep for several time-outs, while the others have come to rest.
+      // Keep it suspended for several election timeouts, until the others have a stable leader.
       next = await steadyLeader(rest, 3 * TIMEOUT_MS);
     } finally {
       await old.node.kill('SIGCONT');
@@ -171,10 +174,10 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
     await until('it follows', async () => (await leaderOf(old.node)).term >= next.term);
     expect(steadyClock.now() - woken).toBeLessThan(TIMEOUT_MS + SLACK_MS);
 
-    // Done by the next leader on its behalf, or refused; never in the old term.
+    // The request is forwarded to the next leader or refused, but never committed in the old term.
     const outcome = await late;
     const lead = await agreedLeader(cluster.nodes);
-    // Whoever is asked to demote the leader that it is hands over first.
+    // A leader that is asked to demote itself transfers leadership first.
     if (outcome instanceof Error || next.node !== spared) expect(lead).toEqual(next);
     else expect(lead.node).not.toBe(spared);
     const chain = await oneChain(cluster.nodes);
@@ -196,7 +199,7 @@ describe.skipIf(missing !== undefined)('five voters on a LAN', () => {
   it.each([
     ['nothing to do', false],
     ['both cores busy', true],
-  ])('E7: %s: nobody is elected', async (_what, busy) => {
+  ])('E7: %s: no election takes place', async (_what, busy) => {
     await cluster.meshed();
     const seen = await watchIdle(cluster, 30_000, busy);
     console.log(JSON.stringify({ test: 'idle', ...seen }));

@@ -1,4 +1,6 @@
-/** After a power cut all hosts start at once, and a laptop on the LAN wants in three hundred times. */
+/**
+ * All hosts restart together after a power cut, while a laptop on the LAN poses as 300 non-members.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -11,10 +13,10 @@ if (missing !== undefined) console.warn(`skipped: the power cut: ${missing}`);
 
 const HOSTS = 5;
 const STRANGERS = 300;
-/** Ten seconds on hosts of their own; here all of them and the laptop share two cores. */
+/** Dedicated hosts need ten seconds. Here, all hosts and the laptop share two cores. */
 const MOST_MS = 30_000;
 
-describe.skipIf(missing !== undefined)('a power cut', () => {
+describe.skipIf(missing !== undefined)('after a power cut', () => {
   let lan: Lan;
   let cluster: Cluster;
   let laptop: ChildProcess | undefined;
@@ -29,7 +31,7 @@ describe.skipIf(missing !== undefined)('a power cut', () => {
     lan?.remove();
   });
 
-  /** Ms from the start of these, killed before, until all members are connected. */
+  /** Kills and restarts `nodes`. Returns the time until all members are connected, in ms. */
   async function restart(nodes: readonly TestNode[]): Promise<number> {
     await Promise.all(nodes.map((node) => node.kill('SIGKILL')));
     const since = performance.now();
@@ -38,7 +40,7 @@ describe.skipIf(missing !== undefined)('a power cut', () => {
     return Math.round(performance.now() - since);
   }
 
-  it('is over for members as soon as they are up, whoever else is at the door', async () => {
+  it('members reconnect promptly, despite a flood of non-members', async () => {
     const quietMs = await restart(cluster.nodes);
     const program = join(projectRoot, 'test/support/crowd/non-members.ts');
     const doors = cluster.nodes.map((_, i) => lan.place(i).listen);
@@ -47,7 +49,7 @@ describe.skipIf(missing !== undefined)('a power cut', () => {
     laptop = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'] });
     await once(laptop.stdout as NonNullable<ChildProcess['stdout']>, 'data');
     const crowdedMs = await restart(cluster.nodes);
-    // The strangers have all places that they get by the time this one comes.
+    // By the time this host restarts, non-members fill every connection slot open to them.
     const lateMs = await restart(cluster.nodes.slice(-1));
     const all = { quietMs, crowdedMs, lateMs };
     console.log(JSON.stringify({ test: 'power cut', strangers: STRANGERS, ...all }));

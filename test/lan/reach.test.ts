@@ -1,6 +1,6 @@
 /**
- * Hosts that nobody can dial, and hosts whose address or port changes while a session waits for
- * another host.
+ * Hosts that accept no inbound connections, and hosts whose address or port changes during a
+ * session.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -11,13 +11,13 @@ import { LONG_TIMEOUTS } from '../support/records.ts';
 const missing = lanMissing();
 if (missing !== undefined) console.warn(`skipped: hosts that are hard to reach: ${missing}`);
 
-describe.skipIf(missing !== undefined)('four hosts, two of which nobody can dial', () => {
+describe.skipIf(missing !== undefined)('four hosts, two of which cannot be dialled', () => {
   let lan: Lan;
   let cluster: Cluster;
 
   beforeAll(async () => {
     lan = new Lan(4);
-    // What listens on loopback alone is out of reach, as behind a firewall, but dials others.
+    // A host that listens only on loopback acts as if firewalled: it can only dial out.
     const listen = ['0.0.0.0', '0.0.0.0', '127.0.0.1', '127.0.0.1'];
     const env = { ...LONG_TIMEOUTS, BZZZ_MDNS_ENABLED: 'true', BZZZ_SESSION_TIMEOUT: '2m' };
     cluster = await Cluster.start(4, env, (i) => ({
@@ -42,7 +42,7 @@ describe.skipIf(missing !== undefined)('four hosts, two of which nobody can dial
   ): Promise<{ readonly signature: string }> =>
     node.post('/v1/sign', { key, message, encoding: 'utf8' }, mostMs);
 
-  it('hold shares of a key that needs them all, sign, and find records', async () => {
+  it('create a key that needs all four, sign, and resolve records', async () => {
     const [, , hidden, other] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode];
     await create(hidden, 'all');
     for (const node of cluster.nodes) {
@@ -60,11 +60,11 @@ describe.skipIf(missing !== undefined)('four hosts, two of which nobody can dial
     expect(warnings.join()).toContain(`reaches ${other.name} only by way of other hosts`);
   });
 
-  /** Has the founder sleep while `ask` begins and `change` happens, so that no session ends. */
+  /** Suspends the founder during `ask` and `change`, so that the session stays open. */
   async function during<T>(ask: () => Promise<T>, change: () => Promise<void>): Promise<T> {
     await cluster.founder.kill('SIGSTOP');
     const answer = ask();
-    // Awaited below; until then nobody listens.
+    // Prevent an unhandled rejection until the promise is awaited below.
     answer.catch(() => undefined);
     try {
       await sleep(500);
@@ -75,7 +75,7 @@ describe.skipIf(missing !== undefined)('four hosts, two of which nobody can dial
     return answer;
   }
 
-  it('finish what is under way when the address of one changes', async () => {
+  it("complete open sessions when one host's address changes", async () => {
     const [, , asked] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode];
     let last = 100;
     const move = async (): Promise<void> => lan.readdress(1, `10.77.0.${++last}`);
@@ -94,7 +94,7 @@ describe.skipIf(missing !== undefined)('four hosts, two of which nobody can dial
     console.log(JSON.stringify({ test: 'new address during a session, ms', ...took }));
   });
 
-  it('finish a signature while one comes back on another port, where it has it too', async () => {
+  it('complete a signature while one host restarts on another port, and that host gets it too', async () => {
     const [, moving, asked] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode];
     await create(asked, 'most', 3);
     const signed = await during(

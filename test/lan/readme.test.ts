@@ -1,4 +1,6 @@
-/** The README's steps where multicast does not pass; those for a LAN: `test/daemons/lan.test.ts`. */
+/**
+ * The README's steps for networks without multicast. test/daemons/lan.test.ts covers the LAN steps.
+ */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { until } from '../support/cluster.ts';
 import { Hosts, invitationIn, meshMs, type Peer } from '../support/lan-hosts.ts';
@@ -15,7 +17,7 @@ describe.skipIf(missing !== undefined)('the steps without multicast', () => {
   });
   afterAll(() => hosts?.remove());
 
-  it('bootstrap only; then the bootstrap node dies for good', async () => {
+  it('form a cluster through a bootstrap node, and survive its permanent loss', async () => {
     const observer = hosts.at(5);
     const forObserver = invitationIn(
       await hosts.at(0).type(steps('bootstrap:founder', 'docs/install.md')),
@@ -43,7 +45,7 @@ describe.skipIf(missing !== undefined)('the steps without multicast', () => {
       /Verified Successfully/,
     );
 
-    // A node that was off while another joined is a member at once when it returns.
+    // A host that was offline while another joined is a member as soon as it restarts.
     await hosts.at(3).type('kill -9 $!; wait');
     await hosts.at(3).type('bzzz daemon &');
     const back = performance.now();

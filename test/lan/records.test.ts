@@ -1,4 +1,6 @@
-/** Records at nine hosts in network namespaces; four of them lose their cable at once. */
+/**
+ * Record replication on nine hosts in network namespaces, four of which are disconnected together.
+ */
 import { afterAll, describe, expect, it } from 'vitest';
 import { Cluster } from '../support/cluster.ts';
 import { haveVoters } from '../support/election.ts';
@@ -18,7 +20,7 @@ describe.skipIf(missing !== undefined)('nine hosts on a LAN', () => {
     lan?.remove();
   });
 
-  it('R: four are unplugged at once: every record reads, and five copies of each come back', async () => {
+  it('R: after four hosts are unplugged, every record is readable and returns to five replicas', async () => {
     const net = new Lan(9);
     lan = net;
     cluster = await Cluster.start(5, LONG_TIMEOUTS, (i) => net.place(i));
@@ -35,7 +37,7 @@ describe.skipIf(missing !== undefined)('nine hosts on a LAN', () => {
     });
     expect(after).toHaveLength(5 * RECORDS);
     expect(Math.min(...copies)).toBe(5);
-    // Several times what is wanted of a machine of its own.
+    // Several times the target latency on a dedicated machine.
     expect(p95(after)).toBeLessThan(2_000);
   });
 });

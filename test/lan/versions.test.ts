@@ -1,4 +1,4 @@
-/** Five hosts in network namespaces write versions at addresses, also while out of touch. */
+/** Versioned writes on five hosts in network namespaces, with and without partitions. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type {
   HistoryDocument,
@@ -13,7 +13,7 @@ const missing = lanMissing();
 if (missing !== undefined) console.warn(`skipped: the tests of versions on a LAN: ${missing}`);
 
 const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
-/** What a shared machine may add to any bound. */
+/** Added to every time bound, to allow for a loaded machine. */
 const SLACK_MS = 25_000;
 
 const put = (node: TestNode, text: string, address = PAGE, more = {}): Promise<PutDocument> =>
@@ -28,7 +28,7 @@ const find = (node: TestNode, address = PAGE): Promise<ResolveDocument> =>
 const history = (node: TestNode, address = PAGE): Promise<HistoryDocument[]> =>
   node.get(`/v1/records/history?${new URLSearchParams({ address })}`);
 
-describe.skipIf(missing !== undefined)('versions at addresses', () => {
+describe.skipIf(missing !== undefined)('versioned addresses', () => {
   let lan: Lan;
   let cluster: Cluster;
 
@@ -42,7 +42,7 @@ describe.skipIf(missing !== undefined)('versions at addresses', () => {
   });
   afterEach(() => lan.heal());
 
-  it('50 versions are read at every host by number, distance, time and pin', async () => {
+  it('every host reads 50 versions by number, offset, time and pin', async () => {
     const address = 'ucxl://shared:notes@lab:many/page';
     const at = (temporal: string): string => address.replace('/page', `/${temporal}/page`);
     const made: PutDocument[] = [];
@@ -65,7 +65,7 @@ describe.skipIf(missing !== undefined)('versions at addresses', () => {
     }
   });
 
-  it('written on both sides of a split, all agree soon after, and nothing is lost', async () => {
+  it('writes on both sides of a partition converge after healing, and none is lost', async () => {
     const [a, b, ...others] = cluster.nodes as [TestNode, TestNode, ...TestNode[]];
     await put(a, 'before');
     lan.split([0, 1]);
@@ -95,7 +95,7 @@ describe.skipIf(missing !== undefined)('versions at addresses', () => {
     expect(merging).toMatchObject({ version: 4, merged: [{ version: 2, author: a.peerId }] });
   });
 
-  it('of all hosts that write on one version, one succeeds, and none without a majority', async () => {
+  it('one of several conditional writes succeeds, and none without a majority', async () => {
     const address = 'ucxl://shared:notes@lab:jobs/nightly';
     const codes = async (nodes: readonly TestNode[], ifVersion: number): Promise<string[]> => {
       const writes = nodes.map(async (node, n) => {
@@ -122,7 +122,7 @@ describe.skipIf(missing !== undefined)('versions at addresses', () => {
     expect(await codes(most, 10)).toEqual(['CONFLICT', 'CONFLICT', 'done']);
   });
 
-  it('a host that was away during 500 writes has them soon after its return', async () => {
+  it('a host that missed 500 writes catches up soon after it returns', async () => {
     const away = cluster.nodes[4]!;
     const [writer] = cluster.nodes as [TestNode];
     await away.kill('SIGTERM');
@@ -138,7 +138,7 @@ describe.skipIf(missing !== undefined)('versions at addresses', () => {
     await away.ready();
     const back = steadyClock.now();
     const agent = (await put(writer, 'last', 'ucxl://self:notes@lab:missed/last')).address;
-    // They come in this order. What was read from another host is no longer told from its own.
+    // Versions arrive in order. A remote read stores a local copy, so try a new address each time.
     let unread = 500;
     await until('the last ones are on its own disk', async () => {
       const address = agent.replace(/\/\*=[^/]+\/last$/, `/${--unread}`);
@@ -147,7 +147,7 @@ describe.skipIf(missing !== undefined)('versions at addresses', () => {
     expect(steadyClock.now() - back).toBeLessThan(5_000 + SLACK_MS);
   });
 
-  it('a removed address is gone, and its earlier versions are not', async () => {
+  it('a removed address is not found, but its earlier versions remain', async () => {
     const [a, b] = cluster.nodes as [TestNode, TestNode];
     const address = 'ucxl://shared:notes@lab:old/page';
     await put(a, 'once', address);

@@ -1,3 +1,4 @@
+/** `bzzz demo --end` removes demo directories and nothing else. */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,13 +15,13 @@ async function folderWithHost(prefix: string): Promise<string> {
   return folder;
 }
 
-it('removes the folder of a demo whose daemons ended', async () => {
+it('removes the directory of a demo whose daemons have exited', async () => {
   const folder = await folderWithHost(DEMO_FOLDER);
   expect(await endDemo(folder)).toEqual({ folder, daemons: 0 });
   expect(await exists(folder)).toBe(false);
 });
 
-it('leaves every other folder alone, also one that holds a node', async () => {
+it('refuses any other directory, even one that contains a node', async () => {
   const folder = await folderWithHost('own-data-');
   await expect(endDemo(folder)).rejects.toMatchObject({ code: 'BAD_USAGE' });
   expect(await exists(join(folder, 'node1', 'identity.key'))).toBe(true);

@@ -1,11 +1,11 @@
-/** Whoever watches the demo hears of it, also while nothing happens. */
+/** The demo keeps printing progress during long steps. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { Progress } from '../../../src/cli/demo/progress.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
-it('says what it is at whenever 3 s were silent, until the end', () => {
+it('prints the current step after every 3 s of silence, until it ends', () => {
   const lines: string[] = [];
   const progress = new Progress((line) => lines.push(line));
   progress.print('begun');

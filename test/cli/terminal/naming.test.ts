@@ -1,3 +1,4 @@
+/** How the CLI displays host names. */
 import { expect, it } from 'vitest';
 import { nameLookup } from '../../../src/cli/terminal/host-names.ts';
 import { resolveMember } from '../../../src/net/members/reference.ts';
@@ -5,7 +6,7 @@ import { resolveMember } from '../../../src/net/members/reference.ts';
 const peer = (end: string): string => `12D3KooW${'x'.repeat(38)}${end}`;
 const [A, B, C] = [peer('nQ7vQb'), peer('kT3mRz'), peer('aW9pLe')];
 
-it('hosts that share a name are told apart by the end of their ids, which commands take', () => {
+it('hosts with the same name are distinguished by an id suffix that commands accept', () => {
   const members = [A, B].map((peerId) => ({ peerId, name: 'raspberrypi' }));
   const called = nameLookup([...members, { peerId: C, name: 'cellar' }]);
   expect([A, B, C].map(called)).toEqual([
@@ -16,7 +17,7 @@ it('hosts that share a name are told apart by the end of their ids, which comman
   expect(resolveMember(members, '..kT3mRz')).toBe(B);
 });
 
-it('a name cannot pass for another host, nor move the cursor', () => {
+it('a name cannot impersonate another host or move the cursor', () => {
   const members = [
     { peerId: A, name: 'attic' },
     { peerId: B, name: 'attic (..nQ7vQb)' },
@@ -29,7 +30,7 @@ it('a name cannot pass for another host, nor move the cursor', () => {
   ]);
 });
 
-it('a host without a name, or that is no member, is shown by its id', () => {
+it('an unnamed host or a non-member is shown by its id', () => {
   expect(nameLookup([{ peerId: A }])(A)).toBe('12D3KooW..nQ7vQb');
   expect(nameLookup([])(B)).toBe('12D3KooW..kT3mRz');
   expect(nameLookup([], true)(B)).toBe(B);

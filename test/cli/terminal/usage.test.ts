@@ -1,4 +1,4 @@
-/** What a person reads who may not do something by the way that the command took. */
+/** The hint for a command that needs the owner's rights but was sent by group socket or token. */
 import { Command } from 'commander';
 import { expect, it } from 'vitest';
 import { BzzzError } from '../../../src/base/errors.ts';
@@ -8,7 +8,7 @@ it.each([
   [['--socket', '/run/bzzz/control.sock', 'leave'], 'sudo bzzz leave'],
   [['--token-file', 'ci.token', 'leave'], 'on the host itself: sudo bzzz leave'],
   [['--endpoint=http://attic:8750', 'token', 'ls'], 'on the host itself: sudo bzzz token ls'],
-])('%j is told how the owner types the same', (argv, hint) => {
+])('%j gets a hint to run the command as the owner', (argv, hint) => {
   const refused = new BzzzError('UNAUTHORISED', 'refused', { details: { scope: 'owner' } });
   expect(usageError(refused, new Command(), argv).hint).toBe(hint);
 });

@@ -40,7 +40,9 @@ import {
   variants,
 } from './sample.ts';
 
-/** A connection to one peer, for components that have no encoder apart from their notes. */
+/**
+ * A fake connection to one peer. It captures the messages of components without a separate encoder.
+ */
 function noteLink() {
   const sent: Uint8Array[] = [];
   let handler: (from: PeerId, body: Uint8Array) => void;
