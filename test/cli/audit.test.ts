@@ -156,10 +156,10 @@ it('reports omitted events, and filters that match nothing', async () => {
     return { rows: fit.slice(-limit), next: 2 };
   };
   h.node.set('audit', { ...audit, page });
-  const told = async (...args: readonly string[]): Promise<string> =>
+  const reported = async (...args: readonly string[]): Promise<string> =>
     (await inProcess(['--socket', h.path, 'audit', ...args], { home, terminal: true })).stderr;
-  expect(await told('--limit', '1')).toContain('older lines fit too');
-  expect(await told('--limit', '2')).toBe('');
-  expect(await told('--key', 'prdo')).toContain('did you mean prod?');
-  expect(await told('--action', 'signed')).toContain('did you mean key.signed?');
+  expect(await reported('--limit', '1')).toContain('older lines fit too');
+  expect(await reported('--limit', '2')).toBe('');
+  expect(await reported('--key', 'prdo')).toContain('did you mean prod?');
+  expect(await reported('--action', 'signed')).toContain('did you mean key.signed?');
 });

@@ -113,13 +113,13 @@ describe.each(CASES)('a daemon that %s', (name, reason, prepare) => {
   it('is busy for commands, `doctor` and MCP tools', async () => {
     const call = { jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name: 'status' } };
     // While they cannot connect, most commands retry for several seconds.
-    const patience = name.includes('backlog') ? ['--timeout', '500ms'] : [];
+    const timeoutArgs = name.includes('backlog') ? ['--timeout', '500ms'] : [];
     const [mcp, doctor, ...commands] = await Promise.all([
-      host.run(['mcp', ...patience], JSON.stringify(call)),
+      host.run(['mcp', ...timeoutArgs], JSON.stringify(call)),
       host.run(['doctor', '--json']),
       host.run(['status']),
       host.run(['health']),
-      host.run(['events', '--follow', ...patience]),
+      host.run(['events', '--follow', ...timeoutArgs]),
       host.run(['init', '--cluster', 'lab']),
     ]);
     for (const { code, stderr } of commands) {

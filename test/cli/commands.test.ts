@@ -155,10 +155,10 @@ describe('--json prints the responses of the control API', () => {
     expect(await json(['key', 'refresh', 'release'])).toEqual(KEY);
     const args = ['--threshold', '2', '--participants', `${PEER_A},${PEER_B}`, '--timeout', '9s'];
     expect(await json(['key', 'reshare', 'release', ...args])).toEqual(KEY);
-    const wish = { threshold: 2, participants: [PEER_A, PEER_B], timeoutMs: 9_000 };
+    const requestArgs = { threshold: 2, participants: [PEER_A, PEER_B], timeoutMs: 9_000 };
     expect(h.node.calls).toEqual([
       ['changeKey', { key: 'release' }],
-      ['changeKey', { key: 'release', ...wish }],
+      ['changeKey', { key: 'release', ...requestArgs }],
     ]);
   });
 
@@ -562,16 +562,16 @@ describe('human-readable output', () => {
     };
     await withService('createKey', slow, async () => {
       const args = ['key', 'create', GATHERING.name, '--threshold', '2'];
-      const [told, silent, other] = await Promise.all([
+      const [reported, silent, other] = await Promise.all([
         run(args),
         run([...args, '--json']),
         run(['key', 'create', 'another', '--threshold', '2']),
       ]);
-      expect(told.stderr.match(/bzzz session join \S+/g)).toEqual([
+      expect(reported.stderr.match(/bzzz session join \S+/g)).toEqual([
         `bzzz session join ${GATHERING.token}`,
       ]);
-      expect(told.stderr).toContain(GATHERING.reason);
-      expect(told.stderr).toContain('2 more hosts');
+      expect(reported.stderr).toContain(GATHERING.reason);
+      expect(reported.stderr).toContain('2 more hosts');
       expect([silent.stderr, other.stderr]).toEqual(['', '']);
       expect(JSON.parse(silent.stdout)).toEqual(KEY);
     });
@@ -593,12 +593,12 @@ describe('human-readable output', () => {
       const list = () => [...others, own];
       await withService('sessions', { ...h.node.sessions, list }, async () => {
         const args = ['sign', 'release', '--message', 'x'];
-        const [told, silent] = await Promise.all([run(args), run([...args, '--json'])]);
+        const [reported, silent] = await Promise.all([run(args), run([...args, '--json'])]);
         const id = own.sessionId.slice(0, 16);
-        expect(told.stderr).toMatch(
+        expect(reported.stderr).toMatch(
           /^\S+ said no: not on a Friday; waits for shelf[^;]*; type there: bzzz session approve /,
         );
-        expect(told.stderr).toMatch(new RegExp(` ${id}\n$`));
+        expect(reported.stderr).toMatch(new RegExp(` ${id}\n$`));
         expect(silent.stderr).toBe('');
       });
     });

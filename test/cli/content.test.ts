@@ -42,11 +42,11 @@ it.each([
   ['large content on one other host', LARGE, [PEER_A, PEER_B], 1, /^$/],
   ['small content on this host alone', SMALL, [PEER_A], 2, /only copy is on this host\n$/],
   ['a cluster of one host', LARGE, [PEER_A], 0, /only copy is on this host\n$/],
-] as const)('put of %s reports it and succeeds', async (_, bytes, holders, pending, said) => {
+] as const)('put of %s reports it and succeeds', async (_, bytes, holders, pending, output) => {
   reached(holders, pending);
   const ran = await run(['put', 'ucxl://self:a@lab:b/c', '-'], bytes);
   expect([ran.code, ran.stdout]).toEqual([0, expect.stringContaining('bafkreia')]);
-  expect(ran.stderr).toMatch(said);
+  expect(ran.stderr).toMatch(output);
   const json = await run(['put', 'ucxl://self:a@lab:b/c', '-', '--json'], bytes);
   expect([json.code, JSON.parse(json.stdout).pin, json.stderr]).toEqual([0, 'bafkreia', '']);
 });

@@ -30,13 +30,13 @@ interface Stored {
 let h: Harness;
 let [ann, ben, eve]: readonly KeyUnwrapper[] = [];
 /** The heads of the page, newest first. */
-let open: Stored[] = [];
+let heads: Stored[] = [];
 const all = new Map<string, Stored>();
 /** The recorded puts, with their readers. */
 let puts: { readonly readers: unknown; readonly type: unknown; readonly bytes: Uint8Array }[] = [];
 let beforePut = (): void => {};
 /** The addresses for which the daemon was asked to unwrap a key. */
-let unsealed: string[] = [];
+let unwrapped: string[] = [];
 
 const on = (opener: KeyUnwrapper | undefined): KeyUnwrapper => {
   if (opener === undefined) throw new Error('no such member');
@@ -47,7 +47,10 @@ const keep = (type: string, bytes: Uint8Array): Stored => {
   all.set(contentPin(bytes), stored);
   return stored;
 };
-const forSome = async (text: string, ...readers: (KeyUnwrapper | undefined)[]): Promise<Stored> =>
+const encryptedVersion = async (
+  text: string,
+  ...readers: (KeyUnwrapper | undefined)[]
+): Promise<Stored> =>
   keep(
     ENCRYPTED_TYPE,
     await encryptedFor(
@@ -55,7 +58,7 @@ const forSome = async (text: string, ...readers: (KeyUnwrapper | undefined)[]): 
       utf8Bytes(text),
     ),
   );
-const forAll = (text: string): Stored => keep('text/plain', utf8Bytes(text));
+const plainVersion = (text: string): Stored => keep('text/plain', utf8Bytes(text));
 
 const versionOf = ({ type, bytes }: Stored) => ({
   version: 1,
@@ -92,7 +95,7 @@ beforeAll(async () => {
     }),
   }));
   const newest = (): Stored => {
-    const [first] = open;
+    const [first] = heads;
     if (first === undefined) throw new BzzzError('NOT_FOUND', 'nothing is there');
     return first;
   };
@@ -105,7 +108,7 @@ beforeAll(async () => {
       source: 'local',
       stale: false,
       holders: [self],
-      siblings: open.slice(1).map(versionOf),
+      siblings: heads.slice(1).map(versionOf),
     };
   });
   h.node.set('read', async (address) => {
@@ -114,7 +117,7 @@ beforeAll(async () => {
     return Object.assign(streamOf(bytes), { type });
   });
   h.node.set('unseal', async (address, preamble) => {
-    unsealed.push(address);
+    unwrapped.push(address);
     const key = on(ann).unwrap(CLUSTER, readPreamble(preamble));
     if (key === undefined) throw new BzzzError('NOT_A_READER', 'not for this host');
     return key;
@@ -131,7 +134,7 @@ beforeAll(async () => {
 afterAll(() => h.stop());
 beforeEach(() => {
   puts = [];
-  unsealed = [];
+  unwrapped = [];
   beforePut = () => {};
 });
 
@@ -148,7 +151,7 @@ const canRead = async (): Promise<string[]> => {
 
 describe('an edited text', () => {
   it('that merges two encrypted versions is readable only by the readers of both', async () => {
-    open = [await forSome('for ben\n', ben), await forSome('for eve\n', eve)];
+    heads = [await encryptedVersion('for ben\n', ben), await encryptedVersion('for eve\n', eve)];
     await editor(`sed -i '/^[<=>]\\{7\\}/d' "$1"`);
     const ran = await run('edit', PAGE);
     expect(ran.code, ran.stderr).toBe(0);
@@ -156,11 +159,11 @@ describe('an edited text', () => {
   });
 
   it('keeps its readers if the page was made public meanwhile', async () => {
-    open = [await forSome('one\n\n\n\ntwo\n', ben)];
+    heads = [await encryptedVersion('one\n\n\n\ntwo\n', ben)];
     await editor(`sed -i s/two/secret/ "$1"`);
     beforePut = () => {
       beforePut = () => {};
-      open = [forAll('ONE\n\n\n\ntwo\n')];
+      heads = [plainVersion('ONE\n\n\n\ntwo\n')];
       throw new BzzzError('CONFLICT', 'version 1 is not the newest');
     };
     const ran = await run('edit', PAGE);
@@ -174,30 +177,30 @@ describe('A4: edit', () => {
   const APPEND = 'echo more >> "$1"';
 
   it('does not decrypt encrypted bytes that were put on the page as a plain file', async () => {
-    const { bytes } = await forSome('a secret\n');
+    const { bytes } = await encryptedVersion('a secret\n');
     // Read by its pin, this content still has the encrypted type.
-    open = [{ type: 'text/plain', bytes }];
+    heads = [{ type: 'text/plain', bytes }];
     await editor(APPEND);
     const ran = await run('edit', PAGE);
-    expect([ran.code, unsealed], ran.stderr).toEqual([0, []]);
+    expect([ran.code, unwrapped], ran.stderr).toEqual([0, []]);
     expect(puts.map((put) => toHex(put.bytes))).toEqual([
       toHex(bytes) + toHex(utf8Bytes('more\n')),
     ]);
   });
 
   it('asks for keys under the edited address, so that the daemon checks that address', async () => {
-    const page = await forSome('a secret\n');
-    open = [page];
+    const page = await encryptedVersion('a secret\n');
+    heads = [page];
     await editor(APPEND);
     expect((await run('edit', PAGE)).code).toBe(0);
-    expect(unsealed).toEqual([
+    expect(unwrapped).toEqual([
       PAGE.replace(/(?<=^ucxl:\/\/[^/]*)\//, `/*=${contentPin(page.bytes)}/`),
     ]);
   });
 
   it('keeps the readers of an encrypted merge base, as the merge reveals which lines it has', async () => {
-    const base = await forSome('pin 1234\n');
-    open = [forAll('pin 1234\n'), forAll('another text\n')];
+    const base = await encryptedVersion('pin 1234\n');
+    heads = [plainVersion('pin 1234\n'), plainVersion('another text\n')];
     const { resolve, history } = h.node;
     onTestFinished(() => {
       h.node.set('resolve', resolve);
@@ -217,10 +220,10 @@ describe('A4: edit', () => {
 });
 
 it('text that cannot be merged stays in its file, however many versions arrive meanwhile', async () => {
-  open = [forAll('one\n')];
+  heads = [plainVersion('one\n')];
   await editor(`printf 'mine\\0\\n' > "$1"`);
   beforePut = () => {
-    open = [forAll('two\n'), forAll('three\n')];
+    heads = [plainVersion('two\n'), plainVersion('three\n')];
     throw new BzzzError('CONFLICT', 'version 1 is not the newest');
   };
   const ran = await run('edit', PAGE);
@@ -230,11 +233,11 @@ it('text that cannot be merged stays in its file, however many versions arrive m
 });
 
 it('a copy uses the content as it was read, even if the source is encrypted meanwhile', async () => {
-  open = [forAll('for all\n')];
+  heads = [plainVersion('for all\n')];
   const { read } = h.node;
   h.node.set('read', async (...args) => {
     const found = await read(...args);
-    open = [await forSome('a secret\n')];
+    heads = [await encryptedVersion('a secret\n')];
     return found;
   });
   const ran = await run('put', PAGE.replace('page', 'copy'), '--copy', PAGE);
@@ -251,7 +254,7 @@ describe('a request that is retried with --for', () => {
     return inProcess(words, { home: h.dir, input: text, env: { BZZZ_CONTROL_SOCKET: h.path } });
   };
   const refuse = (before: Stored): void => {
-    open = [before];
+    heads = [before];
     const details = { at: PAGE, version: 1, pin: contentPin(before.bytes) };
     beforePut = () => {
       beforePut = () => {};
@@ -275,7 +278,7 @@ describe('a request that is retried with --for', () => {
     ['another text', () => on(ben).self],
     ['text', () => on(eve).self],
   ])('is still a conflict if the content or the readers differ (%s)', async (text, reader) => {
-    refuse(await forSome('text', ben));
+    refuse(await encryptedVersion('text', ben));
     expect((await request(text, reader())).code).toBe(8);
     expect(puts).toEqual([]);
   });

@@ -115,15 +115,15 @@ describe('watch', () => {
   const follow = (...args: string[]) => {
     const env = { BZZZ_CONTROL_SOCKET: h.path };
     const child = start(['watch', ADDRESS, ...args], { home: h.dir, env });
-    const said = { stdout: '', stderr: '' };
-    child.stdout?.on('data', (chunk) => (said.stdout += chunk));
-    child.stderr?.on('data', (chunk) => (said.stderr += chunk));
+    const output = { stdout: '', stderr: '' };
+    child.stdout?.on('data', (chunk) => (output.stdout += chunk));
+    child.stderr?.on('data', (chunk) => (output.stderr += chunk));
     const end = async (signal: NodeJS.Signals = 'SIGINT'): Promise<unknown> => {
       const ended = new Promise((done) => child.once('exit', done));
       child.kill(signal);
       return ended;
     };
-    return { said, end };
+    return { said: output, end };
   };
   const program = async (name: string, lines: string): Promise<string> => {
     const path = join(h.dir, name);
@@ -138,15 +138,15 @@ describe('watch', () => {
   it('prints a line for each version, and resumes after a daemon restart', async () => {
     const site = new Site();
     site.put('one');
-    const { said, end } = follow('--json', '--from', 'ab.0');
-    await expect.poll(() => said.stdout, wait).toContain('ab.1');
+    const { said: output, end } = follow('--json', '--from', 'ab.0');
+    await expect.poll(() => output.stdout, wait).toContain('ab.1');
     await h.server.stop();
     site.put(null);
     h.server = h.make();
     await h.server.start();
-    await expect.poll(() => said.stdout, wait).toContain('ab.2');
+    await expect.poll(() => output.stdout, wait).toContain('ab.2');
     expect(await end()).toBe(130);
-    const lines = said.stdout
+    const lines = output.stdout
       .trimEnd()
       .split('\n')
       .map((line) => JSON.parse(line));
@@ -154,19 +154,19 @@ describe('watch', () => {
       { address: ADDRESS, version: 0, pin: 'bafkrei0', kind: 'put', cursor: 'ab.1' },
       { address: ADDRESS, version: 1, pin: null, kind: 'rm', cursor: 'ab.2' },
     ]);
-    expect(said.stderr).toBe('');
+    expect(output.stderr).toBe('');
   });
 
   it('resumes if the daemon restarts before the first version', async () => {
     const site = new Site();
     site.put('old');
-    const { said, end } = follow('--quiet');
+    const { said: output, end } = follow('--quiet');
     await expect.poll(() => site.followers, wait).toBe(1);
     await h.server.stop();
     site.put('new');
     h.server = h.make();
     await h.server.start();
-    await expect.poll(() => said.stdout, wait).toBe(`${ADDRESS}\n`);
+    await expect.poll(() => output.stdout, wait).toBe(`${ADDRESS}\n`);
     await end();
   });
 
@@ -234,7 +234,7 @@ describe('watch', () => {
       'failing',
       'echo "$BZZZ_VERSION" >> tries; [ -e well ] || exit 3',
     );
-    const { said, end } = follow('--retry', '200ms', '--exec', failing);
+    const { said: output, end } = follow('--retry', '200ms', '--exec', failing);
     await expect.poll(() => read('tries'), wait).toMatch(/^0\n0\n/);
     await writeFile(join(h.dir, 'well'), '');
     const tries = async (): Promise<number> => (await read('tries')).length;
@@ -243,7 +243,7 @@ describe('watch', () => {
     await new Promise((done) => setTimeout(done, 500));
     expect(await tries()).toBe(before);
     await end();
-    expect(said.stderr).toContain(`error: ${ADDRESS}: ${failing}: exit code 3\n`);
+    expect(output.stderr).toContain(`error: ${ADDRESS}: ${failing}: exit code 3\n`);
   });
 
   it.each([

@@ -2,12 +2,12 @@
 import { expect, it } from 'vitest';
 import { parseGitArgs } from '../../src/cli/commands/signing/git-signature.ts';
 
-const WISH = { namespace: 'git', keyFile: 'ada.pub', file: '/tmp/.git_signing_buffer_tmpX' };
+const REQUEST = { namespace: 'git', keyFile: 'ada.pub', file: '/tmp/.git_signing_buffer_tmpX' };
 
 it("parses git's signing request, also with a literal key in the git configuration", () => {
   const words = ['-Y', 'sign', '-n', 'git', '-f', 'ada.pub'];
-  expect(parseGitArgs([...words, WISH.file])).toEqual(WISH);
-  expect(parseGitArgs([...words, '-U', WISH.file])).toEqual(WISH);
+  expect(parseGitArgs([...words, REQUEST.file])).toEqual(REQUEST);
+  expect(parseGitArgs([...words, '-U', REQUEST.file])).toEqual(REQUEST);
 });
 
 it.each([

@@ -30,11 +30,11 @@ const server = new McpServer({
 
 async function ask(method: string, params?: object, id: number | null = 1) {
   const request = { jsonrpc: '2.0', method, params, ...(id === null ? {} : { id }) };
-  const answer = await server.handleLine(JSON.stringify(request));
-  return answer === undefined ? undefined : JSON.parse(answer);
+  const response = await server.handleLine(JSON.stringify(request));
+  return response === undefined ? undefined : JSON.parse(response);
 }
-const textOf = (answer: { result: { content: [{ text: string }] } }) =>
-  JSON.parse(answer.result.content[0].text);
+const textOf = (response: { result: { content: [{ text: string }] } }) =>
+  JSON.parse(response.result.content[0].text);
 
 describe('bzzz mcp', () => {
   it('negotiates a version and lists tools with their input schemas', async () => {
@@ -204,10 +204,10 @@ describe('text', () => {
       ...filler,
       Buffer.from(`"},"jsonrpc":"2.0","id":7}\n${STATUS}\n`),
     );
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       lines.map(({ text, defect }) => server.handleLine(text, defect)),
     );
-    expect(answers.map((answer) => JSON.parse(answer ?? ''))).toMatchObject([
+    expect(responses.map((response) => JSON.parse(response ?? ''))).toMatchObject([
       { id: 'a', error: { code: -32700, message: expect.stringContaining('UTF-8') } },
       { id: 7, error: { code: -32600, message: expect.stringContaining('larger than') } },
       { id: 1, result: {} },
@@ -330,12 +330,12 @@ describe('a slow signature', () => {
       call: () => new Promise((done) => setTimeout(done, 5_000, {})),
       notify: (line) => void sent.push(JSON.parse(line).params),
     });
-    const answers = [{}, { progressToken: 0 }].map((_meta, id) => {
+    const responses = [{}, { progressToken: 0 }].map((_meta, id) => {
       const params = { name: 'status', _meta };
       return slow.handleLine(JSON.stringify({ jsonrpc: '2.0', id, method: 'tools/call', params }));
     });
     await vi.advanceTimersByTimeAsync(20_000);
-    await Promise.all(answers);
+    await Promise.all(responses);
     expect(sent).toMatchObject([
       { progressToken: 0, progress: 2 },
       { progressToken: 0, progress: 4 },

@@ -67,7 +67,7 @@ restore ~/nothing --passphrase-file ~/good.pass
 restore ~/typo.yaml --passphrase-file ~/good.pass --force
 `;
 
-async function answerTo(line: string): Promise<string> {
+async function errorOutput(line: string): Promise<string> {
   const words = line.replaceAll('~', home).split(' ');
   const command = words.findIndex((word) => !/^[A-Z_]+=/.test(word));
   const env = Object.fromEntries(words.slice(0, command).map((word) => word.split('=')));
@@ -82,7 +82,7 @@ async function answerTo(line: string): Promise<string> {
 }
 
 it('common mistakes get three lines that say what happened and what to do', async () => {
-  const answers: string[] = [];
-  for (const line of MISTAKES.trim().split('\n')) answers.push(await answerTo(line));
-  await expect(answers.join('\n')).toMatchFileSnapshot('mistakes.txt');
+  const responses: string[] = [];
+  for (const line of MISTAKES.trim().split('\n')) responses.push(await errorOutput(line));
+  await expect(responses.join('\n')).toMatchFileSnapshot('mistakes.txt');
 });

@@ -4,7 +4,7 @@ import { resolveReaders } from '../../src/cli/commands/content/readers.ts';
 import { PEER_A, PEER_B } from '../api/fake-services.ts';
 
 const PEER_C = '12D3KooWJWoaqZhDaoEFshF7Rh1bpY9ohihFhzcW6d69Lr2NASuq';
-const STRANGER = '12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5';
+const NON_MEMBER = '12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5';
 const MEMBERS = [
   { peerId: PEER_A, name: 'attic', role: 'persistent', voter: true, since: 0 },
   { peerId: PEER_B, name: 'cellar', role: 'persistent', voter: true, since: 1 },
@@ -39,13 +39,13 @@ describe('the readers', () => {
     [['all', 'cellar'], 'BAD_USAGE'],
     [['celar'], 'NOT_FOUND'],
     [['delegate'], 'NOT_FOUND'],
-    [[STRANGER], 'NOT_FOUND'],
+    [[NON_MEMBER], 'NOT_FOUND'],
   ])('%j are refused', (words, code) => {
     expect(() => called(...words)).toThrow(expect.objectContaining({ code }));
   });
 
   it.each(['all', 'self', 'observer'])('are ambiguous if a host is named %s', (name) => {
-    const members = [...MEMBERS, { ...MEMBERS[1], peerId: STRANGER, name }];
+    const members = [...MEMBERS, { ...MEMBERS[1], peerId: NON_MEMBER, name }];
     expect(() => resolveReaders(members, PEER_A, [name])).toThrow(
       expect.objectContaining({ code: 'CONFLICT' }),
     );

@@ -49,8 +49,8 @@ describe('the proxy', () => {
     'never turns the body of a %s into a second request',
     async (method) => {
       for (const framing of [chunked, counted]) {
-        const answer = await send(`${method} /v1/status`, framing(SHUTDOWN));
-        expect(statuses(answer)).toHaveLength(1);
+        const response = await send(`${method} /v1/status`, framing(SHUTDOWN));
+        expect(statuses(response)).toHaveLength(1);
       }
       // The audit log gets a refused shutdown too. This one shows that the daemon has caught up.
       expect(statuses(await send('POST /v1/leave', counted('')))).toEqual([403]);
@@ -59,8 +59,8 @@ describe('the proxy', () => {
   );
 
   it('ignores the rights that a client asks for', async () => {
-    const answer = await send('POST /v1/keys/release/stop', `X-Bzzz-May: operate\r\n\r\n`);
-    expect(statuses(answer)).toEqual([403]);
+    const response = await send('POST /v1/keys/release/stop', `X-Bzzz-May: operate\r\n\r\n`);
+    expect(statuses(response)).toEqual([403]);
   });
 
   it.each([chunked, counted])('forwards a body in either framing', async (framing) => {

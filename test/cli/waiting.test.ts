@@ -21,13 +21,13 @@ afterAll(() => h.stop());
 /** Runs a command on a terminal against a daemon that responds slowly. */
 async function slowly<K extends 'sign' | 'createKey' | 'changeKey'>(
   name: K,
-  answer: Awaited<ReturnType<FakeNode[K]>>,
+  response: Awaited<ReturnType<FakeNode[K]>>,
   args: readonly string[],
 ) {
   const original = h.node[name];
   const late = async () => {
     await sleep(SLOW_MS);
-    return answer;
+    return response;
   };
   h.node.set(name, late as FakeNode[K]);
   try {
@@ -48,12 +48,12 @@ describe('a command that takes longer than a second', () => {
   ] as const)(
     "%s shows which hosts it waits for, and outlasts the server's timeouts",
     async (...row) => {
-      const [name, answer, args, about] = row;
+      const [name, response, args, about] = row;
       const messageHash = '2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881';
       const own = { ...SESSION, ...about, key: 'release', messageHash, parties };
       const { sessions } = h.node;
       h.node.set('sessions', { ...sessions, list: () => [own] });
-      const { code, stderr } = await slowly(name, answer, args);
+      const { code, stderr } = await slowly(name, response, args);
       h.node.set('sessions', sessions);
       expect([code, stderr]).toEqual([0, expect.stringMatching(/^waits for shelf/m)]);
     },
@@ -68,9 +68,9 @@ describe('a request that waits for hours', () => {
   it('is retried after a daemon restart', async () => {
     const left: (number | undefined)[] = [];
     const starting = new BzzzError('BUSY', 'starting', { details: { sent: false } });
-    const answers = [gone('ECONNRESET'), gone('ENOENT'), starting, undefined];
+    const responses = [gone('ECONNRESET'), gone('ENOENT'), starting, undefined];
     const done = await retryAcrossRestarts(context, 3_600_000, async (leftMs) => {
-      const failure = answers[left.push(leftMs) - 1];
+      const failure = responses[left.push(leftMs) - 1];
       if (failure !== undefined) throw failure;
       return 'signed';
     });

@@ -90,11 +90,11 @@ describe('an address that would be truncated is refused', () => {
 
   it.each(['#1.md', '#'])('by routes that take content from it: %s', async (ending) => {
     const { address } = JSON.parse((await run('put', `${BOOK}/pinned`, '-', '--json')).stdout);
-    const answers = [
+    const responses = [
       await h.call('POST', '/v1/records/announce', { address: TEAM + ending }),
       await h.call('POST', '/v1/records/rm', { content: address + ending }),
     ];
-    for (const { text } of answers) expect(text).toContain('INVALID_ADDRESS');
+    for (const { text } of responses) expect(text).toContain('INVALID_ADDRESS');
   });
 });
 

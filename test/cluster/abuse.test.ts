@@ -70,12 +70,13 @@ const serve = (text: string): Promise<unknown> =>
   });
 
 /** Returns the live memory after garbage collection, in MiB. Resident size fluctuates too much. */
-async function aliveMib(node: TestNode): Promise<number> {
+async function liveMemoryMib(node: TestNode): Promise<number> {
   const { heap, buffers } = await memoryOf(node);
   return heap + buffers;
 }
 
-const aliveOf = (): Promise<readonly number[]> => Promise.all([target(), spared()].map(aliveMib));
+const measureMemory = (): Promise<readonly number[]> =>
+  Promise.all([target(), spared()].map(liveMemoryMib));
 
 async function attackAll(key: PrivateKey): Promise<{ protocols: string[]; open: string[] }> {
   const dial = multiaddr(`/ip4/127.0.0.1/tcp/${target().port}/p2p/${target().peerId}`);
@@ -131,7 +132,7 @@ describe('a hostile peer', () => {
   ] as const)('%s: every protocol closes streams with invalid input', async (_who, key) => {
     // Warm up first, because the heap of a new process grows without any attack.
     for (let i = 0; i < 60; i++) await serve(`warm-up ${i} ${_who}`);
-    const before = await aliveOf();
+    const before = await measureMemory();
     const attack = attackAll(await key());
     let served = 0;
     const serving = (async () => {
@@ -146,7 +147,7 @@ describe('a hostile peer', () => {
     expect(open).toEqual([]);
     expect(served).toBeGreaterThan(2);
     expect(target().running).toBe(true);
-    const grown = (await aliveOf()).map((mib, i) => mib - (before[i] ?? 0));
+    const grown = (await measureMemory()).map((mib, i) => mib - (before[i] ?? 0));
     const [attacked = 0, reference = 0] = grown.map(Math.round);
     console.log(JSON.stringify({ test: 'abuse', who: _who, served, attacked, reference }));
     // Both daemons served the same requests, so the difference is the cost of the attack.
@@ -157,7 +158,7 @@ describe('a hostile peer', () => {
   it('cannot block the control socket with garbage, a huge body or a slow request', async () => {
     const path = join(target().dataDir, 'control.sock');
     // Use a single write. A second write to a closed socket would discard the response.
-    const talk = (said: string | Uint8Array): Promise<string> =>
+    const talk = (output: string | Uint8Array): Promise<string> =>
       new Promise((done, fail) => {
         const socket = connect(path);
         let text = '';
@@ -167,7 +168,7 @@ describe('a hostile peer', () => {
         socket.on('error', (error: NodeJS.ErrnoException) => {
           if (error.code !== 'ECONNRESET' && error.code !== 'EPIPE') fail(error);
         });
-        socket.write(said);
+        socket.write(output);
       });
     const slow = talk('GET /v1/status HTTP/1.1\r\nHost: bzzz\r\nX-Slow: ');
     expect(await talk(Buffer.concat([randomBytes(512), Buffer.from('\r\n\r\n')]))).toMatch(
@@ -194,9 +195,9 @@ describe('a faulty observer', () => {
     bytes: Uint8Array,
     times: number,
   ): void {
-    const said: ScriptedMessage = { way, topic, body: Buffer.from(bytes).toString('hex'), times };
+    const output: ScriptedMessage = { way, topic, body: Buffer.from(bytes).toString('hex'), times };
     const file = join(observer.home, 'say');
-    writeFileSync(`${file}.new`, JSON.stringify(said));
+    writeFileSync(`${file}.new`, JSON.stringify(output));
     renameSync(`${file}.new`, file);
   }
   const end = (): void => rmSync(join(observer.home, 'say'));

@@ -134,8 +134,8 @@ describe('invitations', () => {
   });
 
   it('only a voter can invite', async () => {
-    const onlooker = await cluster.add('observer');
-    const ran = await onlooker.cli(['invite', '--json']);
+    const observerNode = await cluster.add('observer');
+    const ran = await observerNode.cli(['invite', '--json']);
     expect(ran.code).toBe(7);
     expect(ran.stdout + ran.stderr).toMatch(/NOT_A_VOTER/);
   });
@@ -196,9 +196,9 @@ describe('membership', () => {
 
 it('members still connect when non-members exceed the connection limit', async () => {
   const pair = await Cluster.start(2, { BZZZ_MAX_CONNECTIONS: '8' });
-  const doors = pair.nodes.map(({ port }) => `/ip4/127.0.0.1/tcp/${port}`);
+  const listenAddresses = pair.nodes.map(({ port }) => `/ip4/127.0.0.1/tcp/${port}`);
   const program = join(projectRoot, 'test/support/crowd/non-members.ts');
-  const crowd = spawn(process.execPath, [program, '40', ...doors], {
+  const crowd = spawn(process.execPath, [program, '40', ...listenAddresses], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   try {

@@ -27,16 +27,16 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-interface Told {
+interface DaemonEvent {
   readonly kind: string;
   readonly data: Record<string, unknown>;
 }
 let seen = 0;
-async function events(): Promise<readonly Told[]> {
+async function events(): Promise<readonly DaemonEvent[]> {
   // Bypass the CLI, which loads the same configuration and fails if it is invalid.
-  const all: Told[] = [];
+  const all: DaemonEvent[] = [];
   for await (const { data } of node.control(10_000).events({ after: '0.0', follow: false })) {
-    all.push(data as Told);
+    all.push(data as DaemonEvent);
   }
   const fresh = all.slice(seen);
   seen = all.length;
@@ -46,12 +46,12 @@ async function events(): Promise<readonly Told[]> {
 /** Sends a GET request to the control socket and returns the response as text. */
 const fetchText = (path: string): Promise<{ status: number; type: string; text: string }> =>
   new Promise((done, fail) => {
-    const outgoing = request({ socketPath: node.socketPath, path, agent: false }, (answer) => {
+    const outgoing = request({ socketPath: node.socketPath, path, agent: false }, (response) => {
       let text = '';
-      answer.on('data', (chunk) => (text += chunk));
-      answer.on('end', () => {
-        const type = answer.headers['content-type'] ?? '';
-        done({ status: answer.statusCode ?? 0, type, text });
+      response.on('data', (chunk) => (text += chunk));
+      response.on('end', () => {
+        const type = response.headers['content-type'] ?? '';
+        done({ status: response.statusCode ?? 0, type, text });
       });
     });
     outgoing.on('error', fail);
@@ -117,20 +117,20 @@ describe('switching by SIGHUP', () => {
   });
   beforeEach(() => events());
 
-  async function hangUp(yaml: string): Promise<readonly Told[]> {
+  async function hangUp(yaml: string): Promise<readonly DaemonEvent[]> {
     writeFileSync(file, `${original ?? ''}\n${yaml}`, { mode: 0o600 });
     process.kill(node.pid, 'SIGHUP');
-    const told: Told[] = [];
+    const reported: DaemonEvent[] = [];
     await until('read again', async () => {
-      told.push(...(await events()));
-      return told.some(({ kind }) => kind.startsWith('config.'));
+      reported.push(...(await events()));
+      return reported.some(({ kind }) => kind.startsWith('config.'));
     });
-    return told;
+    return reported;
   }
 
   it('applies changed settings and lists those that need a restart', async () => {
-    const told = await hangUp('dht: {backend: local, rollout_percent: 40, replication: 4}\n');
-    expect(told).toMatchObject([
+    const reported = await hangUp('dht: {backend: local, rollout_percent: 40, replication: 4}\n');
+    expect(reported).toMatchObject([
       { kind: 'backend.switched', data: { component: 'dht', to: 'mock', by: 'configuration' } },
       {
         kind: 'config.reloaded',
@@ -147,8 +147,8 @@ describe('switching by SIGHUP', () => {
   });
 
   it('ignores an invalid configuration and keeps running', async () => {
-    const told = await hangUp('dht: {backend: paper}\n');
-    expect(told).toMatchObject([{ kind: 'config.refused', data: { code: 'BAD_CONFIG' } }]);
+    const reported = await hangUp('dht: {backend: paper}\n');
+    expect(reported).toMatchObject([{ kind: 'config.refused', data: { code: 'BAD_CONFIG' } }]);
     expect(await backendOf(node, 'dht')).toMatchObject({ backend: 'mock' });
     expect((await put(node)).ack).toBe('quorum');
   });
@@ -183,8 +183,12 @@ describe('switching by setting', () => {
     ]);
     // Mock backends in production cause a status warning, not an error.
     const { warnings } = await node.get<{ warnings: string[] }>('/v1/status');
-    const told = warnings.filter((warning) => warning.includes('NODE_ENV'));
-    expect(told.map((warning) => warning.split(' ')[0])).toEqual(['dht', 'discovery', 'resolver']);
+    const reported = warnings.filter((warning) => warning.includes('NODE_ENV'));
+    expect(reported.map((warning) => warning.split(' ')[0])).toEqual([
+      'dht',
+      'discovery',
+      'resolver',
+    ]);
     const doctor = (await node.cli(['doctor'])).stdout;
     expect(doctor).toContain('resolver is on its local backend');
     const kept = await put(node);

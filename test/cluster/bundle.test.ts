@@ -14,7 +14,7 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 /** Returns the text encodings in which the bytes could appear. */
-const formsOf = (bytes: Uint8Array): readonly string[] => {
+const encodingsOf = (bytes: Uint8Array): readonly string[] => {
   const buffer = Buffer.from(bytes);
   return [buffer.toString('latin1'), buffer.toString('hex'), buffer.toString('base64')];
 };
@@ -22,8 +22,8 @@ const formsOf = (bytes: Uint8Array): readonly string[] => {
 it('the bundle has all sections and no share, key, invitation, passphrase or message', async () => {
   const node = cluster.node(1);
   const message = 'canary of a message';
-  const wish = ['--threshold', '2', '--parties', '2', '--purpose', 'canary of a purpose'];
-  const key = await node.json<{ keyId: KeyId }>(['key', 'create', 'packed', ...wish]);
+  const requestArgs = ['--threshold', '2', '--parties', '2', '--purpose', 'canary of a purpose'];
+  const key = await node.json<{ keyId: KeyId }>(['key', 'create', 'packed', ...requestArgs]);
   await node.json(['sign', 'packed', '--message', message]);
   const { invitation } = await cluster.founder.json<{ invitation: string }>(['invite']);
   const { clusterId } = await node.json<{ clusterId: ClusterId }>(['status']);
@@ -52,7 +52,7 @@ it('the bundle has all sections and no share, key, invitation, passphrase or mes
   const secrets = [
     ...[message, 'canary of a purpose', 'canary of a passphrase', invitation],
     // An identity key is the seed followed by the public key. Only the seed is secret.
-    ...[signingShare, identity.subarray(4, 36), shareKey].flatMap(formsOf),
+    ...[signingShare, identity.subarray(4, 36), shareKey].flatMap(encodingsOf),
   ];
   for (const secret of secrets) expect(text.includes(secret)).toBe(false);
 });

@@ -15,7 +15,7 @@ const HOLDERS = 3;
 const KILLS = 6;
 
 /** Errors that call for another host: the daemon is down, or the command needs a voter. */
-const ASK_ELSEWHERE: ReadonlySet<string> = new Set(['DAEMON_UNREACHABLE', 'NOT_A_VOTER']);
+const FAILOVER_CODES: ReadonlySet<string> = new Set(['DAEMON_UNREACHABLE', 'NOT_A_VOTER']);
 
 /** Sends requests with failover: if a daemon is killed, the request is retried on another host. */
 class Requests {
@@ -41,7 +41,7 @@ class Requests {
       try {
         return await request(node);
       } catch (thrown) {
-        const elsewhere = thrown instanceof BzzzError && ASK_ELSEWHERE.has(thrown.code);
+        const elsewhere = thrown instanceof BzzzError && FAILOVER_CODES.has(thrown.code);
         if (!elsewhere || tries >= 20) {
           this.failures.push(`${what} on ${node.name}: ${thrown}`);
           return undefined;
@@ -54,7 +54,7 @@ class Requests {
 }
 
 /** Waits until all current members see each other as ready, so that another can be killed. */
-const whole = (current: () => readonly TestNode[]): Promise<unknown> =>
+const waitUntilAllReady = (current: () => readonly TestNode[]): Promise<unknown> =>
   until(
     'all are back',
     async () => {
@@ -115,7 +115,7 @@ it('E8, S3: two hosts join and two are removed during signing and leader crashes
       await victim.kill();
       await sleep(Math.random() * 500);
       await victim.start();
-      await whole(staying);
+      await waitUntilAllReady(staying);
       victim = undefined;
     }
   };

@@ -18,7 +18,7 @@ const verify = (kept: ArchivedCluster, name: string, message: string, signature:
   kept.node(2).cli(['verify', name, '--message', message, '--signature', signature]);
 
 /** Defines tests that compare the roster, keys and signatures of every host with the archive. */
-function holds(what: () => ArchivedCluster): void {
+function testArchiveContents(what: () => ArchivedCluster): void {
   it('has the roster and every key on each host', async () => {
     const { nodes, expected } = what();
     for (const [i, node] of nodes.entries()) {
@@ -57,7 +57,7 @@ function holds(what: () => ArchivedCluster): void {
 }
 
 /** Leaves the first host stopped, so it must come last. */
-function restores(what: () => ArchivedCluster): void {
+function testRestore(what: () => ArchivedCluster): void {
   it('restores a host from a backup made by that release', async () => {
     const kept = what();
     const lost = kept.node(1);
@@ -87,7 +87,7 @@ describe('data of release d395cbd (format 1)', () => {
   });
   afterAll(() => kept?.stop());
 
-  holds(() => kept);
+  testArchiveContents(() => kept);
 
   it('signs with every active key', async () => {
     for (const name of ['release', 'taproot']) {
@@ -111,7 +111,7 @@ describe('data of release d395cbd (format 1)', () => {
     }
   });
 
-  restores(() => kept);
+  testRestore(() => kept);
 });
 
 describe('changed keys, with a passphrase file that starts with a byte order mark', () => {
@@ -122,7 +122,7 @@ describe('changed keys, with a passphrase file that starts with a byte order mar
   });
   afterAll(() => kept?.stop());
 
-  holds(() => kept);
+  testArchiveContents(() => kept);
 
   it('signs with a reshared and an imported key, but not with a retired key', async () => {
     for (const name of ['moved', 'brought']) {
@@ -135,13 +135,13 @@ describe('changed keys, with a passphrase file that starts with a byte order mar
   });
 
   it('requires operator approval for a key with policy `approve`', async () => {
-    const answer = kept.node(0).json<Signed>(['sign', 'asked', '--message', 'please']);
+    const response = kept.node(0).json<Signed>(['sign', 'asked', '--message', 'please']);
     const { sessionId } = await until('the others are asked', async () => {
       const sessions = await kept.node(1).get<Session[]>('/v1/sessions');
       return sessions.find(({ approval }) => approval?.state === 'waiting');
     });
     await kept.node(1).json(['session', 'approve', sessionId]);
-    const { signature } = await answer;
+    const { signature } = await response;
     expect(await verify(kept, 'asked', 'please', signature)).toMatchObject({ code: 0 });
   });
 });
@@ -154,7 +154,7 @@ describe('data of release 7c34aee0 (format 2)', () => {
   });
   afterAll(() => kept?.stop());
 
-  holds(() => kept);
+  testArchiveContents(() => kept);
 
   it('gives the recorded results for content, exports, rules, tokens and the audit log', async () => {
     const { commands = [] } = kept.expected;
@@ -187,5 +187,5 @@ describe('data of release 7c34aee0 (format 2)', () => {
     }
   });
 
-  restores(() => kept);
+  testRestore(() => kept);
 });

@@ -23,8 +23,8 @@ afterAll(() => cluster?.stop());
 
 const peers = (who: readonly TestNode[]): string => who.map(({ peerId }) => peerId).join(',');
 const create = async (name: string, holders: readonly TestNode[], more: readonly string[] = []) => {
-  const wish = ['--threshold', '3', '--participants', peers(holders), ...more];
-  const key = await (holders[0] as TestNode).json<Key>(['key', 'create', name, ...wish]);
+  const requestArgs = ['--threshold', '3', '--participants', peers(holders), ...more];
+  const key = await (holders[0] as TestNode).json<Key>(['key', 'create', name, ...requestArgs]);
   await shows(cluster.nodes, name, ({ epoch, status }) => epoch === 0 && status !== 'pending');
   return key;
 };
@@ -48,8 +48,8 @@ describe('an attempted key takeover', () => {
   it('by two holders of a 3-of-5 key does not give them control', async () => {
     await create('release', nodes);
     const [a, b, , x, y] = nodes;
-    const wish = ['--threshold', '2', '--participants', peers([x, y]), '--timeout', '15s'];
-    const taking = x.cli(['key', 'reshare', 'release', ...wish]);
+    const requestArgs = ['--threshold', '2', '--participants', peers([x, y]), '--timeout', '15s'];
+    const taking = x.cli(['key', 'reshare', 'release', ...requestArgs]);
     await approve(y, 'release');
     const ran = await taking;
     expect([ran.code, ran.stdout]).toEqual([6, '']);
@@ -71,8 +71,8 @@ describe('an attempted key takeover', () => {
   it('by a requester without a share fails', async () => {
     const [a, b, c, r, m] = nodes;
     await create('asked', [a, b, c], ['--requester', r.peerId]);
-    const wish = ['--threshold', '2', '--participants', peers([r, m]), '--timeout', '3s'];
-    expect((await r.cli(['key', 'reshare', 'asked', ...wish])).code).toBe(6);
+    const requestArgs = ['--threshold', '2', '--participants', peers([r, m]), '--timeout', '3s'];
+    expect((await r.cli(['key', 'reshare', 'asked', ...requestArgs])).code).toBe(6);
     for (const node of [a, b, c]) {
       expect(await node.json<Key>(['key', 'show', 'asked'])).toMatchObject({
         status: 'active',
@@ -90,8 +90,8 @@ describe('a key change that the holders approve', () => {
   it('reshares the key even if the requesting host is killed', async () => {
     const [a, b, c, d, e] = nodes;
     const { publicKey } = await create('moving', [a, b, c, d]);
-    const wish = ['--threshold', '2', '--participants', peers([b, c, e])];
-    const asking = a.cli(['key', 'reshare', 'moving', ...wish]);
+    const requestArgs = ['--threshold', '2', '--participants', peers([b, c, e])];
+    const asking = a.cli(['key', 'reshare', 'moving', ...requestArgs]);
     await approve(b, 'moving');
     const { sessionId } = await awaitPendingChange(c, 'moving');
     const list = await c.cli(['session', 'ls']);

@@ -138,10 +138,10 @@ it('each replica can unpin the content of a removed host, which frees the space'
     const rows = (await Promise.all(lists)).flat().filter((row) => row.pin === pin);
     return rows.length === 2 && rows.every(({ storedBy }) => storedBy[0] === lost.peerId);
   });
-  const answers = [];
-  for (const node of both) answers.push(await node.json(['rm', pin]));
+  const responses = [];
+  for (const node of both) responses.push(await node.json(['rm', pin]));
   const none = { pin, kept: [], old: [], away: [] };
-  expect(answers).toEqual([
+  expect(responses).toEqual([
     { ...none, gone: [first.peerId], held: [second.peerId] },
     { ...none, gone: [second.peerId], held: [] },
   ]);

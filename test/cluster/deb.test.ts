@@ -11,7 +11,7 @@ import { steps } from '../support/pages.ts';
 import { noScratchSystem } from '../support/scratch-system.ts';
 import { buildPackages, hasDpkg, ServiceHost, SUDO } from '../support/service-host.ts';
 
-const MOST_EXPOSURE = 2.0;
+const MAX_EXPOSURE = 2.0;
 /** `e_machine` of an ELF file. */
 const MACHINES = { amd64: 62, arm64: 183 } as const;
 type Architecture = keyof typeof MACHINES;
@@ -97,7 +97,7 @@ it('contain a hardened systemd unit', async ({ skip }) => {
   const ran = await run('systemd-analyze', args).catch(() => undefined);
   const found = /exposure level for \S+ (\d+\.\d+)/.exec(ran?.stdout ?? '');
   if (found === null) skip('systemd-analyze is not there, or too old for --offline');
-  expect(Number(found?.[1])).toBeLessThanOrEqual(MOST_EXPOSURE);
+  expect(Number(found?.[1])).toBeLessThanOrEqual(MAX_EXPOSURE);
 });
 
 describe.skipIf(reason !== undefined)('the service', () => {

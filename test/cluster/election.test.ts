@@ -129,9 +129,9 @@ describe('the leader record', () => {
   const ADDRESS = 'ucxl://leader:slurp@lab:election/current';
 
   /** Rebuilds the roster chain from an observer's data, as an outside verifier would. */
-  async function offlineChain(onlooker: TestNode): Promise<Chain> {
-    const genesis = new Uint8Array(readFileSync(join(onlooker.dataDir, 'genesis.cbor')));
-    const entries = await chainOf(onlooker);
+  async function offlineChain(observerNode: TestNode): Promise<Chain> {
+    const genesis = new Uint8Array(readFileSync(join(observerNode.dataDir, 'genesis.cbor')));
+    const entries = await chainOf(observerNode);
     const { chain } = extendChain(
       createChain(decodeGenesis(genesis)),
       entries.map(({ entry }) => entry),
@@ -141,16 +141,16 @@ describe('the leader record', () => {
 
   it('resolves on an observer, verifies offline, and is replaced after a failover', async () => {
     cluster = await Cluster.start(3);
-    const onlooker = await cluster.add('observer');
+    const observerNode = await cluster.add('observer');
     await haveVoters(cluster.nodes, 3);
     const recordOf = (term: number) =>
       until(`the record of term ${term}`, async () => {
         const address = encodeURIComponent(ADDRESS);
-        const { bytes } = await onlooker.get<{ bytes: string }>(
+        const { bytes } = await observerNode.get<{ bytes: string }>(
           `/v1/records/get?address=${address}`,
         );
         const head = fromHex(bytes) ?? new Uint8Array();
-        const { certificate, verified } = openLeaderHead(head, await offlineChain(onlooker));
+        const { certificate, verified } = openLeaderHead(head, await offlineChain(observerNode));
         return verified.term >= term ? { certificate, verified } : undefined;
       });
     const first = await agreedLeader(cluster.nodes);
@@ -162,7 +162,7 @@ describe('the leader record', () => {
     const second = await agreedLeader(rest);
     const after = await recordOf(second.term);
     expect(after.verified).toMatchObject({ term: second.term, leader: second.node.peerId });
-    const chain = await offlineChain(onlooker);
+    const chain = await offlineChain(observerNode);
     expect(verifyLeaderCertificate(after.certificate, chain).voters.length).toBeGreaterThan(1);
     // Negative controls: an altered byte, and a chain that does not match the votes.
     const altered = after.certificate.slice();
@@ -176,7 +176,7 @@ describe('the leader record', () => {
 describe('BZZZ_ELECTION_ENABLED=false', () => {
   const OFF = { BZZZ_ELECTION_ENABLED: 'false' };
 
-  async function signAndResolve(by: TestNode, onlooker: TestNode, key: string): Promise<void> {
+  async function signAndResolve(by: TestNode, observerNode: TestNode, key: string): Promise<void> {
     const create = ['key', 'create', key, '--suite', 'ed25519', '--threshold', '2'];
     const made = await by.json<{ address: string }>([...create, '--parties', '3']);
     const signed = await by.json<{ signature: string; address: string }>([
@@ -184,8 +184,8 @@ describe('BZZZ_ELECTION_ENABLED=false', () => {
     ]);
     expect(signed.signature).toHaveLength(128);
     for (const address of [made.address, signed.address]) {
-      await until(`${address} on ${onlooker.name}`, async () => {
-        const { size } = await onlooker.json<{ size: number }>(['resolve', address]);
+      await until(`${address} on ${observerNode.name}`, async () => {
+        const { size } = await observerNode.json<{ size: number }>(['resolve', address]);
         return size > 64;
       });
     }
@@ -193,26 +193,26 @@ describe('BZZZ_ELECTION_ENABLED=false', () => {
 
   it('a lone voter admits hosts, and key generation, signing and resolving work', async () => {
     cluster = await Cluster.start(3, OFF);
-    const onlooker = await cluster.add('observer');
+    const observerNode = await cluster.add('observer');
     await cluster.meshed();
-    await signAndResolve(cluster.node(1), onlooker, 'quiet');
+    await signAndResolve(cluster.node(1), observerNode, 'quiet');
     for (const node of cluster.nodes) {
       expect(await statusOf(node)).toMatchObject({ leader: null, ready: true });
       expect((await failing(node, ['leader'])).exit).toBe(5);
     }
-    expect(votersIn(await rosterOf(onlooker))).toEqual([cluster.founder.peerId]);
+    expect(votersIn(await rosterOf(observerNode))).toEqual([cluster.founder.peerId]);
   });
 
   it('with three voters, roster changes fail with a clear error and everything else works', async () => {
     cluster = await Cluster.start(3);
-    const onlooker = await cluster.add('observer');
+    const observerNode = await cluster.add('observer');
     await haveVoters(cluster.nodes, 3);
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
     for (const node of cluster.nodes) node.setEnv(OFF);
     await Promise.all(cluster.nodes.map((node) => node.start()));
     await cluster.meshed();
     const { epoch } = await rosterOf(cluster.founder);
-    await signAndResolve(cluster.node(2), onlooker, 'frozen');
+    await signAndResolve(cluster.node(2), observerNode, 'frozen');
     const refused = await failing(cluster.founder, ['roster', 'demote', cluster.node(1).peerId]);
     expect(JSON.stringify(refused)).toMatch(/election/i);
     expect((await rosterOf(cluster.founder)).epoch).toBe(epoch);
@@ -222,6 +222,6 @@ describe('BZZZ_ELECTION_ENABLED=false', () => {
     await Promise.all(cluster.nodes.map((node) => node.start()));
     await agreedLeader(cluster.nodes);
     // Non-voters learn of the leader a few heartbeats later.
-    await until('the onlooker follows', async () => (await leaderOf(onlooker)).term > 0);
+    await until('the onlooker follows', async () => (await leaderOf(observerNode)).term > 0);
   });
 });

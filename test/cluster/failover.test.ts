@@ -157,9 +157,9 @@ describe('permanent loss of a host', () => {
     await haveVoters(cluster.nodes, 3);
     const { founder } = cluster;
     await founder.kill();
-    const heir = cluster.node(1);
-    await agreedLeader([heir, cluster.node(2)]);
-    await heir.json(['roster', 'remove', founder.peerId]);
+    const successor = cluster.node(1);
+    await agreedLeader([successor, cluster.node(2)]);
+    await successor.json(['roster', 'remove', founder.peerId]);
     const added = await cluster.add('persistent', {}, cluster.node(2));
     const nodes = running(cluster);
     const roster = await haveVoters(nodes, 3);
@@ -168,7 +168,7 @@ describe('permanent loss of a host', () => {
     await cluster.meshed();
     const create = ['key', 'create', 'heirs', '--suite', 'ed25519', '--threshold', '2'];
     await added.json([...create, '--parties', '3']);
-    await heir.json(['sign', 'heirs', '--message', 'without the founder']);
+    await successor.json(['sign', 'heirs', '--message', 'without the founder']);
     await oneChain(nodes);
   });
 
@@ -216,8 +216,8 @@ describe('permanent loss of a host', () => {
     await until('the lost one says why', async () => reason.test(await lost.log()));
     // It logs this once, however often it receives the entry, and keeps it in its status.
     await sleep(3_000);
-    const told = (await lost.log()).split('\n').filter((line) => reason.test(line));
-    expect(told).toHaveLength(1);
+    const reported = (await lost.log()).split('\n').filter((line) => reason.test(line));
+    expect(reported).toHaveLength(1);
     const { warnings } = await lost.get<{ warnings: string[] }>('/v1/status');
     expect(warnings.filter((line) => line.includes(recover.join(' ')))).toHaveLength(1);
     expect((await rosterOf(lost)).epoch).toBe(epoch);

@@ -27,8 +27,8 @@ describe('with a faulty member', () => {
       // Members cannot reach the ssh-agent.
       .filter((name) => !Object.hasOwn(AGENT_BUDGETS, name));
     expect(names.length).toBeGreaterThan(30);
-    const told = Object.keys(trial.told);
-    expect(names.filter((name) => !told.some((what) => what.includes(name)))).toEqual([]);
+    const reported = Object.keys(trial.told);
+    expect(names.filter((name) => !reported.some((what) => what.includes(name)))).toEqual([]);
   });
 
   it('five daemons sign about as fast as with an idle member', () => {

@@ -22,7 +22,7 @@ it('a greedy writer is throttled, and other members are still served', async () 
     const greedy = await addPatchedDaemon(cluster, 'small-burst.ts');
     const [a, b] = [cluster.node(0), cluster.node(1)];
     /** Returns the median time of a write on one host plus a read on the other, in ms. */
-    const usual = async (round: string): Promise<number> => {
+    const medianLatency = async (round: string): Promise<number> => {
       const times: number[] = [];
       for (let n = 0; n < 15; n++) {
         const began = performance.now();
@@ -36,7 +36,7 @@ it('a greedy writer is throttled, and other members are still served', async () 
       }
       return times.sort((x, y) => x - y)[7] ?? 0;
     };
-    const before = await usual('before');
+    const before = await medianLatency('before');
     let isOver = false;
     let [written, refused] = [0, 0];
     const writers = Array.from({ length: 8 }, async (_, writer) => {
@@ -54,7 +54,7 @@ it('a greedy writer is throttled, and other members are still served', async () 
       }
     });
     await until('it is refused', async () => refused > 0);
-    const during = await usual('during');
+    const during = await medianLatency('during');
     isOver = true;
     await Promise.all(writers);
     console.log(`${written} written, ${refused} refused; others: ${before} ms, then ${during} ms`);

@@ -18,7 +18,7 @@ import { steps } from '../support/pages.ts';
 const DEFAULT_IDLE_SECONDS = 70;
 const IDLE_SECONDS = Number(process.env.TEST_IDLE_SECONDS ?? DEFAULT_IDLE_SECONDS);
 /** A stage has settled when this many checks in a row, half a second apart, agree. */
-const STABLE_LOOKS = 8;
+const STABLE_CHECKS = 8;
 
 let cluster: Cluster;
 let attic: TestNode;
@@ -32,7 +32,7 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 /** The problems that a host should report. By default there are none. */
-interface Truth {
+interface ExpectedProblems {
   /** The ids of `doctor`'s findings. */
   readonly findings?: readonly string[];
   /** The warnings of `status`, in their order. */
@@ -45,22 +45,22 @@ interface Truth {
 
 const running = (): readonly TestNode[] => cluster.nodes.filter((node) => node.running);
 
-async function checkStatus(node: TestNode, truth: Truth): Promise<true> {
+async function checkStatus(node: TestNode, expectedProblems: ExpectedProblems): Promise<true> {
   const { warnings, components } = await node.get<StatusDocument>('/v1/status');
-  const expected = (truth.warnings ?? []).map((text) => expect.stringMatching(text));
+  const expected = (expectedProblems.warnings ?? []).map((text) => expect.stringMatching(text));
   expect(warnings, node.name).toEqual(expected);
   const degraded = components.filter(({ status }) => status !== 'healthy');
   expect(
     degraded.map(({ component }) => component),
     JSON.stringify(degraded),
-  ).toEqual(truth.degraded ?? []);
+  ).toEqual(expectedProblems.degraded ?? []);
   return true;
 }
 
 /** Number of log lines of each host that earlier stages have checked. */
 const checked = new Map<TestNode, number>();
 
-function newComplaints(node: TestNode): readonly string[] {
+function newWarnings(node: TestNode): readonly string[] {
   const lines = readFileSync(node.logFile, 'utf8').split('\n').slice(0, -1);
   const added = lines.slice(checked.get(node) ?? 0);
   checked.set(node, lines.length);
@@ -68,7 +68,10 @@ function newComplaints(node: TestNode): readonly string[] {
 }
 
 /** Runs the three commands and checks their results. @returns a summary of their output. */
-async function checkCommands(node: TestNode, truth: Truth): Promise<readonly string[]> {
+async function checkCommands(
+  node: TestNode,
+  expectedProblems: ExpectedProblems,
+): Promise<readonly string[]> {
   const [health, status, doctor] = await Promise.all([
     node.cli(['health']),
     node.cli(['status']),
@@ -78,13 +81,13 @@ async function checkCommands(node: TestNode, truth: Truth): Promise<readonly str
   expect(
     findings.map(({ id }) => id),
     doctor.stdout,
-  ).toEqual(truth.findings ?? []);
+  ).toEqual(expectedProblems.findings ?? []);
   expect([status.code, doctor.code]).toEqual([0, findings.length === 0 ? 0 : 1]);
   const unhealthy = health.stdout.match(/^.*\b(degraded|failed)\b.*$/gm) ?? [];
   const warnings = status.stdout.match(/^warning .*$/gm) ?? [];
   expect([unhealthy.length, warnings.length], health.stdout + status.stdout).toEqual([
-    truth.degraded?.length ?? 0,
-    truth.warnings?.length ?? 0,
+    expectedProblems.degraded?.length ?? 0,
+    expectedProblems.warnings?.length ?? 0,
   ]);
   return [
     `health (exit ${health.code}): ${unhealthy.join('; ') || 'all healthy'}`,
@@ -94,25 +97,32 @@ async function checkCommands(node: TestNode, truth: Truth): Promise<readonly str
 }
 
 /** Waits until all hosts report the expected problems, checks their logs, and prints a summary. */
-async function stage(name: string, truthOf: (node: TestNode) => Truth = () => ({})): Promise<void> {
+async function stage(
+  name: string,
+  expectedOf: (node: TestNode) => ExpectedProblems = () => ({}),
+): Promise<void> {
   const settled = async () => {
     // Components may change their state several times in the first seconds after a start.
-    for (let look = 0; look < STABLE_LOOKS; look++) {
+    for (let look = 0; look < STABLE_CHECKS; look++) {
       if (look > 0) await sleep(500);
-      for (const node of running()) await checkStatus(node, truthOf(node));
+      for (const node of running()) await checkStatus(node, expectedOf(node));
     }
     return true;
   };
   await until(name, settled, 120_000, 250);
   const report = [`== ${name}`];
   for (const node of cluster.nodes) {
-    const truth = truthOf(node);
+    const expectedProblems = expectedOf(node);
     // On an overloaded machine, a probe may really time out while the commands run.
-    const said = node.running ? await until(name, () => checkCommands(node, truth), 60_000) : [];
-    const logged = newComplaints(node);
-    const untrue = logged.filter((line) => !truth.logs?.some((allowed) => allowed.test(line)));
+    const output = node.running
+      ? await until(name, () => checkCommands(node, expectedProblems), 60_000)
+      : [];
+    const logged = newWarnings(node);
+    const untrue = logged.filter(
+      (line) => !expectedProblems.logs?.some((allowed) => allowed.test(line)),
+    );
     expect.soft(untrue, `the log of ${node.name}`).toEqual([]);
-    const lines = [...said, ...logged.map((line) => `log: ${line}`)];
+    const lines = [...output, ...logged.map((line) => `log: ${line}`)];
     report.push(...lines.map((line) => `${node.name} ${line.replaceAll(/ +/g, ' ')}`));
   }
   console.log(report.join('\n'));
@@ -139,7 +149,7 @@ async function work(node: TestNode, message: string): Promise<void> {
   await node.json(['put', 'ucxl://shared:notes@lab:handbook/page.md', '-'], message);
 }
 
-const NO_BACKUP: Truth = { findings: ['no-backup'], warnings: [/has no backup/] };
+const NO_BACKUP: ExpectedProblems = { findings: ['no-backup'], warnings: [/has no backup/] };
 
 it(
   'three idle hosts report nothing',

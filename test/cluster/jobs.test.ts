@@ -100,10 +100,11 @@ it('fifty jobs that are open when the leader dies each complete exactly once', a
   );
   for (const { id, term } of table) {
     // The killed leader's last events may be lost, but no event may be duplicated.
-    const told = count('job.done', id);
-    expect(told === 1 || (told === 0 && term === oldTerm), `${id} was done ${told} times`).toBe(
-      true,
-    );
+    const reported = count('job.done', id);
+    expect(
+      reported === 1 || (reported === 0 && term === oldTerm),
+      `${id} was done ${reported} times`,
+    ).toBe(true);
   }
   expect(openAtKill).toBeGreaterThan(0);
   following.abort();

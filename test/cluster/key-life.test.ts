@@ -47,10 +47,10 @@ const certificate = (node: TestNode, address: string): Promise<string> =>
   });
 /** Creates a key. Retries, because recently started hosts may not have been discovered yet. */
 const create = (name: string, nodes: readonly TestNode[], threshold: number): Promise<Key> => {
-  const wish = ['--threshold', String(threshold), '--parties', String(nodes.length)];
+  const requestArgs = ['--threshold', String(threshold), '--parties', String(nodes.length)];
   const [first] = nodes as [TestNode];
   return until(`key ${name}`, async () => {
-    const args = ['key', 'create', name, ...wish, '--participants', peers(nodes), '--json'];
+    const args = ['key', 'create', name, ...requestArgs, '--participants', peers(nodes), '--json'];
     const ran = await first.cli(args);
     if (ran.code !== 0 && ran.code !== 5) throw new Error(ran.stderr);
     return ran.code === 0 ? (JSON.parse(ran.stdout) as Key) : undefined;
@@ -89,8 +89,8 @@ describe('five daemons', () => {
     const [a, b] = old as [TestNode, TestNode];
     const key = await create('moving', old, 2);
     await shows(old, 'moving', 'active', 0);
-    const wish = ['--threshold', '3', '--participants', peers(next)];
-    const asking = a.json<Key>(['key', 'reshare', 'moving', ...wish]);
+    const requestArgs = ['--threshold', '3', '--participants', peers(next)];
+    const asking = a.json<Key>(['key', 'reshare', 'moving', ...requestArgs]);
     const moved = await withApprovals(old, 'moving', asking);
     expect(moved).toMatchObject({ publicKey: key.publicKey, threshold: 3, epoch: 1 });
     await shows(next, 'moving', 'active', 1);

@@ -45,7 +45,7 @@ const askFrom = (nodes: readonly TestNode[], publicKey: string, signatures: numb
 /**
  * Signs while daemons are killed. Warms up with half as many signatures, to fill bounded caches.
  */
-async function underFire(shape: readonly [number, number], spared: TestNode | undefined) {
+async function signDuringCrashes(shape: readonly [number, number], spared: TestNode | undefined) {
   const { nodes } = cluster;
   const [threshold, parties] = shape;
   const made = ['--suite', 'ed25519', '--threshold', `${threshold}`, '--parties', `${parties}`];
@@ -94,7 +94,7 @@ async function underFire(shape: readonly [number, number], spared: TestNode | un
   };
 }
 
-type Fire = Awaited<ReturnType<typeof underFire>>;
+type Fire = Awaited<ReturnType<typeof signDuringCrashes>>;
 
 function report(shape: readonly number[], fire: Fire): void {
   const { answered, failed, wrong, lost, replaced, split, changed, kills, ms } = fire;
@@ -147,7 +147,7 @@ it.skipIf(SIGNATURES === 0)(
   async () => {
     cluster = await Cluster.start(5, GAUGED);
     const spared = cluster.node(4);
-    const fire = await underFire([3, 5], spared);
+    const fire = await signDuringCrashes([3, 5], spared);
     check([3, 5], fire);
   },
 );
@@ -157,7 +157,7 @@ it.skipIf(SIGNATURES === 0)(
   LONG,
   async () => {
     cluster = await Cluster.start(3, GAUGED);
-    const fire = await underFire([2, 3], undefined);
+    const fire = await signDuringCrashes([2, 3], undefined);
     check([2, 3], fire);
   },
 );

@@ -16,7 +16,7 @@ import { storedShare } from '../support/stored-share.ts';
 
 const frames = mkdtempSync(join(tmpdir(), 'bzzz-frames-'));
 const spied = mkdtempSync(join(tmpdir(), 'bzzz-spied-'));
-const answers: string[] = [];
+const responses: string[] = [];
 let cluster: Cluster;
 let cheat: TestNode;
 let clusterId: ClusterId;
@@ -63,7 +63,7 @@ async function signWith(
 
 async function sign(node: TestNode, message: string): Promise<void> {
   const body = { key: keyName, message, encoding: 'utf8', fresh: true, timeoutMs: 10_000 };
-  answers.push(JSON.stringify(await node.post('/v1/sign', body)));
+  responses.push(JSON.stringify(await node.post('/v1/sign', body)));
 }
 
 it('S2: holders refuse a message that differs from the proposal', async () => {
@@ -106,7 +106,7 @@ it('N3: no file, log, message or response contains a nonce', async () => {
   const files = readdirSync(cluster.home, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => readFileSync(join(entry.parentPath, entry.name)));
-  const all = Buffer.concat([...files, sent, Buffer.from(answers.join())]);
+  const all = Buffer.concat([...files, sent, Buffer.from(responses.join())]);
   const forms = nonces.flatMap((nonce) => {
     const bytes = Buffer.from(Fn.toBytes(nonce));
     return [

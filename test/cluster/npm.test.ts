@@ -7,7 +7,7 @@ import { projectRoot, run, TestNode } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 
 /** Size limit of the tarball. With dependencies and the runtime, an installation takes 275 MB. */
-const MOST_BYTES = 2_500_000;
+const MAX_BYTES = 2_500_000;
 const PINNED = /^bzzz \d+\.\d+\.\d+ \(node v24\.21\./;
 
 let home: string;
@@ -79,7 +79,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(home, { recursive: true, force: true }));
 
 it('the package is small', () => {
-  expect(statSync(tarball).size).toBeLessThan(MOST_BYTES);
+  expect(statSync(tarball).size).toBeLessThan(MAX_BYTES);
 });
 
 // In a project, npm installs the runtime next to the package. Otherwise it nests it.

@@ -104,10 +104,10 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
 
   it('--if-version writes nothing without a majority of upgraded voters', async () => {
     const address = `${SHARED}/job`;
-    const wish = ['put', address, '-', '--if-version', '0'];
+    const requestArgs = ['put', address, '-', '--if-version', '0'];
     // Both new hosts must first learn of all five voters.
     const ran = await until('two voters agree', async () => {
-      const tried = await cluster.node(3).cli(wish, 'mine');
+      const tried = await cluster.node(3).cli(requestArgs, 'mine');
       return tried.stderr.includes('2 of 5 voters agreed') ? tried : undefined;
     });
     expect(ran.code).toBe(5);
@@ -171,9 +171,9 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
   it('three new hosts of five agree on versions and conditional writes, and form the quorum for put', async () => {
     await agree('three');
     const hex = randomBytes(SIZES.small).toString('hex');
-    const wish = { ifVersion: 0, ack: 'quorum', request: randomBytes(16).toString('hex') };
+    const requestArgs = { ifVersion: 0, ack: 'quorum', request: randomBytes(16).toString('hex') };
     const put = await until('three voters agree', () =>
-      write(cluster.node(1), `${SHARED}/job`, hex, wish),
+      write(cluster.node(1), `${SHARED}/job`, hex, requestArgs),
     );
     expect(put).toMatchObject({ ack: 'quorum', version: 1, pending: 2 });
     expect(namesOf(put).sort()).toEqual(['n2', 'n4', 'n5']);

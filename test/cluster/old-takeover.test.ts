@@ -33,8 +33,8 @@ describe.skipIf(missing !== undefined)('a key that old hosts reshared', () => {
     const show = () => c.get<Key>('/v1/keys/release');
     await until('c holds it', async () => (await show()).status === 'active');
     await c.kill('SIGTERM');
-    const wish = ['--threshold', '2', '--participants', `${a.peerId},${b.peerId}`];
-    const taken = await a.json<Key>(['key', 'reshare', 'release', ...wish]);
+    const requestArgs = ['--threshold', '2', '--participants', `${a.peerId},${b.peerId}`];
+    const taken = await a.json<Key>(['key', 'reshare', 'release', ...requestArgs]);
     expect(taken.epoch).toBe(1);
 
     c.program = bzzzPath;

@@ -36,7 +36,7 @@ const allHave = (address: string, count: number): Promise<true> =>
     return all[0]?.length === count && new Set(pins).size === 1;
   });
 
-async function wentBack(back: (host: TestNode) => Promise<void>): Promise<void> {
+async function expectSurvivesRollback(back: (host: TestNode) => Promise<void>): Promise<void> {
   const host = cluster.node(2);
   const [shared, mine] = [(await history(host, PAGE)).length, (await history(host, own)).length];
   // The rolled-back disk will contain none of these writes.
@@ -55,8 +55,10 @@ async function wentBack(back: (host: TestNode) => Promise<void>): Promise<void> 
   await allHave(PAGE, shared + 7);
   const equalMs = Math.round(performance.now() - started);
   await until('the others are told', async () => {
-    const told = await Promise.all([0, 1].map((i) => warnings(cluster.node(i))));
-    return told.every((text) => text.includes(`${host.name} runs on an older copy of its disk`));
+    const reported = await Promise.all([0, 1].map((i) => warnings(cluster.node(i))));
+    return reported.every((text) =>
+      text.includes(`${host.name} runs on an older copy of its disk`),
+    );
   });
   console.log(`all had the same ${equalMs} ms after the start`);
   for (const node of cluster.nodes) {
@@ -75,7 +77,7 @@ it('no version is lost when a data directory is rolled back', async () => {
   execFileSync('cp', ['-a', host.dataDir, copy]);
   await host.start();
   await cluster.meshed();
-  await wentBack(async () => {
+  await expectSurvivesRollback(async () => {
     rmSync(host.dataDir, { recursive: true });
     execFileSync('cp', ['-a', copy, host.dataDir]);
   });
@@ -88,7 +90,7 @@ it('no version is lost when a backup is restored, and that host refuses conditio
   writeFileSync(passphrase, 'five random words are better\n', { mode: 0o600 });
   const backup = [join(cluster.home, 'host.backup'), '--passphrase-file', passphrase];
   await host.json(['backup', ...backup]);
-  await wentBack(async () => {
+  await expectSurvivesRollback(async () => {
     rmSync(host.dataDir, { recursive: true });
     await host.json(['restore', ...backup]);
   });

@@ -77,7 +77,7 @@ interface Part {
  * commitment, which proves the identity faulty. It participates again after the clone is stopped
  * and the host is restarted.
  */
-async function lookedAfter(): Promise<void> {
+async function restartBlamedHosts(): Promise<void> {
   let open = 'no answer';
   await until(
     () => `sessions are over: ${open}`,
@@ -113,7 +113,7 @@ async function expectOneShareEach(what: string, witness: TestNode) {
   expect(found.shares).toBeGreaterThanOrEqual(signatures);
   expect(found.commitments).toBe(2 * found.shares);
   await witness.start();
-  await lookedAfter();
+  await restartBlamedHosts();
 }
 
 it('N1: no nonce is reused when two copies of a data directory run concurrently', async () => {
@@ -132,7 +132,7 @@ it('N1: no nonce is reused when two copies of a data directory run concurrently'
   for (let round = 0; round < 3; round++) ends.push(...(await burst([a, b, copy, c])));
   console.log(`copied: ${signed(ends)} of ${ends.length} requests signed`);
   await copy.kill();
-  await lookedAfter();
+  await restartBlamedHosts();
   expect(signed(await burst([a, c]))).toBe(8);
   await expectOneShareEach('copied', a);
 });

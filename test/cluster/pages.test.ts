@@ -17,14 +17,14 @@ type Name = (typeof NAMES)[number];
 const host = (name: Name): TestNode => cluster.node(NAMES.indexOf(name));
 
 /** Runs shell lines on a host, translating the host names used in the docs. */
-const type = (at: Name, lines: string, answer?: string): Promise<string> =>
+const type = (at: Name, lines: string, response?: string): Promise<string> =>
   typeOn(
     host(at),
     lines.replaceAll(
       new RegExp(`\\b(?:${NAMES.join('|')})\\b`, 'g'),
       (name) => cluster.nodes[NAMES.indexOf(name as Name)]?.name ?? name,
     ),
-    answer,
+    response,
   );
 
 const agree = (at: Name, look: string): Promise<void> => agreeOn(host(at), look);
@@ -138,16 +138,16 @@ describe('a healthy cluster', () => {
     await type('attic', `bzzz put '${at}/copy' --copy '${at}/*~1/store'`);
     const both = await type('cellar', `bzzz links '${at}/hosts' --back`);
     expect(both).toMatch(/ accepted .*\/copy$[\s\S]* rejected .*\/store$/m);
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       (['attic', 'attic', 'cellar'] as const).map((name) => {
         const socket = { '~/.local/share/bzzz/control.sock': host(name).socketPath };
         return type(name, steps('ucxl:curl', 'docs/ucxl.md', socket));
       }),
     );
-    for (const answer of answers) {
-      expect(answer).toContain('"code":"UCXL-201-CREATED"');
-      expect(answer).toContain('"version":1,');
-      expect(answer).toContain('"atStart":true,"atEnd":true');
+    for (const response of responses) {
+      expect(response).toContain('"code":"UCXL-201-CREATED"');
+      expect(response).toContain('"version":1,');
+      expect(response).toContain('"atStart":true,"atEnd":true');
     }
     const address = 'ucxl://shared:notes@lab:handbook/hello.txt';
     const { pin } = await host('cellar').post<{ pin: string }>('/v1/records/announce', { address });
@@ -177,9 +177,9 @@ describe('a healthy cluster', () => {
     const [PEER1 = '', PEER2 = '', PEER3 = ''] = parties.map(({ peerId }) => peerId);
     const filled = { PEER1, PEER2, PEER3, release: 'brought' };
     const line = steps('forms:import', 'docs/forms.md', filled).replace('"brought signing"', '"x"');
-    const said: string[] = [];
-    for (const name of names) said.push(await type(name, line));
-    expect(said.at(-1)).toMatch(/^status +active, made elsewhere$/m);
+    const output: string[] = [];
+    for (const name of names) output.push(await type(name, line));
+    expect(output.at(-1)).toMatch(/^status +active, made elsewhere$/m);
   });
 });
 

@@ -28,8 +28,16 @@ describe('with most hosts offline', () => {
     await away.kill();
     await c.kill('SIGSTOP');
     const participants = [a, b, c].map(({ peerId }) => peerId).join(',');
-    const wish = ['key', 'create', 'lost', '--threshold', '2', '--participants', participants];
-    const failed = await a.cli([...wish, '--timeout', '8s']);
+    const requestArgs = [
+      'key',
+      'create',
+      'lost',
+      '--threshold',
+      '2',
+      '--participants',
+      participants,
+    ];
+    const failed = await a.cli([...requestArgs, '--timeout', '8s']);
     expect(failed.code).not.toBe(0);
     const all = await a.get<SessionResponse[]>('/v1/sessions');
     const sid = all.find(({ key }) => key === 'lost')?.sessionId ?? 'none';
@@ -89,8 +97,8 @@ describe.skipIf(missing !== undefined)('with hosts of the first release', () => 
   it('key generation works, and new hosts store reports without sending them to old hosts', async () => {
     const [a, b, c, d] = [0, 1, 2, 3].map((i) => mixed.node(i));
     if (!a || !b || !c || !d) throw new Error('four hosts');
-    const wish = ['key', 'create', 'both', '--threshold', '2', '--parties', '4'];
-    const { sessionId } = await a.json<{ sessionId: string }>(wish);
+    const requestArgs = ['key', 'create', 'both', '--threshold', '2', '--parties', '4'];
+    const { sessionId } = await a.json<{ sessionId: string }>(requestArgs);
     const { addresses } = await c.json<SessionResponse>(['session', 'show', sessionId]);
     const report = addresses?.events.find((at) => at.endsWith(`/${c.peerId}`)) ?? 'none';
     for (const at of [report, addresses?.proposal ?? 'none']) {

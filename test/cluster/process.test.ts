@@ -53,17 +53,17 @@ interface Answer<T> {
  * A keep-alive connection to the control socket. A daemon without free descriptors accepts no new
  * one.
  */
-class OpenLine {
+class KeepAliveConnection {
   readonly #agent = new Agent({ keepAlive: true, maxSockets: 1 });
 
   call<T>(method: string, path: string, json: object = {}): Promise<Answer<T>> {
     const headers = { 'content-type': 'application/json' };
     const options = { agent: this.#agent, socketPath: node.socketPath, method, path, headers };
     return new Promise((done, fail) => {
-      const asked = request(options, (answer) => {
+      const asked = request(options, (response) => {
         let text = '';
-        answer.on('data', (chunk) => (text += chunk));
-        answer.once('end', () => done({ status: answer.statusCode, body: JSON.parse(text) }));
+        response.on('data', (chunk) => (text += chunk));
+        response.once('end', () => done({ status: response.statusCode, body: JSON.parse(text) }));
       });
       asked.once('error', fail);
       asked.end(method === 'GET' ? undefined : JSON.stringify(json));
@@ -88,7 +88,7 @@ interface Probed {
 const PROBE = join(projectRoot, 'test/support/loop-probe.mjs');
 
 /** Returns the longest event loop delay of a process since the last call, in ms. */
-async function heldUpMs({ pid, home: place }: Probed): Promise<number> {
+async function maxLoopDelayMs({ pid, home: place }: Probed): Promise<number> {
   const file = join(place, 'loop');
   rmSync(file, { force: true });
   process.kill(pid, 'SIGUSR2');
@@ -99,19 +99,19 @@ async function heldUpMs({ pid, home: place }: Probed): Promise<number> {
  * Measures the delay that 1,000 concurrent streams cause, in ms, while `others` use the process.
  */
 async function burst(
-  stranger: Libp2p,
+  outsider: Libp2p,
   target: Probed,
   protocol: string,
   others: () => Promise<unknown>,
 ): Promise<number> {
   const at = multiaddr(`/ip4/127.0.0.1/tcp/${target.port}`);
-  const connection = await until('it listens', () => stranger.dial(at));
-  await heldUpMs(target);
+  const connection = await until('it listens', () => outsider.dial(at));
+  await maxLoopDelayMs(target);
   const streams = Array.from({ length: 1_000 }, () => connection.newStream(protocol));
   const opened = Promise.allSettled(streams);
   await others();
   await opened;
-  const ms = await heldUpMs(target);
+  const ms = await maxLoopDelayMs(target);
   await connection.close();
   return ms;
 }
@@ -134,7 +134,7 @@ it('1,000 concurrent streams from a non-member do not block other clients', asyn
   const protocol = `/bzzz/${tag}/roster/1.0.0`;
   await node.start({ NODE_OPTIONS: `--import ${PROBE}` });
   const bare = await startBare(protocol);
-  const stranger = await bareHost('stranger');
+  const outsider = await bareHost('stranger');
   const daemonMs: number[] = [];
   const bareMs: number[] = [];
   const ask = async (): Promise<void> => {
@@ -142,12 +142,12 @@ it('1,000 concurrent streams from a non-member do not block other clients', asyn
   };
   try {
     for (let round = 0; round < 2; round++) {
-      daemonMs.push(await burst(stranger, { pid: node.pid, port: node.port, home }, protocol, ask));
-      bareMs.push(await burst(stranger, bare, protocol, async () => {}));
+      daemonMs.push(await burst(outsider, { pid: node.pid, port: node.port, home }, protocol, ask));
+      bareMs.push(await burst(outsider, bare, protocol, async () => {}));
     }
   } finally {
     bare.child.kill('SIGKILL');
-    await stranger.stop();
+    await outsider.stop();
   }
   console.log(JSON.stringify({ test: 'streams', daemon_ms: daemonMs, bare_ms: bareMs }));
   // The daemon is usually no slower than the baseline. Machine load can slow either of them.
@@ -158,22 +158,22 @@ it('1,000 concurrent streams from a non-member do not block other clients', asyn
 it('P5: with too many open files, the node warns, refuses writes, and loses no acknowledged write', async () => {
   const CREATED = 201;
   /** A descriptor limit below what any daemon already uses, so that every open fails. */
-  const NO_MORE = 10;
+  const LOW_FILE_LIMIT = 10;
   await node.start();
-  const line = new OpenLine();
+  const line = new KeepAliveConnection();
   const kept: string[] = [];
   const put = async (): Promise<boolean> => {
     const bytes = `${'ab'.repeat(200_000)}${kept.length.toString(16).padStart(8, '0')}`;
     const body = { address: `ucxl://self:test@lab:files/${kept.length}`, bytes, encoding: 'hex' };
     type Put = { readonly response: { readonly data: { readonly address: string } } };
-    const answer = await line.call<Put>('POST', '/v1/records/put', body);
-    if (answer.status === CREATED) kept.push(answer.body.response.data.address);
-    return answer.status === CREATED;
+    const response = await line.call<Put>('POST', '/v1/records/put', body);
+    if (response.status === CREATED) kept.push(response.body.response.data.address);
+    return response.status === CREATED;
   };
   const status = async () => (await line.call<StatusDocument>('GET', '/v1/status')).body;
 
   expect(await put()).toBe(true);
-  limitFiles(NO_MORE);
+  limitFiles(LOW_FILE_LIMIT);
   // Writes succeed until the store needs to open a new file.
   while (await put()) expect(kept.length).toBeLessThan(100);
   expect((await status()).warnings.join()).toMatch(/nothing can be written.*Too many open files/);

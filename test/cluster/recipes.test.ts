@@ -14,7 +14,7 @@ import { isMissing } from '../support/signing-tools.ts';
 import { lacksSsh, Sshd } from '../support/sshd.ts';
 
 /** The step of a signing session at which a participant is about to send its first response. */
-const MIDST = 2;
+const FIRST_RESPONSE_STEP = 2;
 
 const sshIsMissing = lacksSsh();
 
@@ -37,9 +37,9 @@ afterAll(async () => {
 });
 
 /** Runs `sign` with all hosts up, with one crashing during the request, and with one offline. */
-async function inAllWeathers(sign: (weather: string) => Promise<unknown>): Promise<void> {
+async function inEachFailureMode(sign: (mode: string) => Promise<unknown>): Promise<void> {
   await sign('all');
-  rig.arm('sign', MIDST, 'kill', [1, 2]);
+  rig.arm('sign', FIRST_RESPONSE_STEP, 'kill', [1, 2]);
   try {
     await sign('dying');
     expect(rig.fired()?.name, 'one died while it was asked').toMatch(/^n[23]$/);
@@ -51,7 +51,7 @@ async function inAllWeathers(sign: (weather: string) => Promise<unknown>): Promi
 }
 
 /** Corrupts one byte of a file, in the middle of its longest word, where no parser ignores it. */
-function spoil(node: TestNode, name: string): void {
+function corrupt(node: TestNode, name: string): void {
   const path = join(node.home, name);
   const bytes = readFileSync(path);
   const words = bytes.toString('latin1').split(/\s/);
@@ -76,8 +76,8 @@ describe.skipIf(sshIsMissing)('signed commits', () => {
     await type(n1, 'git init -q -b main repository');
     await type(n2, `git clone -q ${n1.home}/repository 2>&1`);
     const verify = `cd repository\n${steps('commits:verify', 'docs/recipes.md')}`;
-    await inAllWeathers(async (weather) => {
-      const work = `cd repository; echo ${weather} > lock; git add lock; git tag -d v1.0 || true`;
+    await inEachFailureMode(async (mode) => {
+      const work = `cd repository; echo ${mode} > lock; git add lock; git tag -d v1.0 || true`;
       await type(n1, `${work}\n${commit}`);
       await type(n2, `cd repository; git pull -q --force --tags --verify-signatures origin main`);
       const good = /Good "git" signature for ada@lab.example/g;
@@ -130,7 +130,7 @@ describe.skipIf(sshIsMissing)('an SSH certificate authority', () => {
 
     const login = steps('authority:login', 'docs/recipes.md', us);
     const enter = (lines: string): Promise<string> => typeWith('.ssh/id_ed25519', lines);
-    await inAllWeathers(() => enter(login));
+    await inEachFailureMode(() => enter(login));
     await expect(enter(login.replace('+8h', '+9h'))).rejects.toThrow('agent refused operation');
     await expect(enter(login.replace('-n ', '-n other,'))).rejects.toThrow('agent refused');
 
@@ -140,7 +140,7 @@ describe.skipIf(sshIsMissing)('an SSH certificate authority', () => {
     await expect(enter(again)).rejects.toThrow('Permission denied');
     await expect(enter(login)).rejects.toThrow('Permission denied');
     await enter(login.replace('ada-laptop', 'ada-desk'));
-    spoil(n1, '.ssh/id_ed25519-cert.pub');
+    corrupt(n1, '.ssh/id_ed25519-cert.pub');
     await expect(enter(again)).rejects.toThrow('Permission denied');
   });
 });
@@ -156,13 +156,13 @@ describe('signed releases', () => {
 
   it('verify with standard tools, unless they were altered', async () => {
     await type(n1, steps('releases:key', 'docs/recipes.md'));
-    await inAllWeathers(async () => {
+    await inEachFailureMode(async () => {
       // Larger than a single message between hosts.
       await type(n1, `head -c 3M /dev/urandom > tool; tar -czf ${TAR} tool`);
       await type(n1, steps('releases:sign', 'docs/recipes.md'));
       for (const [, verify] of verifiers) await type(n1, verify);
     });
-    spoil(n1, TAR);
+    corrupt(n1, TAR);
     for (const [program, verify] of verifiers) {
       await expect(type(n1, verify), program).rejects.toThrow(
         /bad signature|verification failed|manipulated/i,
@@ -206,20 +206,20 @@ describe.skipIf(aptIsMissing)('an apt repository', () => {
     const install = `export APT_CONFIG=${root}/settings
       ${steps('apt:machine', 'docs/recipes.md', filled)}`;
 
-    await inAllWeathers(async (weather) => {
+    await inEachFailureMode(async (mode) => {
       writeFileSync(
         join(n1.home, 'tool-1.2/DEBIAN/control'),
-        `${PACKAGE}\nDescription: works with ${weather}\n`,
+        `${PACKAGE}\nDescription: works with ${mode}\n`,
       );
       await type(n1, 'dpkg-deb --root-owner-group --build tool-1.2 debian');
       await type(n1, `cd debian\n${steps('apt:sign', 'docs/recipes.md')}`);
       expect(await type(n1, install)).toContain('Download complete and in download only mode');
       const shown = await type(n1, `export APT_CONFIG=${root}/settings; apt-cache show tool`);
-      expect(shown).toContain(`works with ${weather}`);
+      expect(shown).toContain(`works with ${mode}`);
     });
-    spoil(n1, 'debian/tool_1.2_all.deb');
+    corrupt(n1, 'debian/tool_1.2_all.deb');
     await expect(type(n1, install)).rejects.toThrow('Hash Sum mismatch');
-    spoil(n1, 'debian/InRelease');
+    corrupt(n1, 'debian/InRelease');
     await expect(type(n1, install)).rejects.toThrow('The repository is not updated');
   });
 });

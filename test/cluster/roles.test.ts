@@ -25,7 +25,7 @@ const allFiles = (dir: string): string[] =>
     .map((entry) => join(entry.parentPath, entry.name));
 
 /** Exports the share to a disk that has space for an empty file but not for the share. */
-async function toFullStick(): Promise<void> {
+async function exportToFullDisk(): Promise<void> {
   const stick = join(cluster.home, 'stick');
   mkdirSync(stick);
   mountDisk(stick, 'size=4k');
@@ -48,7 +48,7 @@ describe('a delegate', () => {
       const key = await delegate.get<{ status: string }>('/v1/keys/release');
       return key.status === 'active';
     });
-    if (whyNoDisk() === undefined) await toFullStick();
+    if (whyNoDisk() === undefined) await exportToFullDisk();
     await type(delegate, take);
     expect(statSync(file()).mode & 0o777).toBe(0o600);
     const again = await delegate.cli(['key', 'share', 'release', '--out', `${file()}.2`]);

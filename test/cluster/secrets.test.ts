@@ -37,8 +37,8 @@ beforeAll(async () => {
   fresh.peerId = (await fresh.json<{ peerId: string }>(['status'])).peerId;
   await cluster.meshed();
   const create = (name: string, threshold: number): Promise<Key> => {
-    const wish = ['--suite', 'ed25519', '--threshold', `${threshold}`, '--parties', '3'];
-    return cluster.founder.json<Key>(['key', 'create', name, ...wish]);
+    const requestArgs = ['--suite', 'ed25519', '--threshold', `${threshold}`, '--parties', '3'];
+    return cluster.founder.json<Key>(['key', 'create', name, ...requestArgs]);
   };
   keys = { main: await create('main', 2), all: await create('all', 3) };
   keyId = keys.main.keyId;
@@ -82,7 +82,7 @@ function choices<T>(all: readonly T[], count: number): readonly (readonly T[])[]
 /**
  * Returns the encodings in which a secret could be stored: either byte order, raw, hex or base64.
  */
-function formsOf(secret: Uint8Array): readonly Buffer[] {
+function encodingsOf(secret: Uint8Array): readonly Buffer[] {
   return [secret, Uint8Array.from(secret).reverse()].flatMap((bytes) => {
     const b = Buffer.from(bytes);
     return [b, Buffer.from(b.toString('hex')), Buffer.from(b.toString('base64').slice(0, 42))];
@@ -102,7 +102,7 @@ describe('shares at rest', () => {
     const all = cluster.nodes.flatMap((node) => files(node.home));
     expect(all.length).toBeGreaterThan(20);
     for (const { signingShare } of shares) {
-      const forms = formsOf(signingShare);
+      const forms = encodingsOf(signingShare);
       for (const file of all) {
         const content = readFileSync(file);
         for (const form of forms) expect(content.includes(form), file).toBe(false);
@@ -127,7 +127,7 @@ describe('shares at rest', () => {
       expect(choices(shares, t).map(found)).toEqual(choices(shares, t).map(() => true));
       expect(choices(shares, t - 1).map(found)).toEqual(choices(shares, t - 1).map(() => false));
       // The full private key is in no file either, because no host ever had it.
-      const secret = formsOf(Fn.toBytes(interpolated(shares)));
+      const secret = encodingsOf(Fn.toBytes(interpolated(shares)));
       for (const file of cluster.nodes.flatMap((node) => files(node.home))) {
         const content = readFileSync(file);
         for (const form of secret) expect(content.includes(form), file).toBe(false);

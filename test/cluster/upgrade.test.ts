@@ -182,8 +182,8 @@ describe.skipIf(missing !== undefined)(`a cluster of release ${RELEASE}`, () => 
 
   it('accepts meta with the old host as a participant, and shows it on the upgraded hosts', async () => {
     const meta = 'ticket 7';
-    const wish = { name: 'noted', suite: 'ed25519', threshold: 3, parties: 3, meta };
-    const key = await post<KeyView>(a, '/v1/keys', wish);
+    const requestArgs = { name: 'noted', suite: 'ed25519', threshold: 3, parties: 3, meta };
+    const key = await post<KeyView>(a, '/v1/keys', requestArgs);
     await vi.waitFor(async () => {
       for (const node of [b, c]) {
         expect(await node.get('/v1/keys/noted')).toMatchObject({ status: 'active' });

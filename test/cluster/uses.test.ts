@@ -46,10 +46,10 @@ describe('a shared notebook', () => {
       /^version +1$/m,
     );
     await edit(n2, 'sed -i s/ann/anna/ $1');
-    const said = await type(n3, `set +e\n${steps('uses:changes', 'docs/uses.md')}true`);
-    expect(said).toMatch(/^\S+Z +2 +n2 +ucxl:\S+oncall.md$/m);
-    expect(said).toMatch(/^1 .* n1 .*\n2 .* n2 /m);
-    expect(said).toMatch(/^< ann: pager 1\n---\n> anna: pager 1$/m);
+    const output = await type(n3, `set +e\n${steps('uses:changes', 'docs/uses.md')}true`);
+    expect(output).toMatch(/^\S+Z +2 +n2 +ucxl:\S+oncall.md$/m);
+    expect(output).toMatch(/^1 .* n1 .*\n2 .* n2 /m);
+    expect(output).toMatch(/^< ann: pager 1\n---\n> anna: pager 1$/m);
     expect(await type(n3, steps('uses:grep', 'docs/uses.md'))).toMatch(/oncall.md:bob: pager 2$/m);
   });
 

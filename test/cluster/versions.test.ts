@@ -76,8 +76,8 @@ describe.skipIf(missing !== undefined)('old and new hosts side by side', () => {
   /** Checks small content across versions. Old hosts store it as records, and new hosts do not. */
   const readsContents = async (oldHost: TestNode, newHost: TestNode): Promise<void> => {
     const address = 'ucxl://shared:notes@lab:handbook/page.md';
-    const wish = { address, bytes: 'for all', encoding: 'utf8' };
-    const put = await newHost.post<{ address: string }>('/v1/records/put', wish);
+    const requestArgs = { address, bytes: 'for all', encoding: 'utf8' };
+    const put = await newHost.post<{ address: string }>('/v1/records/put', requestArgs);
     const query = new URLSearchParams({ address: put.address });
     const { bytes } = await oldHost.get<{ bytes: string }>(`/v1/records/get?${query}`);
     expect(Buffer.from(bytes, 'hex').toString()).toBe('for all');

@@ -39,7 +39,7 @@ const status = (): Promise<Omit<StatusDocument, 'cluster'> & { cluster: string |
   node.get('/v1/status');
 
 /** Checks that the identity in the data directory belongs to the cluster's founder. */
-async function expectWhole(cluster: string): Promise<void> {
+async function expectFounderIdentity(cluster: string): Promise<void> {
   const paths = dataDirPaths(node.dataDir);
   const [key, genesis] = [await loadIdentity(paths), await loadGenesis(paths)];
   expect(genesis?.name).toBe(cluster);
@@ -86,8 +86,8 @@ describe('a daemon without a cluster', () => {
       skip();
     }
     const { pid } = node;
-    const stranger = await asUser(65_534, 65_534, ['init', '--cluster', 'lab']);
-    expect([stranger.code, stranger.stderr]).toEqual([7, expect.stringContaining('sudo adduser')]);
+    const outsider = await asUser(65_534, 65_534, ['init', '--cluster', 'lab']);
+    expect([outsider.code, outsider.stderr]).toEqual([7, expect.stringContaining('sudo adduser')]);
     const made = await asUser(65_534, gid, ['init', '--cluster', 'lab', '--json']);
     expect(made.code, made.stderr).toBe(0);
     expect(JSON.parse(made.stdout)).toMatchObject({ dataDir: node.dataDir, created: true });
@@ -96,7 +96,7 @@ describe('a daemon without a cluster', () => {
     expect([invited.code, invited.stdout]).toEqual([0, expect.stringMatching(/^bzzz1/)]);
     await node.ready();
     expect(node.pid).toBe(pid);
-    await expectWhole('lab');
+    await expectFounderIdentity('lab');
     const again = await asUser(65_534, gid, ['init', '--cluster', 'lab', '--json']);
     expect(JSON.parse(again.stdout)).toEqual({ ...JSON.parse(made.stdout), created: false });
     const leaving = await asUser(65_534, gid, ['leave']);
@@ -154,7 +154,7 @@ describe('racing setup requests leave one complete identity or none', () => {
       expect(one).toMatchObject({ reason: { code: 'ALREADY_INITIALISED', exit: 8 } });
     }
     await node.ready();
-    await expectWhole(made[0] ?? '');
+    await expectFounderIdentity(made[0] ?? '');
   });
 
   it('a request completes even if its client disconnects', async () => {
@@ -163,7 +163,7 @@ describe('racing setup requests leave one complete identity or none', () => {
     const head = 'POST /v1/setup/init HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n';
     socket.write(`${head}Content-Length: ${body.length}\r\n\r\n${body}`, () => socket.destroy());
     await node.ready();
-    await expectWhole('lab');
+    await expectFounderIdentity('lab');
   });
 
   it('after a failed request, the daemon keeps waiting and accepts the next', async () => {
@@ -173,12 +173,12 @@ describe('racing setup requests leave one complete identity or none', () => {
     rmSync(join(node.dataDir, 'db'));
     await node.json(['init', '--cluster', 'lab']);
     await node.ready();
-    await expectWhole('lab');
+    await expectFounderIdentity('lab');
   });
 
   it('the daemon picks up a data directory that was initialized without it', async () => {
     await initNode(node.dataDir, 'lab', 'fresh');
     await node.ready();
-    await expectWhole('lab');
+    await expectFounderIdentity('lab');
   });
 });

@@ -46,8 +46,8 @@ describe.skipIf(lacksSsh())('the ssh-agent with standard tools', () => {
 
   async function makeKey(name: string, ...rules: readonly string[]): Promise<void> {
     const participants = [0, 1, 2].map((i) => cluster.node(i).peerId).join(',');
-    const wish = ['--threshold', '2', '--parties', '3', '--participants', participants];
-    await cluster.founder.json(['key', 'create', name, ...wish, ...rules]);
+    const requestArgs = ['--threshold', '2', '--parties', '3', '--participants', participants];
+    await cluster.founder.json(['key', 'create', name, ...requestArgs, ...rules]);
     await type(`bzzz key export ${name} --format ssh --out ${name}.pub`);
   }
 

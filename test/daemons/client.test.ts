@@ -66,7 +66,7 @@ clientSuite('on a network that loses connections', async () => {
 });
 
 /** Restarts either daemon if an earlier test stopped it. */
-async function bothRun(): Promise<void> {
+async function startBoth(): Promise<void> {
   for (const node of [first, second]) {
     if (!node.running) node.spawn();
     await node.ready();
@@ -74,7 +74,7 @@ async function bothRun(): Promise<void> {
 }
 
 it('all of 1,000 signatures succeed when one of two endpoints is killed', async () => {
-  await bothRun();
+  await startBoth();
   const { bzzz, end } = await subject('kill', {
     backend: 'real',
     endpoints: [first.socketPath, second.socketPath],
@@ -95,7 +95,7 @@ it('all of 1,000 signatures succeed when one of two endpoints is killed', async 
 });
 
 it('writes are queued while no daemon runs, and delivered in order when one returns', async () => {
-  await bothRun();
+  await startBoth();
   const endpoints = [first.socketPath, second.socketPath];
   const { bzzz, end } = await subject('gone', { endpoints });
   const page = 'ucxl://shared:test@lab:gone/page';
@@ -107,7 +107,7 @@ it('writes are queued while no daemon runs, and delivered in order when one retu
   const fallbackMs = Math.round(performance.now() - since);
   for (let i = 1; i <= 50; i++) await bzzz.put(page, `text ${i}`);
   expect(await bzzz.pending()).toHaveLength(50);
-  await bothRun();
+  await startBoth();
   const back = performance.now();
   await until('it has noticed', () => bzzz.metrics().recovery_events === 1);
   const recoveryMs = Math.round(performance.now() - back);
@@ -129,7 +129,7 @@ it('writes are queued while no daemon runs, and delivered in order when one retu
 });
 
 it('the example program in docs/client.md works', async () => {
-  await bothRun();
+  await startBoth();
   const home = mkdtempSync(join(tmpdir(), 'bzzz-program-'));
   try {
     writeFileSync(join(home, 'package.json'), '{ "type": "module" }');

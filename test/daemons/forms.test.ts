@@ -58,8 +58,8 @@ describe("a key restricted to one user's certificates", () => {
 describe('an approving operator', () => {
   it('sees the parsed message, and can save its bytes to a new file', async () => {
     const { founder } = cluster;
-    const wish = ['--threshold', '2', '--parties', '5', '--policy', 'approve'];
-    await founder.json(['key', 'create', 'looked-at', ...wish]);
+    const requestArgs = ['--threshold', '2', '--parties', '5', '--policy', 'approve'];
+    await founder.json(['key', 'create', 'looked-at', ...requestArgs]);
     const file = join(folder, 'notes');
     writeFileSync(file, 'Release 7\nand more\n');
     const signed = founder.json<SignResponse>(['sign', 'looked-at', '--file', file]);

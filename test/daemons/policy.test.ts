@@ -21,16 +21,16 @@ beforeAll(async () => {
   const script = '#!/bin/sh\ngrep -q 6f6b || { echo "only ok is ok" >&2; exit 1; }\n';
   writeFileSync(program, script, { mode: 0o700 });
   const participants = [0, 1, 2].map((i) => cluster.node(i).peerId).join(',');
-  const wish = ['--threshold', '2', '--parties', '3', '--participants', participants];
-  const common = [...wish, '--purpose', 'payments'];
+  const requestArgs = ['--threshold', '2', '--parties', '3', '--participants', participants];
+  const common = [...requestArgs, '--purpose', 'payments'];
   await cluster.founder.json(['key', 'create', 'asked', ...common, '--policy', 'approve']);
   await cluster.founder.json(['key', 'create', 'judged', ...common, '--max-message', '16']);
 });
 /** Remove the policy program, because other test files share this daemon. */
 afterAll(async () => {
-  const judge = cluster.node(1);
-  judge.setEnv({ BZZZ_POLICY_PROGRAM: undefined });
-  await judge.kill('SIGTERM');
+  const policyHost = cluster.node(1);
+  policyHost.setEnv({ BZZZ_POLICY_PROGRAM: undefined });
+  await policyHost.kill('SIGTERM');
 });
 
 const waiting = (i: number): Promise<Session> =>
@@ -41,7 +41,7 @@ const waiting = (i: number): Promise<Session> =>
 
 describe('policy on real daemons', () => {
   it('approve: one approval, by the id prefix in the table, completes the signature', async () => {
-    const answer = cluster.founder.json<{ signers: string[] }>([
+    const response = cluster.founder.json<{ signers: string[] }>([
       ...['sign', 'asked', '--message', '100 to Ann', '--meta', 'invoice 7 & more'],
     ]);
     const { sessionId } = await waiting(1);
@@ -55,7 +55,9 @@ describe('policy on real daemons', () => {
       questions: expect.arrayContaining([expect.objectContaining({ meta: 'invoice 7 & more' })]),
     });
     await cluster.node(1).json(['session', 'approve', sessionId.slice(0, 16)]);
-    expect((await answer).signers).toEqual([cluster.founder.peerId, cluster.node(1).peerId].sort());
+    expect((await response).signers).toEqual(
+      [cluster.founder.peerId, cluster.node(1).peerId].sort(),
+    );
     const audit = ['audit', '--key', 'asked', '--action', 'session.', '--limit', '2'];
     expect(await cluster.node(1).json(audit)).toMatchObject({
       rows: [
@@ -66,12 +68,12 @@ describe('policy on real daemons', () => {
   });
 
   it('deny: the requester sees the reasons and exits with 7', async () => {
-    const answer = cluster.founder.cli(['sign', 'asked', '--message', '100 to Ben', '--json']);
+    const response = cluster.founder.cli(['sign', 'asked', '--message', '100 to Ben', '--json']);
     for (const i of [1, 2]) {
       const { sessionId } = await waiting(i);
       await cluster.node(i).json(['session', 'deny', sessionId, '--reason', `Ben is off ${i}`]);
     }
-    const { code, stdout } = await answer;
+    const { code, stdout } = await response;
     expect(code).toBe(7);
     const { error } = JSON.parse(stdout);
     expect(error).toMatchObject({ code: 'REFUSED_BY_POLICY', details: { rule: 'approval' } });
@@ -90,22 +92,29 @@ describe('policy on real daemons', () => {
   });
 
   it('a request survives session expiry and a host crash, and each operator decides once', async () => {
-    const asker = cluster.node(2);
-    await asker.kill('SIGTERM');
-    asker.program = shortSessions(cluster.home, 4_000);
-    await asker.start();
+    const requester = cluster.node(2);
+    await requester.kill('SIGTERM');
+    requester.program = shortSessions(cluster.home, 4_000);
+    await requester.start();
     await cluster.meshed();
     const participants = [0, 1, 2].map((i) => cluster.node(i).peerId).join(',');
-    await asker.json([
+    await requester.json([
       ...['key', 'create', 'all-of-us', '--threshold', '3', '--parties', '3'],
       ...['--participants', participants, '--policy', 'approve'],
     ]);
-    const answer = asker.cli(['sign', 'all-of-us', '--message', '100 to Eve', '--timeout', '24h']);
+    const response = requester.cli([
+      'sign',
+      'all-of-us',
+      '--message',
+      '100 to Eve',
+      '--timeout',
+      '24h',
+    ]);
     const first = await waiting(0);
     await cluster.founder.json(['session', 'approve', first.sessionId.slice(0, 16)]);
     const later = (count: number) =>
       until(`session ${count}`, async () => {
-        const all = await asker.get<SessionResponse[]>('/v1/sessions');
+        const all = await requester.get<SessionResponse[]>('/v1/sessions');
         const own = all.filter(({ key, kind }) => key === 'all-of-us' && kind === 'sign');
         return own.length >= count && own;
       });
@@ -116,7 +125,7 @@ describe('policy on real daemons', () => {
     expect((await waiting(1)).sessionId).not.toBe(first.sessionId);
     // The first session id resolves to the current session.
     await cluster.node(1).json(['session', 'approve', first.sessionId]);
-    const { code, stderr, stdout } = await answer;
+    const { code, stderr, stdout } = await response;
     expect(code, stderr).toBe(0);
     expect(stderr).toMatch(/^waits for .*; type there: bzzz session approve [0-9a-f]{16}$/m);
     expect(stdout).toMatch(/^signature +[0-9a-f]{128}$/m);
@@ -126,16 +135,16 @@ describe('policy on real daemons', () => {
       const lines = stdout.split('\n').filter((line) => / all-of-us +sign /.test(line));
       return lines.length === 1 && / completed /.test(lines[0] ?? '');
     });
-    await asker.kill('SIGTERM');
-    asker.program = bzzzPath;
-    await asker.start();
+    await requester.kill('SIGTERM');
+    requester.program = bzzzPath;
+    await requester.start();
   });
 
   it('a policy program denies for its own holder only, and an oversized message is never sent', async () => {
-    const judge = cluster.node(1);
-    await judge.kill('SIGTERM');
-    judge.setEnv({ BZZZ_POLICY_PROGRAM: program });
-    await judge.start();
+    const policyHost = cluster.node(1);
+    await policyHost.kill('SIGTERM');
+    policyHost.setEnv({ BZZZ_POLICY_PROGRAM: program });
+    await policyHost.start();
     await cluster.meshed();
     const sign = (text: string) =>
       cluster.founder.json<{ signers: string[] }>(['sign', 'judged', '--message', text]);

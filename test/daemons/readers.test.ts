@@ -18,10 +18,10 @@ interface Put {
 }
 
 let cluster: Cluster;
-let [writer, reader, stranger, observer]: readonly TestNode[] = [];
+let [writer, reader, outsider, observer]: readonly TestNode[] = [];
 beforeAll(async () => {
   cluster = await sharedCluster();
-  [writer, reader, stranger, observer] = [0, 1, 2, 5].map((i) => cluster.node(i));
+  [writer, reader, outsider, observer] = [0, 1, 2, 5].map((i) => cluster.node(i));
 });
 
 const at = (path: string): string => `ucxl://shared:secrets@lab:readers/${path}`;
@@ -53,8 +53,8 @@ describe('docs/readers.md', () => {
     const { cellar } = filled;
     await type(on(writer), steps('readers:change', 'docs/readers.md', { cellar }));
     await until('n2 has it', async () => (await get(reader, address)).stdout === 'second\n');
-    await until('n3 is refused', async () => (await get(stranger, address)).code === 7);
-    const before = await get(stranger, 'ucxl://shared:secrets@lab:db/*~1/password');
+    await until('n3 is refused', async () => (await get(outsider, address)).code === 7);
+    const before = await get(outsider, 'ucxl://shared:secrets@lab:db/*~1/password');
     expect(before.stdout).toBe('first\n');
   });
 });
@@ -71,14 +71,14 @@ describe('encrypted content', () => {
       expect(shown).toMatchObject({ bytes: Buffer.from('for two\n').toString('hex'), size: 8 });
     }
     for (const what of [at('page'), address, pin]) {
-      const refused = await get(stranger, what);
+      const refused = await get(outsider, what);
       expect([refused.code, refused.stdout]).toEqual([7, '']);
       expect(refused.stderr).toMatch(
         /^why: +it is for n[12].*, n[12].* only; n1.* wrote it \(NOT_A_READER\)$/m,
       );
-      expect((await get(stranger, what, '--json')).stdout).toContain('"NOT_A_READER"');
+      expect((await get(outsider, what, '--json')).stdout).toContain('"NOT_A_READER"');
     }
-    const stored = await get(stranger, at('page'), '--sealed');
+    const stored = await get(outsider, at('page'), '--sealed');
     expect(stored.stdout).toMatch(/^bzzz\/sealed\/1\n/);
     expect(stored.stdout).not.toContain('for two');
   });
@@ -96,7 +96,7 @@ describe('encrypted content', () => {
   it('can be addressed to all members with a role', async () => {
     await put('role', 'watch this\n', '--for', 'observer');
     expect((await get(observer, at('role'))).stdout).toBe('watch this\n');
-    expect((await get(stranger, at('role'))).code).toBe(7);
+    expect((await get(outsider, at('role'))).code).toBe(7);
   });
 
   it('can be large, and is never stored in plaintext', async () => {
@@ -107,8 +107,8 @@ describe('encrypted content', () => {
     expect(readFileSync(file).equals(large)).toBe(true);
     await type(on(reader), `bzzz get ${pin} > large\n`);
     expect(readFileSync(file).equals(large)).toBe(true);
-    await type(on(stranger), `bzzz get '${at('large')}' --sealed > large\n`);
-    const stored = readFileSync(join(on(stranger).home, 'large'));
+    await type(on(outsider), `bzzz get '${at('large')}' --sealed > large\n`);
+    const stored = readFileSync(join(on(outsider).home, 'large'));
     expect(stored.includes('a secret line')).toBe(false);
     expect(stored.length).toBeGreaterThan(large.length);
   });
@@ -119,13 +119,13 @@ describe('encrypted content', () => {
     const wait = 'until [ -e followed ]; do sleep 0.1; done; kill $!\n';
     const following = type(on(reader), `rm -f followed; ${follow} &\n${wait}`);
     const shut = type(
-      on(stranger),
+      on(outsider),
       `${follow} 2> said &\nuntil grep -q 'cannot read' said; do sleep 0.1; done; kill $!\n`,
     );
     await put('followed', 'take this\n', '--for', 'n2');
     await Promise.all([following, shut]);
     expect(readFileSync(seen, 'utf8')).toBe('take this\n');
-    expect(existsSync(join(on(stranger).home, 'followed'))).toBe(false);
+    expect(existsSync(join(on(outsider).home, 'followed'))).toBe(false);
   });
 });
 
@@ -138,13 +138,13 @@ describe('unencrypted content', () => {
     const { code } = await on(writer).cli(['get', contentPin(Buffer.from('two'))]);
     expect(code, 'nothing was stored on the way').toBe(4);
     const other = await until('n3 knows it', async () => {
-      const ran = await on(stranger).cli(['put', at('mixed'), '-', '--if-version', '1'], 'two');
+      const ran = await on(outsider).cli(['put', at('mixed'), '-', '--if-version', '1'], 'two');
       return ran.code === 8 ? undefined : ran;
     });
     expect(other.stderr).toContain('for some readers only');
     await put('mixed', 'two', '--for', 'all');
     expect((await put('mixed', 'three')).address).toContain('mixed');
-    await until('all read it', async () => (await get(stranger, at('mixed'))).stdout === 'three');
+    await until('all read it', async () => (await get(outsider, at('mixed'))).stdout === 'three');
   });
 
   it('is returned unchanged, even if it looks encrypted', async () => {
@@ -157,7 +157,7 @@ describe('unencrypted content', () => {
       ['copy', sealed],
     ] as const) {
       const plain = await put(path, bytes);
-      for (const node of [reader, stranger]) {
+      for (const node of [reader, outsider]) {
         await get(node, at(path));
         for (const what of [at(path), plain.address]) {
           await type(on(node), `bzzz get '${what}' > same\n`);

@@ -116,9 +116,9 @@ describe.skipIf(missing !== undefined)('bzzz doctor', () => {
       await loner.start({ BZZZ_GROUP_SOCKET });
       const env = { BZZZ_CONTROL_SOCKET: join(loner.home, 'other.sock') };
       await expectCause(look(env), 'other-socket', loner.socketPath);
-      const stranger = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'];
+      const outsider = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'];
       const own = { HOME: '/nonexistent', BZZZ_DATA_DIR: undefined, BZZZ_GROUP_SOCKET };
-      await expectCause(look(own, stranger), 'no-access', BZZZ_GROUP_SOCKET);
+      await expectCause(look(own, outsider), 'no-access', BZZZ_GROUP_SOCKET);
     });
 
     it('it was killed', async () => {

@@ -84,7 +84,7 @@ describe.skipIf(missing !== undefined).each([
       .slice(0, -1)
       .map((line) => JSON.parse(line) as Round);
   /** Waits until a daemon has accepted more writes. */
-  const goesOn = async (): Promise<void> => {
+  const waitForWrites = async (): Promise<void> => {
     const taken = (): number => rounds().filter(({ queued }) => !queued).length;
     const before = taken();
     const what = (): string => `the program goes on after ${printed().slice(-1_000)}`;
@@ -111,10 +111,10 @@ describe.skipIf(missing !== undefined).each([
     writeFileSync(join(third.home, 'program.mjs'), PROGRAM);
     await third.type(steps('client:tokens', 'docs/client.md'));
     await third.type(`NODE_NO_WARNINGS=1 '${process.execPath}' program.mjs > printed 2>&1 &`);
-    await goesOn();
+    await waitForWrites();
     for (const host of [first, second]) {
       await host.type('kill -9 $!; wait');
-      await goesOn();
+      await waitForWrites();
       await host.type('bzzz daemon &');
       await meshMs([first, second, third], 0);
     }

@@ -12,9 +12,9 @@ const missing = lanMissing();
 if (missing !== undefined) console.warn(`skipped: the power cut: ${missing}`);
 
 const HOSTS = 5;
-const STRANGERS = 300;
+const NON_MEMBERS = 300;
 /** Dedicated hosts need ten seconds. Here, all hosts and the laptop share two cores. */
-const MOST_MS = 30_000;
+const MAX_MS = 30_000;
 
 describe.skipIf(missing !== undefined)('after a power cut', () => {
   let lan: Lan;
@@ -36,15 +36,15 @@ describe.skipIf(missing !== undefined)('after a power cut', () => {
     await Promise.all(nodes.map((node) => node.kill('SIGKILL')));
     const since = performance.now();
     await Promise.all(nodes.map((node) => node.start()));
-    await cluster.meshed(MOST_MS);
+    await cluster.meshed(MAX_MS);
     return Math.round(performance.now() - since);
   }
 
   it('members reconnect promptly, despite a flood of non-members', async () => {
     const quietMs = await restart(cluster.nodes);
     const program = join(projectRoot, 'test/support/crowd/non-members.ts');
-    const doors = cluster.nodes.map((_, i) => lan.place(i).listen);
-    const inside = [process.execPath, program, `${STRANGERS}`, ...doors];
+    const listenAddresses = cluster.nodes.map((_, i) => lan.place(i).listen);
+    const inside = [process.execPath, program, `${NON_MEMBERS}`, ...listenAddresses];
     const [command = '', ...args] = [...lan.place(HOSTS).prefix, ...inside];
     laptop = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'] });
     await once(laptop.stdout as NonNullable<ChildProcess['stdout']>, 'data');
@@ -52,7 +52,7 @@ describe.skipIf(missing !== undefined)('after a power cut', () => {
     // By the time this host restarts, non-members fill every connection slot open to them.
     const lateMs = await restart(cluster.nodes.slice(-1));
     const all = { quietMs, crowdedMs, lateMs };
-    console.log(JSON.stringify({ test: 'power cut', strangers: STRANGERS, ...all }));
+    console.log(JSON.stringify({ test: 'power cut', strangers: NON_MEMBERS, ...all }));
     expect(laptop.exitCode, 'the strangers are still there').toBeNull();
   });
 });

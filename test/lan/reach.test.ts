@@ -63,16 +63,16 @@ describe.skipIf(missing !== undefined)('four hosts, two of which cannot be diall
   /** Suspends the founder during `ask` and `change`, so that the session stays open. */
   async function during<T>(ask: () => Promise<T>, change: () => Promise<void>): Promise<T> {
     await cluster.founder.kill('SIGSTOP');
-    const answer = ask();
+    const response = ask();
     // Prevent an unhandled rejection until the promise is awaited below.
-    answer.catch(() => undefined);
+    response.catch(() => undefined);
     try {
       await sleep(500);
       await change();
     } finally {
       await cluster.founder.kill('SIGCONT');
     }
-    return answer;
+    return response;
   }
 
   it("complete open sessions when one host's address changes", async () => {

@@ -28,7 +28,7 @@ export const CRITERIA: readonly Criterion[] = [
     says: 'it works end to end on the real network',
     by: [
       [SCENARIOS, 'on dht'],
-      [SCENARIOS, 'pure real'],
+      [SCENARIOS, 'real: a write can be read'],
       ['test/daemons/main-job.test.ts', ''],
     ],
   },
@@ -37,12 +37,12 @@ export const CRITERIA: readonly Criterion[] = [
     by: [
       [SCENARIOS, 'fallback'],
       [SCENARIOS, 'recovery'],
-      [SCENARIOS, 'partition'],
+      [SCENARIOS, 'partition: '],
     ],
   },
   {
     says: 'local and real backends do the same',
-    by: [[SCENARIOS, 'R130: a component does its work']],
+    by: [[SCENARIOS, 'R130: a component serves requests']],
   },
   {
     says: 'backends are switched without a failed call',
@@ -53,7 +53,7 @@ export const CRITERIA: readonly Criterion[] = [
   },
   {
     says: 'operators see all of it',
-    by: [[BACKENDS, 'figures']],
+    by: [[BACKENDS, 'metrics']],
   },
 ];
 
