@@ -1,4 +1,6 @@
-/** `config set` and `unset` in the daemon: what is applied and written, and what is refused before that. */
+/**
+ * Tests how `config set` and `config unset` plan and write a change, and which changes they reject.
+ */
 import {
   chmodSync,
   mkdtempSync,
@@ -34,8 +36,8 @@ const plan = (change: Partial<SettingChange>, env: Record<string, string> = {}) 
       }),
   );
 
-describe('the change of a setting', () => {
-  it('gives the new settings and the new text, and writes nothing yet', async () => {
+describe('planChange', () => {
+  it('returns the new settings and file text without writing anything', async () => {
     const { before, after, text, ...planned } = await plan({ value: 'DEBUG' });
     expect(planned).toEqual({ key: 'logLevel', file, wasInFile: false });
     expect([before.config.logLevel, after.config.logLevel]).toEqual(['info', 'debug']);
@@ -65,7 +67,7 @@ describe('the change of a setting', () => {
       'BAD_CONFIG',
       /cannot stand in/,
     ],
-  ])('is refused for %s', async (_what, change, code, message) => {
+  ])('rejects %s', async (_what, change, code, message) => {
     await expect(plan(change)).rejects.toMatchObject({
       code,
       message: expect.stringMatching(message),
@@ -73,7 +75,7 @@ describe('the change of a setting', () => {
   });
 
   it.each(['debug', null])(
-    'is refused where a variable of the daemon counts before the file: %s',
+    'rejects a change that an environment variable overrides: %s',
     async (value) => {
       await expect(plan({ value }, { BZZZ_LOG_LEVEL: 'warn' })).rejects.toMatchObject({
         code: 'CONFLICT',
@@ -82,13 +84,13 @@ describe('the change of a setting', () => {
     },
   );
 
-  it('is written for the next start when that is asked for', async () => {
+  it('accepts a setting that needs a restart if afterRestart is set', async () => {
     const change = { key: 'dht.replication', value: '3', afterRestart: true };
     const { text, after } = await plan(change);
     expect([text, after.config.replication]).toEqual(['dht.replication: 3\n', 3]);
   });
 
-  it('back to the default takes the setting out of the file', async () => {
+  it('removes the setting from the file on unset', async () => {
     writeFileSync(file, 'log:\n  level: debug\ndht.replication: 3\n', { mode: 0o600 });
     const { before, after, text, ...planned } = await plan({ value: null });
     expect(planned).toEqual({ key: 'logLevel', file, wasInFile: true });
@@ -99,12 +101,12 @@ describe('the change of a setting', () => {
     expect((await plan({ ...restart, afterRestart: true })).after.config.replication).toBe(5);
   });
 
-  it('back to the default is none, and needs no restart, if the file has no such line', async () => {
+  it('treats unsetting an absent setting as a no-op that needs no restart', async () => {
     const planned = await plan({ key: 'dht.replication', value: null });
     expect(planned).toMatchObject({ text: '', wasInFile: false });
   });
 
-  it('back to a default that contradicts another setting is refused', async () => {
+  it('rejects an unset whose default conflicts with another setting', async () => {
     const text = 'election.timeout: 10s\nelection.heartbeat_interval: 2s\n';
     writeFileSync(file, text, { mode: 0o600 });
     const change = { key: 'election.timeout', value: null, afterRestart: true };
@@ -115,8 +117,8 @@ describe('the change of a setting', () => {
   });
 });
 
-describe('the configuration file', () => {
-  it('is replaced in one step, and keeps its mode', async () => {
+describe('replaceFile', () => {
+  it('replaces the file atomically and keeps its mode', async () => {
     writeFileSync(file, 'old', { mode: 0o644 });
     chmodSync(file, 0o640);
     await replaceFile(file, 'new', '');
@@ -124,12 +126,12 @@ describe('the configuration file', () => {
     expect(readdirSync(dir)).toEqual(['config.yaml']);
   });
 
-  it('is for its owner alone when it is new', async () => {
+  it('creates a new file with mode 0600', async () => {
     await replaceFile(file, 'new', '');
     expect(statSync(file).mode & 0o777).toBe(0o600);
   });
 
-  it('leaves nothing behind where it cannot be replaced', async () => {
+  it('leaves no temporary file behind on failure', async () => {
     const taken = join(dir, 'folder');
     writeFileSync(join(dir, 'x'), '');
     await expect(replaceFile(join(taken, 'config.yaml'), 'new', '')).rejects.toMatchObject({

@@ -1,4 +1,6 @@
-/** The settings table: every variable read, every bad value named, sources in their order. */
+/**
+ * Tests loading the configuration: parsing of every setting, error messages, and source precedence.
+ */
 import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -39,7 +41,7 @@ async function refusal(work: Promise<unknown>): Promise<BzzzError> {
 
 const PEER = '12D3KooWGyJpJDvJyEKWZ1mWBBvcVfEAc5K5mWvm1d8dS2nQ7vQb';
 
-/** Per setting: a value that is not the default, what it becomes, and a bad value. */
+/** For each setting: a non-default input, its parsed value, and an invalid input. */
 const TABLE: { readonly [K in SettingKey]: readonly [set: string, becomes: unknown, bad: string] } =
   {
     dataDir: ['/srv/bzzz', '/srv/bzzz', 'a\0b'],
@@ -125,8 +127,8 @@ const TABLE: { readonly [K in SettingKey]: readonly [set: string, becomes: unkno
     connectorRetryAttempts: ['9', 9, 'x'],
   };
 
-describe('environment', () => {
-  it('covers every documented variable, more than 25 of them', () => {
+describe('settings', () => {
+  it('have unique variable names and cover all documented variables', () => {
     const names = SETTING_LIST.map(([, s]) => s.env);
     expect(new Set(names).size).toBe(names.length);
     expect(names.length).toBeGreaterThan(25);
@@ -137,19 +139,19 @@ describe('environment', () => {
   for (const [key, setting] of SETTING_LIST) {
     if (key === 'configFile') continue;
     const [set, becomes, bad] = TABLE[key];
-    it(`${setting.env}: set -> effective, with its origin`, async () => {
+    it(`${setting.env}: takes effect and records its origin`, async () => {
       const { config, origins } = await load({ [setting.env]: set });
       expect(config[key]).toEqual(becomes);
       expect(origins.get(key)).toEqual({ layer: 'env', label: `env ${setting.env}` });
     });
-    it(`${setting.env}: bad -> an error that names it and what is expected`, async () => {
+    it(`${setting.env}: a bad value gives an error that names the variable and the expected form`, async () => {
       const error = await refusal(load({ [setting.env]: bad }));
       expect(error.code).toBe('BAD_CONFIG');
       expect(error.exit).toBe(2);
       expect(error.message).toContain(setting.env);
       expect(error.message).toContain('expected');
     });
-    it(`${setting.yaml}: the same value from the file`, async () => {
+    it(`${setting.yaml}: gives the same value when set in the file`, async () => {
       if (key === 'dataDir') return;
       const [first, ...rest] = setting.yaml.split('.').reverse();
       const inner = `${first}: ${JSON.stringify(set)}`;
@@ -160,7 +162,7 @@ describe('environment', () => {
     });
   }
 
-  it('has the documented defaults', async () => {
+  it('have the documented defaults', async () => {
     const { config } = await load();
     const dir = `${home}/.local/share/bzzz`;
     const documented: Partial<Config> = {
@@ -216,7 +218,7 @@ describe('environment', () => {
     expect(config).toMatchObject(documented);
   });
 
-  it('follows XDG_DATA_HOME, and a flag or variable for the directory moves all that is in it', async () => {
+  it('derive default paths from XDG_DATA_HOME or from the configured data directory', async () => {
     const xdg = await load({ XDG_DATA_HOME: '/x' });
     expect(xdg.config.controlSocket).toBe('/x/bzzz/control.sock');
     const relative = await load({ XDG_DATA_HOME: 'x' });
@@ -226,7 +228,7 @@ describe('environment', () => {
     expect(moved.config.configFile).toBe('/y/config.yaml');
   });
 
-  it('takes an empty variable for an absent one', async () => {
+  it('treat an empty variable as unset', async () => {
     const { config, origins } = await load({ BZZZ_MAX_CONNECTIONS: '' });
     expect(config.maxConnections).toBe(300);
     expect(origins.get('maxConnections')?.layer).toBe('default');
@@ -249,15 +251,15 @@ describe('precedence: flag > environment > file > default', () => {
     expect(effective.origins.get('logLevel')?.layer).toBe(layer);
   });
 
-  it('a bad value is refused even where a stronger source hides it', async () => {
+  it('rejects a bad value even if a higher-precedence source overrides it', async () => {
     const error = await refusal(loadFile('log:\n  level: loud\n', { BZZZ_LOG_LEVEL: 'info' }));
     expect(error.message).toContain('log.level');
   });
 });
 
-describe('what is wrong is named, with its source and the nearest known key', () => {
+describe('configuration errors', () => {
   it.each(['BZZZ', 'BZZZ_BOOTSTRAP', 'RUSTLE_API'])(
-    'but not what Kubernetes sets for the service %s',
+    'ignore the variables that Kubernetes injects for the service %s',
     async (service) => {
       const env = {
         [`${service}_SERVICE_HOST`]: '10.96.0.7',
@@ -273,7 +275,7 @@ describe('what is wrong is named, with its source and the nearest known key', ()
     },
   );
 
-  it('nor what a program of `bzzz watch --exec` gets', async () => {
+  it('ignore the variables that `bzzz watch --exec` sets', async () => {
     const env = { BZZZ_ADDRESS: 'a', BZZZ_VERSION: '1', BZZZ_PIN: 'b', BZZZ_KIND: 'put' };
     expect((await load(env)).config).toEqual((await load()).config);
   });
@@ -283,7 +285,7 @@ describe('what is wrong is named, with its source and the nearest known key', ()
     ['BZZZ_LISTEN_PORT', '4751'],
     ['BZZZ_SERVICE', 'on'],
     ['BZZZ_HOST', '10.0.0.1'],
-  ])('%s=%s, which looks like one of those', async (name, value) => {
+  ])('report %s=%s although it resembles an injected variable', async (name, value) => {
     expect((await refusal(load({ [name]: value }))).message).toContain(`env ${name}: unknown`);
   });
 
@@ -291,13 +293,13 @@ describe('what is wrong is named, with its source and the nearest known key', ()
     ['BZZZ_LOG_LEVLE', 'BZZZ_LOG_LEVEL'],
     ['BZZZ_DHT_BOOTSTRAP_NODE', 'BZZZ_DHT_BOOTSTRAP_NODES'],
     ['RUSTLE_TIMEOUT', 'RUSTLE_TIMEOUT_MS'],
-  ])('%s', async (wrong, right) => {
+  ])('suggest the nearest variable for %s', async (wrong, right) => {
     const error = await refusal(load({ [wrong]: '1' }));
     expect(error.message).toContain(`env ${wrong}`);
     expect(error.message).toContain(right);
   });
 
-  it('an unknown YAML key, at any depth', async () => {
+  it('report an unknown YAML key at any depth', async () => {
     const error = await refusal(loadFile('dht:\n  fallback:\n    enable: true\n'));
     expect(error.message).toContain(`file ${home}/c.yaml: dht.fallback.enable`);
     expect(error.message).toContain('dht.fallback.enabled');
@@ -307,17 +309,17 @@ describe('what is wrong is named, with its source and the nearest known key', ()
     ['audit.reads=true\n', 'c.yaml must have lines of the form "key: value"'],
     ['audit.reads:true\n', 'c.yaml must have lines of the form "key: value"'],
     ['BZZZ_AUDIT_READS: true\n', 'in the file it is called audit.reads'],
-  ])('a file with the line %j, and how to write it', async (text, advice) => {
+  ])('explain how to fix the line %j', async (text, advice) => {
     expect((await refusal(loadFile(text))).message).toContain(advice);
   });
 
-  it('every problem at once', async () => {
+  it('report all problems at once', async () => {
     const error = await refusal(load({ BZZZ_LOG_LEVEL: 'x', BZZZ_CACHE_TTL: 'y', BZZZ_Q: 'z' }));
     expect(error.details.problems).toHaveLength(3);
     expect(error.why).toContain('also: ');
   });
 
-  it('leaves variables of other programs alone', async () => {
+  it('ignore the variables of other programs', async () => {
     await expect(load({ RUST_LOG: 'x', PATH: '/bin', bzzz_x: '1' })).resolves.toBeDefined();
   });
 
@@ -330,20 +332,20 @@ describe('what is wrong is named, with its source and the nearest known key', ()
     ['a mapping where a scalar stands', 'log:\n  level:\n    a: 1\n'],
     ['__proto__', '__proto__:\n  polluted: 1\n'],
     ['the path of the file itself', 'node:\n  config: /x\n'],
-  ])('a file with %s', async (_name, text) => {
+  ])('report a file with %s', async (_name, text) => {
     const error = await refusal(loadFile(text));
     expect(error.code).toBe('BAD_CONFIG');
     expect(error.message).toContain('c.yaml');
     expect(({} as Record<string, unknown>).polluted).toBeUndefined();
   });
 
-  it('a missing file that was named, but not a missing default one', async () => {
+  it('report a missing file only if its path was given explicitly', async () => {
     const error = await refusal(load({ BZZZ_CONFIG: '/nowhere/c.yaml' }));
     expect(error.message).toContain('/nowhere/c.yaml');
     await expect(load({ BZZZ_DATA_DIR: home })).resolves.toBeDefined();
   });
 
-  it('a file that others may write', async () => {
+  it('report a file that other users can write', async () => {
     const path = join(home, 'c.yaml');
     await writeFile(path, '', { mode: 0o600 });
     await chmod(path, 0o620);
@@ -352,7 +354,7 @@ describe('what is wrong is named, with its source and the nearest known key', ()
     expect(error.message).toContain(path);
   });
 
-  it('a data directory that its own file moves elsewhere', async () => {
+  it('report a default file that names a different data directory', async () => {
     await writeFile(join(home, 'config.yaml'), 'node:\n  data_dir: /elsewhere\n', { mode: 0o600 });
     const error = await refusal(load({ BZZZ_DATA_DIR: home }));
     expect(error.message).toMatch(/data_dir.*contradicts.*BZZZ_CONFIG/);
@@ -361,7 +363,7 @@ describe('what is wrong is named, with its source and the nearest known key', ()
   });
 });
 
-describe('documented YAML names', () => {
+describe('documented YAML keys', () => {
   const dht = `dht:
   enabled: true
   backend: hybrid
@@ -386,13 +388,13 @@ describe('documented YAML names', () => {
     connectorTimeout: 900,
   };
 
-  it('at the top level and below the roots bzzz and rustle', async () => {
+  it('are accepted at the top level and under the roots bzzz and rustle', async () => {
     expect((await loadFile(dht + connector)).config).toMatchObject(expected);
     const rooted = `bzzz:\n${indent(dht)}rustle:\n${indent(connector)}`;
     expect((await loadFile(rooted)).config).toMatchObject(expected);
   });
 
-  it('not below the other root, and not twice', async () => {
+  it('are rejected under the wrong root or when given twice', async () => {
     const wrong = await refusal(loadFile(`rustle:\n${indent(dht)}`));
     expect(wrong.message).toContain('rustle.dht.enabled');
     const twice = await refusal(loadFile(`${dht}bzzz:\n${indent(dht)}`));
@@ -411,11 +413,11 @@ describe('BZZZ_USE_REAL_DHT', () => {
     [{ BZZZ_DHT_BACKEND: 'dht' }, 'real'],
     [{ BZZZ_DHT_BACKEND: 'real', BZZZ_USE_REAL_DHT: 'true' }, 'real'],
     [{ BZZZ_DHT_BACKEND: 'real', BZZZ_FALLBACK_ON_ERROR: 'true' }, 'hybrid'],
-  ] as [Env, string][])('%o means %s', async (env, backend) => {
+  ] as [Env, string][])('%o selects the backend %s', async (env, backend) => {
     expect((await load(env)).config.dhtBackend).toBe(backend);
   });
 
-  it('in the environment outweighs the backend of the file, and is its origin', async () => {
+  it("overrides the file's backend and is shown as its origin", async () => {
     const effective = await loadFile('dht:\n  backend: hybrid\n', { BZZZ_USE_REAL_DHT: 'false' });
     expect(effective.config.dhtBackend).toBe('mock');
     const shown = describeConfig(effective).find((s) => s.key === 'dht.backend');
@@ -429,13 +431,16 @@ describe('BZZZ_USE_DISTRIBUTED_RESOLVER', () => {
     [{ BZZZ_USE_DISTRIBUTED_RESOLVER: 'true' }, 'hybrid'],
     [{ BZZZ_RESOLVER_BACKEND: 'dht', BZZZ_USE_DISTRIBUTED_RESOLVER: 'true' }, 'real'],
     [{}, 'real'],
-  ] as [Env, string][])('%o over a file with dht means %s', async (env, backend) => {
-    const { config } = await loadFile('resolver:\n  backend: dht\n', env);
-    expect(config.resolverBackend).toBe(backend);
-  });
+  ] as [Env, string][])(
+    '%o overrides a file that says dht, and selects %s',
+    async (env, backend) => {
+      const { config } = await loadFile('resolver:\n  backend: dht\n', env);
+      expect(config.resolverBackend).toBe(backend);
+    },
+  );
 });
 
-describe('contradictions name both sides', () => {
+describe('a conflict error names both sides', () => {
   it.each([
     [{ BZZZ_USE_REAL_DHT: 'true', BZZZ_DHT_BACKEND: 'mock' }, 'dht.enabled', 'dht.backend'],
     [{ BZZZ_USE_REAL_DHT: 'false', BZZZ_DHT_BACKEND: 'hybrid' }, 'dht.enabled', 'dht.backend'],
@@ -466,7 +471,7 @@ describe('contradictions name both sides', () => {
     expect(error.message).toContain(other);
   });
 
-  it('the roster has another role or another cluster name', async () => {
+  it('when the role or cluster name differs from the roster', async () => {
     const effective = await load({ BZZZ_PARTY_ROLE: 'observer', BZZZ_CLUSTER: 'lab' });
     const check = (clusterName: string, role: 'observer' | 'persistent' | undefined) => () =>
       checkAgainstRoster(effective, { clusterName, role });
@@ -477,7 +482,7 @@ describe('contradictions name both sides', () => {
   });
 });
 
-describe('the weights of the score', () => {
+describe('election weights', () => {
   const rest = 'capabilities=0.2,resources=0.2,network=0.15,experience=0.15';
 
   it.each([
@@ -498,16 +503,16 @@ describe('the weights of the score', () => {
     expect(error.message).toContain(`is bad: ${message}`);
   });
 
-  it('are those of the score itself by default', async () => {
+  it('default to those of the election module', async () => {
     expect((await load()).config.electionWeights).toEqual(DEFAULT_WEIGHTS);
   });
 
-  it('add up to 1 within 1e-6', async () => {
+  it('must add up to 1 within 1e-6', async () => {
     const { config } = await load({ BZZZ_ELECTION_WEIGHTS: `uptime=0.3000009,${rest}` });
     expect(config.electionWeights.uptime).toBe(0.3000009);
   });
 
-  it('stand in the file as a mapping, a list or text, and nothing else does', async () => {
+  it('can be written as a YAML mapping, list or string, unlike other settings', async () => {
     const weights = {
       uptime: 0.6,
       capabilities: 0.1,
@@ -528,7 +533,7 @@ describe('the weights of the score', () => {
 });
 
 describe('values', () => {
-  it('durations read back what they print', () => {
+  it('parses every duration that it formats', () => {
     for (const ms of [0, 1, 250, 999, 1_000, 1_500, 60_000, 90_000, 3_600_000, 86_400_000]) {
       expect(parseDuration(formatDuration(ms))).toBe(ms);
     }
@@ -538,13 +543,13 @@ describe('values', () => {
     }
   });
 
-  it('the nearest word is near, or none', () => {
+  it('suggests a word only if it is similar', () => {
     expect(nearest('stauts', ['status', 'peers'])).toBe('status');
     expect(nearest('frobnicate', ['status', 'peers'])).toBeUndefined();
     expect(nearest('x'.repeat(10_000), ['status'])).toBeUndefined();
   });
 
-  it('shows the path of a secret and never its contents', async () => {
+  it('shows the path of a secret, never its contents', async () => {
     const path = join(home, 'pass');
     await writeFile(path, 'correct horse', { mode: 0o600 });
     const shown = JSON.stringify(describeConfig(await load({ BZZZ_KEY_PASSPHRASE_FILE: path })));

@@ -1,6 +1,6 @@
 /**
- * The configuration that the documents of the system before this one print, as a file and as lines
- * for a shell, works unchanged.
+ * Checks that the example configuration from the predecessor system's documentation still works
+ * unchanged, both as a YAML file and as shell exports.
  */
 import { execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
@@ -12,7 +12,7 @@ import { quietLogger } from '../support/world.ts';
 
 const documented = (name: string): string => resolve(import.meta.dirname, 'documented', name);
 
-/** What a shell has after the lines, and nothing else. */
+/** The environment of a clean shell after it has sourced the exports. */
 function exported(): Record<string, string> {
   const script = '. "$0" && env -0';
   const env = { PATH: process.env.PATH };
@@ -34,7 +34,7 @@ const EVERYWHERE = {
 it.each([
   ['file', async () => ({ BZZZ_CONFIG: documented('hybrid.yaml') }), 'hybrid'],
   ['lines for a shell', async () => exported(), 'mock'],
-] as const)('as %s', async (_, env, resolverBackend) => {
+] as const)('the documented configuration loads from %s', async (_, env, resolverBackend) => {
   const effective = await load(await env());
   expect(effective.config).toMatchObject({ ...EVERYWHERE, resolverBackend });
   const { bootstrapNodes: nodes } = effective.config;

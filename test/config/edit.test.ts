@@ -1,4 +1,4 @@
-/** A setting changes in the text of a configuration file, and nothing else does. */
+/** Tests that editing one setting in a YAML file leaves the rest of the text unchanged. */
 
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
@@ -12,7 +12,7 @@ const set = async (text: string, name: string, value: string): Promise<string> =
 const unset = async (text: string, name: string): Promise<string> =>
   withoutSetting(await read(text), name);
 
-describe('a setting in the text of a configuration file', () => {
+describe('withSetting', () => {
   it.each([
     ['an empty file', '', 'log.level: debug\n'],
     [
@@ -38,11 +38,11 @@ describe('a setting in the text of a configuration file', () => {
       '# least level\n#log.level: info\n\n# other\n#log.format: json\n',
       '# least level\n#log.level: info\nlog.level: debug\n\n# other\n#log.format: json\n',
     ],
-  ])('replaces or adds it: %s', async (_what, before, after) => {
+  ])('replaces or adds the setting: %s', async (_what, before, after) => {
     expect(await set(before, 'log.level', 'debug')).toBe(after);
   });
 
-  it('replaces a list over several lines', async () => {
+  it('replaces a multi-line list', async () => {
     const text =
       'node.listen:\n  - /ip4/10.0.0.1/tcp/1\n  - /ip4/10.0.0.2/tcp/1\nlog.level: info\n';
     const changed = await set(text, 'node.listen', '/ip4/10.0.0.3/tcp/1');
@@ -50,14 +50,14 @@ describe('a setting in the text of a configuration file', () => {
   });
 
   it.each(['3', 'true', 'a: b', '#5', 'uptime=0.3,capabilities=0.7', "it's", '- x', 'null'])(
-    'writes %o so that it is read as it was given',
+    'writes %o so that it parses back unchanged',
     async (value) => {
       expect(String(parse(await set('', 'x', value)).x)).toBe(value);
       expect(String(parse(await set('{x: 1, y: 2}', 'x', value)).x)).toBe(value);
     },
   );
 
-  it('works on the file of the service, which has all settings as comments', async () => {
+  it('works on the packaged file, in which all settings are commented out', async () => {
     const file = settingsFile();
     const changed = await set(file, 'dht.replication', '3');
     expect(parse(changed)).toEqual({ 'dht.replication': 3 });
@@ -66,7 +66,7 @@ describe('a setting in the text of a configuration file', () => {
   });
 });
 
-describe('a setting that is taken out', () => {
+describe('withoutSetting', () => {
   it.each([
     ['its line', '# a\nlog.level: x # for now\n\nlog.format: y\n', '# a\n\nlog.format: y\n'],
     ['all there is', 'log.level: x', ''],
@@ -100,21 +100,21 @@ describe('a setting that is taken out', () => {
     ],
     ['none', '#log.level: info\nlog:\n  format: y\n', '#log.level: info\nlog:\n  format: y\n'],
     ['none of an empty file', '', ''],
-  ])('takes %s', async (_what, before, after) => {
+  ])('removes %s', async (_what, before, after) => {
     expect(await unset(before, 'log.level')).toBe(after);
   });
 
-  it('takes a list, and leaves the comments behind it', async () => {
+  it('removes a list and keeps the comments after it', async () => {
     const text = 'node:\n  listen:\n    - /a # c\n    - /b\n    # d\n  name: x\n';
     expect(await unset(text, 'node.listen')).toBe('node:\n    # d\n  name: x\n');
   });
 
-  it('takes a mapping that is one setting', async () => {
+  it('removes a setting whose value is a mapping', async () => {
     const text = 'election:\n  weights:\n    uptime: 1\n    b: 0\nlog.level: x\n';
     expect(await unset(text, 'election.weights')).toBe('log.level: x\n');
   });
 
-  it('knows the root of the connector', async () => {
+  it('finds a setting under the root rustle', async () => {
     const text = 'rustle:\n  connector:\n    backend: dht\nbzzz:\n  log.level: x\n';
     expect(await unset(text, 'connector.backend')).toBe('bzzz:\n  log.level: x\n');
   });

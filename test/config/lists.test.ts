@@ -1,4 +1,4 @@
-/** docs/monitoring.md lists the settings that change at run time and those that hosts compare. */
+/** Checks that docs/monitoring.md lists exactly the `live` and the `shared` settings. */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { expect, it } from 'vitest';
@@ -6,7 +6,7 @@ import { SETTING_LIST } from '../../src/config/config.ts';
 
 const page = readFileSync(resolve(import.meta.dirname, '../../docs/monitoring.md'), 'utf8');
 
-it.each(['live', 'shared'] as const)('the page has all %s settings', (mark) => {
+it.each(['live', 'shared'] as const)('docs/monitoring.md lists all %s settings', (mark) => {
   const [, part = ''] = page.split(new RegExp(`<!-- ${mark}:(?:begin|end) -->`));
   const named = [...part.matchAll(/`([a-z_.]+)`/g)].map(([, name]) => name);
   expect(named).toEqual(

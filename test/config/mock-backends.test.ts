@@ -1,4 +1,4 @@
-/** Mock backends in the settings, by every name that can select one. */
+/** Tests that a mock backend is detected whichever setting selects it. */
 import { expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
 import { productionWarnings } from '../../src/config/mock-backends.ts';
@@ -24,7 +24,7 @@ it.each([...DAEMON, ...CONNECTOR])('%s=%s is reported as %s', async (variable, v
   expect(warnings).toEqual([expect.stringMatching(`^${setting} .*\\(env ${variable}\\)`)]);
 });
 
-it.each(DAEMON)('node.forbid_mock refuses %s=%s', async (variable, value, setting) => {
+it.each(DAEMON)('node.forbid_mock rejects %s=%s', async (variable, value, setting) => {
   await expect(load({ [variable]: value, BZZZ_FORBID_MOCK: 'true' })).rejects.toMatchObject({
     code: 'BAD_CONFIG',
     message: expect.stringMatching(`${setting} .*${variable}.*node.forbid_mock`),

@@ -1,4 +1,4 @@
-/** Settings that should be the same on every host: what a host announces, and what others see. */
+/** Tests drift detection for the settings that should be the same on every host. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { loadConfig } from '../../src/config/load.ts';
@@ -11,8 +11,8 @@ const host = async (name: string, env: Record<string, string> = {}) => {
 const differing = (hosts: Parameters<typeof compareSettings>[0]) =>
   compareSettings(hosts).filter(({ same }) => !same);
 
-describe('settings that should be the same everywhere', () => {
-  it('are announced only where they are not as by default, in a few bytes', async () => {
+describe('shared settings', () => {
+  it('are announced only if they differ from the default', async () => {
     expect((await host('a')).settings).toEqual([]);
     const changed = await host('a', {
       BZZZ_ELECTION_TIMEOUT: '5000',
@@ -26,11 +26,11 @@ describe('settings that should be the same everywhere', () => {
       ['election.timeout', '5s'],
       ['election.weights', 'uptime=1,capabilities=0,resources=0,network=0,experience=0'],
     ]);
-    // All of them with the longest values fit beside 16 addresses into one announcement.
+    // With their longest values, this many settings still fit in an announcement with 16 addresses.
     expect(compareSettings([changed]).length).toBeLessThanOrEqual(16);
   });
 
-  it('show who has which value, and nothing of what may differ', async () => {
+  it('are compared across hosts, unlike per-host settings', async () => {
     const hosts = [
       await host('a', { BZZZ_NODE_NAME: 'a', BZZZ_LISTEN: '/ip4/10.0.0.1/tcp/1' }),
       await host('b', { BZZZ_ELECTION_TIMEOUT: '5s', BZZZ_LOG_LEVEL: 'debug' }),
@@ -52,7 +52,7 @@ describe('settings that should be the same everywhere', () => {
     ]);
   });
 
-  it('name three hosts of many', async () => {
+  it('list at most three hosts per value in a warning', async () => {
     const others = await Promise.all(['b', 'c', 'd', 'e', 'f'].map((name) => host(name)));
     const [warning] = driftWarnings(
       compareSettings([await host('a', { BZZZ_REPLICATION: '3' }), ...others]),
@@ -61,7 +61,7 @@ describe('settings that should be the same everywhere', () => {
     expect(warning).toContain('5 on b, c, d and 2 more; 3 on a');
   });
 
-  it('take nothing from another host that is no value of a setting', async () => {
+  it('ignore unknown names and invalid values from other hosts', async () => {
     const wrong = [
       ['node.name', 'x'],
       ['election.timeout', '\u001b[2J5s'],
@@ -72,7 +72,7 @@ describe('settings that should be the same everywhere', () => {
     expect(differing(hosts)).toEqual([]);
   });
 
-  it('leave out hosts that do not tell theirs', async () => {
+  it('skip hosts that do not announce their settings', async () => {
     const a = await host('a', { BZZZ_REPLICATION: '3' });
     expect(differing([a, { peerId: 'old' as PeerId, settings: undefined }])).toEqual([]);
   });

@@ -1,4 +1,4 @@
-/** Settings as people type them and editors save them. */
+/** Tests lenient parsing of settings, as people type them and as editors save them. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -34,12 +34,12 @@ it.each<readonly [SettingKey, string, unknown]>([
   ['announceAddrs', 'cellar.lan:4751', ['/dns/cellar.lan/tcp/4751']],
   ['announceAddrs', '192.168.1.7:4751', ['/ip4/192.168.1.7/tcp/4751']],
   ['bootstrapNodes', "'cellar:4750'", ['cellar:4750']],
-])('%s %s', async (key, typed, value) => {
+])('parses %s = %s', async (key, typed, value) => {
   expect((await load({ [SETTINGS[key].env]: typed }))[key]).toEqual(value);
 });
 
 it.each<readonly [SettingKey, string]>([
-  // Minutes or months; half a minute or thirty of something; a host that is not this one.
+  // Ambiguous units, a missing unit, units out of order, and an address that is not local.
   ['keyRefresh', '1M'],
   ['cacheTtl', '1m30'],
   ['cacheTtl', '30s 1m'],
@@ -48,16 +48,16 @@ it.each<readonly [SettingKey, string]>([
   ['listen', 'cellar.lan:4750'],
   ['listen', '0.0.0.0:99999'],
   ['announceAddrs', ':4750'],
-])('%s %s could mean two things, or none, and is refused', async (key, typed) => {
+])('rejects %s = %s as ambiguous or invalid', async (key, typed) => {
   await expect(load({ [SETTINGS[key].env]: typed })).rejects.toThrow(/expected/);
 });
 
-it.each(['~/x', '$HOME/x', '"~/x"'])('a unit with the path %s means the home', async (path) => {
+it.each(['~/x', '$HOME/x', '"~/x"'])('expands the home directory in %s', async (path) => {
   const config = await load({ BZZZ_DATA_DIR: path, BZZZ_KEY_PASSPHRASE_FILE: path });
   expect([config.dataDir, config.keyPassphraseFile]).toEqual([`${home}/x`, `${home}/x`]);
 });
 
-describe('a configuration file', () => {
+describe('a configuration file is read', () => {
   const TEXT = '# Grüße\nlog:\n  level: warn\nkeys:\n  passphrase_file: ~/pass\n';
   const read = async (content: string | Uint8Array) => {
     const path = join(home, 'c.yaml');
@@ -82,7 +82,7 @@ describe('a configuration file', () => {
     expect([logLevel, keyPassphraseFile]).toEqual(['warn', `${home}/pass`]);
   });
 
-  it('with tabs among blanks is refused with the line', async () => {
+  it('unless it mixes tabs and spaces, in which case the error names the line', async () => {
     const mixed = 'dht:\n  fallback:\n\tenabled: true\n';
     await expect(read(mixed)).rejects.toThrow(/c\.yaml: line 3 begins with a tab/);
   });

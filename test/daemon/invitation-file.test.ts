@@ -1,4 +1,4 @@
-/** Joining where nobody types: what is done with the texts that appear in a file. */
+/** Tests unattended joining with an invitation file. */
 import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(home, { recursive: true }));
 
-it('joins once with each text, as soon as it is there, and tells a bad one', async () => {
+it('tries each invitation once when it appears, logs a bad one, and retries after a disk error', async () => {
   const path = join(home, 'invitation');
   const tried: string[] = [];
   const told: object[] = [];
@@ -33,13 +33,13 @@ it('joins once with each text, as soon as it is there, and tells a bad one', asy
     log,
     signal: end.signal,
   });
-  // As Kubernetes shows a secret.
+  // Kubernetes mounts a secret as a symbolic link.
   await symlink('..data', path);
   await writeFile(join(home, '..data'), 'bad\n');
   await until('the bad one is told', () => told.length === 1);
   expect(told[0]).toMatchObject({ path, code: 'INVALID_INVITATION', why: 'it is bad' });
   await writeFile(join(home, '..data'), ' bzzz1abc\n');
-  // The disk is full at its first try.
+  // The first attempt fails with a full disk.
   await until('the good one is taken', () => told.length === 3);
   isWanted = false;
   await writeFile(join(home, '..data'), 'bzzz1def\n');

@@ -1,5 +1,6 @@
 /**
- * The waiting daemon: one order at a time, each answered once, and a node as soon as there is one.
+ * Tests the state machine of `bzzz daemon --wait`: setup requests run one at a time, each gets one
+ * response, and the node starts as soon as it exists.
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
@@ -11,7 +12,7 @@ import {
   step,
 } from '../../src/daemon/setup/states.ts';
 
-/** Takes inputs one after the other. */
+/** Applies the inputs in order, and returns the final state and all effects. */
 function play(...inputs: Input[]): { state: State; effects: Effect[] } {
   let state = INITIAL_STATE;
   const effects = inputs.flatMap((input) => {
@@ -60,7 +61,7 @@ it.each<[string, Input[], State['type'], string[]]>([
   expect(text).toEqual(expected);
 });
 
-it('never carries out two orders at once before there is a node, and answers each once', () => {
+it('runs one request at a time until a node exists, and responds to each exactly once', () => {
   const what = fc.constantFrom('order', 'good', 'bad', 'found', 'stop');
   fc.assert(
     fc.property(fc.array(what, { maxLength: 30 }), (script) => {

@@ -1,4 +1,4 @@
-/** The address book: which addresses it keeps, and in which order a dial tries them. */
+/** Tests which addresses the address book keeps, and the order in which they are dialled. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -12,8 +12,8 @@ const ben = (await testSigner('ben')).peerId;
 const A = '/ip4/192.168.1.7/tcp/4750';
 const B = '/ip4/192.168.1.8/tcp/4750';
 
-describe('the address book', () => {
-  it('merges sources, without repetitions, what is proven first', () => {
+describe('AddressBook', () => {
+  it('merges sources without duplicates and lists proven addresses first', () => {
     const book = new AddressBook();
     expect(book.record('mdns', ada, [A], 1)).toEqual([A]);
     expect(book.record('announce', ada, [`${A}/p2p/${ada}`, B], 2)).toEqual([B]);
@@ -22,7 +22,7 @@ describe('the address book', () => {
     expect(book.sources(ada)).toEqual(['mdns', 'dht', 'announce']);
   });
 
-  it('has enough in any one source', () => {
+  it('learns a peer from any single source', () => {
     const sighting = fc.record({
       source: fc.constantFrom(...SOURCES),
       port: fc.integer({ min: 1, max: 40 }),
@@ -52,7 +52,7 @@ describe('the address book', () => {
     );
   });
 
-  it('keeps a bounded number of addresses, the newest, and four claims of each kind', () => {
+  it('keeps only the newest addresses, and four per unauthenticated source', () => {
     const book = new AddressBook();
     const at = (port: number) => `/ip4/10.0.0.1/tcp/${port}`;
     for (let i = 1; i <= 100; i++) book.record('announce', ada, [at(i)], i);
@@ -62,7 +62,7 @@ describe('the address book', () => {
     expect(book.byTrust(ada).claimed).toEqual([at(200), at(199), at(198), at(197)]);
   });
 
-  it('tries a true address in each dial, whatever mDNS claims twice a second', () => {
+  it('keeps the real address in every dial while mDNS is flooded with false ones', () => {
     const book = new AddressBook();
     book.record('announce', ada, [A], 0);
     for (let i = 0; i < 200; i++) {
@@ -74,7 +74,7 @@ describe('the address book', () => {
     }
   });
 
-  it('keeps members for ever and strangers within a bound, whatever mDNS is flooded with', () => {
+  it('never evicts members, and bounds non-members under an mDNS flood', () => {
     const book = new AddressBook();
     const isMember = (peer: PeerId): boolean => peer === ada;
     book.record('mdns', ada, [A], 0);
@@ -86,7 +86,7 @@ describe('the address book', () => {
     expect(book.addrs(ada)).toEqual([A]);
   });
 
-  it('takes TCP addresses of that peer and nothing else', () => {
+  it('accepts only TCP addresses that belong to the peer', () => {
     const refused = [
       'rubbish',
       '/ip4/0.0.0.0/tcp/4750',
@@ -104,13 +104,13 @@ describe('the address book', () => {
   });
 });
 
-describe('a dial', () => {
+describe('addressesToDial', () => {
   const at = (...hosts: readonly number[]) => hosts.map((host) => `/ip4/10.0.0.${host}/tcp/4750`);
   const LOCAL = '/ip4/127.0.0.1/tcp/4750';
   const OTHER = '/ip4/127.0.0.1/tcp/4751';
   const isOwn = (addr: string): boolean => addr === LOCAL;
 
-  it('comes to every address in turn, to the best one each time, and to a claim beside it', () => {
+  it('always tries the best address and one claimed address, and rotates through the rest', () => {
     const known = { proven: at(1, 2, 3, 4, 5, 6, 7, 8), claimed: at(11, 12, 13, 14), listed: [] };
     const dials = [0, 1, 2, 3].map((attempt) => addressesToDial(known, attempt, isOwn));
     expect(dials.map((tried) => tried.slice(0, 2))).toEqual([
@@ -120,13 +120,13 @@ describe('a dial', () => {
     expect(new Set(dials.flat())).toEqual(new Set([...known.proven, ...known.claimed]));
   });
 
-  it('tries claims alone where nothing is proven', () => {
+  it('tries claimed addresses if none is proven', () => {
     const known = { proven: [], claimed: at(1, 2, 3, 4, 5), listed: [] };
     expect(addressesToDial(known, 0, isOwn)).toEqual(at(1, 2, 3, 4));
     expect(addressesToDial(known, 1, isOwn)).toEqual(at(5, 1, 2, 3));
   });
 
-  it('goes to this machine only where the peer has no other address, and never to this node', () => {
+  it('tries loopback only if the peer has no other address, and never dials this node', () => {
     const dial = (proven: readonly string[], claimed: readonly string[] = []) =>
       addressesToDial({ proven, claimed, listed: [] }, 0, isOwn);
     expect(dial([LOCAL, OTHER, ...at(1)])).toEqual(at(1));
@@ -135,7 +135,7 @@ describe('a dial', () => {
     expect(dial([LOCAL])).toEqual([]);
   });
 
-  it('goes through a tunnel of this machine that the configuration names', () => {
+  it('tries a loopback address that is configured, such as a tunnel', () => {
     const dial = (listed: readonly string[]) =>
       addressesToDial({ proven: at(1), claimed: [], listed }, 0, isOwn);
     expect(dial([OTHER])).toEqual([...at(1), OTHER]);

@@ -1,4 +1,7 @@
-/** Which peers may use which protocols, for how long, and how a node joins and leaves. */
+/**
+ * Tests admission control with real libp2p nodes: what non-members may do, and how nodes join and
+ * are removed.
+ */
 
 import type { PeerId } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
@@ -39,8 +42,8 @@ async function stranger() {
   return host;
 }
 
-describe('a stranger', () => {
-  it('is refused gossip, DHT and direct streams, while members are served', async () => {
+describe('a non-member', () => {
+  it('is denied gossip, DHT and direct streams while members are served', async () => {
     const ada = await lab.start('ada', chain);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     const host = await stranger();
@@ -57,7 +60,7 @@ describe('a stranger', () => {
     expect(dht.getMode()).toBe('server');
   });
 
-  it('is asked nothing by the DHT, and stands in no routing table', async () => {
+  it('is never queried by the DHT or added to a routing table', async () => {
     const ada = await lab.start('ada', chain);
     const host = await stranger();
     const names = protocolNames(ada.roster.view.tag);
@@ -80,7 +83,7 @@ describe('a stranger', () => {
     expect(asked).toBe(0);
   });
 
-  it('is disconnected when its time is up, and no sooner', async () => {
+  it('is disconnected after its time limit, and not before', async () => {
     const ada = await lab.start('ada', chain, { timing: { nonMemberMs: 600 } });
     const host = await stranger();
     const started = performance.now();
@@ -90,7 +93,7 @@ describe('a stranger', () => {
     expect(stream.status).not.toBe('open');
   });
 
-  it('gets garbage, oversized and endless frames closed on the roster and join protocols', async () => {
+  it('has its roster and join streams closed for malformed, oversized or unfinished frames', async () => {
     const ada = await lab.start('ada', chain);
     const host = await stranger();
     const names = protocolNames(ada.roster.view.tag);
@@ -111,7 +114,7 @@ describe('a stranger', () => {
     await until('others are served', () => meshed([ada, ben]));
   });
 
-  it('never enters the roster, the mesh or the book by shouting from mDNS', async () => {
+  it('cannot enter the roster, the mesh or the address book through mDNS', async () => {
     const ada = await lab.start('ada', chain);
     const host = await stranger();
     const id = host.peerId.toString() as typeof ada.peerId;
@@ -122,14 +125,14 @@ describe('a stranger', () => {
   });
 });
 
-describe('a member that was away', () => {
-  it('is a member at once when it returns, and lets the one in that came meanwhile', async () => {
+describe('a member that was offline', () => {
+  it('is accepted at once on its return, and accepts a member that joined meanwhile', async () => {
     const ada = await lab.start('ada', chain);
     await ada.roster.remove((await lab.make('cyd', chain)).peerId);
     const dov = await lab.make('dov', []);
     await ada.roster.admit(dov.peerId, { role: 'persistent' });
     const newer = entriesFrom(ada.roster.chain, 1);
-    // Ben has the old chain, in which dov is a stranger. Dov has the new one. No other node is up.
+    // Only Dov has the chain that admits Dov. Ben has the old one, and no other node is up.
     await ada.network.stop();
     await dov.roster.extend(newer);
     await dov.network.start();
@@ -141,7 +144,7 @@ describe('a member that was away', () => {
 });
 
 describe('joining', () => {
-  it('needs one string: the founder admits, and the others learn it at once', async () => {
+  it('needs only the invitation: the founder admits the host and the other members learn of it', async () => {
     const ada = await lab.start('ada', chain);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('members', () => meshed([ada, ben]));
@@ -151,7 +154,7 @@ describe('joining', () => {
     expect(ben.roster.view.statusOf(dov.peerId)).toBe('member');
   });
 
-  it('of somebody else is known to every connected member soon', async () => {
+  it('propagates promptly to every connected member', async () => {
     const ada = await lab.start('ada', chain);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('members', () => meshed([ada, ben]));
@@ -160,7 +163,7 @@ describe('joining', () => {
     await until('ben knows', () => ben.roster.view.statusOf(peerId) === 'member', 5_000);
   });
 
-  it('works through a member that is no voter, which passes the request on', async () => {
+  it('works through a non-voter, which forwards the request', async () => {
     const ada = await lab.start('ada', chain);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('members', () => meshed([ada, ben]));
@@ -169,7 +172,7 @@ describe('joining', () => {
     await until('dov is in', () => meshed([ada, ben, dov]));
   });
 
-  it('goes on while no member is there, and succeeds when one comes', async () => {
+  it('retries while no member is online, and succeeds when one appears', async () => {
     const store = memoryKeyValue();
     const ada = await lab.start('ada', chain, { store });
     const invitation = await invite(ada);
@@ -183,7 +186,7 @@ describe('joining', () => {
     expect(dov.refusals).toEqual([]);
   });
 
-  it('with a used invitation is refused with the reason, on both sides', async () => {
+  it('with a used invitation fails, and both sides report the reason', async () => {
     const ada = await lab.start('ada', chain);
     const invitation = await invite(ada);
     const dov = await lab.start('dov', [], { invitation });
@@ -197,7 +200,7 @@ describe('joining', () => {
 });
 
 describe('a removed member', () => {
-  it('gets the entry that removed it and is cut off within 2 s, on every member', async () => {
+  it('receives its removal entry and is disconnected by every member within 2 s', async () => {
     const ada = await lab.start('ada', chain);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     const cyd = await lab.start('cyd', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
@@ -209,10 +212,10 @@ describe('a removed member', () => {
         (n) => n.network.host.getConnections(peerIdFromString(cyd.peerId)).length === 0,
       );
     await until('cut', gone);
-    // The promise is 2 s; a machine with both cores busy gets as much again before this fails.
+    // The guarantee is 2 s. The test allows twice that for a busy machine.
     expect(steadyClock.now() - started).toBeLessThan(4_000);
     expect(cyd.roster.status).toBe('removed');
-    // It looks for nobody any more, in DNS neither.
+    // It stops searching for peers, including through DNS.
     expect(cyd.network.peering.isIncomplete()).toBe(false);
     await expect(ada.network.direct.send(cyd.peerId, 'x', new Uint8Array())).rejects.toMatchObject({
       code: 'NOT_A_MEMBER',
@@ -222,9 +225,9 @@ describe('a removed member', () => {
     expect(meshed([ada, ben])).toBe(true);
   });
 
-  it('cannot put its end off by exchanging rosters without end', async () => {
-    // Far beyond the limit of `until`: it is the removal that ends the connection. That takes 1 s
-    // of this process' own time, which may be many by the wall.
+  it('cannot postpone its disconnect by repeating roster exchanges', async () => {
+    // The non-member limit is far longer than the test, so only the removal can end the connection.
+    // That takes 1 s on the test clock, which may be much longer in wall-clock time.
     const ada = await lab.start('ada', chain, { timing: { nonMemberMs: 3_600_000 } });
     const host = await bareHost('ben');
     cleanups.push(async () => void (await host.stop()));

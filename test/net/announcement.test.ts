@@ -1,4 +1,6 @@
-/** Announcements: which ones are accepted, and how long they stay fresh. */
+/**
+ * Tests signing and validation of announcements, and the table that keeps each peer's latest one.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ClusterId, Epoch, PeerId } from '../../src/base/brands.ts';
@@ -37,12 +39,12 @@ const announcement = (extra: Partial<Announcement> = {}): Announcement => ({
 });
 
 describe('an announcement', () => {
-  it('survives sealing and opening', () => {
+  it('round-trips through signing and verification', () => {
     const sealed = signAnnouncement(CLUSTER, ada, announcement({ name: 'host-a' }));
     expect(verifyAnnouncement(CLUSTER, sealed)).toEqual(announcement({ name: 'host-a' }));
   });
 
-  it('may say what its host has to spare; one that does not is as good', () => {
+  it('is valid with or without resource usage', () => {
     const resources = { freeMemory: 0.25, cpus: 4, load1: 1.5 };
     const open = (value: Announcement) =>
       verifyAnnouncement(CLUSTER, signAnnouncement(CLUSTER, ada, value));
@@ -51,7 +53,7 @@ describe('an announcement', () => {
     expect(open(announcement()).resources).toBeUndefined();
   });
 
-  it('bounds what the operating system says, so that others accept it', () => {
+  it('stays valid whatever resource values the operating system reports', () => {
     const reading = fc.oneof(fc.double(), fc.constantFrom(-1, 0, Number.NaN, Infinity, -Infinity));
     fc.assert(
       fc.property(reading, reading, reading, (freeMemory, cpus, load1) => {
@@ -65,7 +67,7 @@ describe('an announcement', () => {
     expect(boundedResources(plain)).toEqual(plain);
   });
 
-  it('is refused when somebody else signed it, for another cluster, or with a bit flipped', () => {
+  it('is rejected if it has the wrong signer, the wrong cluster or a flipped bit', () => {
     const forged = signAnnouncement(CLUSTER, ben, announcement());
     expect(() => verifyAnnouncement(CLUSTER, forged)).toThrow(/announced itself as/);
     const foreign = signAnnouncement(OTHER, ada, announcement());
@@ -81,7 +83,7 @@ describe('an announcement', () => {
     );
   });
 
-  it('is refused when it does not keep to the schema, also under a good signature', () => {
+  it('is rejected if it violates the schema, even with a valid signature', () => {
     const seal = (value: object) => ada.seal(`bzzz/${CLUSTER}/announce/1`, encode(value));
     const bad = [
       { ...announcement(), seq: -1 },
@@ -100,7 +102,7 @@ describe('an announcement', () => {
     for (const value of bad) expect(() => verifyAnnouncement(CLUSTER, seal(value))).toThrow();
   });
 
-  it('is refused when it is too large, on both sides', () => {
+  it('is rejected by both sender and receiver if it is too large', () => {
     const words = Array(32).fill('x'.repeat(64));
     const large = announcement({
       capabilities: { suites: words, protocols: words },
@@ -112,7 +114,7 @@ describe('an announcement', () => {
   });
 });
 
-describe('the announcement book', () => {
+describe('AnnouncementTable', () => {
   const MAX = LIMITS.announceAgeMs;
   type Said = Partial<Announcement> & { readonly ageMs?: number; readonly own?: boolean };
 
@@ -127,7 +129,7 @@ describe('the announcement book', () => {
   }
   const runOf = (id: number): Uint8Array => new Uint8Array(8).fill(id);
 
-  it('ages by the reader alone, from the receipt of a higher number', () => {
+  it("measures age on the receiver's clock, from the last new announcement", () => {
     const { book, take } = bookOf();
     expect(take({ seq: 5 })).toBe(true);
     expect(book.isFresh(ada.peerId, MAX - 1)).toBe(true);
@@ -136,7 +138,7 @@ describe('the announcement book', () => {
     expect(book.isFresh(ada.peerId, 2 * MAX - 1)).toBe(true);
   });
 
-  it('grows no younger by a replay or an older word', () => {
+  it('is not refreshed by a replayed or older announcement', () => {
     const { book, take, held } = bookOf();
     take({ boot: 2, seq: 5, run: runOf(2) });
     expect(take({ boot: 2, seq: 5, run: runOf(2) }, 1_000)).toBe(false);
@@ -146,7 +148,7 @@ describe('the announcement book', () => {
     expect(held()?.seq).toBe(5);
   });
 
-  it('takes a restart for newer, whatever its sequence number, and for no copy', () => {
+  it('treats a higher boot counter as a restart, regardless of the sequence number', () => {
     const { verdict } = bookOf();
     verdict({ boot: 1, seq: 900, run: runOf(1) });
     expect(verdict({ boot: 2, seq: 1, run: runOf(2) }, 1)).toEqual({
@@ -157,7 +159,7 @@ describe('the announcement book', () => {
     expect(late).toEqual({ isNew: false, isDuplicate: false });
   });
 
-  it('believes that second-hand news is old, never that it is younger', () => {
+  it('lets a forwarder make an announcement older, but never younger', () => {
     const { book, take } = bookOf();
     take({ ageMs: MAX - 5_000 }, 10_000);
     expect(book.isFresh(ada.peerId, 14_999)).toBe(true);
@@ -167,7 +169,7 @@ describe('the announcement book', () => {
     expect(other.book.isFresh(ada.peerId, 10_000 + MAX)).toBe(false);
   });
 
-  it('hears both of two runs with one boot counter, and the one that is left at once', () => {
+  it('accepts two runs with the same boot counter, and follows the survivor at once', () => {
     const { book, verdict, held } = bookOf();
     verdict({ boot: 3, seq: 1, run: runOf(1) });
     const both = { isNew: true, isDuplicate: true };
@@ -178,7 +180,7 @@ describe('the announcement book', () => {
     expect(book.isFresh(ada.peerId, MAX + 2)).toBe(false);
   });
 
-  it('hears a peer whose disk went back from itself alone, and from then on by gossip', () => {
+  it('accepts a lower boot counter only from the peer itself, and after that by gossip', () => {
     const { take, verdict, held } = bookOf();
     take({ boot: 9, seq: 7, run: runOf(9) });
     const back = { boot: 4, run: runOf(4) };
@@ -189,14 +191,14 @@ describe('the announcement book', () => {
     expect(held()).toMatchObject({ boot: 4, seq: 2 });
   });
 
-  it('remembers a few runs of a peer, not all', () => {
+  it('tracks a bounded number of runs per peer', () => {
     const { take } = bookOf();
     for (let id = 1; id <= 5; id++) take({ boot: 1, seq: 10, run: runOf(id) });
     expect(take({ boot: 1, seq: 10, run: runOf(2) })).toBe(false);
     expect(take({ boot: 1, seq: 10, run: runOf(1) })).toBe(true);
   });
 
-  it('holds the newest word of each peer after any order of arrival', () => {
+  it('keeps the latest announcement in any arrival order', () => {
     const word = fc.record({ boot: fc.nat(3), seq: fc.nat(20) });
     fc.assert(
       fc.property(fc.array(word, { minLength: 1, maxLength: 30 }), (words) => {
@@ -209,7 +211,7 @@ describe('the announcement book', () => {
     );
   });
 
-  it('forgets who left the roster', () => {
+  it('drops peers that left the roster', () => {
     const { book, take } = bookOf();
     take({});
     book.retain((peer: PeerId) => peer !== ada.peerId);

@@ -1,6 +1,6 @@
 /**
- * What a node says of its own machine, and what it passes on of others that run a newer version; the
- * rest of the announcer is tested over real streams.
+ * Tests what the announcer publishes about its own host, and how it handles announcements from
+ * newer releases. gossip.test.ts covers the rest over real streams.
  */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -14,7 +14,7 @@ const { view } = chainWith([admit(ben), admit(cyd)]);
 
 function announcerWith(deps: Partial<AnnouncerDeps>) {
   const published: Uint8Array[] = [];
-  /** Captures frames to other members, and delivers gossip and frames from them. */
+  /** Fake transports that capture outgoing frames and inject incoming ones. */
   const sent: Uint8Array[] = [];
   let gossip: (from: PeerId, body: Uint8Array) => boolean = () => false;
   let connect: (peer: PeerId) => void = () => {};
@@ -77,7 +77,7 @@ function announcerWith(deps: Partial<AnnouncerDeps>) {
   };
 }
 
-it('says what its host has to spare, asked anew at each announcement and bounded', async () => {
+it('samples and clamps resource usage for each announcement', async () => {
   let load1 = 0.5;
   const resources = () => ({ freeMemory: 7, cpus: 4, load1 });
   const { announcer, published } = announcerWith({ resources });
@@ -92,12 +92,12 @@ it('says what its host has to spare, asked anew at each announcement and bounded
   ]);
 });
 
-it('says nothing of it where nobody measures', () => {
+it('omits resource usage if there is no sampler', () => {
   expect(announcerWith({}).announcer.self()).not.toHaveProperty('resources');
 });
 
 it.each([{ backupOutdated: true }, { backupMissing: true }, { restored: 'voter' }] as const)(
-  'announces %o, but not while a member would reject the field',
+  'announces %o only once all members accept the field',
   async (state) => {
     let areAllNew = false;
     const { announcer, published } = announcerWith({ supportsNewFields: () => areAllNew });
@@ -113,13 +113,13 @@ it.each([{ backupOutdated: true }, { backupMissing: true }, { restored: 'voter' 
   },
 );
 
-describe('the word of a host with a newer version', () => {
+describe('an announcement from a newer release', () => {
   const newer = (more: object): Uint8Array => {
     const said = { ...announcerWith({}).announcer.self(), peerId: ben.peerId, ...more };
     return ben.seal(`bzzz/${view.clusterId}/announce/1`, encode(said));
   };
 
-  it('is read without the fields that are not known here, and passed on as it came', async () => {
+  it('is parsed without its unknown fields and forwarded unchanged', async () => {
     const host = announcerWith({});
     const word = newer({ mood: 'good', resources: { freeMemory: 1, cpus: 2, load1: 0, gpus: 1 } });
     await host.announcer.start();
@@ -133,7 +133,7 @@ describe('the word of a host with a newer version', () => {
     expect(host.sent.some((frame) => Buffer.from(frame).includes(Buffer.from(word)))).toBe(true);
   });
 
-  it('is refused where it says that such a field must be known', async () => {
+  it('is rejected if it marks an unknown field as required', async () => {
     const host = announcerWith({});
     expect(host.hear(ben.peerId, newer({ mood: 'good', must: ['mood'] }))).toBe(false);
     expect(host.announcer.fresh()).toEqual([]);

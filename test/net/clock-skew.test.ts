@@ -1,4 +1,4 @@
-/** Whose clock is wrong: what most members say, and nothing while they disagree. */
+/** Tests clock skew detection: a clock is blamed only if a majority agrees on a different time. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Clock, NoteHandler } from '../../src/base/ports.ts';
@@ -8,7 +8,7 @@ import { testClock } from '../support/world.ts';
 const MINUTE_MS = 60_000;
 const DAY_MS = 1_440 * MINUTE_MS;
 
-describe('the time on which most clocks agree', () => {
+describe('majorityOffset', () => {
   it.each<[string, number[], number | undefined]>([
     ['one host', [0], 0],
     ['ten minutes apart', [0, 10, 5], 5],
@@ -24,7 +24,7 @@ describe('the time on which most clocks agree', () => {
   });
 });
 
-/** Hosts that pass notes to each other; each has a wall clock of its own. */
+/** Creates connected hosts, each with its own wall clock. */
 function hosts(names: readonly string[]) {
   const time = testClock();
   const ahead = new Map(names.map((name) => [name, 0]));
@@ -57,8 +57,8 @@ function hosts(names: readonly string[]) {
   return { ahead, handlers, links, of, time };
 }
 
-describe('the clocks of members', () => {
-  it('a wrong one is seen by its host and by the others, until it is set', () => {
+describe('ClockSkew', () => {
+  it('reports a wrong clock on its own host and on the others until it is corrected', () => {
     const { ahead, of, time } = hosts(['ada', 'ben', 'cyd']);
     ahead.set('cyd', DAY_MS);
     time.advance(MINUTE_MS);
@@ -69,7 +69,7 @@ describe('the clocks of members', () => {
       ['cyd', DAY_MS],
     ]);
     ahead.set('cyd', 0);
-    // At once on the host itself, and on the others when it tells its time.
+    // The host itself notices at once, and the others after its next report.
     expect(of('cyd').ownErrorMs()).toBe(0);
     time.advance(MINUTE_MS);
     expect(
@@ -79,7 +79,7 @@ describe('the clocks of members', () => {
     ).toBe(0);
   });
 
-  it('of two hosts neither is blamed, and both name the difference', () => {
+  it('blames neither of two hosts that disagree, but both report the difference', () => {
     const { ahead, of, time, links } = hosts(['ada', 'ben']);
     ahead.set('ben', -DAY_MS);
     time.advance(MINUTE_MS);
@@ -90,10 +90,13 @@ describe('the clocks of members', () => {
     expect(of('ada').disputed().size).toBe(0);
   });
 
-  it.each([[new Uint8Array(7)], [new Uint8Array(8).fill(0xff)]])('%j is no time', (body) => {
-    const { handlers } = hosts(['ada']);
-    expect(() => handlers.get('ada')?.('ben' as PeerId, body)).toThrow(
-      'ben sent a time that is none',
-    );
-  });
+  it.each([[new Uint8Array(7)], [new Uint8Array(8).fill(0xff)]])(
+    'rejects the invalid time %j',
+    (body) => {
+      const { handlers } = hosts(['ada']);
+      expect(() => handlers.get('ada')?.('ben' as PeerId, body)).toThrow(
+        'ben sent a time that is none',
+      );
+    },
+  );
 });

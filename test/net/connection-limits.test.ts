@@ -1,4 +1,7 @@
-/** Many strangers and silent connections, while members try to connect. */
+/**
+ * Tests that members can still connect while non-members and idle sockets fill the connection
+ * limits.
+ */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { Libp2p } from '@libp2p/interface';
@@ -25,7 +28,7 @@ afterEach(async () => {
   await lab.close();
 });
 
-/** Strangers that connect again as soon as they are disconnected. */
+/** Starts non-members that reconnect whenever they are disconnected. */
 async function crowd(count: number, node: Node): Promise<readonly Libp2p[]> {
   const names = Array.from({ length: count }, (_, i) => `stranger${i}`);
   const hosts = await Promise.all(names.map(bareHost));
@@ -33,7 +36,7 @@ async function crowd(count: number, node: Node): Promise<readonly Libp2p[]> {
   let isOver = false;
   const stay = async (host: Libp2p): Promise<void> => {
     while (!isOver) {
-      // Refused or shown out: it comes again.
+      // Reconnect after being refused or evicted.
       if (host.getConnections().length === 0) await host.dial(address).catch(() => undefined);
       await sleep(300);
     }
@@ -47,8 +50,8 @@ async function crowd(count: number, node: Node): Promise<readonly Libp2p[]> {
   return hosts;
 }
 
-describe('a member that starts', () => {
-  it('is connected while more strangers than connections are allowed stay at the door', async () => {
+describe('a starting member', () => {
+  it('connects although non-members exceed the connection limit', async () => {
     const ada = await lab.start('ada', chain, { maxConnections: 8, timing: { maxNonMembers: 4 } });
     await crowd(16, ada);
     const strangers = () => ada.network.host.getConnections().length;
@@ -58,7 +61,7 @@ describe('a member that starts', () => {
     await until('strangers have four places', () => strangers() <= 5);
   });
 
-  it('is connected while a hundred connections say nothing', async () => {
+  it('connects although a hundred idle sockets are open', async () => {
     const ada = await lab.start('ada', chain);
     const [, , host = '', , port = ''] = (ada.network.addresses()[0] ?? '').split('/');
     const silent: Socket[] = [];
@@ -76,8 +79,8 @@ describe('a member that starts', () => {
   });
 });
 
-describe('places', () => {
-  it('go to the newcomer, from the oldest of the address that has most', () => {
+describe('ConnectionLimit', () => {
+  it('evicts the oldest connection of the address that has the most', () => {
     const places = new ConnectionLimit<string>(3);
     for (const guest of ['a1', 'b1', 'a2'])
       expect(places.add(guest, guest[0] ?? '')).toBe(undefined);

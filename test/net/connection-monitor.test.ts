@@ -1,3 +1,4 @@
+/** Tests the connection monitor with a fake clock and a simulated link. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { NoteHandler } from '../../src/base/ports.ts';
@@ -8,7 +9,7 @@ const OPTIONS = { everyMs: 1_000, deadMs: 3_000, noStreamMs: 10_000, measureMs: 
 const A = 'a' as PeerId;
 const B = 'b' as PeerId;
 
-/** Two nodes whose notes take `travelMs`, with a line between them that can be cut. */
+/** Two monitors joined by a link that has a one-way delay of `travelMs` and can be cut. */
 function pair(travelMs = 4) {
   const clock = testClock();
   const state = { cut: false, streams: true };
@@ -34,21 +35,21 @@ function pair(travelMs = 4) {
     });
   const [a, b] = [side(A, B), side(B, A)];
   a.start();
-  // Two hosts do not start at one moment.
+  // Real hosts never start at the same instant.
   clock.advance(300);
   b.start();
   return { clock, state, cuts, sent, a, b };
 }
 
-describe('pulse', () => {
-  it('measures the round trip and leaves who answers alone', () => {
+describe('ConnectionMonitor', () => {
+  it('measures the round-trip time and keeps a responsive peer', () => {
     const { clock, cuts, a, b } = pair();
     clock.advance(60_000);
     expect([a.rtt(B), b.rtt(A)]).toEqual([8, 8]);
     expect(cuts).toEqual([]);
   });
 
-  it('tells how long a peer has been silent, before it is given up', () => {
+  it('reports how long a peer has been silent before it disconnects it', () => {
     const { clock, state, cuts, a } = pair();
     clock.advance(60_000);
     expect(a.silentMs(B)).toBeLessThan(1_100);
@@ -58,18 +59,18 @@ describe('pulse', () => {
     expect(a.silentMs(B)).toBeGreaterThan(2_500);
   });
 
-  it('sends two notes a second, and measures on both sides', () => {
+  it('sends about two messages per second, and measures on both sides', () => {
     const { clock, sent, a, b } = pair();
     clock.advance(60_000);
     sent.length = 0;
     clock.advance(60_000);
-    // A ping and its answer each second, and the other side's own every eleventh.
+    // One ping and pong per second, plus the other side's own ping every eleventh second.
     expect(sent.length).toBeGreaterThan(110);
     expect(sent.length).toBeLessThan(140);
     expect([a.rtt(B), b.rtt(A)]).toEqual([8, 8]);
   });
 
-  it('measures round trips that are longer than the time between two questions', () => {
+  it('measures round trips that are longer than the ping interval', () => {
     const { clock, cuts, a, b } = pair(900);
     clock.advance(5_000);
     expect(a.minRttMs(B)).toBe(null);
@@ -78,7 +79,7 @@ describe('pulse', () => {
     expect(cuts).toEqual([]);
   });
 
-  it('cuts a peer whose cable was pulled, not before its time', () => {
+  it('disconnects an unplugged peer after the timeout, and not before', () => {
     const { clock, state, cuts } = pair();
     clock.advance(10_000);
     state.cut = true;
@@ -88,7 +89,7 @@ describe('pulse', () => {
     expect(cuts.slice(0, 2).sort()).toEqual(['a cuts b: b is silent', 'b cuts a: a is silent']);
   });
 
-  it('cuts a connection on which no direct stream comes up', () => {
+  it('closes a connection on which no direct stream opens', () => {
     const { clock, state, cuts } = pair();
     state.streams = false;
     clock.advance(9_000);
@@ -97,7 +98,7 @@ describe('pulse', () => {
     expect(cuts).toContain('a cuts b: b opens no direct stream');
   });
 
-  it('does not blame the others for a pause of its own process', () => {
+  it('does not disconnect peers after a pause of its own process', () => {
     const { clock, cuts, a } = pair();
     clock.advance(5_000);
     const stop = clock.now.bind(clock);

@@ -1,4 +1,6 @@
-/** Notes on direct streams, and how fast a killed peer is noticed. */
+/**
+ * Tests notes (best-effort messages) on direct streams, and how quickly a killed peer is detected.
+ */
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createServer, type Server } from 'node:net';
@@ -63,7 +65,7 @@ const hello = frame({
 const note = (body: Uint8Array): Uint8Array => frame({ kind: 'note', topic: NOTE, body });
 
 describe('a note', () => {
-  it('arrives in order at its handler, at once, while a message handler is busy', async () => {
+  it('is delivered in order and at once, even while a message handler is busy', async () => {
     const [ada, ben] = await pair();
     const got: number[] = [];
     ben.network.direct.handle(DATA, () => new Promise(() => undefined));
@@ -80,7 +82,7 @@ describe('a note', () => {
     expect(ada.network.direct.counters.lostNotes).toBe(0);
   });
 
-  it('is dropped and counted where no stream is open, and never sent later', async () => {
+  it('is dropped and counted if no stream is open, and is never sent later', async () => {
     const ada = await lab.start('ada', chain);
     const benId = await peerIdOf('ben');
     expect(ada.network.direct.note(benId, NOTE, text('early'))).toBe(false);
@@ -97,7 +99,7 @@ describe('a note', () => {
     expect(got).toEqual(['now']);
   });
 
-  it('to nobody in the roster is dropped, and one too large is refused', async () => {
+  it('is dropped if it is for a non-member, and rejected if it is too large', async () => {
     const [ada, ben] = await pair();
     expect(ada.network.direct.note(await peerIdOf('zoe'), NOTE, text('x'))).toBe(false);
     const large = new Uint8Array(LIMITS.noteBytes + 1);
@@ -106,7 +108,7 @@ describe('a note', () => {
     );
   });
 
-  it('of no topic here is ignored; a handler that fails costs no stream', async () => {
+  it('does not close the stream if its topic is unknown or its handler fails', async () => {
     const [ada, ben] = await pair();
     ben.network.direct.onNote(OTHER, () => {
       throw new Error('a fault of ours');
@@ -118,7 +120,7 @@ describe('a note', () => {
     expect(meshed([ada, ben])).toBe(true);
   });
 
-  it('gets past large messages that keep the stream full', async () => {
+  it('gets through while large messages keep the stream full', async () => {
     const [ada, ben] = await pair();
     let beats = 0;
     ben.network.direct.onNote(NOTE, () => {
@@ -138,7 +140,7 @@ describe('a note', () => {
     await until('the notes came', () => beats === sent);
   });
 
-  it('is bounded where the other side does not read (P3)', async () => {
+  it('is dropped rather than buffered if the peer does not read (P3)', async () => {
     const ada = await lab.start('ada', chain);
     const host = await rogue();
     const stream = await rawStream(host, ada, directOf(ada));
@@ -152,14 +154,14 @@ describe('a note', () => {
       if (ada.network.direct.note(benId, NOTE, body)) written++;
       if (i % 50 === 0) await sleep(1);
     }
-    // What the windows of yamux and the kernel take, and no more.
+    // Only as many as the yamux window and the kernel buffers can hold.
     expect(written).toBeLessThan(1_000);
     expect(ada.network.direct.counters.lostNotes).toBe(2_000 - written);
   });
 });
 
-describe('a member that sends notes', () => {
-  it('faster than anybody may: the stream is closed, counted, and others are served', async () => {
+describe('a member that abuses notes', () => {
+  it('has its stream closed for exceeding the rate limit, while others are still served', async () => {
     const ada = await lab.make('ada', chain);
     let handled = 0;
     ada.network.direct.onNote(NOTE, () => {
@@ -182,7 +184,7 @@ describe('a member that sends notes', () => {
     expect(answer).toEqual(text('y'));
   });
 
-  it('that are too large, or garbage by their handler: the stream is reset', async () => {
+  it('has its stream reset for an oversized or malformed note', async () => {
     const ada = await lab.make('ada', chain);
     ada.network.direct.onNote(NOTE, () => {
       throw new BzzzError('BAD_MESSAGE', 'no beat');
@@ -199,10 +201,10 @@ describe('a member that sends notes', () => {
   });
 });
 
-describe('a member that is killed', () => {
+describe('a killed member', () => {
   const spawned: ChildProcess[] = [];
 
-  /** A node in a process of its own; resolves when its process holds a connection to `server`. */
+  /** Starts a node in a child process. The process also connects to `port`, to signal its death. */
   function victim(name: string, ada: Node, port: number): ChildProcess {
     const file = join(import.meta.dirname, 'direct-victim.ts');
     const args = [file, name, bootstrapPeerOf(ada).addr, String(port)];
@@ -216,7 +218,7 @@ describe('a member that is killed', () => {
     for (const child of spawned.splice(0)) child.kill('SIGKILL');
   });
 
-  it('is lost to its peers as soon as its sockets close, not when it is silent for long', async () => {
+  it('is detected when its sockets close, without waiting for the ping timeout', async () => {
     const ada = await lab.start('ada', chain);
     const closedAt = new Map<string, number>();
     const lostAt = new Map<string, number>();
@@ -251,7 +253,7 @@ describe('a member that is killed', () => {
     await until('all are lost', () => lostAt.size === OTHERS.length);
     const took = OTHERS.map((name) => (lostAt.get(name) ?? 0) - (closedAt.get(name) ?? 0));
     const sorted = took.sort((a, b) => a - b);
-    // Usually a few milliseconds; a peer that is only silent counts as dead after 5 s.
+    // This usually takes a few milliseconds. The ping timeout would take 5 s.
     expect(sorted[2], `ms after the socket closed: ${sorted.map(Math.round)}`).toBeLessThan(1_000);
   });
 });

@@ -1,4 +1,6 @@
-/** Exactly-once delivery over breaking streams: random schedules on two pure sessions. */
+/**
+ * Tests exactly-once delivery over unreliable streams, with two pure sessions and random schedules.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DirectSession, type Run } from '../../src/net/direct/session.ts';
@@ -16,13 +18,13 @@ const payload = (n: number) =>
 const numberOf = (frame: DataFrame): number =>
   'body' in frame ? ((frame.body[0] ?? 0) << 8) | (frame.body[1] ?? 0) : -1;
 
-/** One direction: A sends to B over several streams, and writes to the newest. */
+/** Simulates one direction: A sends to B over several streams, always writing to the newest. */
 class Wire {
   readonly a = new DirectSession(A, BOUNDS);
   readonly b = new DirectSession(B, BOUNDS);
   readonly delivered: number[] = [];
   sent = 0;
-  /** First in, first out, each; acknowledgements travel back beside. */
+  /** Each stream is a FIFO of data frames (`down`) and one of acknowledgements (`up`). */
   #streams: { down: Frame[]; up: Frame[] }[] = [];
 
   open(): void {
@@ -46,7 +48,7 @@ class Wire {
     }
   }
 
-  /** One frame arrives on stream `i`, from the oldest. */
+  /** Delivers the next frame on stream `i`. Stream 0 is the oldest. */
   arrive(i: number): void {
     const stream = this.#streams[i % Math.max(1, this.#streams.length)];
     const frame = stream?.down.shift();
@@ -64,7 +66,7 @@ class Wire {
     if (frame?.kind === 'ack') this.a.acknowledge(frame.seq);
   }
 
-  /** Everything under way on a stream is lost. */
+  /** Breaks a stream, losing all frames in flight. */
   break(i: number): void {
     if (this.#streams.length === 0) return;
     const wasCurrent = i % this.#streams.length === this.#streams.length - 1;
@@ -92,8 +94,8 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.record({ do: fc.constant('break' as const), i: fc.nat(3) }) },
 );
 
-describe('a direct session', () => {
-  it('delivers each message once and in order, through loss, repetition and many streams', () => {
+describe('DirectSession', () => {
+  it('delivers each message once and in order despite loss, duplicates and multiple streams', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const wire = new Wire();
@@ -110,7 +112,7 @@ describe('a direct session', () => {
     );
   });
 
-  it('leaves out what its sender gave up, and nothing else', () => {
+  it('skips only the frames that the sender dropped', () => {
     const wire = new Wire();
     for (let i = 0; i < 5; i++) wire.send();
     expect(wire.a.drop(3)).toBe(true);
@@ -119,7 +121,7 @@ describe('a direct session', () => {
     expect(wire.delivered).toEqual([1, 2, 4, 5]);
   });
 
-  it('is bounded in frames and in bytes (P3)', () => {
+  it('bounds its outbox in frames and in bytes (P3)', () => {
     const few = new DirectSession(A, { frames: 2, bytes: 1_000_000 });
     expect([few.enqueue(payload(1)), few.enqueue(payload(2)), few.enqueue(payload(3))]).toEqual([
       1,
@@ -134,7 +136,7 @@ describe('a direct session', () => {
     ]).toEqual([1, 2, undefined]);
   });
 
-  it('refuses an acknowledgement of what was never sent', () => {
+  it('rejects an acknowledgement of a frame that was never sent', () => {
     const session = new DirectSession(A, BOUNDS);
     session.enqueue(payload(1));
     expect(() => session.acknowledge(1)).toThrow(/0 is the last/);
@@ -142,7 +144,7 @@ describe('a direct session', () => {
     expect(session.acknowledge(1)).toEqual([1]);
   });
 
-  it('learns from a hello what arrived although its acknowledgement was lost', () => {
+  it('recovers a lost acknowledgement from the next hello', () => {
     const wire = new Wire();
     wire.open();
     wire.send();
@@ -153,7 +155,7 @@ describe('a direct session', () => {
     expect(acked).toEqual([1]);
   });
 
-  it('takes no acknowledgement that was meant for its former run', () => {
+  it('ignores an acknowledgement meant for its previous run', () => {
     const former = new DirectSession(run(1, 0xa0), BOUNDS);
     former.enqueue(payload(1));
     former.next();
@@ -167,7 +169,7 @@ describe('a direct session', () => {
     expect(reborn.pending).toBe(1);
   });
 
-  it('delivers anew to and from a peer that runs anew', () => {
+  it('starts numbering afresh for a restarted peer', () => {
     const b = new DirectSession(B, BOUNDS);
     b.onHello(new DirectSession(run(1, 1), BOUNDS).hello());
     b.delivered(run(1, 1).instance, 9);
@@ -179,7 +181,7 @@ describe('a direct session', () => {
     expect(b.isNew(run(1, 1).instance, 9)).toBe(false);
   });
 
-  it('sees an identity that runs twice, and a boot counter that did not grow', () => {
+  it('detects a duplicate identity and a boot counter that did not increase', () => {
     const hello = (boot: number, fill: number) =>
       new DirectSession(run(boot, fill), BOUNDS).hello();
     const twice = new DirectSession(B, BOUNDS);

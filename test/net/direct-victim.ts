@@ -1,6 +1,7 @@
 /**
- * A node of its own process, for a test that kills it: `direct-victim.ts NAME ADDR PORT`, the chain
- * as hex lines on standard input. It holds a plain connection to PORT, which dies with it.
+ * Runs a node in its own process, for a test to kill. Usage: `direct-victim.ts NAME ADDR PORT`,
+ * with the roster chain as hex lines on stdin. It holds a TCP connection to PORT, whose closing
+ * tells the test when the process died.
  */
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';

@@ -1,4 +1,4 @@
-/** Direct streams between real nodes, and with peers that break the protocol. */
+/** Tests direct messages between real nodes, and against peers that violate the protocol. */
 
 import type { Libp2p, Stream } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
@@ -44,7 +44,7 @@ async function pair(settings: NodeSettings = {}): Promise<readonly [Node, Node]>
   return [ada, ben];
 }
 
-/** A peer with Ben's identity that breaks the protocol. */
+/** A bare libp2p host with Ben's identity, used to violate the protocol. */
 async function rogue(): Promise<Libp2p> {
   const host = await bareHost('ben');
   cleanups.push(async () => void (await host.stop()));
@@ -56,7 +56,7 @@ const frame = (value: Frame): Uint8Array => encodeFrame(encodeDirectFrame(value)
 const hello = (fill = 7, boot = 1): Uint8Array =>
   frame({ kind: 'hello', v: 1, boot, instance: new Uint8Array(16).fill(fill), got: null });
 
-/** Ends every direct stream between two nodes. */
+/** Resets all direct streams between two nodes. */
 function resetStreams(node: Node, peer: PeerId): number {
   let count = 0;
   for (const connection of node.network.host.getConnections(peerIdFromString(peer))) {
@@ -70,7 +70,7 @@ function resetStreams(node: Node, peer: PeerId): number {
 }
 
 describe('direct messages', () => {
-  it('arrive in order per topic, and a request brings the answer or the error', async () => {
+  it('arrive in order per topic, and a request returns its response or error', async () => {
     const [ada, ben] = await pair();
     const got: number[] = [];
     ben.network.direct.handle(DATA, async (from, body) => {
@@ -100,7 +100,7 @@ describe('direct messages', () => {
     expect(got).toEqual(Array.from({ length: 50 }, (_, i) => i));
   });
 
-  it('of 1 MiB pass both ways, larger ones are refused before they leave', async () => {
+  it('may be 1 MiB in both directions, and larger ones are rejected by the sender', async () => {
     const [ada, ben] = await pair();
     ben.network.direct.handle(ECHO, async (_from, body) => body);
     const large = new Uint8Array(LIMITS.signMessageBytes).fill(5);
@@ -112,7 +112,7 @@ describe('direct messages', () => {
     });
   });
 
-  it('a handler that never ends holds up neither other topics nor requests', async () => {
+  it('on other topics are not blocked by a handler that never returns', async () => {
     const [ada, ben] = await pair();
     ben.network.direct.handle(OTHER, () => new Promise(() => undefined));
     ben.network.direct.handle(ECHO, async (_from, body) => body);
@@ -123,7 +123,7 @@ describe('direct messages', () => {
     await expect(never).rejects.toMatchObject({ code: 'TIMEOUT' });
   });
 
-  it('two handlers that ask each other do not block each other', async () => {
+  it('do not deadlock when two handlers call each other', async () => {
     const [ada, ben] = await pair();
     ben.network.direct.handle(DATA, (from, body) => ben.network.direct.request(from, OTHER, body));
     ada.network.direct.handle(OTHER, async (_from, body) => Uint8Array.of((body[0] ?? 0) + 1));
@@ -131,7 +131,7 @@ describe('direct messages', () => {
     expect(await direct.request(ben.peerId, DATA, Uint8Array.of(1))).toEqual(Uint8Array.of(2));
   });
 
-  it('arrive exactly once through resets of streams and connections', async () => {
+  it('arrive exactly once despite stream and connection resets', async () => {
     const [ada, ben] = await pair();
     const got: number[] = [];
     ben.network.direct.handle(DATA, async (_from, body) => {
@@ -155,7 +155,7 @@ describe('direct messages', () => {
     expect(ada.network.direct.counters.repeated).toBeGreaterThan(0);
   });
 
-  it('wait for a peer that is away, and say so when it does not come', async () => {
+  it('wait for an offline peer, and fail if it does not return in time', async () => {
     const [ada, ben] = await pair();
     await ben.network.stop();
     await until('gone', () => ada.network.direct.connected().length === 0);
@@ -176,7 +176,7 @@ describe('direct messages', () => {
     expect(got).toEqual([text('y')]);
   });
 
-  it('asked of a run that died are answered with that, not left to time out', async () => {
+  it('fail promptly if the peer restarts before responding', async () => {
     const [ada, ben] = await pair();
     ben.network.direct.handle(OTHER, () => new Promise(() => undefined));
     const never = ada.network.direct.request(ben.peerId, OTHER, text('x'), 25_000);
@@ -190,7 +190,7 @@ describe('direct messages', () => {
     await outcome;
   });
 
-  it('beyond the queue are refused and counted (P3)', async () => {
+  it('are rejected and counted when the queue is full (P3)', async () => {
     const ada = await lab.start('ada', chain);
     const peer = (await lab.make('ben', chain)).peerId;
     const sends = Array.from({ length: LIMITS.directQueue + 5 }, () =>
@@ -204,7 +204,7 @@ describe('direct messages', () => {
     expect(ada.network.direct.counters.dropped).toBe(5);
   });
 
-  it('to nobody in the roster are refused', async () => {
+  it('to a non-member are rejected', async () => {
     const ada = await lab.start('ada', chain);
     const { peerId } = await lab.make('zoe', chain);
     await expect(ada.network.direct.send(peerId, DATA, text('x'))).rejects.toMatchObject({
@@ -213,7 +213,7 @@ describe('direct messages', () => {
   });
 });
 
-describe('a member that breaks the protocol', () => {
+describe('a member that violates the protocol', () => {
   const oversized = Uint8Array.of(0x7f, 0xff, 0xff, 0xff);
   const bad: readonly (readonly [string, readonly Uint8Array[]])[] = [
     ['sends no hello', [frame({ kind: 'ack', seq: 1 })]],
@@ -224,7 +224,7 @@ describe('a member that breaks the protocol', () => {
     ['acknowledges what was never sent', [hello(), frame({ kind: 'ack', seq: 4_000_000 })]],
   ];
   it.each(bad)(
-    'and %s: the stream is reset, counted, and others are served',
+    'has its stream reset, while others are still served, if it %s',
     async (_what, sent) => {
       const ada = await lab.start('ada', chain);
       const cyd = await lab.start('cyd', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
@@ -239,7 +239,7 @@ describe('a member that breaks the protocol', () => {
     },
   );
 
-  it('and is slow with its hello, or with the rest of a frame: reset', async () => {
+  it('has its stream reset if its hello or the rest of a frame is late', async () => {
     const ada = await lab.start('ada', chain, { timing: { helloMs: 200, frameMs: 200 } });
     const host = await rogue();
     const silent = await rawStream(host, ada, directOf(ada));
@@ -254,7 +254,7 @@ describe('a member that breaks the protocol', () => {
     expect(ada.network.direct.counters.faults).toBe(2);
   });
 
-  it('again and again: is disconnected', async () => {
+  it('is disconnected after repeated violations', async () => {
     const ada = await lab.start('ada', chain);
     const host = await rogue();
     for (let i = 0; i < 5; i++) {
@@ -265,7 +265,7 @@ describe('a member that breaks the protocol', () => {
     await until('disconnected', () => host.getConnections().length === 0);
   });
 
-  it('and opens many streams: a few are kept', async () => {
+  it('cannot keep more than a few streams open', async () => {
     const ada = await lab.start('ada', chain);
     const host = await rogue();
     const streams = await Promise.allSettled(
@@ -276,7 +276,7 @@ describe('a member that breaks the protocol', () => {
     expect(open.length).toBeLessThanOrEqual(4);
   });
 
-  it('and repeats a message on other streams: it is handled once', async () => {
+  it('cannot get a message handled twice by repeating it on other streams', async () => {
     const ada = await lab.make('ada', chain);
     let handled = 0;
     ada.network.direct.handle(DATA, async () => {
@@ -295,7 +295,7 @@ describe('a member that breaks the protocol', () => {
     expect(handled).toBe(1);
   });
 
-  it('and sends 20,000 messages without waiting: bounded work, others are served', async () => {
+  it('causes only bounded work by sending 20,000 messages at once, and others are still served', async () => {
     const ada = await lab.make('ada', chain);
     ada.network.direct.handle(DATA, async () => {
       await sleep(1);
@@ -318,7 +318,7 @@ describe('a member that breaks the protocol', () => {
     expect(ada.network.direct.counters.overloads).toBe(1);
   });
 
-  it('and whose data directory runs twice: is noticed and told', async () => {
+  it('is reported if two processes use its identity', async () => {
     const ada = await lab.start('ada', chain);
     const host = await rogue();
     for (const fill of [1, 2]) {

@@ -1,4 +1,4 @@
-/** The sources of discovery, one at a time. */
+/** Tests peer discovery with each source and backend, using a fake clock and DHT. */
 import { peerIdFromString } from '@libp2p/peer-id';
 import { multiaddr } from '@multiformats/multiaddr';
 import { describe, expect, it } from 'vitest';
@@ -17,7 +17,9 @@ const [ada, ben, cyd] = (await Promise.all(['ada', 'ben', 'cyd'].map(peerIdOf)))
 ];
 const at = (n: number): string => `/ip4/10.0.0.${n}/tcp/4750`;
 
-/** Ada's discovery with simulated ports: a roster of three, a clock, a DHT that knows `inDht`. */
+/**
+ * Ada's discovery with a three-member roster, a fake clock and a fake DHT that contains `inDht`.
+ */
 function world(inDht: ReadonlyMap<PeerId, string> = new Map()) {
   const clock: TestClock = testClock();
   const found: [PeerId, boolean][] = [];
@@ -64,7 +66,7 @@ function world(inDht: ReadonlyMap<PeerId, string> = new Map()) {
 }
 
 describe('discovery', () => {
-  it('looks for missing members in the DHT, soon and then at every refresh', async () => {
+  it('searches the DHT for missing members shortly after the start and at every refresh', async () => {
     const w = world(new Map([[ben, at(2)]]));
     w.connected.add(cyd);
     const discovery = w.make();
@@ -84,7 +86,7 @@ describe('discovery', () => {
     expect(w.asked).toEqual([ben, ben]);
   });
 
-  it('asks nothing while all are connected, or the DHT knows nobody', async () => {
+  it('makes no lookups if all members are connected or the routing table is empty', async () => {
     const quiet = world(new Map([[ben, at(2)]]));
     quiet.connected.add(ben).add(cyd);
     const alone = world();
@@ -98,7 +100,7 @@ describe('discovery', () => {
     }
   });
 
-  it('goes on when the DHT fails', async () => {
+  it('keeps going when a DHT lookup fails', async () => {
     const w = world(new Map([[cyd, at(3)]]));
     const discovery = w.make();
     await discovery.start();
@@ -110,7 +112,7 @@ describe('discovery', () => {
     await discovery.stop();
   });
 
-  it('remembers members over a restart, and no strangers', async () => {
+  it('persists the addresses of members across a restart, but not of non-members', async () => {
     const w = world();
     const first = w.make();
     await first.start();
@@ -125,7 +127,7 @@ describe('discovery', () => {
     await second.stop();
   });
 
-  it('starts without the stored addresses when they are damaged', async () => {
+  it('starts even if the stored addresses are corrupt', async () => {
     for (const bytes of [new Uint8Array([1, 2, 3]), encode([{ peer: 'x', addrs: [] }])]) {
       const w = world();
       await w.store.put('addresses', bytes);
@@ -136,7 +138,7 @@ describe('discovery', () => {
     }
   });
 
-  it('does not count itself', async () => {
+  it('ignores its own addresses', async () => {
     const w = world();
     const discovery = w.make();
     discovery.record('mdns', ada, [at(1)]);
@@ -149,8 +151,8 @@ const set = (discovery: Discovery, backend: Backend) =>
   discovery.choice.apply({ kind: 'set', choice: { backend, percent: 100 } });
 const sources = ['mdns', 'dht', 'announce', 'bootstrap', undefined] as const;
 
-describe('discovery on its backends', () => {
-  it('local: listens to bootstrap peers, peers themselves and its own book alone', async () => {
+describe('discovery backends', () => {
+  it('local: uses only bootstrap peers, connected peers and stored addresses', async () => {
     const w = world(new Map([[ben, at(2)]]));
     const earlier = w.make();
     earlier.record('announce', cyd, [at(3)]);
@@ -165,7 +167,7 @@ describe('discovery on its backends', () => {
     w.clock.advance(1_500);
     await sleep(20);
     expect(w.asked).toEqual([]);
-    // Whoever is missing is tried where it was known to be.
+    // Missing members are dialled at their known addresses.
     expect(w.found).toEqual([
       [ben, true],
       [cyd, true],
@@ -176,7 +178,7 @@ describe('discovery on its backends', () => {
     await discovery.stop();
   });
 
-  it('real: listens to the live sources, and brings back no address of an earlier run', async () => {
+  it('real: uses the live sources and ignores stored addresses', async () => {
     const w = world(new Map([[ben, at(2)]]));
     const earlier = w.make();
     earlier.record('announce', cyd, [at(3)]);
@@ -193,7 +195,7 @@ describe('discovery on its backends', () => {
     await discovery.stop();
   });
 
-  it('a token is tried at once on every backend, and is no sign of life of the sources', async () => {
+  it("dial an invitation's address at once, without counting it as a live source", async () => {
     for (const backend of ['mock', 'real', 'hybrid'] as const) {
       const w = world();
       const discovery = w.make(backend);
@@ -214,7 +216,7 @@ describe('discovery on its backends', () => {
     }
   });
 
-  it('real: says that it has failed, and does not fall back', async () => {
+  it('real: reports a failure and does not fall back', async () => {
     const w = world();
     const discovery = w.make('real');
     await discovery.start();
@@ -230,7 +232,7 @@ describe('discovery on its backends', () => {
     await discovery.stop();
   });
 
-  it('hybrid: falls back when nothing live is heard, and recovers at the first sign', async () => {
+  it('hybrid: falls back when the live sources are silent, and recovers on the first report', async () => {
     const w = world();
     const discovery = w.make();
     await discovery.start();
@@ -243,7 +245,7 @@ describe('discovery on its backends', () => {
     await sleep(5);
     expect([discovery.hybridBackend, w.changes]).toEqual(['mock', ['fallback']]);
     expect(w.found).toEqual([[ben, true]]);
-    // From then on it looks every 2 s.
+    // After the fallback it searches every 2 s.
     w.clock.advance(2_000);
     await sleep(5);
     expect(w.found).toHaveLength(2);
@@ -254,7 +256,7 @@ describe('discovery on its backends', () => {
     await discovery.stop();
   });
 
-  it('hybrid: recovers as well when nobody is missing any more', async () => {
+  it('hybrid: also recovers when no member is missing', async () => {
     const w = world();
     const discovery = w.make();
     await discovery.start();
@@ -270,20 +272,20 @@ describe('discovery on its backends', () => {
     await discovery.stop();
   });
 
-  it('switches at run time, looks at once, and ends a search where it began', async () => {
+  it('can be switched at run time, and a running search finishes on its original backend', async () => {
     const w = world(new Map([[ben, at(2)]]));
     const discovery = w.make('mock');
     await discovery.start();
     set(discovery, 'real');
     w.clock.advance(50);
-    // The search is under way, and what it finds is taken.
+    // The search is already running, so its results still count.
     discovery.choice.apply({ kind: 'isolate' });
     await sleep(20);
     expect(w.asked).toEqual([ben, cyd]);
     expect(discovery.addressBook.addrs(ben)).toEqual([at(2)]);
     discovery.record('announce', cyd, [at(3)]);
     expect(discovery.addressBook.addrs(cyd)).toEqual([]);
-    // The next look is the local one, and comes soon.
+    // The next search follows shortly and uses the local backend.
     w.clock.advance(50);
     await sleep(20);
     expect(w.asked).toEqual([ben, cyd]);
@@ -298,7 +300,7 @@ describe('discovery on its backends', () => {
     expect(w.asked).toHaveLength(4);
   });
 
-  it('reads the addresses of earlier runs when it leaves real, once', async () => {
+  it('load the stored addresses once when switching away from real', async () => {
     const w = world();
     const earlier = w.make();
     earlier.record('announce', cyd, [at(3)]);

@@ -1,4 +1,4 @@
-/** What the DHT tells of a member that is not connected. */
+/** Tests DHT lookups of a member that is not connected. */
 import { peerIdFromString } from '@libp2p/peer-id';
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, expect, it, vi } from 'vitest';
@@ -13,7 +13,7 @@ afterEach(async () => {
   await lab.close();
 });
 
-it('the DHT gives the address of a member that moved, also after hours', async () => {
+it('the DHT returns the new address of a member that moved, even hours later', async () => {
   const ada = await lab.start('ada', chain);
   const bootstrapPeers = [bootstrapPeerOf(ada)];
   const ben = await lab.start('ben', chain, { bootstrapPeers });

@@ -1,4 +1,4 @@
-/** Frames in a byte stream that is cut anywhere, and invalid frames. */
+/** Tests length-prefixed framing with arbitrary chunk boundaries and invalid frames. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
@@ -7,8 +7,8 @@ import { encodeFrame, FrameDecoder } from '../../src/net/wire/frames.ts';
 
 const LIMIT = 1_000;
 
-describe('the frame decoder', () => {
-  it('returns what was framed, however the bytes are cut', () => {
+describe('FrameDecoder', () => {
+  it('decodes the same frames however the bytes are chunked', () => {
     const frames = fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 12 });
     const cuts = fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1, maxLength: 40 });
     fc.assert(
@@ -29,7 +29,7 @@ describe('the frame decoder', () => {
     );
   });
 
-  it('keeps copies: a buffer that is used again changes no frame', () => {
+  it('copies its input, so reusing the buffer does not change a frame', () => {
     const decoder = new FrameDecoder(LIMIT);
     const chunk = encodeFrame(Uint8Array.of(1, 2, 3));
     const [frame] = decoder.push(chunk);
@@ -37,22 +37,22 @@ describe('the frame decoder', () => {
     expect(frame).toEqual(Uint8Array.of(1, 2, 3));
   });
 
-  it('refuses a header that claims more than the limit, before any of it arrives', () => {
+  it('rejects an oversized length before the payload arrives', () => {
     const decoder = new FrameDecoder(LIMIT);
     expect(() => decoder.push(Uint8Array.of(0xff, 0xff, 0xff, 0xff))).toThrow(/too large/);
   });
 
-  it('takes a frame of exactly the limit', () => {
+  it('accepts a frame of exactly the limit', () => {
     expect(new FrameDecoder(LIMIT).push(encodeFrame(new Uint8Array(LIMIT)))).toHaveLength(1);
   });
 
-  it('says that a frame has begun', () => {
+  it('reports a partial frame', () => {
     const decoder = new FrameDecoder(LIMIT);
     decoder.push(Uint8Array.of(0, 0));
     expect(decoder.partial).toBe(true);
   });
 
-  it('holds no more than a few times what came of a frame, also when it comes byte by byte', () => {
+  it('uses memory in proportion to the bytes received, even one byte at a time', () => {
     setFlagsFromString('--expose-gc');
     const collect = runInNewContext('gc') as () => void;
     const held = (): number => {

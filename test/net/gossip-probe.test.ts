@@ -1,4 +1,4 @@
-/** The round trip of announcements: how long, how long ago, and who was silent. */
+/** Tests the gossip probe, which checks that announcements reach other members. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { GossipProbe } from '../../src/net/gossip-probe.ts';
@@ -20,7 +20,7 @@ function world(names: readonly string[]) {
 }
 const peer = (name: string) => name as PeerId;
 
-it('measures each member in turn', () => {
+it('probes the members in rotation and measures the round-trip time', () => {
   const { probe, pass } = world(['b', 'a']);
   const asked: unknown[] = [];
   for (let seq = 1; seq <= 3; seq++) {
@@ -34,7 +34,7 @@ it('measures each member in turn', () => {
   expect(probe.state).toMatchObject({ roundTripMs: 3, answeredAt: 1_020_006, silent: [] });
 });
 
-it('names who was silent, until somebody answers', () => {
+it('lists unresponsive members until a probe succeeds', () => {
   const { probe, pass } = world(['a', 'b']);
   probe.begin(1);
   expect(probe.begin(2)).toBeUndefined();
@@ -42,7 +42,7 @@ it('names who was silent, until somebody answers', () => {
   expect(probe.begin(3)).toBe('b');
   pass(5_000);
   expect(probe.state).toMatchObject({ silent: ['a', 'b'], missed: 2, roundTripMs: undefined });
-  // Late, or of somebody else.
+  // These acknowledgements are late or from the wrong member.
   probe.acknowledge(peer('b'), 3);
   probe.begin(4);
   probe.acknowledge(peer('b'), 4);
@@ -52,7 +52,7 @@ it('names who was silent, until somebody answers', () => {
   expect(probe.state).toMatchObject({ silent: [], missed: 2, roundTripMs: 0 });
 });
 
-it('does not count a member that left, and asks nobody where nobody is', () => {
+it('does not blame a member that disconnected, and sends no probe without candidates', () => {
   const { probe, pass, leave } = world(['a']);
   probe.begin(1);
   leave('a');
@@ -61,7 +61,7 @@ it('does not count a member that left, and asks nobody where nobody is', () => {
   expect(probe.begin(2)).toBeUndefined();
 });
 
-it('stops naming a silent member once it is gone', () => {
+it('stops listing an unresponsive member once it disconnects', () => {
   const { probe, pass, leave } = world(['a']);
   for (const seq of [1, 2]) {
     probe.begin(seq);

@@ -1,4 +1,4 @@
-/** Gossip between members, refused messages, and announcements over gossip. */
+/** Tests gossip between real nodes, its limits, and announcements sent over it. */
 
 import { publicKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { GossipSub } from '@libp2p/gossipsub';
@@ -24,7 +24,7 @@ interface Heard {
   readonly body: string;
 }
 
-/** A node that subscribes to topic `t` and accepts messages that do not begin with `bad`. */
+/** Starts a node that subscribes to the test topic and rejects messages that start with `bad`. */
 async function listener(name: string, to: Node | undefined): Promise<[Node, Heard[]]> {
   const node = await lab.make(
     name,
@@ -46,7 +46,7 @@ const subscribersOf = (node: Node, topic: string): number =>
     .length;
 
 describe('gossip', () => {
-  it('reaches every member with its author, and stops what a listener rejects', async () => {
+  it('reaches every member with its author, and is not forwarded if a validator rejects it', async () => {
     const [ada, heardByAda] = await listener('ada', undefined);
     const [ben, heardByBen] = await listener('ben', ada);
     const [cyd, heardByCyd] = await listener('cyd', ada);
@@ -62,7 +62,7 @@ describe('gossip', () => {
     expect(ada.network.gossip.counters.rejected).toBeGreaterThan(0);
   });
 
-  it('is bounded: too large a message is refused by its sender, and by every receiver', async () => {
+  it('is rejected by the sender and by every receiver if it is too large', async () => {
     const [ada, heard] = await listener('ada', undefined);
     const [ben] = await listener('ben', ada);
     await until('mesh', () => meshed([ada, ben]) && subscribersOf(ben, GOSSIP) === 1);
@@ -76,7 +76,7 @@ describe('gossip', () => {
     expect(heard).toEqual([]);
   });
 
-  it('of a flood is dropped unverified, and the flooder is cut off; others are heard', async () => {
+  it('from a flooding peer is dropped unverified and the peer is disconnected, while others get through', async () => {
     const [ada, heard] = await listener('ada', undefined);
     const [ben] = await listener('ben', ada);
     const [cyd] = await listener('cyd', ada);
@@ -103,7 +103,7 @@ describe('gossip', () => {
     await until('cut off', () => cuts > 0).finally(() => clearInterval(flood));
   });
 
-  it('whose author is no member is not heard, although a member passed it on', async () => {
+  it('authored by a non-member is ignored, even if a member forwards it', async () => {
     const [ada, heard] = await listener('ada', undefined);
     const [ben] = await listener('ben', ada);
     await until('mesh', () => meshed([ada, ben]) && subscribersOf(ben, GOSSIP) === 1);
@@ -120,7 +120,7 @@ describe('gossip', () => {
     expect(heard).toEqual([]);
   });
 
-  it('speaks no floodsub and only the protocol of its cluster', async () => {
+  it("uses only the cluster's own protocol id, and never floodsub", async () => {
     const [ada] = await listener('ada', undefined);
     const protocols = ada.network.host.getProtocols();
     expect(protocols.filter((p) => /floodsub|\/meshsub\/1\.[01]/.test(p))).toEqual([]);
@@ -130,7 +130,7 @@ describe('gossip', () => {
 });
 
 describe('announcements between nodes', () => {
-  it('tell a change within moments, and what is forged or foreign goes nowhere', async () => {
+  it('propagate a change promptly, while forged and foreign ones are dropped', async () => {
     const [ada] = await listener('ada', undefined);
     const [ben] = await listener('ben', ada);
     await until('mesh', () => meshed([ada, ben]) && ada.network.announcer.fresh().length === 1);
@@ -148,7 +148,7 @@ describe('announcements between nodes', () => {
     expect(ada.network.announcer.latest(ada.peerId)).toBeUndefined();
   });
 
-  it('say that a node is draining before it stops (P1)', async () => {
+  it('report that a node is draining before it stops (P1)', async () => {
     const [ada] = await listener('ada', undefined);
     const [ben] = await listener('ben', ada);
     await until('mesh', () => meshed([ada, ben]) && ada.network.announcer.fresh().length === 1);
@@ -156,7 +156,7 @@ describe('announcements between nodes', () => {
     expect(ada.network.announcer.fresh()[0]).toMatchObject({ draining: true, partyReady: false });
   });
 
-  it("that carry this node's own name from another run mean a copied data directory", async () => {
+  it("reveal a cloned data directory when they carry this node's identity from another run", async () => {
     const [ada] = await listener('ada', undefined);
     const [ben] = await listener('ben', ada);
     await until('mesh', () => meshed([ada, ben]));

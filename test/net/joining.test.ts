@@ -1,4 +1,4 @@
-/** A joining host among peers that do not answer, and with a wrong clock. */
+/** Tests joining with unresponsive peers, wrong clocks and multi-host invitations. */
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, describe, expect, it } from 'vitest';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
@@ -23,7 +23,10 @@ afterEach(async () => {
   await lab.close();
 });
 
-/** A founder that is down: its invitation, and a function that starts it at the named address. */
+/**
+ * Creates an offline founder. Returns its invitation and a function that restarts it at that
+ * address.
+ */
 async function founderAway() {
   const store = memoryKeyValue();
   const ada = await lab.start('ada', [], { store });
@@ -35,7 +38,7 @@ async function founderAway() {
 }
 
 describe('a joining host', () => {
-  it('asks a member at once, also when ten others keep it waiting', async () => {
+  it('contacts a member at once, even while ten other peers stall its requests', async () => {
     const { invitation, back } = await founderAway();
     const dov = await lab.start('dov', [], { invitation });
     const { join } = protocolNames(dov.roster.view.tag);
@@ -52,7 +55,7 @@ describe('a joining host', () => {
     expect(asked).toBeLessThan(10);
   });
 
-  it('whose clock is three hours ahead asks all the same', async () => {
+  it('still tries to join if its clock is three hours ahead', async () => {
     const { invitation, back } = await founderAway();
     const dov = await lab.start('dov', [], { invitation, aheadMs: 3 * HOURS });
     await sleep(500);
@@ -61,7 +64,7 @@ describe('a joining host', () => {
     await until('dov is in', () => meshed([ada, dov]));
   });
 
-  it('is refused by the clock of a member, and told what both clocks say', async () => {
+  it('is refused by a member whose clock says the invitation expired, and sees both times', async () => {
     const { invitation, back } = await founderAway();
     await back(3 * HOURS);
     const dov = await lab.start('dov', [], { invitation });
@@ -71,7 +74,7 @@ describe('a joining host', () => {
     expect(refusal?.why).toMatch(/voter's clock says \S+; the clock of this host says \S+$/);
   });
 
-  it('takes a ticket that is left, of one string for several hosts', async () => {
+  it('finds an unused ticket in a multi-host invitation', async () => {
     const ada = await lab.start('ada', []);
     const invitation = await invite(ada, 60_000, 3);
     const others = ['ben', 'cyd', 'dov'];
@@ -82,7 +85,7 @@ describe('a joining host', () => {
     expect(eve.refusals.map(({ code }) => code)).toEqual(['INVITATION_USED']);
   });
 
-  it('that was removed comes back with a new invitation, on its old data', async () => {
+  it('can rejoin after removal with a new invitation and its old data', async () => {
     const ada = await lab.start('ada', []);
     const store = memoryKeyValue();
     const before = await lab.start('ben', [], { store, invitation: await invite(ada) });

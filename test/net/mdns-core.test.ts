@@ -1,4 +1,7 @@
-/** When hosts ask and answer by mDNS: single links in virtual time, then whole LANs. */
+/**
+ * Tests the timing of mDNS queries and responses in virtual time, on one host and on simulated
+ * LANs.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
@@ -17,7 +20,7 @@ type Spoken = { readonly at: number; readonly type: MdnsEffect['type']; readonly
 const HOUR = 3_600_000;
 const MINUTE = 60_000;
 
-/** One host that is alone on its links. */
+/** A single host with no neighbours on its links. */
 function host(chance: () => number = () => 0.5) {
   const time = new VirtualTime(100_000);
   const spoken: Spoken[] = [];
@@ -53,7 +56,7 @@ function host(chance: () => number = () => 0.5) {
   return { time, step, links, misses, asked, times, spoken };
 }
 
-/** A host whose first, unasked answers are over, and that misses nobody. */
+/** A host that has sent its unsolicited responses and is missing no member. */
 function settled(chance?: () => number) {
   const h = host(chance);
   h.links('a');
@@ -62,8 +65,8 @@ function settled(chance?: () => number) {
   return h;
 }
 
-describe('a question', () => {
-  it('comes 20 to 120 ms after the start, then after 1 s and at least twice as long each time', () => {
+describe('queries', () => {
+  it('start after 20 to 120 ms, repeat after 1 s, and then at least double the interval', () => {
     fc.assert(
       fc.property(fc.integer(), (seed) => {
         const h = host(createRng(seed).next);
@@ -87,7 +90,7 @@ describe('a question', () => {
     );
   });
 
-  it('is asked by nobody who misses nobody, and ends when the last member is there', () => {
+  it('are sent only while a member is missing', () => {
     const h = host();
     h.links('a');
     h.time.run(HOUR);
@@ -101,7 +104,7 @@ describe('a question', () => {
     expect(h.times('query')).toHaveLength(count);
   });
 
-  it('begins anew when another member disappears, not when one of several comes back', () => {
+  it('restart when another member goes missing, but not when one of several returns', () => {
     const h = host();
     h.links('a');
     h.misses('ben', 'cyd');
@@ -115,7 +118,7 @@ describe('a question', () => {
     expect(h.times('query').length).toBeGreaterThan(before + 3);
   });
 
-  it('never comes twice in one second, however often members come and go', () => {
+  it('are limited to one per second, however often members come and go', () => {
     const h = host(() => 0);
     h.links('a');
     for (let i = 0; i < 1_000; i++) {
@@ -129,7 +132,7 @@ describe('a question', () => {
     }
   });
 
-  it('begins anew on a new interface only', () => {
+  it('restart only on the new link when an interface appears', () => {
     const h = host();
     h.links('a');
     h.misses('ben');
@@ -145,7 +148,7 @@ describe('a question', () => {
     expect(h.times('query', 'b')).toHaveLength(last);
   });
 
-  it('waits for a link that leaves the first word to others', () => {
+  it("respect a link's initial delay", () => {
     const h = host();
     h.misses('ben');
     h.step({
@@ -162,7 +165,7 @@ describe('a question', () => {
     expect(h.times('query', 'b')).toHaveLength(0);
   });
 
-  it('that another host asks counts as its own when it is nearly due, three times of four', () => {
+  it("are suppressed by another host's duplicate with probability 3/4 when nearly due", () => {
     const second = (chance: number, same: boolean, afterMs: number): number | undefined => {
       const h = host(() => chance);
       h.misses('ben');
@@ -174,14 +177,14 @@ describe('a question', () => {
     };
     const own = second(0.5, false, 700) ?? 0;
     expect(second(0.5, true, 700)).toBeGreaterThan(own + 500);
-    // One that follows at once may be meant for others.
+    // A duplicate right after our own query does not suppress the next one.
     expect(second(0.5, true, 0)).toBe(own);
     expect(second(0.8, true, 700)).toBeLessThan(1_200);
   });
 });
 
-describe('an answer', () => {
-  it('is given twice unasked on a new link, a second apart', () => {
+describe('responses', () => {
+  it('are sent twice unsolicited on a new link, one second apart', () => {
     const h = host();
     h.links('a');
     h.time.run(HOUR);
@@ -191,7 +194,7 @@ describe('an answer', () => {
     expect(more).toEqual([]);
   });
 
-  it('comes after 20 to 120 ms, once for all who ask', () => {
+  it('are delayed by 20 to 120 ms and shared by all queriers', () => {
     const h = settled();
     h.asked({ from: 'ben' });
     h.asked({ from: 'cyd' });
@@ -199,14 +202,14 @@ describe('an answer', () => {
     expect(h.times('respond')).toEqual([10_070]);
   });
 
-  it('is not given to an asker who knows this host', () => {
+  it('are suppressed if the query lists this host as a known answer', () => {
     const h = settled();
     h.asked({ listsSelf: true });
     h.time.run(MINUTE);
     expect(h.spoken).toEqual([]);
   });
 
-  it('waits for the rest of a long list of known hosts, and is left out if this one is there', () => {
+  it('wait for the rest of a truncated query, and are suppressed if it lists this host', () => {
     const h = settled();
     h.asked({ truncated: true });
     h.time.run(300);
@@ -221,7 +224,7 @@ describe('an answer', () => {
     expect(h.times('respond')).toEqual([asked + 450]);
   });
 
-  it('is never given twice in one second, even to a thousand askers', () => {
+  it('are limited to one per second, even with a thousand queriers', () => {
     const h = settled();
     for (let i = 0; i < 1_000; i++) {
       h.asked({ from: `10.0.0.${i}` });
@@ -240,7 +243,7 @@ describe('a LAN of ten hosts', () => {
     return { time, hosts: new MdnsLan(10, time, createRng(seed).next) };
   };
 
-  it('meets within two seconds of a common start, with few packets, and falls silent', () => {
+  it('connects within two seconds of a simultaneous start, with few packets, and then goes quiet', () => {
     let first = 0;
     for (let seed = 0; seed < 30; seed++) {
       const { time, hosts } = lan(seed);
@@ -255,7 +258,7 @@ describe('a LAN of ten hosts', () => {
     console.log(JSON.stringify({ bench: 'mdns-ten-hosts', first_minute_per_s: first / 30 / 60 }));
   });
 
-  it('speaks less and less while one stays away, and finds it when it comes back', () => {
+  it('backs off while one host is offline, and finds it when it returns', () => {
     let late = 0;
     for (let seed = 0; seed < 30; seed++) {
       const { time, hosts } = lan(seed);

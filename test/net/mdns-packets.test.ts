@@ -1,4 +1,4 @@
-/** mDNS packets: their layout, their size, and what anybody may send. */
+/** Tests the layout and size of mDNS packets, and the parsing of untrusted ones. */
 import { type Answer, decode, encode, type Question } from 'dns-packet';
 import fc from 'fast-check';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -33,8 +33,8 @@ function hostsIn(bytes: Uint8Array | undefined) {
 const peers = (count: number) =>
   Array.from({ length: count }, (_, i) => `${ada.slice(0, -3)}${String(i + 111)}` as PeerId);
 
-describe('a question', () => {
-  it('names the known hosts, in as many packets as it takes', () => {
+describe('a query', () => {
+  it('lists the known answers, in as many packets as needed', () => {
     for (const count of [0, 1, 10, 11, 255]) {
       const known = peers(count);
       const packets = queryPackets(SERVICE, known);
@@ -51,7 +51,7 @@ describe('a question', () => {
     }
   });
 
-  it('does not count what the asker will soon forget', () => {
+  it('has known answers ignored if less than half of their TTL remains', () => {
     const answers = [59, 60].map((ttl, i) => ({
       name: SERVICE,
       type: 'PTR' as const,
@@ -63,14 +63,14 @@ describe('a question', () => {
     expect(read(packet)).toMatchObject({ asks: true, truncated: false, known: ['host1'] });
   });
 
-  it('is recognised in any letter case', () => {
+  it('is matched case-insensitively', () => {
     const questions = [{ name: SERVICE.toUpperCase(), type: 'PTR' as const }];
     expect(read(encode({ type: 'query', questions }))).toMatchObject({ asks: true });
   });
 });
 
-describe('an answer', () => {
-  it('has as many addresses as fit into one packet, the first ones first', () => {
+describe('a response', () => {
+  it('contains as many addresses as fit in one packet, in order', () => {
     const addrs = Array.from({ length: 16 }, (_, i) => at(i));
     const packet = answerOf(addrs);
     expect(packet?.length).toBeLessThanOrEqual(PACKET_BYTES);
@@ -80,7 +80,7 @@ describe('an answer', () => {
     expect(sent).toEqual(addrs.slice(0, sent.length));
   });
 
-  it('is not sent without an address', () => {
+  it('is not built for a host without a usable address', () => {
     expect(answerOf([])).toBeUndefined();
     expect(answerOf([`/dns4/${'a'.repeat(250)}/tcp/4750`])).toBeUndefined();
   });
@@ -94,7 +94,7 @@ describe('an answer', () => {
       ],
     });
 
-  it('counts for one peer only, at 16 addresses at most', () => {
+  it('is accepted for only one peer per instance, with at most 16 addresses', () => {
     const many = Array.from({ length: 40 }, (_, i) => `dnsaddr=${at(i)}/p2p/${ada}`);
     expect(hostsIn(answer(many)).map(({ addrs }) => addrs.length)).toEqual([16]);
     expect(read(answer([`dnsaddr=${at(1)}/p2p/${ada}`, `dnsaddr=${at(1)}/p2p/${ben}`]))).toBe(
@@ -144,19 +144,19 @@ describe('a response from a reflector or caching gateway', () => {
     expect(found([txt(ada)], [ptr(ada)])).toEqual([ada]);
   });
 
-  it('may split the records of a host over packets', () => {
+  it("may split a host's records across packets", () => {
     expect(found([ptr(ada), txt(ben)])).toEqual([ben]);
   });
 
-  it('keeps its good hosts if another one is invalid', () => {
+  it('keeps its valid hosts if another one is invalid', () => {
     expect(found([ptr(ada), txt(ada, 120, 'dnsaddr=x'), ptr(ben), txt(ben)])).toEqual([ben]);
   });
 
-  it.each([1, 10, 59, 4_500])('counts with a TTL of %i s', (ttl) => {
+  it.each([1, 10, 59, 4_500])('is accepted with a TTL of %i s', (ttl) => {
     expect(found([ptr(ada, ttl), txt(ada, ttl)])).toEqual([ada]);
   });
 
-  it('does not count for a host whose records it withdraws', () => {
+  it('is ignored for a host whose records it withdraws', () => {
     expect(found([ptr(ada, 0), txt(ada), ptr(ben), txt(ben)])).toEqual([ben]);
     expect(found([ptr(ada), txt(ada, 0)])).toEqual([]);
   });
@@ -187,7 +187,7 @@ describe('a one-shot query', () => {
     };
   }
 
-  it('gets its id and question back, with a short TTL and no cache-flush bit', () => {
+  it('gets its id and question echoed, with a short TTL and no cache-flush bit', () => {
     const name = SERVICE.toUpperCase();
     const { response, types } = ask([at(1)], [name, 'PTR']);
     expect(response).toMatchObject({ id: 77, flag_aa: true, questions: [{ name, type: 'PTR' }] });
@@ -197,7 +197,7 @@ describe('a one-shot query', () => {
     }
   });
 
-  it('gets the records that it asks for, and nothing for other names or types', () => {
+  it('gets the requested records, and no response for other names or types', () => {
     const [instance, host] = [`${instanceOf(ada)}.${SERVICE}`, `bzzz-${instanceOf(ada)}.local`];
     for (const [name, type, types, isForHost] of [
       [SERVICE, 'ANY', ['PTR', 'TXT SRV A'], false],
@@ -213,7 +213,7 @@ describe('a one-shot query', () => {
     }
   });
 
-  it('gets at most 512 bytes, however many questions and addresses there are', () => {
+  it('gets at most 512 bytes, regardless of the number of questions and addresses', () => {
     const addrs = Array.from(
       { length: 16 },
       (_, i) => `/ip6/2001:db8:1111:2222:3333:4444:5555:${i}/tcp/4750`,
@@ -225,7 +225,7 @@ describe('a one-shot query', () => {
   });
 });
 
-it('anything else is ignored: other services, garbage, and packets that are cut or altered', () => {
+it('ignores other services, garbage, and truncated or corrupted packets', () => {
   const good = answerOf([at(1), at(2)]) ?? new Uint8Array();
   expect(readPacket('_bzzz-other._udp.local', Buffer.from(good))).toBeUndefined();
   expect(read(Buffer.concat([good, Buffer.alloc(9_000)]))).toBeUndefined();

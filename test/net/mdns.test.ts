@@ -1,4 +1,4 @@
-/** mDNS services that talk over this machine's loopback interface, on a port of their own. */
+/** Tests the mDNS service with real sockets, on the loopback interface and a non-standard port. */
 import { createSocket } from 'node:dgram';
 import { networkInterfaces } from 'node:os';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -20,11 +20,11 @@ const info = (address: string, internal = false) => {
   return family === 'IPv6' ? { ...common, family, scopeid: 0 } : { ...common, family };
 };
 
-describe('the links of a host', () => {
+describe('linksOf', () => {
   const names = (interfaces: object) =>
     linksOf(interfaces as Interfaces).map((link) => `${link.name} ${link.family}`);
 
-  it('are all interfaces, whatever the routes; loopback only if there is no other', () => {
+  it('returns every interface, and loopback only if there is no other', () => {
     const lo = [info('127.0.0.1', true), info('::1', true)];
     const eth0 = [info('192.168.1.2'), info('fe80::1')];
     const wlan0 = [info('198.51.100.7'), info('2001:db8::7'), info('fe80::2')];
@@ -34,7 +34,7 @@ describe('the links of a host', () => {
     expect(names({})).toEqual([]);
   });
 
-  it('know which senders are near', () => {
+  it("tells which senders are in a link's subnets", () => {
     const [link] = linksOf({
       eth0: [info('192.168.1.2'), info('2001:db8::2'), info('fe80::2')],
     } as unknown as Interfaces);
@@ -46,7 +46,7 @@ describe('the links of a host', () => {
   });
 });
 
-describe('services on one link', () => {
+describe('mDNS services on one link', () => {
   const running: MdnsService[] = [];
   afterEach(async () => {
     await Promise.all(running.splice(0).map((service) => service.stop()));
@@ -77,7 +77,7 @@ describe('services on one link', () => {
     return { self, seen, service };
   }
 
-  it('find each other, and a host that misses nobody is found too', async () => {
+  it('discover each other, including a host that is not querying', async () => {
     const nobody = () => ({ missing: [], connected: [] });
     const ada = await start('ada', nobody);
     await sleep(1_500);
@@ -87,7 +87,7 @@ describe('services on one link', () => {
     expect(ada.seen.get(benjamin.self)).toEqual(['/ip4/127.0.0.1/tcp/1008']);
   });
 
-  it('follow interfaces that come later', async () => {
+  it('pick up interfaces that appear later', async () => {
     let up = false;
     const interfaces = () => (up ? { lo: networkInterfaces().lo } : {});
     const ada = await start('ada', () => ({ missing: ['ben'], connected: [] }), interfaces);
@@ -98,7 +98,7 @@ describe('services on one link', () => {
     await until('found', () => ben.seen.has(ada.self) && ada.seen.has(ben.self));
   });
 
-  it('do not answer themselves', async () => {
+  it('do not respond to their own queries', async () => {
     const [link] = linksOf({ lo: networkInterfaces().lo });
     if (link === undefined) throw new Error('no loopback interface');
     const heard: string[] = [];
@@ -113,7 +113,7 @@ describe('services on one link', () => {
     expect(heard.filter((type) => type === 'response')).toHaveLength(2);
   });
 
-  it('take no answer from another port', async () => {
+  it('ignore responses from a non-mDNS port', async () => {
     const ada = await start('ada', () => ({ missing: ['ben'], connected: [] }));
     const ben = await peerIdOf('ben');
     const packet =

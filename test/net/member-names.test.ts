@@ -1,4 +1,4 @@
-/** What members are called, after renaming and restarts. */
+/** Tests members' display names across renames and restarts. */
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
@@ -13,7 +13,7 @@ const [ada, ben, cyd] = (await Promise.all(['ada', 'ben', 'cyd'].map(peerIdOf)))
   PeerId,
 ];
 
-/** The names as Ada knows them; `again` starts her anew on the same disk. */
+/** Ada's view of the names. `again` restarts her on the same store. */
 function world() {
   const members = new Map<PeerId, { readonly name?: string }>([
     [ada, { name: 'vm' }],
@@ -32,7 +32,7 @@ function world() {
   return { again, clock, members, store };
 }
 
-it('the name announced last counts, and the one in the roster is the former name', async () => {
+it("uses the last announced name, and reports the roster's as the former name", async () => {
   const names = await world().again('attic');
   names.record(ben, 'cellar');
   expect(names.list()).toEqual([
@@ -44,7 +44,7 @@ it('the name announced last counts, and the one in the roster is the former name
   expect(names.of(ben)).toEqual({ peerId: ben, name: 'vm' });
 });
 
-it('a host that is away keeps its new name over a restart, until it leaves the roster', async () => {
+it("keeps an offline host's new name across a restart, until it leaves the roster", async () => {
   const { again, clock, members } = world();
   const names = await again('attic');
   names.record(ben, 'cellar');
@@ -59,13 +59,16 @@ it('a host that is away keeps its new name over a restart, until it leaves the r
   expect(later.list().map(({ name }) => name)).toEqual(['loft', 'shed', undefined]);
 });
 
-it.each(['a\u001b[2Jb', 'two words', '', '-rf', 'x'.repeat(64)])('%j is no name', async (name) => {
-  const names = await world().again('attic');
-  names.record(ben, name);
-  expect(names.of(ben)).toEqual({ peerId: ben, name: 'vm' });
-});
+it.each(['a\u001b[2Jb', 'two words', '', '-rf', 'x'.repeat(64)])(
+  'ignores the invalid name %j',
+  async (name) => {
+    const names = await world().again('attic');
+    names.record(ben, name);
+    expect(names.of(ben)).toEqual({ peerId: ben, name: 'vm' });
+  },
+);
 
-it('damaged names on the disk are left out', async () => {
+it('ignores corrupt stored names', async () => {
   const { again, store } = world();
   await store.put('names', utf8Bytes('no names'));
   expect((await again('attic')).of(ben).name).toBe('vm');

@@ -1,9 +1,9 @@
-/** Which member a word means: never another one by accident. */
+/** Tests that a name or abbreviated id never resolves to the wrong member. */
 import { describe, expect, it } from 'vitest';
 import { resolveMember, shortNameOf } from '../../src/net/members/reference.ts';
 import { PEER_A, PEER_B } from '../api/fake-services.ts';
 
-/** Begins like PEER_B for eleven letters and ends like it. */
+/** A peer id that shares its first 11 and last 6 characters with PEER_B. */
 const TWIN = `${PEER_B.slice(0, 11)}${'9'.repeat(PEER_B.length - 17)}${PEER_B.slice(-6)}`;
 
 const MEMBERS = [
@@ -11,7 +11,7 @@ const MEMBERS = [
   { peerId: PEER_B, name: 'shelf', formerName: 'vm' },
 ];
 
-describe('memberCalled', () => {
+describe('resolveMember', () => {
   it.each([
     [PEER_A, PEER_A],
     ['node-10', PEER_A],
@@ -19,11 +19,11 @@ describe('memberCalled', () => {
     [`${PEER_A.slice(0, 8)}..${PEER_A.slice(-6)}`, PEER_A],
     ['shelf', PEER_B],
     ['vm', PEER_B],
-  ])('%s', (who, peer) => {
+  ])('resolves %s', (who, peer) => {
     expect(resolveMember(MEMBERS, who)).toBe(peer);
   });
 
-  it('a whole id that no member has is left for others to judge', () => {
+  it('returns a full peer id unchecked', () => {
     expect(resolveMember(MEMBERS, TWIN)).toBe(TWIN);
   });
 
@@ -35,7 +35,7 @@ describe('memberCalled', () => {
     ['a cut id of nobody', '12D3KooW..111111'],
     ['a cut id that says too little', `12D3KooW..${PEER_A.slice(-3)}`],
     ['another case', 'Shelf'],
-  ])('%s is nobody', (_name, who) => {
+  ])('finds no member for %s', (_name, who) => {
     expect(() => resolveMember(MEMBERS, who)).toThrow(
       expect.objectContaining({
         code: 'NOT_FOUND',
@@ -49,7 +49,7 @@ describe('memberCalled', () => {
     ['the cut form of two ids', `${PEER_B.slice(0, 8)}..${PEER_B.slice(-6)}`],
     ['a name of two', 'shelf'],
     ['the former name of another', 'vm'],
-  ])('%s is refused, and both are named', (_name, who) => {
+  ])('rejects %s as ambiguous and lists both members', (_name, who) => {
     const members = [...MEMBERS, { peerId: TWIN, name: 'shelf', formerName: 'vm' }];
     expect(() => resolveMember(members, who)).toThrow(
       expect.objectContaining({ code: 'CONFLICT', why: `${PEER_B} ${TWIN}` }),
@@ -60,14 +60,14 @@ describe('memberCalled', () => {
     ['a part of its id', PEER_A.slice(0, 12)],
     ['its shortened id', `${PEER_A.slice(0, 8)}..${PEER_A.slice(-6)}`],
     ['its name', 'node-10'],
-  ])('a host that names itself after another one, by %s, is not taken for it', (_what, name) => {
+  ])('rejects a name that imitates another member by %s', (_what, name) => {
     expect(() => resolveMember([...MEMBERS, { peerId: TWIN, name }], name)).toThrow(
       expect.objectContaining({ code: 'CONFLICT' }),
     );
   });
 });
 
-it('shortNameOf gives a text that memberCalled takes for the same member', () => {
+it('shortNameOf returns a string that resolves to the same member', () => {
   expect(shortNameOf(MEMBERS, PEER_B)).toBe('shelf');
   const twins = [...MEMBERS, { peerId: TWIN, name: 'shelf' }];
   expect(shortNameOf(twins, PEER_B)).toBe(PEER_B);

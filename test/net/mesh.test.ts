@@ -1,4 +1,4 @@
-/** Members find each other and stay connected, with real streams on loopback. */
+/** Tests that real nodes on loopback find each other and stay connected. */
 
 import { afterEach, describe, expect, it } from 'vitest';
 import { memoryKeyValue } from '../support/world.ts';
@@ -11,8 +11,8 @@ const chain = await lab.entries('ada', NAMES.slice(1));
 
 afterEach(() => lab.close());
 
-describe('five members', () => {
-  it('mesh through one bootstrap address, outlive who is there, and find back', async () => {
+describe('members', () => {
+  it('form a full mesh from one bootstrap peer, survive its loss, and reconnect after a restart', async () => {
     const ada = await lab.start('ada', chain);
     const store = memoryKeyValue();
     const rest = await Promise.all(
@@ -45,7 +45,7 @@ describe('five members', () => {
     );
     expect(meshed(rest)).toBe(true);
 
-    // No bootstrap peer is left, and the restarted node has another port.
+    // The bootstrap peer is gone, and the restarted node has a new port.
     await eve?.network.stop();
     await until('the other loss is seen', () =>
       others.every((n) => n.network.direct.connected().length === 2),
@@ -54,7 +54,7 @@ describe('five members', () => {
     await until('eve is back', () => meshed([reborn, ...others]));
   });
 
-  it('start while DNS does not answer, and meet through it when it does', async () => {
+  it('start while DNS is down, and connect through it once it responds', async () => {
     const ada = await lab.start('ada', chain);
     let answer = (): void => {};
     const isUp = new Promise<void>((resolve) => {
@@ -73,7 +73,7 @@ describe('five members', () => {
     await until('they have met', () => meshed([ada, ben]));
   });
 
-  it('connect to a member that they know from announcements alone', async () => {
+  it('connect to a member that they know only from announcements', async () => {
     const ada = await lab.start('ada', chain);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     const cyd = await lab.start('cyd', chain, { bootstrapPeers: [bootstrapPeerOf(ben)] });
@@ -81,7 +81,7 @@ describe('five members', () => {
     expect(cyd.network.peers().find((p) => p.peerId === ada.peerId)?.sources).toContain('announce');
   });
 
-  it('keep one connection to each other although both sides dialled', async () => {
+  it('keep a single connection after a simultaneous dial', async () => {
     const [ada, ben] = await Promise.all([lab.make('ada', chain), lab.make('ben', chain)]);
     await Promise.all([ada.network.start(), ben.network.start()]);
     const at = (n: typeof ada): readonly string[] => [bootstrapPeerOf(n).addr];
@@ -94,7 +94,7 @@ describe('five members', () => {
     expect(meshed([ada, ben])).toBe(true);
   });
 
-  it('drop one of two connections, and gossip and direct go on over the other', async () => {
+  it('keep gossip and direct messages working when one of two connections closes', async () => {
     const ada = await lab.start('ada', chain);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('connected', () => meshed([ada, ben]));
@@ -118,7 +118,7 @@ describe('five members', () => {
     });
   });
 
-  it('stop cleanly: no connection and no timer of theirs is left', async () => {
+  it('leave no connection or timer behind when they stop', async () => {
     const ada = await lab.start('ada', chain);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
     await until('connected', () => meshed([ada, ben]));
@@ -132,7 +132,7 @@ describe('five members', () => {
     expect(ada.network.host.getConnections()).toEqual([]);
   });
 
-  it('say clearly which address they cannot listen on', async () => {
+  it('report which address they cannot listen on', async () => {
     const ada = await lab.start('ada', chain);
     const ben = await lab.make('ben', chain, { listen: bootstrapPeerOf(ada).addr });
     await expect(ben.network.start()).rejects.toMatchObject({

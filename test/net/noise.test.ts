@@ -1,4 +1,6 @@
-/** Releases up to 0.2.0 use `@libp2p/noise`, so the daemon's Noise package must work with it. */
+/**
+ * Checks that our Noise package interoperates with `@libp2p/noise`, which releases up to 0.2.0 use.
+ */
 import { randomBytes } from 'node:crypto';
 import { noise } from '@chainsafe/libp2p-noise';
 import { noise as releasedNoise } from '@libp2p/noise';

@@ -1,4 +1,4 @@
-/** The pure decisions of peering, with a simulated clock. */
+/** Tests the peering state machine with a simulated clock. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
@@ -14,12 +14,12 @@ import {
 
 type Event = PeeringInput extends infer I ? (I extends unknown ? Omit<I, 'now'> : never) : never;
 
-/** Runs the effects: a peer that is up answers a dial after `answerMs`. */
+/** Executes the machine's effects. A peer that is up accepts a dial after `answerMs`. */
 class World {
   now = 0;
   state: PeeringState = emptyPeering;
   readonly dials: { key: string; at: number; patienceMs: number }[] = [];
-  /** Who does not answer takes the connection all the same. */
+  /** If true, failed dials time out in the handshake instead of failing to connect. */
   slow = false;
   readonly evicted: string[] = [];
   readonly up = new Set<string>();
@@ -77,8 +77,8 @@ class World {
   }
 }
 
-describe('peering', () => {
-  it('dials what is wanted, once while it is connected', () => {
+describe('stepPeering', () => {
+  it('dials a target once and not again while it is connected', () => {
     const world = new World();
     world.up.add('a');
     world.input({ type: 'want', keys: ['a'] });
@@ -86,7 +86,7 @@ describe('peering', () => {
     expect(world.dials).toHaveLength(1);
   });
 
-  it('dials a member that is down for ever, 0.25 to 15 s apart, and evicts it', () => {
+  it('evicts an offline member and redials it indefinitely, 0.25 to 15 s apart', () => {
     const world = new World(() => 0.999);
     world.input({ type: 'want', keys: ['a'] });
     world.run(3_600_000);
@@ -97,7 +97,7 @@ describe('peering', () => {
     expect(world.evicted.length).toBeGreaterThanOrEqual(world.dials.length - 1);
   });
 
-  it('dials at once at a fresh address, also in the middle of a long back-off', () => {
+  it('dials a new address at once, even during a long back-off', () => {
     const world = new World();
     world.input({ type: 'want', keys: ['a'] });
     world.run(120_000);
@@ -110,7 +110,7 @@ describe('peering', () => {
     expect(world.state.targets.get('a')?.state).toBe('connected');
   });
 
-  it('gives a host that greets too slowly twice the time at each dial, up to a bound', () => {
+  it('doubles the timeout after each slow handshake, up to a limit', () => {
     const world = new World();
     world.slow = true;
     world.input({ type: 'want', keys: ['a'] });
@@ -125,14 +125,14 @@ describe('peering', () => {
     expect(world.dials.at(-1)?.patienceMs).toBe(DIAL_TIMEOUT_MS.first);
   });
 
-  it('gives an address where nobody is no more time than the first', () => {
+  it('keeps the initial timeout for an address that does not accept connections', () => {
     const world = new World();
     world.input({ type: 'want', keys: ['a'] });
     world.run(120_000);
     expect(new Set(world.dials.map(({ patienceMs }) => patienceMs))).toEqual(new Set([1_000]));
   });
 
-  it('dials at most twice a second, whatever is claimed about a peer', () => {
+  it('dials at most twice per second, however many hints arrive', () => {
     const world = new World();
     world.input({ type: 'want', keys: ['a'] });
     for (let i = 0; i < 1_000; i++) {
@@ -142,7 +142,7 @@ describe('peering', () => {
     expect(world.dials.length).toBeLessThanOrEqual(10_000 / HINT_GAP_MS + 2);
   });
 
-  it('dials again after a loss, and forgets who is no longer wanted', () => {
+  it('redials after a lost connection, and drops targets that are no longer wanted', () => {
     const world = new World();
     world.up.add('a');
     world.input({ type: 'want', keys: ['a'] });
@@ -156,7 +156,7 @@ describe('peering', () => {
     expect(world.dials).toHaveLength(2);
   });
 
-  it('has at most eight dials under way in a cold start of fifty', () => {
+  it('runs at most eight dials at once in a cold start with fifty peers', () => {
     const world = new World();
     world.input({ type: 'want', keys: Array.from({ length: 50 }, (_, i) => `a${i}`) });
     world.run(30_000);
@@ -164,7 +164,7 @@ describe('peering', () => {
     expect(new Set(world.dials.map((d) => d.key)).size).toBe(50);
   });
 
-  it('lets the smaller id go first', () => {
+  it('lets the smaller peer id dial first', () => {
     const world = new World();
     world.up.add('a').add('z');
     world.input({ type: 'want', keys: ['z', 'a'] });
@@ -172,7 +172,7 @@ describe('peering', () => {
     expect(world.dials.map((d) => d.key)).toEqual(['a', 'z']);
   });
 
-  it('never loses a wanted peer for good, whatever happened before', () => {
+  it('eventually connects to every wanted peer after any sequence of events', () => {
     const key = fc.constantFrom('a', 'b', 'n', 'z');
     const event = fc.oneof(
       fc.record({ type: fc.constant('hint' as const), key, fresh: fc.boolean() }),

@@ -1,4 +1,4 @@
-/** Peering alone, with a host that dials nobody. */
+/** Tests the peering shell with a fake libp2p host. */
 import type { Multiaddr } from '@multiformats/multiaddr';
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -8,7 +8,7 @@ import { steadyClock } from '../support/steady-clock.ts';
 import { quietLogger } from '../support/world.ts';
 import { peerIdOf, until } from './support.ts';
 
-it('gives a slow way by a third member more time at each attempt', async () => {
+it('increases the timeout of a slow relayed dial on each attempt', async () => {
   const [self, relay, far] = (await Promise.all(['ada', 'ben', 'cyd'].map(peerIdOf))) as PeerId[];
   const took: number[] = [];
   const dial = (_: Multiaddr, { signal }: { readonly signal?: AbortSignal }): Promise<never> =>

@@ -1,4 +1,4 @@
-/** Ping over real streams: answers, the end of a stream, and peers that misbehave. */
+/** Tests the ping service over real streams, including with misbehaving peers. */
 import { peerIdFromString } from '@libp2p/peer-id';
 import { afterEach, describe, expect, it } from 'vitest';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
@@ -16,7 +16,7 @@ async function pair() {
 }
 
 describe('ping', () => {
-  it('measures a round trip, again and again, and leaves no stream behind', async () => {
+  it('measures round trips repeatedly without leaking streams', async () => {
     const { ben, adaId } = await pair();
     for (let n = 0; n < 20; n++) {
       const since = performance.now();
@@ -31,7 +31,7 @@ describe('ping', () => {
     );
   });
 
-  it('sends back whatever comes, in pieces of any size, and closes when asked to', async () => {
+  it('echoes chunks of any size, and closes when the peer does', async () => {
     const { ben, adaId } = await pair();
     const [connection] = ben.network.host.getConnections(adaId);
     const { prefix } = protocolNames(ben.roster.view.tag);
@@ -53,7 +53,7 @@ describe('ping', () => {
     await until('closed by both', () => stream.status === 'closed');
   });
 
-  it('fails at once without a connection, and in time when nobody answers', async () => {
+  it('fails at once without a connection, and times out without a response', async () => {
     const { ada, ben, adaId } = await pair();
     const { ping } = ben.network.host.services;
     const stranger = peerIdFromString(await peerIdOf('cyd'));

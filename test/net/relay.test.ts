@@ -1,4 +1,4 @@
-/** Members that cannot dial each other are connected by way of a third. */
+/** Tests the circuit relay, which connects two members through a third. */
 
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
@@ -30,7 +30,7 @@ function connectionOf(from: Node, to: Node): Connection {
   return connection;
 }
 
-/** Has the other end of a connection pass on a stream to `target`. */
+/** Asks the peer at the other end of `connection` to relay a stream to `target`. */
 async function askedFor(target: Node, connection: Connection): Promise<Stream> {
   const stream = await connection.newStream(protocolOf(target));
   const words = frameStream(stream, WORDS);
@@ -40,8 +40,8 @@ async function askedFor(target: Node, connection: Connection): Promise<Stream> {
   return stream;
 }
 
-describe('two members that nobody can dial', () => {
-  it('talk by way of a third, and of another when that one is gone', async () => {
+describe('two members that cannot be dialled', () => {
+  it('communicate through a relay, and switch to another when it stops', async () => {
     const ada = await lab.start('ada', chain, { protocols: TAGS });
     const dov = await lab.start('dov', chain, {
       protocols: TAGS,
@@ -62,7 +62,7 @@ describe('two members that nobody can dial', () => {
     const detour = connectionOf(ben, cyd);
     await expect(askedFor(ada, detour), 'it leads no further').rejects.toThrow();
 
-    // More than any window or buffer on the way.
+    // Larger than any window or buffer on the path.
     const body = new Uint8Array(1_000_000).fill(7);
     cyd.network.direct.handle(ECHO, async (from, bytes) => {
       expect(from).toBe(ben.peerId);
@@ -79,7 +79,7 @@ describe('two members that nobody can dial', () => {
   });
 });
 
-it('only members that this host reaches itself are asked to pass on a connection', async () => {
+it('uses only directly connected members as relays', async () => {
   const [ada, ben, cyd] = await Promise.all(['ada', 'ben', 'cyd'].map(peerIdOf));
   const latest = () => ({ fresh: true }) as ReturnType<Announcer['latest']>;
   const ways = relayAddressesOf(cyd as PeerId, [ada as PeerId, ben as PeerId], {
@@ -90,7 +90,7 @@ it('only members that this host reaches itself are asked to pass on a connection
   expect(ways).toEqual([`/p2p/${ada}/p2p-circuit/p2p/${cyd}`]);
 });
 
-/** A port of this machine whose answers come slowly. */
+/** A local TCP proxy that slows down the node's responses. */
 async function slowLine(to: Node): Promise<Server> {
   const port = Number(bootstrapPeerOf(to).addr.split('/').at(-1));
   const server = createServer((near) => {
@@ -108,7 +108,7 @@ async function slowLine(to: Node): Promise<Server> {
   return server;
 }
 
-it('a member holds little for an end that is slow, and lets the other one leave', async () => {
+it('a relay buffers little for a slow receiver, and lets the sender disconnect', async () => {
   const ada = await lab.start('ada', chain, { protocols: TAGS });
   const line = await slowLine(ada);
   const { port } = line.address() as AddressInfo;

@@ -1,4 +1,4 @@
-/** Peers and programs on one port, and what else may come there. */
+/** Tests sharing one TCP port between libp2p and the HTTP API. */
 import { connect, type Socket } from 'node:net';
 import type { CreateListenerOptions, Listener } from '@libp2p/interface';
 import { tcp } from '@libp2p/tcp';
@@ -39,7 +39,7 @@ async function say(first: string): Promise<Socket> {
   return socket;
 }
 
-it('brings each connection to whom it speaks, with its first bytes', async () => {
+it('routes each connection by its first bytes, and preserves them', async () => {
   await say('GET /');
   await expect.poll(() => met).toEqual(['http GET /']);
   await say('\x16\x03');
@@ -51,13 +51,13 @@ it('brings each connection to whom it speaks, with its first bytes', async () =>
   expect(met).toHaveLength(3);
 });
 
-it('takes peers while many connections say nothing', async () => {
+it('accepts peers while many idle connections are open', async () => {
   for (let i = 0; i < 200; i++) await say('');
   await say('\x13/multistream/1.0.0\n');
   await expect.poll(() => met).toEqual(['peer']);
 });
 
-it('closes while programs and silent clients are connected', async () => {
+it('closes although HTTP clients and idle connections are still open', async () => {
   await say('GET /v1/events');
   await say('');
   await expect.poll(() => met).toHaveLength(1);

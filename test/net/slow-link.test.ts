@@ -1,4 +1,4 @@
-/** Lines on which the handshake takes longer than the time of a first dial. */
+/** Tests links on which the handshake takes longer than the initial dial timeout. */
 import { createServer, connect as open, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -23,7 +23,7 @@ afterEach(async () => {
   await lab.close();
 });
 
-/** A port that passes its connections to `meet`. */
+/** Starts a TCP server that passes each connection to `meet`. */
 async function port(meet: (socket: Socket) => void): Promise<string> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
@@ -41,7 +41,7 @@ async function port(meet: (socket: Socket) => void): Promise<string> {
   return `/ip4/127.0.0.1/tcp/${address.port}`;
 }
 
-/** Every byte takes `ms` each way. */
+/** Starts a TCP proxy that adds `ms` of latency in each direction. */
 function line(to: string, ms: number): Promise<string> {
   const target = Number(to.split('/').at(-1));
   return port((near) => {
@@ -58,7 +58,7 @@ function line(to: string, ms: number): Promise<string> {
 }
 
 describe('two members', () => {
-  it('meet where a round trip takes 500 ms', async () => {
+  it('connect over a link with a round-trip time of 500 ms', async () => {
     const ada = await lab.start('ada', chain);
     const addr = await line(bootstrapPeerOf(ada).addr, 250);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [{ addr, peerId: ada.peerId }] });
@@ -68,8 +68,8 @@ describe('two members', () => {
   });
 });
 
-describe('a member that takes connections and does not greet', () => {
-  it('gets more time each time and is named; one that is dead gets none', async () => {
+describe('a member that accepts connections but never completes the handshake', () => {
+  it('gets a growing timeout and is reported, unlike a dead member', async () => {
     const lines: { level: string; message: string; fields: object }[] = [];
     const silent = await port(() => undefined);
     const dead = `/ip4/127.0.0.1/tcp/${await freePort()}`;

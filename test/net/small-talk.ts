@@ -1,6 +1,6 @@
 /**
- * Two bare libp2p hosts, and how many window updates the receiver of a stream sends. As a program it
- * prints that for small messages, in a process where nobody has changed the muxer.
+ * Counts the yamux window updates that a receiver sends, using two bare libp2p hosts. Run as a
+ * program, it prints the count for small messages with an unpatched yamux.
  */
 
 import { noise } from '@chainsafe/libp2p-noise';
@@ -25,7 +25,7 @@ const host = (listen: string[]): Promise<Libp2p> =>
 
 let updates = 0;
 
-/** Counts the frames that a stream really sends, below all wrappers. */
+/** Counts the updates that are actually sent, beneath any patch. */
 function countUpdates(): void {
   const prototype = YamuxStream.prototype as unknown as { sendWindowUpdate(): void };
   const original = prototype.sendWindowUpdate;
@@ -77,7 +77,7 @@ export class SmallTalk {
     while (this.#received < bytes) await new Promise<void>((resolve) => (this.#wake = resolve));
   }
 
-  /** @returns the number of window updates for `MESSAGES` small messages, sent one at a time. */
+  /** Returns the number of window updates for `MESSAGES` small messages, sent one at a time. */
   async small(): Promise<number> {
     const stream = await this.#open();
     this.#received = 0;
@@ -92,7 +92,7 @@ export class SmallTalk {
     return updates;
   }
 
-  /** @returns the number of window updates for a transfer of so many bytes. */
+  /** Returns the number of window updates for one transfer of `bytes` bytes. */
   async bulk(bytes: number): Promise<number> {
     const stream = await this.#open();
     this.#received = 0;

@@ -1,4 +1,4 @@
-/** Requests to one host that follow each other share a stream. */
+/** Tests the pool that lets consecutive DHT requests share a stream. */
 import type { Stream } from '@libp2p/interface';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Clock } from '../../src/base/ports.ts';
@@ -6,7 +6,7 @@ import { StreamPool } from '../../src/net/wire/stream-pool.ts';
 
 const PROTOCOL = '/lab/kad/1.0.0';
 
-/** The parts of a stream that matter here. */
+/** A minimal fake of a libp2p stream. */
 class FakeStream extends EventTarget {
   readonly protocol: string;
   status = 'open';
@@ -25,7 +25,7 @@ class FakeStream extends EventTarget {
   }
 }
 
-describe('a stream of a request protocol', () => {
+describe('a pooled stream', () => {
   let opened: FakeStream[];
   let timers: Map<number, () => void>;
   let streams: StreamPool;
@@ -50,7 +50,7 @@ describe('a stream of a request protocol', () => {
     streams = new StreamPool({ after } as Clock);
   });
 
-  it('serves the next request, without the listeners of the last one', async () => {
+  it("is reused without the previous borrower's listeners", async () => {
     const heard: string[] = [];
     for (const name of ['first', 'second']) {
       const stream = await open();
@@ -62,12 +62,12 @@ describe('a stream of a request protocol', () => {
     expect(heard).toEqual(['first', 'second']);
   });
 
-  it('serves one request at a time', async () => {
+  it('is lent to one request at a time', async () => {
     await Promise.all([open(), open()]);
     expect(opened).toHaveLength(2);
   });
 
-  it('closes when no request follows', async () => {
+  it('is closed after the idle timeout', async () => {
     await (await open()).close();
     expect(opened[0]?.status).toBe('open');
     for (const end of timers.values()) end();
@@ -80,7 +80,7 @@ describe('a stream of a request protocol', () => {
     ['was reset', (stream) => stream.abort()],
     ['the other side ended', (stream) => (stream.remoteWriteStatus = 'closed')],
     ['has an answer that nobody read', (stream) => (stream.readBufferLength = 9)],
-  ])('is not used again if it %s, before or after the request ended', async (_, change) => {
+  ])('is not reused if it %s, whether before or after it was returned', async (_, change) => {
     const before = await open();
     for (const stream of opened) change(stream);
     await before.close();
@@ -91,7 +91,7 @@ describe('a stream of a request protocol', () => {
     expect(opened).toHaveLength(3);
   });
 
-  it('is not used for another protocol', async () => {
+  it('is not reused for a different protocol', async () => {
     await (await open()).close();
     await open('/lab/kad/2.0.0');
     expect(opened).toHaveLength(2);

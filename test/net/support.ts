@@ -1,4 +1,7 @@
-/** Real nodes in one process, on loopback, with rosters of their own. */
+/**
+ * Test harness that runs real network layers in one process over loopback, each with its own
+ * roster.
+ */
 
 import { noise } from '@chainsafe/libp2p-noise';
 import type { Libp2p, Stream } from '@libp2p/interface';
@@ -42,7 +45,7 @@ export interface NodeSettings {
   readonly resolveSrv?: ResolveSrv;
   readonly mdns?: boolean;
   readonly listen?: string;
-  /** Nobody can dial it. */
+  /** The node listens on no address, so it cannot be dialled. */
   readonly dialOnly?: true;
   readonly boot?: number;
   readonly maxConnections?: number;
@@ -51,15 +54,15 @@ export interface NodeSettings {
   readonly announceIntervalMs?: number;
   readonly discoveryRefreshMs?: number;
   readonly log?: Logger;
-  /** What it announces; none by default. */
+  /** The protocol features that it announces. None by default. */
   readonly protocols?: readonly string[];
-  /** Milliseconds by which the host's clock is ahead. */
+  /** How far the host's wall clock is ahead, in ms. */
   readonly aheadMs?: number;
 }
 
 export const sleep = steadySleep;
 
-/** Waits for a condition; the limit is generous, because the machine may be busy. */
+/** Polls until a condition holds. The timeout is generous, because the machine may be busy. */
 export async function until(
   what: string,
   holds: () => boolean | Promise<boolean>,
@@ -75,13 +78,13 @@ export async function until(
 export const peerIdOf = async (name: string): Promise<PeerId> =>
   createSigner(await testKey(name)).peerId;
 
-/** The founder's genesis of a cluster; another `cluster` gives another one. */
+/** Creates a cluster's genesis entry. Each `cluster` name gives a different cluster. */
 export async function genesisOf(founder: string, cluster = 'lab'): Promise<Genesis> {
   const salt = new Uint8Array(16).fill(cluster.length);
   return createGenesis({ name: cluster, salt, founder: await peerIdOf(founder) });
 }
 
-/** A cluster under test: everything it made is stopped by `close`. */
+/** A test cluster. `close` stops every node that it created. */
 export class Lab {
   readonly #genesis: Genesis;
   readonly #nodes: Node[] = [];
@@ -90,7 +93,7 @@ export class Lab {
     this.#genesis = genesis;
   }
 
-  /** The chain in which `founder` admits the others. */
+  /** Builds a roster chain in which `founder` admits the others. */
   async entries(founder: string, others: readonly string[]): Promise<readonly Uint8Array[]> {
     const roster = await this.#roster(founder, memoryKeyValue());
     for (const name of others) await roster.admit(await peerIdOf(name), { role: 'persistent' });
@@ -108,7 +111,7 @@ export class Lab {
     );
   }
 
-  /** A node that is made, not started. */
+  /** Creates a node without starting it. */
   async make(name: string, chain: readonly Uint8Array[], s: NodeSettings = {}): Promise<Node> {
     const key = await testKey(name);
     const signer = createSigner(key);
@@ -180,20 +183,20 @@ export class Lab {
   }
 }
 
-/** Where a started node listens, for another's bootstrap list. */
+/** A started node's address, for use as a bootstrap peer. */
 export function bootstrapPeerOf(node: Node, options: { named?: boolean } = {}): BootstrapPeer {
   const [full = ''] = node.network.addresses();
   const [addr = ''] = full.split('/p2p/');
   return options.named === true ? { addr, peerId: node.peerId } : { addr };
 }
 
-/** Every node has a direct stream to every other. */
+/** Whether every node has a direct stream to every other. */
 export const meshed = (nodes: readonly Node[]): boolean =>
   nodes.every((node) =>
     nodes.every((o) => o === node || node.network.direct.connected().includes(o.peerId)),
   );
 
-/** An invitation by `node`, ready to be used. */
+/** Issues and parses an invitation from `node`. */
 export async function invite(node: Node, ttlMs = 60_000, hosts = 1): Promise<Invitation> {
   const { text } = await node.invitations.issue({
     role: 'persistent',
@@ -205,7 +208,7 @@ export async function invite(node: Node, ttlMs = 60_000, hosts = 1): Promise<Inv
   return parseInvitation(text);
 }
 
-/** A log that keeps everything, for a test to look at; `DEBUG_NET=1` prints it. */
+/** A logger that records every line in `into`. `DEBUG_NET=1` also prints them. */
 export function recordingLog(into: { level: string; message: string; fields: object }[]): Logger {
   const take = (level: string) => (fields: object, message: string) => {
     into.push({ level, message, fields });
@@ -220,7 +223,7 @@ export function recordingLog(into: { level: string; message: string; fields: obj
   return log;
 }
 
-/** A plain libp2p peer without our protocols, with the identity of `name`. */
+/** A plain libp2p host with the identity of `name` and none of our protocols. */
 export async function bareHost(name: string): Promise<Libp2p> {
   return createLibp2p({
     privateKey: await testKey(name),
@@ -232,14 +235,14 @@ export async function bareHost(name: string): Promise<Libp2p> {
   });
 }
 
-/** Dials `node` and opens a stream of `protocol`. */
+/** Dials `node` and opens a stream for `protocol`. */
 export async function rawStream(from: Libp2p, node: Node, protocol: string): Promise<Stream> {
   const [addr = ''] = node.network.addresses();
   const connection = await from.dial(multiaddr(addr));
   return connection.newStream(protocol);
 }
 
-/** Resolves when the other side has ended a stream. */
+/** Resolves when the peer closes or resets the stream. */
 export const ended = (stream: Stream): Promise<string> =>
   new Promise((resolve) => {
     if (stream.status !== 'open') resolve(stream.status);

@@ -1,4 +1,4 @@
-/** Consequences for a member that sends invalid messages, and the size of the log meanwhile. */
+/** Tests the consequences of sending invalid messages, and that the log stays small meanwhile. */
 
 import { afterEach, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
@@ -28,7 +28,7 @@ afterEach(() => lab.close());
 
 type Line = { level: string; message: string; fields: object };
 
-describe('a member that sends without end', () => {
+describe('a flooding member', () => {
   const floods: readonly [string, (from: Node, to: PeerId) => Promise<void>][] = [
     ['forged announcements', (from, to) => from.network.direct.send(to, 'announce/sync', forged)],
     ['messages of no topic', (from, to) => from.network.direct.send(to, 'nonsense', text('x'))],
@@ -44,40 +44,43 @@ describe('a member that sends without end', () => {
     ],
   ];
 
-  it.each(floods)('%s is cut off and named; the log stays short', async (_what, send) => {
-    const lines: Line[] = [];
-    const ada = await lab.start('ada', chain, {
-      log: rateLimitedLog(recordingLog(lines), steadyClock).log,
-    });
-    const bootstrapPeers = [bootstrapPeerOf(ada)];
-    const ben = await lab.start('ben', chain, { bootstrapPeers });
-    const cyd = await lab.start('cyd', chain, { bootstrapPeers });
-    await until('all have met', () => meshed([ada, ben, cyd]));
-    let cydLost = 0;
-    ada.network.direct.onPeer((peer, live) => {
-      if (peer === cyd.peerId && !live) cydLost++;
-    });
-    let sent = 0;
-    await until(
-      'it is cut off',
-      () => {
-        // A disconnected peer cannot send.
-        for (let i = 0; i < 50; i++) send(ben, ada.peerId).catch(() => undefined);
-        sent += 50;
-        return ada.network.violations.list().length > 0;
-      },
-      30_000,
-    );
-    const [warning] = networkWarnings(ada.network);
-    expect(warning).toContain('ben was disconnected');
-    expect(warning).toContain(`bzzz roster remove ${ben.peerId}`);
-    expect(cydLost).toBe(0);
-    const warnings = lines.filter(({ level }) => level === 'warn');
-    expect(warnings.length, `${sent} were sent`).toBeLessThan(10);
-  });
+  it.each(floods)(
+    'is disconnected and reported for %s, and the log stays short',
+    async (_what, send) => {
+      const lines: Line[] = [];
+      const ada = await lab.start('ada', chain, {
+        log: rateLimitedLog(recordingLog(lines), steadyClock).log,
+      });
+      const bootstrapPeers = [bootstrapPeerOf(ada)];
+      const ben = await lab.start('ben', chain, { bootstrapPeers });
+      const cyd = await lab.start('cyd', chain, { bootstrapPeers });
+      await until('all have met', () => meshed([ada, ben, cyd]));
+      let cydLost = 0;
+      ada.network.direct.onPeer((peer, live) => {
+        if (peer === cyd.peerId && !live) cydLost++;
+      });
+      let sent = 0;
+      await until(
+        'it is cut off',
+        () => {
+          // Sending fails once the peer is disconnected.
+          for (let i = 0; i < 50; i++) send(ben, ada.peerId).catch(() => undefined);
+          sent += 50;
+          return ada.network.violations.list().length > 0;
+        },
+        30_000,
+      );
+      const [warning] = networkWarnings(ada.network);
+      expect(warning).toContain('ben was disconnected');
+      expect(warning).toContain(`bzzz roster remove ${ben.peerId}`);
+      expect(cydLost).toBe(0);
+      const warnings = lines.filter(({ level }) => level === 'warn');
+      expect(warnings.length, `${sent} were sent`).toBeLessThan(10);
+    },
+  );
 });
 
-it('a host without election blames nobody for what the leader and its jobs send to all', async () => {
+it('a host with elections disabled does not count election and job messages as violations', async () => {
   const ada = await lab.start('ada', chain);
   const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
   await until('they have met', () => meshed([ada, ben]));
@@ -94,7 +97,7 @@ it('a host without election blames nobody for what the leader and its jobs send 
   }
 });
 
-describe('offences', () => {
+describe('ProtocolViolations', () => {
   const peer = 'p' as PeerId;
   const wrong = new BzzzError('BAD_MESSAGE', 'wrong');
   function court() {
@@ -108,7 +111,7 @@ describe('offences', () => {
     return { clock, done, offences };
   }
 
-  it('are all told, for the audit log', () => {
+  it('reports every violation to its listener, for the audit log', () => {
     const { offences } = court();
     const told: string[] = [];
     offences.watch((by, what, reason) => told.push(`${by} ${what} ${reason}`));
@@ -117,7 +120,7 @@ describe('offences', () => {
     expect(told).toEqual(['p messages wrong', 'p streams wrong']);
   });
 
-  it('forgive a refused message now and then, for ever', () => {
+  it('tolerates occasional invalid messages indefinitely', () => {
     const { clock, done, offences } = court();
     for (let i = 0; i < 1_000; i++) {
       offences.recordInvalid(peer, wrong);
@@ -127,7 +130,7 @@ describe('offences', () => {
     expect(offences.list()).toEqual([]);
   });
 
-  it('end the streams at every eighth within a minute, and the connection at the fifth time', () => {
+  it('resets the streams on every eighth invalid message in a minute, and disconnects on the fifth reset', () => {
     const { clock, done, offences } = court();
     for (let i = 0; i < 40; i++) offences.recordInvalid(peer, wrong);
     expect(done).toEqual(['reset', 'reset', 'reset', 'reset', 'reset', 'cut']);

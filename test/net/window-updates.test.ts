@@ -1,4 +1,4 @@
-/** Streams send a window update when half of the window is used, not for every message. */
+/** Tests the patch that makes yamux send a window update only when half of the window is used. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -13,13 +13,13 @@ beforeAll(async () => {
 });
 afterAll(() => talk?.stop());
 
-it('the bare library sends one for every message', () => {
+it('unpatched yamux sends an update for every message', () => {
   const program = join(import.meta.dirname, 'small-talk.ts');
   const updates = Number(execFileSync(process.execPath, [program], { encoding: 'utf8' }));
   expect(updates).toBeGreaterThanOrEqual(MESSAGES - 1);
 });
 
-it('ours sends none for small talk, and enough for a transfer of many windows', async () => {
+it('patched yamux sends none for small messages, and enough for a bulk transfer', async () => {
   sendFewerWindowUpdates();
   sendFewerWindowUpdates();
   expect(await talk.small()).toBe(0);

@@ -1,4 +1,4 @@
-/** Data that is sent in one turn of the event loop leaves in one write. */
+/** Tests that data sent in one event-loop turn is coalesced into one socket write. */
 import type { Socket } from 'node:net';
 import { Writable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
@@ -6,7 +6,7 @@ import { coalesceWrites } from '../../src/net/wire/write-coalescing.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** A connection like those of the TCP transport: every part of a message is a separate write. */
+/** A fake connection that, like the TCP transport's, writes each part of a message separately. */
 function connected() {
   const writes: string[] = [];
   const socket = new Writable({
@@ -30,8 +30,8 @@ function connected() {
   return { connection, socket, writes, turn };
 }
 
-describe('a connection that gathers its writes', () => {
-  it('writes what is sent in one turn at once, in its order, and waits for no more', async () => {
+describe('coalesceWrites', () => {
+  it('writes everything from one turn together, in order and without further delay', async () => {
     const { connection, writes, turn } = connected();
     coalesceWrites(connection as never);
     expect(connection.sendData([bytes('1'), bytes('one')])).toEqual({ sentBytes: 4 });
@@ -44,7 +44,7 @@ describe('a connection that gathers its writes', () => {
     expect(writes).toEqual(['1+one+2+two', '3+three']);
   });
 
-  it('loses nothing when it ends in the turn of a message', async () => {
+  it('loses no data if the socket ends in the same turn', async () => {
     const { connection, socket, writes, turn } = connected();
     coalesceWrites(connection as never);
     connection.sendData([bytes('1'), bytes('last')]);
@@ -54,7 +54,7 @@ describe('a connection that gathers its writes', () => {
     expect(socket.writableFinished).toBe(true);
   });
 
-  it('says so when the library is another one', () => {
+  it('throws if the connection lacks the expected internals', () => {
     expect(() => coalesceWrites({ sendData: () => undefined } as never)).toThrow(
       /without a socket/,
     );

@@ -1,4 +1,4 @@
-/** The name that a host announces. */
+/** Tests which name a host announces. */
 import { expect, it } from 'vitest';
 import type { Config } from '../../src/config/config.ts';
 import { ownName } from '../../src/node/own-name.ts';
@@ -9,12 +9,12 @@ const settings = (nodeName: string, layer: 'default' | 'env') => ({
   origins: new Map([['nodeName', { layer, label: layer }]] as const),
 });
 
-it('a setting counts at once; a host name when it changes', async () => {
+it("uses an explicit setting at once, and the system's host name only after it changes", async () => {
   const store = memoryKeyValue();
   const named = (name: string, layer: 'default' | 'env', admittedAs?: string): Promise<string> =>
     ownName(settings(name, layer), store, admittedAs);
   expect(await named('vm', 'default')).toBe('vm');
-  // `bzzz init --node-name attic`, and a daemon without a setting.
+  // The host was named with `bzzz init --node-name attic`, and the daemon has no name setting.
   expect(await named('vm', 'default', 'attic')).toBe('attic');
   expect(await named('cellar', 'env', 'attic')).toBe('cellar');
   expect(await named('roof', 'default', 'attic')).toBe('roof');

@@ -1,4 +1,4 @@
-/** What a member can have another one dial. */
+/** Tests which addresses a member can make another member dial. */
 import { multiaddr } from '@multiformats/multiaddr';
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
@@ -7,7 +7,7 @@ import type { DirectHandler } from '../../../src/base/ports.ts';
 import { DialBack, type DialBackDeps } from '../../../src/net/diagnostics/dial-back.ts';
 import { quietLogger, testClock, testSigner } from '../../support/world.ts';
 
-/** Two hosts: requests go straight to the handler of the other one. */
+/** Two hosts whose requests go straight to each other's handler. Dials are only recorded. */
 async function pair(from: string, announced: readonly string[], supports = true) {
   const { peerId } = await testSigner('asker');
   const dialled: string[] = [];
@@ -39,7 +39,7 @@ async function pair(from: string, announced: readonly string[], supports = true)
 
 const OWN = '/ip4/10.0.0.7/tcp/4750';
 
-it('dials only addresses that the asker announced, at the host that it comes from', async () => {
+it("dials only announced addresses that match the requester's IP address", async () => {
   const other = ['/ip4/10.0.0.8/tcp/22', '/ip4/169.254.0.1/tcp/80', '/dns4/elsewhere/tcp/80'];
   const { ask, dialled } = await pair('/ip4/10.0.0.7/tcp/50123', [...other, OWN]);
   expect(await ask()).toEqual({ address: OWN, reach: 'open' });
@@ -49,14 +49,14 @@ it('dials only addresses that the asker announced, at the host that it comes fro
   expect(stranger.dialled).toEqual([]);
 });
 
-it('dials no name, because its owner can have it lead anywhere', async () => {
+it('never dials a DNS name, which could point anywhere', async () => {
   const name = '/dns4/asker.example/tcp/4750';
   const { ask, dialled } = await pair(name, [name]);
   expect(await ask()).toBeNull();
   expect(dialled).toEqual([]);
 });
 
-it('dials once in five seconds, however often it is asked', async () => {
+it('dials at most once in five seconds per requester', async () => {
   const { ask, dialled, clock } = await pair(OWN, [OWN]);
   await Promise.all(Array.from({ length: 100 }, ask));
   expect(dialled).toHaveLength(1);
@@ -65,7 +65,7 @@ it('dials once in five seconds, however often it is asked', async () => {
   expect(dialled).toHaveLength(2);
 });
 
-it('asks no host of an older version, and refuses what is no question', async () => {
+it('skips peers on an older release, and rejects a malformed request', async () => {
   const { ask, dialled, serve } = await pair(OWN, [OWN], false);
   expect(await ask()).toBeNull();
   expect(dialled).toEqual([]);

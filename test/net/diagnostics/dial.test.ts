@@ -1,4 +1,4 @@
-/** A fresh dial tells a daemon from other programs, and from nothing. */
+/** Tests the TCP probe of `bzzz doctor`, and how it finds the program that holds a port. */
 import { createServer, type Server, type Socket } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
 import { bestOf, dial, hostPortOf } from '../../../src/net/diagnostics/dial.ts';
@@ -27,7 +27,10 @@ async function listening(serve: (socket: Socket) => void): Promise<string> {
 }
 
 const HELLO = '\u0013/multistream/1.0.0\n';
-/** Answers as libp2p does, but gets no more than `most` bytes after the greeting. */
+/**
+ * A server that speaks multistream-select but loses everything beyond `most` bytes after the
+ * header.
+ */
 const greeter = (most: number) => (socket: Socket) => {
   let got = 0;
   socket.on('data', (bytes) => {
@@ -42,21 +45,21 @@ it.each([
   ['narrow', greeter(0)],
   ['mute', () => {}],
   ['foreign', (socket: Socket) => socket.end('SSH-2.0-OpenSSH_9.2\r\n')],
-] as const)('%s', async (reach, serve) => {
+] as const)('reports %s', async (reach, serve) => {
   expect((await dial(await listening(serve), 1_000)).reach).toBe(reach);
 });
 
-it('hangs up on a program that says more than a daemon does', async () => {
+it('reports a server that sends too much as foreign', async () => {
   const address = await listening((socket) => socket.write(HELLO + 'x'.repeat(5_000)));
   expect((await dial(address, 1_000)).reach).toBe('foreign');
 });
 
-it('tells a closed port, and a name without an address', async () => {
+it('detects a closed port and an unresolvable name', async () => {
   expect((await dial(`/ip4/127.0.0.1/tcp/${await freePort()}`, 1_000)).reach).toBe('refused');
   expect((await dial('/dns4/nobody.invalid/tcp/1', 1_000)).reach).toBe('no-name');
 });
 
-it('takes the best of several addresses', () => {
+it('picks the best of several results', () => {
   const [good, bad] = [
     { address: 'a', reach: 'open' },
     { address: 'b', reach: 'silent' },
@@ -65,21 +68,21 @@ it('takes the best of several addresses', () => {
   expect(hostPortOf('/ip6/fd00::1/tcp/4750')).toBe('[fd00::1]:4750');
 });
 
-it.runIf(process.platform === 'linux')('names the program that has a port', async () => {
+it.runIf(process.platform === 'linux')('names the program that holds a port', async () => {
   const address = await listening(() => {});
   expect(await findListener(address)).toContain(`(pid ${process.pid})`);
   expect(await findListener(address.replace('127.0.0.1', '0.0.0.0'))).toBeDefined();
   expect(await findListener(address.replace('127.0.0.1', '127.0.0.2'))).toBeUndefined();
 });
 
-it('names a program of Node.js by its script, and a daemon of bzzz as that', () => {
+it('names a Node.js program by its script, and recognizes a bzzz daemon', () => {
   const words = ['node', '--x', '/opt/bzzz/bin/start.mjs', 'dist/main.js'];
   expect(programName('MainThread', [...words, 'daemon'])).toBe('another bzzz daemon');
   expect(programName('MainThread', ['node', '/srv/app.js'])).toBe('app.js');
   expect(programName('nginx', ['nginx: master'])).toBe('nginx');
 });
 
-it('knows which listener keeps others from an address', () => {
+it('finds the listener that conflicts with an address', () => {
   const row = '  0: 00000000000000000000000000000000:128E 00:0 0A 0:0 0:0 0 0 0 4711 1';
   const [any] = listenersIn(`  sl  local_address\n${row}\n`);
   expect(any).toMatchObject({ port: 4_750, inode: '4711' });

@@ -1,3 +1,4 @@
+/** Tests backup encryption, restoring a data directory, and the abstention of a restored voter. */
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -44,8 +45,8 @@ const codeOf = (promise: Promise<unknown>) =>
 
 const opening = (file: Uint8Array, words = passphrase) => decryptBackup(sourceOf(file), [words]);
 
-describe('the file of a backup', () => {
-  it('comes back under its passphrase, and has no byte of a share or key in plain text', async () => {
+describe('a backup file', () => {
+  it('decrypts with its passphrase and contains no share or key in plaintext', async () => {
     const file = await fileOf();
     const opened = await opening(file);
     expect(opened.head).toEqual(head());
@@ -60,7 +61,7 @@ describe('the file of a backup', () => {
     expect(left).toMatchObject({ share: { signingShare: new Uint8Array(32) } });
   });
 
-  it('opens under no other passphrase, and not when a bit of it was changed', async () => {
+  it('does not decrypt with another passphrase or with a flipped bit', async () => {
     const file = await fileOf();
     expect(await codeOf(opening(file, utf8Bytes('five other words')))).toBe('WRONG_PASSPHRASE');
     const changed = file.slice();
@@ -71,7 +72,7 @@ describe('the file of a backup', () => {
     expect(await codeOf(opening(new Uint8Array()))).toBe('BAD_MESSAGE');
   });
 
-  it('is refused of another version, or with parameters that were weakened or blown up', async () => {
+  it('is rejected if its version is unknown or its KDF parameters are too weak or too costly', async () => {
     const kdf = { name: 'argon2id', salt: new Uint8Array(16), memoryKiB: 65_536, passes: 3 };
     const good = { v: 1, magic: 'bzzz backup', kdf, body: new Uint8Array(64) };
     for (const change of [
@@ -85,7 +86,7 @@ describe('the file of a backup', () => {
     }
   });
 
-  it('wants a passphrase of 8 bytes', async () => {
+  it('requires a passphrase of at least 8 bytes', async () => {
     expect(await codeOf(fileOf(items(), { words: utf8Bytes('short') }))).toBe('BAD_REQUEST');
   });
 });
@@ -111,7 +112,7 @@ describe('restoring a data directory', () => {
     return { paths, aside };
   };
 
-  it('gives identity, tables and shares back, under this host’s own key', async () => {
+  it("recovers the identity, rows and shares, encrypted under this host's own key", async () => {
     const { paths } = await restore();
     const key = await loadIdentity(paths);
     expect(key === undefined ? '' : peerIdOf(key)).toBe(peerIdOf(identity));
@@ -141,14 +142,14 @@ describe('restoring a data directory', () => {
     }
   });
 
-  it('N1: the next run is far above every run that peers can have seen', async () => {
+  it('N1: sets the boot counter far above any that peers may have seen', async () => {
     const { paths } = await restore();
     const store = await openStore(paths.db, 'existing');
     expect(await beginRun(store.root, formatFile(paths.db))).toBe(1_000_008);
     await store.close();
   });
 
-  it('refuses a directory in use, and with --force moves everything aside', async () => {
+  it('refuses a directory that holds a node, unless --force moves its files aside', async () => {
     await restore();
     expect(await codeOf(restore())).toBe('ALREADY_INITIALISED');
     const { paths, aside } = await restore(true);
@@ -160,7 +161,7 @@ describe('restoring a data directory', () => {
     await running.close();
   });
 
-  it('cut short, leaves nothing that a daemon starts on', async () => {
+  it('leaves nothing that a daemon would start on if it is interrupted', async () => {
     const paths = await prepareDataDir(dir);
     const source = {
       kind: 'file' as const,
@@ -197,7 +198,7 @@ describe('a restored voter', () => {
   }
   const other = 'other' as PeerId;
 
-  it('E3: keeps silent until it was demoted, also over restarts, and votes after the next', async () => {
+  it('E3: abstains across restarts until it is demoted, and may vote after the next restart', async () => {
     const { store, look, change, lines } = setup([self, other]);
     expect(await look()).toBeUndefined();
     await markRestored(store, 0);
@@ -212,7 +213,7 @@ describe('a restored voter', () => {
     expect(await look()).toBeUndefined();
   });
 
-  it('says where to demote it, and once that is done only what is left', async () => {
+  it('explains how to demote it, and afterwards asks only for a restart', async () => {
     const { store, look, change } = setup([self, other]);
     await markRestored(store, 0);
     const abstention = await look();
@@ -236,7 +237,7 @@ describe('a restored voter', () => {
     expect(hint).not.toContain('demote');
   });
 
-  it('that votes alone, or votes not at all, goes on as it was', async () => {
+  it('does not abstain if it is the only voter or not a voter', async () => {
     for (const voters of [[self], [other]]) {
       const { store, look } = setup(voters);
       await markRestored(store, 0);

@@ -1,4 +1,7 @@
-/** `bzzz backup` and the daemon: files of any size, and the confirmation afterwards. */
+/**
+ * Tests `bzzz backup` and `bzzz restore` against the control API, with large files and older
+ * daemons.
+ */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -27,7 +30,7 @@ const run = (socket: string, ...args: string[]) =>
 const createdAt = new Date(head().createdAtMs).toISOString();
 
 describe('bzzz backup', () => {
-  it('takes more than a JSON answer may have, restores it, and says that it was kept', async () => {
+  it('streams a backup larger than the JSON limit, confirms it, and can restore it', async () => {
     const big = Array.from({ length: 140 }, (_, i): BackupItem => {
       return { table: 'keys', row: [`c/${i}`, new Uint8Array(130_000).fill(i)] };
     });
@@ -49,7 +52,7 @@ describe('bzzz backup', () => {
     expect(restored.code, restored.stderr).toBe(0);
   });
 
-  it('restores nothing from a file that is no backup, and says so', async () => {
+  it('refuses to restore a file that is not a backup', async () => {
     for (const content of ['#!/bin/sh', '\0\u0002ab', '\0', '']) {
       await writeFile(join(h.dir, 'b'), content);
       const ran = await run(h.path, 'restore', join(h.dir, 'b'));
@@ -59,13 +62,13 @@ describe('bzzz backup', () => {
     }
   });
 
-  it('leaves a file alone that exists, and asks the daemon for nothing', async () => {
+  it('does not overwrite an existing file, and does not call the daemon', async () => {
     await writeFile(join(h.dir, 'b'), 'mine');
     expect((await run(h.path, 'backup', join(h.dir, 'b'))).code).toBe(8);
     expect(h.node.calls).toEqual([]);
   });
 
-  it('is none when a share does not open', async () => {
+  it('fails if a share cannot be decrypted', async () => {
     h.node.set('backupFile', async () => {
       throw new BzzzError('SHARE_CORRUPT', 'active share ab cannot be opened');
     });
@@ -74,7 +77,7 @@ describe('bzzz backup', () => {
   });
 });
 
-describe('with a daemon that runs on after an upgrade', () => {
+describe('with an older daemon that is still running after an upgrade', () => {
   let home: string;
   let server: Server;
   beforeEach(async () => {
@@ -85,7 +88,7 @@ describe('with a daemon that runs on after an upgrade', () => {
     await rm(home, { recursive: true });
   });
 
-  it('a backup comes in JSON', async () => {
+  it('bzzz backup falls back to the JSON route', async () => {
     const backup = Buffer.from(await fileOf()).toString('base64');
     server = createServer((request, response) => {
       request.resume();

@@ -1,4 +1,6 @@
-/** The contents of a small node's backup, and its file. */
+/**
+ * Fixtures for backup tests: the contents of a small node's backup, and helpers to encrypt them.
+ */
 import { privateKeyToProtobuf } from '@libp2p/crypto/keys';
 import type { ClusterId, KeyId, SessionId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
@@ -12,7 +14,7 @@ import { testKey } from '../../support/world.ts';
 export const clusterId = 'ab'.repeat(32) as ClusterId;
 export const keyId = '01'.repeat(32) as KeyId;
 export const sid = '02'.repeat(32) as SessionId;
-/** Every share. */
+/** The value of every share, so that tests can search for it. */
 export const canary = new Uint8Array(32).fill(0x5a);
 export const identity = await testKey('ann');
 export const passphrase = utf8Bytes('five random words are better');
@@ -48,7 +50,7 @@ export async function all<T>(things: AsyncIterable<T>): Promise<T[]> {
   return out;
 }
 
-/** The whole file; in form 2 when there is no room for the other. */
+/** Encrypts the items into a complete file. Uses format version 2 if they do not fit version 1. */
 export async function fileOf(
   things: Iterable<BackupItem> = items(),
   options: { readonly words?: Uint8Array; readonly maxV1Bytes?: number } = {},
@@ -60,7 +62,7 @@ export async function fileOf(
   return new Uint8Array(Buffer.concat(await all(sealed.parts)));
 }
 
-/** A file as it is read: in parts that fit nothing. */
+/** Streams a file in parts whose size is not aligned with any chunk boundary. */
 export const sourceOf = (file: Uint8Array, size = 100_003): BackupSource =>
   async function* () {
     for (let at = 0; at < file.length; at += size) yield file.subarray(at, at + size);

@@ -1,4 +1,7 @@
-/** Backups on a stick: FAT and exFAT have neither hard links nor file modes, and may be full. */
+/**
+ * Tests backup files on a USB drive, which may be full or use FAT, without hard links or file
+ * modes.
+ */
 import { chmod, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,33 +25,36 @@ afterEach(() => rm(dir, { recursive: true }));
 const failing = (code: string) => async () => {
   throw Object.assign(new Error(`${code}: as the kernel says`), { code });
 };
-/** What Linux answers on vfat. */
+/** The errors that Linux returns on vfat. */
 const fat: FileCalls = { ...fileCalls, link: failing('EPERM'), chmod: failing('EPERM') };
 
 const PARTS = [utf8Bytes('one '), utf8Bytes('two')];
 const write = (calls: FileCalls, check = async () => 'fine') =>
   writeBackup({ path: join(dir, 'b'), parts: stream(PARTS), check }, calls);
 
-describe('a backup is written', () => {
+describe('writeBackup', () => {
   it.each([
     ['an ordinary disk', fileCalls],
     ['a stick', fat],
-  ])('to %s, whole, after it was looked at, and never over another', async (_, calls) => {
-    const seen = async () => {
-      expect(await readdir(dir)).toEqual([expect.stringMatching(/^b\..*\.part$/)]);
-      return 'fine';
-    };
-    expect(await write(calls, seen)).toBe('fine');
-    expect(await readdir(dir)).toEqual(['b']);
-    expect(await readFile(join(dir, 'b'), 'utf8')).toBe('one two');
-    expect((await stat(join(dir, 'b'))).mode & 0o777).toBe(0o600);
-    await writeFile(join(dir, 'b'), 'mine');
-    await expect(write(calls)).rejects.toMatchObject({ code: 'CONFLICT' });
-    expect(await readdir(dir)).toEqual(['b']);
-    expect(await readFile(join(dir, 'b'), 'utf8')).toBe('mine');
-  });
+  ])(
+    'writes to %s, verifies the file before renaming it, and never overwrites',
+    async (_, calls) => {
+      const seen = async () => {
+        expect(await readdir(dir)).toEqual([expect.stringMatching(/^b\..*\.part$/)]);
+        return 'fine';
+      };
+      expect(await write(calls, seen)).toBe('fine');
+      expect(await readdir(dir)).toEqual(['b']);
+      expect(await readFile(join(dir, 'b'), 'utf8')).toBe('one two');
+      expect((await stat(join(dir, 'b'))).mode & 0o777).toBe(0o600);
+      await writeFile(join(dir, 'b'), 'mine');
+      await expect(write(calls)).rejects.toMatchObject({ code: 'CONFLICT' });
+      expect(await readdir(dir)).toEqual(['b']);
+      expect(await readFile(join(dir, 'b'), 'utf8')).toBe('mine');
+    },
+  );
 
-  it('or not at all: a full stick is named, and has nothing that looks like a backup', async () => {
+  it('reports a full disk and leaves no partial file', async () => {
     let left = 1;
     const full: FileCalls = {
       ...fat,
@@ -62,7 +68,7 @@ describe('a backup is written', () => {
     expect(await readdir(dir)).toEqual([]);
   });
 
-  it('or not at all when it does not open, or the daemon breaks off', async () => {
+  it('leaves no file if verification fails or the stream breaks', async () => {
     const check = async (): Promise<string> => {
       throw new BzzzError('WRONG_PASSPHRASE', 'no');
     };
@@ -77,7 +83,7 @@ describe('a backup is written', () => {
     expect(await readdir(dir)).toEqual([]);
   });
 
-  it('says where nothing can be written', async () => {
+  it('names the path that it cannot write', async () => {
     const path = join(dir, 'nowhere', 'b');
     const work = writeBackup({ path, parts: stream(PARTS), check: async () => 'fine' });
     await expect(work).rejects.toMatchObject({
@@ -87,8 +93,8 @@ describe('a backup is written', () => {
   });
 });
 
-describe('a name without hard links', () => {
-  it('is given back when the file cannot take it', async () => {
+describe('renameWithoutReplacing without hard links', () => {
+  it('releases the target name if the rename fails', async () => {
     const path = join(dir, 'b');
     await expect(renameWithoutReplacing(join(dir, 'missing'), path, fat)).rejects.toMatchObject({
       code: 'ENOENT',
@@ -97,8 +103,8 @@ describe('a name without hard links', () => {
   });
 });
 
-describe('a backup is read', () => {
-  it('whoever owns it and whatever its mode says', async () => {
+describe('reading a backup', () => {
+  it("works regardless of the file's owner and mode", async () => {
     const path = join(dir, 'b');
     await writeFile(path, Buffer.alloc(300_000, 7));
     await chmod(path, 0o755);
@@ -107,7 +113,7 @@ describe('a backup is read', () => {
     expect(Buffer.concat(parts).equals(Buffer.alloc(300_000, 7))).toBe(true);
   });
 
-  it('unless there is none', async () => {
+  it('fails for a missing file or a directory', async () => {
     await expect(checkReadable(join(dir, 'b'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
     await expect(checkReadable(dir)).rejects.toMatchObject({ code: 'DISK_FAILED' });
   });

@@ -1,4 +1,4 @@
-/** Form 2 of a backup, for large ones: each chunk opens at its own position only. */
+/** Tests backup format version 2, in which each encrypted chunk is bound to its position. */
 import { describe, expect, it } from 'vitest';
 import { rechunk } from '../../../src/node/backup/chunks.ts';
 import type { BackupItem } from '../../../src/node/backup/contents.ts';
@@ -6,10 +6,10 @@ import { decryptBackup } from '../../../src/node/backup/file.ts';
 import { all, fileOf, head, items, passphrase, sourceOf, stream } from './contents.ts';
 
 const MIB = 1_048_576;
-/** A chunk and its tag. */
+/** The size of an encrypted chunk, including its tag. */
 const CHUNK = MIB + 16;
 
-/** Rows of 3.2 MiB between small things. */
+/** 3.2 MiB of rows, between a few small items. */
 const many = (): BackupItem[] => [
   ...items(),
   ...Array.from({ length: 33 }, (_, i): BackupItem => {
@@ -26,8 +26,8 @@ const codeOf = (file: Uint8Array) =>
   );
 const joined = (...parts: Uint8Array[]) => new Uint8Array(Buffer.concat(parts));
 
-describe('pieces of a stream', () => {
-  it('are of one size but for the last, which is empty only where nothing came', async () => {
+describe('rechunk', () => {
+  it('yields equal chunks except for the last, which is empty only for an empty stream', async () => {
     const cut = async (...lengths: number[]) => {
       const parts = stream(lengths.map((length) => new Uint8Array(length)));
       return (await all(rechunk(parts, 4))).map(({ bytes, last }) => [bytes.length, last]);
@@ -47,31 +47,31 @@ describe('pieces of a stream', () => {
   });
 });
 
-describe('the long form of a backup', async () => {
+describe('a version 2 backup', async () => {
   const file = await fileOf(many(), { maxV1Bytes: MIB });
   const begin = file.length - Math.floor(file.length / CHUNK) * CHUNK;
   const lock = 2 + new DataView(file.buffer).getUint16(0);
   const chunk = (i: number) => file.subarray(lock + i * CHUNK, lock + (i + 1) * CHUNK);
 
-  it('is taken when the other has no room, and gives everything back', async () => {
+  it('is used when the contents do not fit version 1, and round-trips', async () => {
     expect(file.length).toBeGreaterThan(3 * MIB);
     expect(begin).toBeGreaterThan(0);
     const opened = await opening(file);
     expect([opened.head, opened.shares]).toEqual([head(), 4]);
     expect(await all(opened.items())).toEqual(many());
-    // A second reader begins anew.
+    // A second iteration starts from the beginning.
     expect(await all(opened.items())).toHaveLength(many().length);
   });
 
-  it('is refused when its end is missing, at the border of a chunk too', async () => {
+  it('is rejected if truncated, even at a chunk boundary', async () => {
     expect(await codeOf(file.subarray(0, lock + 2 * CHUNK))).toBe('BAD_MESSAGE');
     expect(await codeOf(file.subarray(0, file.length - 1))).toBe('BAD_MESSAGE');
     expect(await codeOf(file.subarray(0, lock - 1))).toBe('BAD_MESSAGE');
-    // The first chunk tells no altered file from a wrong passphrase.
+    // In the first chunk, tampering is indistinguishable from a wrong passphrase.
     expect(await codeOf(file.subarray(0, lock + CHUNK))).toBe('WRONG_PASSPHRASE');
   });
 
-  it('is refused with chunks exchanged, left out, repeated or added', async () => {
+  it('is rejected if chunks are swapped, dropped, repeated or appended', async () => {
     const [first, second, third] = [chunk(0), chunk(1), chunk(2)];
     const rest = file.subarray(lock + 3 * CHUNK);
     const of = (...parts: Uint8Array[]) => joined(file.subarray(0, lock), ...parts);
@@ -83,7 +83,7 @@ describe('the long form of a backup', async () => {
     expect(await codeOf(joined(file, Uint8Array.of(0)))).toBe('BAD_MESSAGE');
   });
 
-  it('is refused with another lock, and with a bit changed anywhere', async () => {
+  it('is rejected if a bit is flipped in the header or in any chunk', async () => {
     for (const at of [20, lock + 5, lock + CHUNK + 5, file.length - 1]) {
       const changed = file.slice();
       changed[at] = (changed[at] ?? 0) ^ 1;

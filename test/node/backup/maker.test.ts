@@ -1,4 +1,4 @@
-/** Backups of a running node, and its memory of the last one. */
+/** Tests what a backup of a running node contains, and how the last backup is tracked. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
@@ -92,7 +92,7 @@ const collected = async () =>
   );
 
 describe('a backup', () => {
-  it('has roster, certificates, addresses, shares and promises, and no votes or records', async () => {
+  it('contains the roster, certificates, addresses, shares and promises, but no votes or records', async () => {
     expect((await collected()).sort()).toEqual([
       ...[`active ${keyId}`, `keys c/${keyId}`, 'network addrs', `pending ${sid}`],
       'roster entry/1',
@@ -101,13 +101,13 @@ describe('a backup', () => {
     ]);
   });
 
-  it('has a promise to a change or the certificate that came of it, whenever it is made', async () => {
+  it('contains either the promise or the resulting certificate if a key changes meanwhile', async () => {
     const items = collect(deps).items[Symbol.asyncIterator]();
     const { value } = await items.next();
     expect(value).toMatchObject({ table: 'sessions', row: [`k/${agreed}`, expect.anything()] });
   });
 
-  it('misses no share that becomes active while it is made', async () => {
+  it('does not miss a share that becomes active meanwhile', async () => {
     const seen: string[] = [];
     for await (const item of collect(deps).items) {
       if (!('share' in item)) continue;
@@ -117,7 +117,7 @@ describe('a backup', () => {
     expect(seen).toEqual(['pending 4', 'active 3', 'active 4']);
   });
 
-  it('with a hole is none', async () => {
+  it('fails if a share is corrupt', async () => {
     await store.sub('shares').put(`a/${'05'.repeat(32)}`, utf8Bytes('damaged'));
     const maker = await BackupMaker.open(deps);
     await expect(maker.make(passphrase)).rejects.toMatchObject({ code: 'SHARE_CORRUPT' });
@@ -142,7 +142,7 @@ const key = (change: Partial<KeyAge> = {}): KeyAge => ({
 const last: BackupRecord = { createdAtMs: Date.UTC(2026, 0, 1), epochs: new Map([[keyId, 3]]) };
 
 describe('the last backup', () => {
-  it('is remembered with its epochs once it was kept, over a restart', async () => {
+  it('is recorded with its epochs once confirmed, and survives a restart', async () => {
     const maker = await BackupMaker.open(deps);
     const backup = await maker.make(passphrase);
     if (backup.version !== 1) throw new Error('a small backup has form 1');
@@ -160,12 +160,12 @@ describe('the last backup', () => {
     await expect(maker.confirm(createdAtMs + 1)).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  it('that a later version remembered otherwise is none, and the node starts', async () => {
+  it('is ignored if a newer release recorded it, and the node still starts', async () => {
     await store.sub('node').put('backup', encode({ v: 2 }));
     expect((await BackupMaker.open(deps)).last).toBeUndefined();
   });
 
-  it('names the keys whose shares are in no backup, of shares on this disk', () => {
+  it('determines which locally stored shares lack a backup', () => {
     const missing = (change: Partial<KeyAge>) => keysWithoutBackup([key(change)], last).length > 0;
     expect(missing({})).toBe(false);
     expect(missing({ epoch: 4, ageMs: 0 })).toBe(true);
@@ -174,7 +174,7 @@ describe('the last backup', () => {
     expect(keysWithoutBackup([key()], undefined)).toHaveLength(1);
   });
 
-  it('is overdue when a share has been without a backup for an hour', () => {
+  it('is overdue once a share has had no backup for an hour', () => {
     const newer = (ageMs: number) => [key({ epoch: 4, ageMs })];
     expect(overdueBackup([key()], last)).toBeUndefined();
     expect(overdueBackup([], undefined)).toBeUndefined();
@@ -184,7 +184,7 @@ describe('the last backup', () => {
     expect(overdueBackup(newer(HOUR), undefined)).toBe('missing');
   });
 
-  it('is announced while it is overdue, until a backup is made or the risk is accepted', () => {
+  it('is announced as overdue until a new backup is made or the warning is ignored', () => {
     const clock = testClock();
     const told: (BackupGap | undefined)[] = [];
     let ignored: readonly string[] = [];

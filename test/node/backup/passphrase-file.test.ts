@@ -1,4 +1,4 @@
-/** A backup opens with its passphrase file, whichever editor saved the file. */
+/** Tests that a backup decrypts with its passphrase file, whichever editor saved that file. */
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -31,7 +31,7 @@ const save = (bytes: Uint8Array) => writeFile(at('pass'), bytes, { mode: 0o600 }
 
 describe('a backup', () => {
   for (const [how, bytes] of Object.entries(SAVED)) {
-    it(`opens with its own passphrase file, saved ${how}`, async () => {
+    it(`decrypts with a passphrase file saved ${how}`, async () => {
       await save(bytes);
       const made = await run('backup', at('b'));
       expect(made.code, made.stderr).toBe(0);
@@ -40,16 +40,16 @@ describe('a backup', () => {
     });
   }
 
-  it('opens with the same words saved another way', async () => {
+  it('decrypts with the same passphrase in a different encoding', async () => {
     await save(Buffer.from(`\ufeff${WORDS}\r\n`, 'utf16le'));
     expect((await run('backup', at('b'))).code).toBe(0);
     await save(utf8Bytes(`${WORDS}\n`));
     expect((await run('restore', at('b'))).code).toBe(0);
   });
 
-  it('of an earlier version opens, made without the mark or with it', async () => {
+  it('from an older release decrypts, whether or not it was made with the byte order mark', async () => {
     await save(utf8Bytes(`\ufeff${WORDS}\r\n`));
-    // The command left the mark out; a script that passed the file on as it was did not.
+    // The old command stripped the byte order mark, but a script that sent the raw file did not.
     for (const text of [WORDS, `\ufeff${WORDS}`]) {
       await writeFile(at('b'), await fileOf(items(), { words: utf8Bytes(text) }));
       const restored = await run('restore', at('b'));
@@ -58,7 +58,7 @@ describe('a backup', () => {
     }
   });
 
-  it('that does not open is no success, and does not stay', async () => {
+  it('that fails verification is reported as an error and deleted', async () => {
     const words = utf8Bytes('other words');
     h.node.set('backupFile', async () => streamOf(await fileOf(items(), { words })));
     await save(utf8Bytes(WORDS));

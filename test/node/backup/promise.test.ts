@@ -1,6 +1,7 @@
 /**
- * A holder that gives its share of a key up promises to agree to that one change. Its backup has the
- * promise, or a restored holder could agree to another one, and the key would have two owners.
+ * A holder that agrees to a key change promises not to agree to a competing one. The promise must
+ * be in its backup. Otherwise a restored holder could agree to a second change, and the key would
+ * fork.
  */
 import { afterEach, expect, it } from 'vitest';
 import { collect } from '../../../src/node/backup/collect.ts';
@@ -17,7 +18,7 @@ import { head, identity } from './contents.ts';
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-/** What a new disk has after a restore; its shares are sealed as they were. */
+/** Builds the disk of a restored node. The shares keep their existing encryption. */
 async function restored({ disk, deps, peerId }: TestNode): Promise<Map<string, Uint8Array>> {
   const next = new Map([...disk].filter(([key]) => key.startsWith('shares!')));
   const { items } = collect({
@@ -33,9 +34,10 @@ async function restored({ disk, deps, peerId }: TestNode): Promise<Map<string, U
   return next;
 }
 
-it('a promise to a change of a key is kept after a restore, and the change completes', async () => {
+it('a restored holder keeps its promise to a key change, and the change completes', async () => {
   cluster = await TestCluster.start(3);
-  // Those who deal are the first by their ids: the last one is silent and holds nobody up.
+  // The dealers are the holders with the lowest ids, so silencing the last one does not block
+  // dealing.
   const inOrder = cluster.nodes.toSorted((x, y) => (x.peerId < y.peerId ? -1 : 1));
   const [a, b, c] = inOrder as [TestNode, TestNode, TestNode];
   const participants = cluster.nodes.map(({ peerId }) => peerId);
@@ -45,8 +47,8 @@ it('a promise to a change of a key is kept after a restore, and the change compl
   await until('all hold it', () =>
     cluster.nodes.every(({ party }) => party.key('release').status === 'active'),
   );
-  // What it promises reaches nobody, and so all of them wait for it. Nor does it hear the others: it
-  // would have the whole certificate, and show it to them.
+  // Drop its promise, so that the others keep waiting for it. Also drop theirs, or it could
+  // assemble the whole certificate and send it to them.
   cluster.net.tamper = ({ from, to, body }) =>
     [from, to].includes(c.peerId) && Buffer.from(body).includes('statement') ? 'drop' : 'pass';
   const change = a.party.changeKey(

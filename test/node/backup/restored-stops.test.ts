@@ -1,4 +1,7 @@
-/** A key that was stopped on a host stays so, through a restore and a new passphrase. */
+/**
+ * Tests that a key that was stopped (disabled) on a host stays stopped after a restore or a
+ * passphrase change.
+ */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -56,7 +59,9 @@ beforeEach(async () => {
 });
 afterEach(() => rm(home, { recursive: true }));
 
-/** Both are stopped; the share that was not destroyed serves again after a start. */
+/**
+ * Checks that both keys are stopped, and that the one whose share was kept can be started again.
+ */
 async function expectStopped({ keystore, stops }: Keys): Promise<void> {
   expect([stops.reason(keyId), stops.reason(wiped)]).toEqual(['stopped', 'retired']);
   expect(await keystore.activeKeys()).toEqual([]);
@@ -65,11 +70,11 @@ async function expectStopped({ keystore, stops }: Keys): Promise<void> {
   expect(await keystore.share(wiped)).toBeUndefined();
 }
 
-it('on the disk', async () => {
+it('stopped keys stay stopped when the store is reopened', async () => {
   await expectStopped(await openKeys(store, source));
 });
 
-it('on a host that comes back from its backup', async () => {
+it('stopped keys stay stopped after a restore from backup', async () => {
   const { keystore } = await openKeys(store, source);
   const backup = collect({
     store,
@@ -95,7 +100,7 @@ it('on a host that comes back from its backup', async () => {
   }
 });
 
-it('under another lock', async () => {
+it('stopped keys stay stopped after a passphrase change', async () => {
   await writeFile(join(home, 'pass'), passphrase, { mode: 0o600 });
   const to = passphraseFile(join(home, 'pass'));
   const deps = { kv: store.sub('shares'), clusterId, self, random, sweep: async () => {} };

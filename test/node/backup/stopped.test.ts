@@ -1,4 +1,4 @@
-/** A key that is stopped on a host is stopped on the host that is restored from its backup. */
+/** Tests that a backup records which keys are stopped (disabled) on the host. */
 import { afterEach, expect, it } from 'vitest';
 import type { KeyId } from '../../../src/base/brands.ts';
 import { collect } from '../../../src/node/backup/collect.ts';
@@ -10,7 +10,7 @@ import { head, identity } from './contents.ts';
 let cluster: TestCluster;
 afterEach(() => cluster.stop());
 
-it('has its share and that it is stopped, in the form that older versions refuse', async () => {
+it("a backup includes a stopped key's share and state, in a format that older releases reject", async () => {
   cluster = await TestCluster.start(2);
   const [a] = cluster.nodes;
   if (a === undefined) throw new Error('no node');
