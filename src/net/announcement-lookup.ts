@@ -6,20 +6,20 @@
  * itself and a few others for the latest one they have.
  * @module
  */
+
 import { z } from 'zod';
 import type { PeerId } from '../base/brands.ts';
-import { decode, encode, field, wireObject } from '../base/codec.ts';
+import { field, wireObject } from '../base/codec.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { Clock, Direct, Logger } from '../base/ports.ts';
+import { messageCodec, rpc } from '../base/rpc.ts';
 import type { TagSupport } from '../base/tags.ts';
 import { majority } from '../roster/entry.ts';
 import type { RosterView } from '../roster/types.ts';
 import { type AnnouncementEntry, ageOf, verifyAnnouncement } from './announcement.ts';
 import type { Announcer } from './announcer.ts';
 
-/** The request names a member, and the response has the latest known announcement of it. */
-const TOPIC = 'announce/ask';
 /** How many other members to ask, in addition to the member itself. */
 const FANOUT = 3;
 const TIMEOUT_MS = 1_000;
@@ -32,6 +32,12 @@ export const responseSchema = wireObject({
     sealed: field.bytesUpTo(LIMITS.announcementBytes),
   }).nullable(),
 });
+/** The request names a member, and the response has the latest known announcement of it. */
+const LOOKUP = rpc(
+  'announce/ask',
+  messageCodec('question about a member', requestSchema, 256),
+  messageCodec('answer about a member', responseSchema, LIMITS.announcementBytes + 256),
+);
 
 /** The latest announcement found. */
 export interface LookupResult {
@@ -67,11 +73,13 @@ export class AnnouncementLookup {
 
   constructor(deps: AnnouncementLookupDeps) {
     this.#deps = deps;
-    deps.direct.handle(TOPIC, async (_from, body) => {
-      const { peer } = decode('question about a member', requestSchema, body, 256);
+    LOOKUP.handle(deps.direct, (_from, { peer }) => {
       const entry = this.#isMember(peer) ? deps.announcer.entry(peer) : undefined;
-      const heard = entry && { age: ageOf(entry, deps.clock.now()), sealed: entry.signed };
-      return encode({ v: 1, heard: heard ?? null });
+      const heard = entry && {
+        age: ageOf(entry, deps.clock.now()),
+        sealed: new Uint8Array(entry.signed),
+      };
+      return { v: 1 as const, heard: heard ?? null };
     });
   }
 
@@ -138,9 +146,7 @@ export class AnnouncementLookup {
   ): Promise<{ readonly holder: PeerId; readonly result: LookupResult | undefined } | undefined> {
     const { direct, roster, clock, log } = this.#deps;
     try {
-      const body = await direct.request(holder, TOPIC, encode({ v: 1, peer }), TIMEOUT_MS);
-      const maxBytes = LIMITS.announcementBytes + 256;
-      const { heard } = decode('answer about a member', responseSchema, body, maxBytes);
+      const { heard } = await LOOKUP.call(direct, holder, { v: 1, peer }, TIMEOUT_MS);
       if (heard === null) return { holder, result: undefined };
       const announcement = verifyAnnouncement(roster().clusterId, heard.sealed);
       if (announcement.peerId !== peer) {

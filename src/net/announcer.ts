@@ -5,13 +5,16 @@
  * every address from its first connection. Signatures are verified before anything is forwarded.
  * @module
  */
+
 import { z } from 'zod';
 import type { PeerId, Term } from '../base/brands.ts';
 import { toHex } from '../base/bytes.ts';
 import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
+import { Listeners } from '../base/listeners.ts';
 import type { Cancel, Clock, Direct, Gossip, Logger, Signer } from '../base/ports.ts';
+import { Timer } from '../base/task.ts';
 import type { SharedSetting } from '../config/shared.ts';
 import type { Resources } from '../election/machine/score.ts';
 import type { RosterView } from '../roster/types.ts';
@@ -54,17 +57,13 @@ export interface AnnouncerOptions {
   readonly version: string;
   readonly name: string | undefined;
   readonly state: SelfState;
-  /** Changes within this window go out in one announcement. @default 50 */
-  readonly coalesceMs?: number;
 }
 
 export interface AnnouncerDeps {
   readonly signer: Signer;
   readonly clock: Clock;
   readonly log: Logger;
-  readonly direct: Direct & {
-    onPeer(listener: (peer: PeerId, live: boolean) => void): Cancel;
-  };
+  readonly direct: Direct;
   readonly gossip: Gossip;
   readonly roster: () => RosterView;
   /** This host's multiaddrs, without the peer id. */
@@ -91,6 +90,8 @@ export interface AnnouncerCounters {
  * Settings are announced only if the addresses are shorter than this in total, to fit the limit.
  */
 const MAX_ADDRESS_CHARS = 2_048;
+/** Changes within this window go out in one announcement. */
+const COALESCE_MS = 50;
 const TOPIC = 'announce';
 const SYNC = 'announce/sync';
 const ACK = 'announce/heard';
@@ -119,7 +120,7 @@ export class Announcer {
   readonly #options: AnnouncerOptions;
   readonly #deps: AnnouncerDeps;
   readonly #table = new AnnouncementTable();
-  readonly #listeners = new Set<(announcement: Announcement) => void>();
+  readonly #listeners = new Listeners<Announcement>();
   readonly #warned = new Set<PeerId>();
   /** Per member, the number of duplicates received since its last new announcement. */
   readonly #duplicates = new Map<PeerId, number>();
@@ -132,13 +133,14 @@ export class Announcer {
   /** This node's latest announcement. */
   #own: AnnouncementEntry | undefined;
   #tick: Cancel | undefined;
-  #soon: Cancel | undefined;
+  readonly #soon: Timer;
   #unsubscribe: Cancel | undefined;
   #stopped = false;
 
   constructor(options: AnnouncerOptions, deps: AnnouncerDeps) {
     this.#options = options;
     this.#deps = deps;
+    this.#soon = new Timer(deps.clock);
     this.#state = options.state;
     this.#intervalMs = options.intervalMs;
     this.probe = new GossipProbe({
@@ -171,7 +173,7 @@ export class Announcer {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#tick?.();
-    this.#soon?.();
+    this.#soon.clear();
     this.#unsubscribe?.();
   }
 
@@ -192,9 +194,8 @@ export class Announcer {
 
   /** Schedules an announcement. Call it when this node's addresses, role or roster change. */
   announceSoon(): void {
-    if (this.#stopped || this.#soon !== undefined) return;
-    this.#soon = this.#deps.clock.after(this.#options.coalesceMs ?? 50, () => {
-      this.#soon = undefined;
+    if (this.#stopped || this.#soon.isPending) return;
+    this.#soon.set(COALESCE_MS, () => {
       this.#publish();
       this.#sendDirectly();
     });
@@ -238,8 +239,7 @@ export class Announcer {
 
   /** Subscribes to new announcements. Expiry does not notify listeners: poll `fresh` for that. */
   onChange(listener: (announcement: Announcement) => void): Cancel {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    return this.#listeners.add(listener);
   }
 
   /** Builds this node's current announcement. */
@@ -326,7 +326,7 @@ export class Announcer {
     const { roster, signer } = this.#deps;
     const announcement = { ...this.self(), ...(echo === undefined ? {} : { echo }) };
     const signed = signAnnouncement(roster().clusterId, signer, announcement);
-    this.#own = { announcement, signed, receivedAt: this.#now() };
+    this.#own = { announcement, signed, receivedAt: this.#deps.clock.now() };
     return this.#own;
   }
 
@@ -411,7 +411,7 @@ export class Announcer {
     }
     if (!this.#isMember(peerId)) return announcement;
     const received = { announcement, signed: new Uint8Array(signed), ageMs, own: from === peerId };
-    const { isNew, isDuplicate } = this.#table.add(received, this.#now());
+    const { isNew, isDuplicate } = this.#table.add(received, this.#deps.clock.now());
     if (isDuplicate) this.#reportDuplicate(peerId);
     if (!isNew) {
       this.counters.old++;
@@ -420,7 +420,7 @@ export class Announcer {
     }
     if (from !== undefined) this.#duplicates.delete(from);
     this.#deps.onAnnouncement(announcement);
-    for (const listener of this.#listeners) listener(announcement);
+    this.#listeners.emit(announcement);
     return announcement;
   }
 
@@ -444,9 +444,5 @@ export class Announcer {
 
   #isMember(peer: PeerId): boolean {
     return this.#deps.roster().statusOf(peer) === 'member';
-  }
-
-  #now(): number {
-    return this.#deps.clock.now();
   }
 }

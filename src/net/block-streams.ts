@@ -3,13 +3,13 @@
  * request. Streams are for members only and use existing connections: this file never dials.
  * @module
  */
-import type { Connection, Stream } from '@libp2p/interface';
-import { peerIdFromString } from '@libp2p/peer-id';
+
+import type { Stream } from '@libp2p/interface';
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { BlockNet, BlockStream } from '../dht/blocks/wire.ts';
-import type { DirectHost } from './direct/direct.ts';
+import { idOf, openConnections, type ProtocolHost } from './connections.ts';
 import type { MemberGate } from './members/gate.ts';
 import { frameStream } from './wire/frames.ts';
 
@@ -20,7 +20,7 @@ export interface BlockStreamsOptions {
 }
 
 export interface BlockStreamsDeps {
-  readonly host: DirectHost;
+  readonly host: ProtocolHost;
   readonly gate: Pick<MemberGate, 'guard'>;
 }
 
@@ -41,7 +41,7 @@ export class BlockStreams implements BlockNet {
   async start(accept: (peer: PeerId, stream: BlockStream) => Promise<void>): Promise<void> {
     const { host, gate } = this.#deps;
     const inbound = gate.guard((stream, connection) =>
-      accept(connection.remotePeer.toString() as PeerId, this.#frames(stream)),
+      accept(idOf(connection.remotePeer), this.#frames(stream)),
     );
     await host.handle(this.#options.protocol, inbound, {
       maxInboundStreams: STREAMS,
@@ -54,7 +54,7 @@ export class BlockStreams implements BlockNet {
   }
 
   async open(peer: PeerId, signal: AbortSignal): Promise<BlockStream> {
-    const [connection] = this.#deps.host.getConnections(peerIdFromString(peer)).filter(isOpen);
+    const [connection] = openConnections(this.#deps.host, peer);
     if (connection === undefined) {
       throw new BzzzError('PEER_UNREACHABLE', `${peer} is not connected`);
     }
@@ -70,5 +70,3 @@ export class BlockStreams implements BlockNet {
     return frameStream(stream, { maxBytes: LIMITS.blockFrameBytes, stepMs: this.#options.stepMs });
   }
 }
-
-const isOpen = ({ status }: Connection): boolean => status === 'open';

@@ -7,9 +7,11 @@
  * key change approvals rejected, and put wrong timestamps on records and events.
  * @module
  */
+
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Cancel, Clock, Direct } from '../base/ports.ts';
+import { every } from '../base/task.ts';
 
 /** Clocks may differ by ten minutes, and an invitation lasts an hour by default. */
 const TOLERANCE_MS = 15 * 60_000;
@@ -52,8 +54,7 @@ export class ClockSkew {
    * correcting this host's wall clock takes effect immediately.
    */
   readonly #reported = new Map<PeerId, number>();
-  #timer: Cancel | undefined;
-  #unsubscribe: Cancel | undefined;
+  #cleanups: readonly Cancel[] = [];
 
   constructor(deps: ClockSkewDeps) {
     this.#deps = deps;
@@ -61,16 +62,17 @@ export class ClockSkew {
   }
 
   start(): void {
-    this.#unsubscribe = this.#deps.direct.onPeer((peer, live) => {
-      if (live) this.#send([peer]);
-      else this.#reported.delete(peer);
-    });
-    this.#broadcast();
+    const { direct, clock } = this.#deps;
+    const broadcast = (): void => this.#send(direct.connected());
+    this.#cleanups = [
+      direct.onPeer((peer, live) => (live ? this.#send([peer]) : this.#reported.delete(peer))),
+      every(clock, INTERVAL_MS, broadcast),
+    ];
+    broadcast();
   }
 
   stop(): void {
-    this.#timer?.();
-    this.#unsubscribe?.();
+    for (const cleanup of this.#cleanups) cleanup();
   }
 
   /**
@@ -100,11 +102,6 @@ export class ClockSkew {
     const { clock } = this.#deps;
     const own = clock.wallMs() - clock.now();
     return new Map([...this.#reported].map(([peer, reported]) => [peer, reported - own]));
-  }
-
-  #broadcast(): void {
-    this.#send(this.#deps.direct.connected());
-    this.#timer = this.#deps.clock.after(INTERVAL_MS, () => this.#broadcast());
   }
 
   #send(peers: readonly PeerId[]): void {

@@ -17,9 +17,11 @@
  * If this process itself was paused, the timeouts start over.
  * @module
  */
+
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Cancel, Clock, Direct, Logger } from '../base/ports.ts';
+import { every } from '../base/task.ts';
 
 export interface ConnectionMonitorOptions {
   readonly everyMs: number;
@@ -82,7 +84,7 @@ export class ConnectionMonitor {
       if (live) this.#ping(peer, clock.now());
     });
     this.#lastTick = clock.now();
-    this.#schedule();
+    this.#timer = every(clock, this.#options.everyMs, () => this.tick());
   }
 
   stop(): void {
@@ -185,13 +187,6 @@ export class ConnectionMonitor {
     if (state !== undefined) state.lastSeenAt = now;
     if (body[0] === PING) this.#deps.direct.note(from, TOPIC, frame(PONG, seq));
     else if (state !== undefined) recordPong(state, seq, now);
-  }
-
-  #schedule(): void {
-    this.#timer = this.#deps.clock.after(this.#options.everyMs, () => {
-      this.tick();
-      this.#schedule();
-    });
   }
 }
 

@@ -8,6 +8,7 @@
 import type { GossipSub, Message, SignedMessage } from '@libp2p/gossipsub';
 import { TopicValidatorResult } from '@libp2p/gossipsub';
 import type { PeerId as LibPeerId } from '@libp2p/interface';
+import { BoundedMap } from '../base/bounded-map.ts';
 import type { PeerId } from '../base/brands.ts';
 import type { Topic } from '../base/budgets.ts';
 import { BzzzError, errorText, isBadMessage } from '../base/errors.ts';
@@ -57,6 +58,13 @@ interface GossipInternals {
     rejectInvalidMessage(from: string, topic: string): void;
   };
   handleReceivedRpc(from: LibPeerId, rpc: Rpc): Promise<void>;
+}
+
+/** A peer's use of its budget in one second. */
+interface RateWindow {
+  readonly second: number;
+  spent: number;
+  readonly strikes: number;
 }
 
 interface Rpc {
@@ -219,7 +227,7 @@ function installRateLimit(
 ): void {
   const internals = internalsOf(deps.pubsub);
   const process = internals.handleReceivedRpc.bind(deps.pubsub);
-  const windows = new Map<string, { second: number; spent: number; strikes: number }>();
+  const windows = new BoundedMap<string, RateWindow>(LIMITS.rosterMembers);
   internals.handleReceivedRpc = async (from, rpc) => {
     const peer = from.toString();
     arrived(peer, rpc);
@@ -228,7 +236,7 @@ function installRateLimit(
     const window =
       old?.second === second ? old : { second, spent: 0, strikes: nextStrikes(old, second) };
     windows.set(peer, window);
-    if (windows.size > LIMITS.rosterMembers) windows.delete(windows.keys().next().value ?? '');
+
     window.spent += weight(rpc);
     if (window.spent <= RPC_BUDGET) return process(from, rpc);
     counters.flooded++;
@@ -239,10 +247,7 @@ function installRateLimit(
 }
 
 /** The number of consecutive seconds over budget, up to the one before `second`. */
-function nextStrikes(
-  old: { second: number; spent: number; strikes: number } | undefined,
-  second: number,
-): number {
+function nextStrikes(old: RateWindow | undefined, second: number): number {
   if (old === undefined || old.second !== second - 1 || old.spent <= RPC_BUDGET) return 0;
   return old.strikes + 1;
 }

@@ -32,6 +32,7 @@ import { LIMITS } from '../base/limits.ts';
 import type { Logger } from '../base/ports.ts';
 import { systemReason } from '../base/system-reason.ts';
 import { jitterSource, systemClock, systemRandom } from '../system/system.ts';
+import { idOf } from './connections.ts';
 import { MdnsService, type MemberConnectivity } from './mdns/mdns.ts';
 import { ConnectionLimit, hostOf } from './members/connection-limit.ts';
 import type { MemberGate } from './members/gate.ts';
@@ -288,8 +289,6 @@ function membersOnly<M extends { getConnections(peer: LibPeerId): unknown[] }>(
 interface OpenConnection extends StreamOpener {
   readonly status: string;
 }
-
-const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;
 
 /**
  * Adds the listen addresses that libp2p withholds. It announces a public address only after an

@@ -4,14 +4,16 @@
  * no message arrives before its handler.
  * @module
  */
+
 import { peerIdFromString } from '@libp2p/peer-id';
 import { type BootstrapPeer, parseBootstrapPeer } from '../../bootstrap/peer-address.ts';
 import { SrvDiscovery } from '../../bootstrap/srv-discovery.ts';
 import type { PeerId } from '../base/brands.ts';
 import type { Topic } from '../base/budgets.ts';
 import { BzzzError } from '../base/errors.ts';
-import type { Cancel, Service } from '../base/ports.ts';
+import type { Service } from '../base/ports.ts';
 import { type TagSupport, tagSupport } from '../base/tags.ts';
+import { Timer } from '../base/task.ts';
 import { INVITATION_TOPIC, MEMBERSHIP_REQUEST_TOPIC, MembershipRequests } from '../roster/join.ts';
 import { PeerDispatcher } from '../system/limits/peer-dispatcher.ts';
 import { jitterSource } from '../system/system.ts';
@@ -20,6 +22,7 @@ import { AnnouncementLookup } from './announcement-lookup.ts';
 import { Announcer } from './announcer.ts';
 import { ClockSkew } from './clock-skew.ts';
 import { ConnectionMonitor } from './connection-monitor.ts';
+import { idOf } from './connections.ts';
 import { DirectService } from './direct/direct.ts';
 import { DuplicateIdentities } from './duplicate-identities.ts';
 import { GossipService } from './gossip.ts';
@@ -33,7 +36,7 @@ import { joinPort, rosterPort } from './members/ports.ts';
 import { ProtocolViolations } from './members/violations.ts';
 import type { NetworkDeps, NetworkOptions } from './network-ports.ts';
 import { isOwnAddress, ownAddresses, ownResources } from './own-host.ts';
-import { type PeerStatus, statusOf } from './peer-status.ts';
+import type { PeerStatus } from './peer-status.ts';
 import { normalise } from './peering/address-book.ts';
 import { Discovery } from './peering/discovery.ts';
 import { finderOf, routingTableOf } from './peering/finder.ts';
@@ -43,8 +46,6 @@ import { relayAddressesOf } from './relay.ts';
 import { protocolNames } from './wire/protocols.ts';
 import { UnreadStreams } from './wire/unread-streams.ts';
 
-/** How often broken gossip and DHT streams are replaced. */
-const SWEEP_MS = 2_000;
 /** Delay before a removed member's streams are closed, so that it still gets its last response. */
 const REMOVAL_GRACE_MS = 300;
 /** `deadMs` is long enough for a busy host, and short enough to notice an unplugged one. */
@@ -77,7 +78,7 @@ export class Network implements Service {
   readonly #options: NetworkOptions;
   readonly #deps: NetworkDeps;
   #unsubscribe: (() => void)[] = [];
-  #closing: Cancel | undefined;
+  readonly #closing: Timer;
 
   private constructor(host: Host, gate: MemberGate, options: NetworkOptions, deps: NetworkDeps) {
     const { roster, signer, clock, random, log } = deps;
@@ -86,6 +87,7 @@ export class Network implements Service {
     const jitter = jitterSource(random);
     this.#options = options;
     this.#deps = deps;
+    this.#closing = new Timer(deps.clock);
     this.violations = new ProtocolViolations({
       clock,
       reset: (peer, reason) => this.direct.reset(peer, reason),
@@ -282,7 +284,7 @@ export class Network implements Service {
     // The host's callbacks need the network, which is created later. None fires before `start`.
     const late: { network?: Network } = {};
     const beforeSweep = () => late.network?.sweepStreams();
-    const gate = new MemberGate({ sweepMs: SWEEP_MS }, { clock, log, beforeSweep });
+    const gate = new MemberGate({ clock, log, beforeSweep });
     const host = await createHost(
       {
         key: options.key,
@@ -345,7 +347,7 @@ export class Network implements Service {
   async stop(): Promise<void> {
     for (const end of this.#unsubscribe) end();
     this.#unsubscribe = [];
-    this.#closing?.();
+    this.#closing.clear();
     this.#monitor.stop();
     this.clockSkew.stop();
     this.presence.stop();
@@ -382,16 +384,24 @@ export class Network implements Service {
   peers(): readonly PeerStatus[] {
     const { roster, signer } = this.#deps;
     const others = [...roster.view.members.keys()].filter((peer) => peer !== signer.peerId);
-    const { direct, announcer, discovery, names, clockSkew } = this;
-    const sources = {
-      direct,
-      announcer,
-      discovery,
-      names,
-      clockSkew,
-      monitor: this.#monitor,
-    };
-    return statusOf(others, sources);
+    const live = new Set(this.direct.connected());
+    const clockErrors = this.clockSkew.errorsMs();
+    return others.map((peerId) => {
+      const latest = this.announcer.latest(peerId);
+      return {
+        peerId,
+        name: this.names.of(peerId).name,
+        addrs: this.discovery.addressBook.addrs(peerId),
+        connected: live.has(peerId),
+        rttMs: this.#monitor.rtt(peerId),
+        minRttMs: this.#monitor.minRttMs(peerId),
+        silentMs: this.#monitor.silentMs(peerId),
+        sources: this.discovery.addressBook.sources(peerId),
+        announcement: latest?.announcement,
+        fresh: latest?.fresh ?? false,
+        clockErrorMs: clockErrors.get(peerId) ?? 0,
+      };
+    });
   }
 
   /** Sends a request, but fails fast if the peer is not connected, because a client is waiting. */
@@ -413,8 +423,8 @@ export class Network implements Service {
   }
 
   #connectedMembers(): readonly PeerId[] {
-    const peers = this.host.getConnections().map(({ remotePeer }) => remotePeer.toString());
-    return [...new Set(peers as PeerId[])].filter((peer) => this.#isMember(peer));
+    const peers = this.host.getConnections().map(({ remotePeer }) => idOf(remotePeer));
+    return [...new Set(peers)].filter((peer) => this.#isMember(peer));
   }
 
   #isMember(peer: PeerId): boolean {
@@ -425,20 +435,19 @@ export class Network implements Service {
   #listen(): void {
     this.host.addEventListener('peer:identify', (event) => {
       const { peerId, listenAddrs } = event.detail;
-      this.discovery.record(undefined, peerId.toString() as PeerId, listenAddrs.map(String));
+      this.discovery.record(undefined, idOf(peerId), listenAddrs.map(String));
     });
     this.host.addEventListener('self:peer:update', () => this.announcer.announceSoon());
     this.host.addEventListener('connection:open', (event) => {
       const { direction, remotePeer, remoteAddr } = event.detail;
       if (direction !== 'outbound') return;
-      this.discovery.record(undefined, remotePeer.toString() as PeerId, [remoteAddr.toString()]);
+      this.discovery.record(undefined, idOf(remotePeer), [remoteAddr.toString()]);
     });
   }
 
   #rosterChanged(): void {
     // Delayed, so that a leaving host gets its response. Removed hosts are disconnected within 2 s.
-    this.#closing?.();
-    this.#closing = this.#deps.clock.after(REMOVAL_GRACE_MS, () => this.direct.membersChanged());
+    this.#closing.set(REMOVAL_GRACE_MS, () => this.direct.membersChanged());
     this.announcer.membersChanged();
     const isMember = (peer: PeerId) => this.#isMember(peer);
     this.gossip.retain(isMember);

@@ -4,11 +4,13 @@
  * invalid configuration changes nothing.
  * @module
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { sha256, toHex } from '../base/bytes.ts';
 import { encode } from '../base/codec.ts';
 import { toBzzzError } from '../base/errors.ts';
 import type { Logger } from '../base/ports.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
 import { planChange, type SettingChange } from '../config/change.ts';
 import {
   type Config,
@@ -90,7 +92,7 @@ export class ConfigReloader {
   #effective: EffectiveConfig;
   readonly #deps: ReloaderDeps;
   /** Serializes reloads, because signals can arrive faster than the file is read. */
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #queue = new SerialQueue();
 
   constructor(effective: EffectiveConfig, deps: ReloaderDeps) {
     this.#effective = effective;
@@ -106,7 +108,7 @@ export class ConfigReloader {
    * @returns the changes, or undefined if it is invalid.
    */
   reload(): Promise<Changes | undefined> {
-    return this.#inTurn(() => this.#reload());
+    return this.#queue.run(() => this.#reload());
   }
 
   /**
@@ -118,7 +120,7 @@ export class ConfigReloader {
    * UNAUTHORISED or DISK_FAILED if the file cannot be written.
    */
   set(change: SettingChange): Promise<ChangedSettingDocument> {
-    return this.#inTurn(async () => {
+    return this.#queue.run(async () => {
       const { key, file, text, wasInFile, before, after } = await planChange(
         change,
         this.#deps.load,
@@ -146,14 +148,6 @@ export class ConfigReloader {
         now: settingText(key, after.config[key]) || defaultText,
       };
     });
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const turn = this.#queue.then(work);
-    this.#queue = turn.catch(() => {
-      // The caller of that task receives the error.
-    });
-    return turn;
   }
 
   async #reload(): Promise<Changes | undefined> {

@@ -9,6 +9,7 @@ import type { Audit } from '../audit/audit.ts';
 import type { TokenBook } from '../auth/token-book.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import type { Cancel } from '../base/ports.ts';
+import { Timer } from '../base/task.ts';
 import type { Party } from '../mpc/service/party.ts';
 import { DialBack } from '../net/diagnostics/dial-back.ts';
 import type { Network } from '../net/network.ts';
@@ -70,13 +71,15 @@ export class Node {
   /** Listen addresses that no interface has yet. Startup waits for them. */
   missingAddresses: readonly string[] = [];
   readonly #cleanups: Cancel[] = [];
-  #probe: Cancel | undefined;
-  #announcement: Cancel | undefined;
+  readonly #probe: Timer;
+  readonly #announcement: Timer;
   readonly #listening = Promise.withResolvers<void>();
   #draining = false;
 
   private constructor(parts: NodeComponents, deps: NodeDeps) {
     this.deps = deps;
+    this.#probe = new Timer(deps.clock);
+    this.#announcement = new Timer(deps.clock);
     this.startedAt = deps.clock.now();
     this.store = parts.store;
     this.roster = parts.roster;
@@ -224,8 +227,8 @@ export class Node {
     }
     this.readiness.stop();
     for (const end of this.#cleanups) end();
-    this.#probe?.();
-    this.#announcement?.();
+    this.#probe.clear();
+    this.#announcement.clear();
     await this.leadership.stop();
     await this.party.stop();
     await this.records.exchange.stop();
@@ -272,21 +275,17 @@ export class Node {
   }
 
   #announceLater(): void {
-    this.#announcement ??= this.deps.clock.after(ANNOUNCE_TERM_MS, () => {
-      this.#announcement = undefined;
-      this.#announce();
-    });
+    if (this.#announcement.isPending) return;
+    this.#announcement.set(ANNOUNCE_TERM_MS, () => this.#announce());
   }
 
   #probeSoon(ms = PROBE_SOON_MS): void {
-    this.#probe?.();
-    this.#probe = this.deps.clock.after(ms, () => this.#probeNow());
+    this.#probe.set(ms, () => this.#probeNow());
   }
 
   #probeEvery(): void {
-    this.#probe?.();
     const { healthCheckInterval } = this.liveSettings.current;
-    this.#probe = this.deps.clock.after(healthCheckInterval, () => this.#probeNow());
+    this.#probe.set(healthCheckInterval, () => this.#probeNow());
   }
 
   #probeNow(): void {

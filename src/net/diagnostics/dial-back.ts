@@ -10,16 +10,16 @@
  * ```
  * @module
  */
+
 import { peerIdFromString } from '@libp2p/peer-id';
 import { z } from 'zod';
 import type { PeerId } from '../../base/brands.ts';
-import { decode, encode, field, wireObject } from '../../base/codec.ts';
+import { field, wireObject } from '../../base/codec.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
+import { messageCodec, rpc } from '../../base/rpc.ts';
 import type { Network } from '../network.ts';
 import { bestOf, dial } from './dial.ts';
 import { type DialResult, REACHES } from './types.ts';
-
-const DIAL_TOPICS = { back: 'dial/back' } as const;
 
 export const requestSchema = wireObject({ v: z.literal(1) });
 export const responseSchema = wireObject({
@@ -27,6 +27,11 @@ export const responseSchema = wireObject({
 });
 
 const MESSAGE_BYTES = 512;
+const DIAL_BACK = rpc(
+  'dial/back',
+  messageCodec('request to dial', requestSchema, MESSAGE_BYTES),
+  messageCodec('answer to a request to dial', responseSchema, MESSAGE_BYTES),
+);
 const DIAL_MS = 3_000;
 const RESPONSE_MS = 5_000;
 /** Repeated requests from a member within this time get the cached response. */
@@ -52,15 +57,14 @@ export class DialBack {
   readonly #deps: DialBackDeps;
   readonly #responses = new Map<
     PeerId,
-    { readonly at: number; readonly bytes: Promise<Uint8Array> }
+    { readonly at: number; readonly result: Promise<DialResult | null> }
   >();
 
   constructor(deps: DialBackDeps) {
     this.#deps = deps;
-    deps.network.direct.handle(DIAL_TOPICS.back, (from, body) => {
-      decode('request to dial', requestSchema, body, MESSAGE_BYTES);
-      return this.#respond(from);
-    });
+    DIAL_BACK.handle(deps.network.direct, async (from) => ({
+      dialled: await this.#dialCached(from),
+    }));
   }
 
   /**
@@ -71,24 +75,20 @@ export class DialBack {
     const { network, log } = this.#deps;
     if (!network.tags.supports(peer, 'dial/1')) return null;
     try {
-      const body = encode({ v: 1 });
-      const bytes = await network.direct.request(peer, DIAL_TOPICS.back, body, RESPONSE_MS);
-      return decode('answer to a request to dial', responseSchema, bytes, MESSAGE_BYTES).dialled;
+      return (await DIAL_BACK.call(network.direct, peer, { v: 1 }, RESPONSE_MS)).dialled;
     } catch (thrown) {
       log.debug({ peer, error: String(thrown) }, 'a member did not dial back');
       return null;
     }
   }
 
-  #respond(from: PeerId): Promise<Uint8Array> {
+  #dialCached(from: PeerId): Promise<DialResult | null> {
     const now = this.#deps.clock.now();
     for (const [peer, { at }] of this.#responses)
       if (now - at >= CACHE_MS) this.#responses.delete(peer);
-    const known = this.#responses.get(from);
-    if (known !== undefined) return known.bytes;
-    const bytes = this.#dial(from).then((dialled) => encode({ dialled }));
-    this.#responses.set(from, { at: now, bytes });
-    return bytes;
+    const entry = this.#responses.get(from) ?? { at: now, result: this.#dial(from) };
+    this.#responses.set(from, entry);
+    return entry.result;
   }
 
   async #dial(peer: PeerId): Promise<DialResult | null> {

@@ -9,17 +9,19 @@
  * larger id closes its own stream once it has the other's.
  * @module
  */
+
 import type { Stream } from '@libp2p/interface';
+import { backoff } from '../../base/backoff.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { NOTHING_LOST } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Cancel, Clock, NoteHandler } from '../../base/ports.ts';
+import type { Cancel, Clock } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import { HandlerCalls, type HandlerCallsDeps, type Request } from './handler-calls.ts';
 import { DirectInbox, type InboxOptions } from './inbox.ts';
 import { DirectLink, type LinkOptions } from './link.ts';
-import { DirectNotes } from './notes.ts';
 import { DirectSession, type Run, type SessionOptions } from './session.ts';
 import { type DataFrame, type Frame, type Hello, type Payload, sizeOf } from './wire.ts';
 
@@ -46,14 +48,12 @@ export interface ChannelOptions {
   readonly session: SessionOptions;
   readonly inbox: InboxOptions;
   readonly link: LinkOptions;
-  /** Minimum and maximum delay before a lost stream is reopened. */
-  readonly reopenMs: readonly [number, number];
 }
 
 export interface ChannelDeps extends HandlerCallsDeps {
   readonly clock: Clock;
   readonly counters: DirectCounters;
-  readonly noteHandlers: ReadonlyMap<string, NoteHandler>;
+
   /** Opens a stream over an existing connection. */
   readonly open: () => Promise<Stream>;
   readonly onLiveChange: (live: boolean) => void;
@@ -75,6 +75,8 @@ const YIELD_MS = 300;
 const MAX_LINKS = 4;
 /** Delayed ack: how long an acknowledgement waits for another frame to piggyback on. */
 const ACK_MS = 40;
+/** Back-off before a lost stream is reopened. */
+const REOPEN_MS = { first: 25, longest: 2_000 };
 /** Acknowledge at once after this many frames, so that the sender's queue does not fill up. */
 const ACK_FRAMES = 32;
 /** Frames are batched into writes of about this size. */
@@ -93,12 +95,12 @@ export class DirectChannel {
   readonly #session: DirectSession;
   readonly #inbox: DirectInbox;
   readonly #handlers: HandlerCalls;
-  readonly #notes: DirectNotes;
+
   readonly #links = new Set<DirectLink>();
   readonly #openedAt = new Map<DirectLink, number>();
   /** Per link, the number of received frames not yet acknowledged. */
   readonly #unacked = new Map<DirectLink, number>();
-  #ackTimer: Cancel | undefined;
+  readonly #ackTimer: Timer;
   #isFlushScheduled = false;
   /** Sent frames awaiting acknowledgement, by sequence number. */
   readonly #waiting = new Map<number, { cancel: Cancel; settle: (error?: BzzzError) => void }>();
@@ -108,16 +110,17 @@ export class DirectChannel {
   #isConnected = false;
   #opening = false;
   #failures = 0;
-  #retry: Cancel | undefined;
+  readonly #retry: Timer;
   #closed: BzzzError | undefined;
 
   constructor(options: ChannelOptions, deps: ChannelDeps) {
     this.#options = options;
     this.#deps = deps;
+    this.#retry = new Timer(deps.clock);
+    this.#ackTimer = new Timer(deps.clock);
     this.#session = new DirectSession(options.run, options.session);
     this.#handlers = new HandlerCalls(options.peer, deps);
-    const unhandled = (topic: string): void => this.#handlers.unhandled(topic);
-    this.#notes = new DirectNotes(options.peer, { ...deps, unhandled });
+
     this.#inbox = new DirectInbox(options.inbox, {
       clock: deps.clock,
       onSlow: (topic) =>
@@ -137,7 +140,7 @@ export class DirectChannel {
     this.#isConnected = isConnected;
     this.#failures = 0;
     if (isConnected) this.#schedule(this.#hasSmallerId() ? 0 : YIELD_MS);
-    else this.#cancelRetry();
+    else this.#retry.clear();
   }
 
   /** Takes over a stream that either side opened. */
@@ -211,8 +214,8 @@ export class DirectChannel {
   /** Closes all streams and fails all pending calls with `reason`. */
   close(reason: BzzzError): void {
     this.#closed = reason;
-    this.#cancelRetry();
-    this.#ackTimer?.();
+    this.#retry.clear();
+    this.#ackTimer.clear();
     this.#unacked.clear();
     for (const [seq, { cancel, settle }] of [...this.#waiting]) {
       cancel();
@@ -303,7 +306,7 @@ export class DirectChannel {
       if (frame.kind === 'hello')
         throw new BzzzError('BAD_MESSAGE', 'a stream began twice (hello)');
       if (frame.kind === 'note') {
-        if (this.#notes.deliver(frame)) continue;
+        if (this.#handlers.handleNote(frame)) continue;
         this.#overloaded(link, 'notes');
         return;
       }
@@ -336,11 +339,10 @@ export class DirectChannel {
     const unacked = (this.#unacked.get(link) ?? 0) + frames;
     this.#unacked.set(link, unacked);
     if (unacked >= ACK_FRAMES) this.#acknowledge(link);
-    else this.#ackTimer ??= this.#deps.clock.after(ACK_MS, () => this.#acknowledgeAll());
+    else if (!this.#ackTimer.isPending) this.#ackTimer.set(ACK_MS, () => this.#acknowledgeAll());
   }
 
   #acknowledgeAll(): void {
-    this.#ackTimer = undefined;
     for (const link of [...this.#unacked.keys()]) this.#acknowledge(link);
   }
 
@@ -452,8 +454,7 @@ export class DirectChannel {
 
   #schedule(ms: number): void {
     if (!this.#isConnected || this.#closed !== undefined || this.#opening) return;
-    this.#cancelRetry();
-    this.#retry = this.#deps.clock.after(ms, () => void this.#open());
+    this.#retry.set(ms, () => void this.#open());
   }
 
   async #open(): Promise<void> {
@@ -474,16 +475,10 @@ export class DirectChannel {
   }
 
   #reopenDelay(): number {
-    const [shortest, longest] = this.#options.reopenMs;
-    return Math.min(longest, shortest * 2 ** Math.min(this.#failures, 10));
+    return backoff(this.#failures, REOPEN_MS.first, REOPEN_MS.longest);
   }
 
   #hasSmallerId(): boolean {
     return this.#options.self < this.#options.peer;
-  }
-
-  #cancelRetry(): void {
-    this.#retry?.();
-    this.#retry = undefined;
   }
 }

@@ -4,12 +4,13 @@
  * small best-effort messages. Nothing is ever sent to a non-member.
  * @module
  */
-import type { Connection, PeerId as LibPeerId, Stream } from '@libp2p/interface';
-import { peerIdFromString } from '@libp2p/peer-id';
+
+import type { PeerId as LibPeerId, Stream } from '@libp2p/interface';
 import type { PeerId } from '../../base/brands.ts';
 import type { Topic } from '../../base/budgets.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { Listeners } from '../../base/listeners.ts';
 import type {
   Cancel,
   Clock,
@@ -23,6 +24,7 @@ import {
   checkTopic,
   type PeerDispatcher,
 } from '../../system/limits/peer-dispatcher.ts';
+import { idOf, openConnections, type ProtocolHost } from '../connections.ts';
 import type { MemberGate } from '../members/gate.ts';
 import type { ProtocolViolations } from '../members/violations.ts';
 import { tooLong } from '../wire/too-long.ts';
@@ -30,30 +32,17 @@ import { DirectChannel, type DirectCounters } from './channel.ts';
 import type { Run } from './session.ts';
 import { traceFrame } from './trace.ts';
 
-/** For the optional timings, see `LinkOptions`, `InboxOptions` and `ChannelOptions`. */
+/** `helloMs` and `frameMs` override the timeouts of `LinkOptions`, for tests. */
 export interface DirectOptions {
   readonly self: PeerId;
   readonly run: Run;
   readonly protocol: string;
   readonly helloMs?: number;
   readonly frameMs?: number;
-  readonly slowMs?: number;
-  readonly reopenMs?: readonly [number, number];
-}
-
-/** The parts of libp2p that direct streams use. */
-export interface DirectHost {
-  handle(
-    protocol: string,
-    handler: (stream: Stream, connection: Connection) => void | Promise<void>,
-    options: { maxInboundStreams: number; maxOutboundStreams: number },
-  ): Promise<void>;
-  unhandle(protocol: string): Promise<void>;
-  getConnections(peer?: LibPeerId): Connection[];
 }
 
 export interface DirectDeps {
-  readonly host: DirectHost;
+  readonly host: ProtocolHost;
   readonly gate: MemberGate;
   readonly clock: Clock;
   readonly log: Logger;
@@ -75,7 +64,7 @@ export class DirectService implements Direct {
   readonly #handlers = new Map<string, DirectHandler>();
   readonly #noteHandlers = new Map<string, NoteHandler>();
   readonly #channels = new Map<PeerId, DirectChannel>();
-  readonly #listeners = new Set<(peer: PeerId, live: boolean) => void>();
+  readonly #listeners = new Listeners<PeerId, [live: boolean]>();
   readonly counters: DirectCounters = {
     dropped: 0,
     expired: 0,
@@ -191,8 +180,7 @@ export class DirectService implements Direct {
   }
 
   onPeer(listener: (peer: PeerId, live: boolean) => void): Cancel {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    return this.#listeners.add(listener);
   }
 
   #check(to: PeerId, topic: string, body: Uint8Array): void {
@@ -217,13 +205,12 @@ export class DirectService implements Direct {
         inbox: {
           items: LIMITS.directQueue,
           bytes: QUEUE_BYTES,
-          slowMs: this.#options.slowMs ?? LIMITS.directRequestMs,
+          slowMs: LIMITS.directRequestMs,
         },
         link: {
           helloMs: this.#options.helloMs ?? LIMITS.streamFirstByteMs,
           frameMs: this.#options.frameMs ?? LIMITS.streamIdleMs,
         },
-        reopenMs: this.#options.reopenMs ?? [25, 2_000],
       },
       {
         clock,
@@ -245,13 +232,11 @@ export class DirectService implements Direct {
 
   #onLiveChange(peer: PeerId, live: boolean): void {
     this.#deps.log.debug({ peer, live }, 'direct stream');
-    for (const listener of this.#listeners) listener(peer, live);
+    this.#listeners.emit(peer, live);
   }
 
   async #open(peer: PeerId): Promise<Stream> {
-    const connections = this.#deps.host
-      .getConnections(peerIdFromString(peer))
-      .filter((connection) => connection.status === 'open');
+    const connections = openConnections(this.#deps.host, peer);
     // Of two connections, peering keeps the one that the smaller id dialled, so prefer that one.
     const preferred = this.#options.self < peer ? 'outbound' : 'inbound';
     const open = connections.find((c) => c.direction === preferred) ?? connections[0];
@@ -264,5 +249,3 @@ const stopping = (): BzzzError =>
   new BzzzError('PEER_UNREACHABLE', 'this node is stopping', {
     hint: 'try again when its daemon runs again',
   });
-
-const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;

@@ -1,19 +1,25 @@
 /**
- * Runs the handlers for one member's messages and requests, and contains their errors so that they
+ * Runs the handlers for one member's messages, requests and notes (best-effort messages), and
+ * contains their errors so that they
  * never end the stream or the process. A message that is invalid regardless of this node's state,
  * such as one with an unknown topic, counts as a protocol violation by the sender.
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import { isTopic } from '../../base/budgets.ts';
 import { BzzzError, isBadMessage, toBzzzError } from '../../base/errors.ts';
-import type { DirectHandler, Logger } from '../../base/ports.ts';
+import { REPORT_IT } from '../../base/hints.ts';
+import type { DirectHandler, Logger, NoteHandler } from '../../base/ports.ts';
 import type { PeerDispatcher } from '../../system/limits/peer-dispatcher.ts';
+import { runAs } from '../../system/limits/sender.ts';
 import type { Payload } from './wire.ts';
 
 export interface HandlerCallsDeps {
   readonly log: Logger;
   readonly handlers: ReadonlyMap<string, DirectHandler>;
+  readonly noteHandlers: ReadonlyMap<string, NoteHandler>;
+  readonly counters: { idleNotes: number };
   /** Records an invalid message against the peer. */
   readonly onInvalid: (reason: BzzzError) => void;
   readonly dispatcher: PeerDispatcher;
@@ -67,9 +73,33 @@ export class HandlerCalls {
     }
   }
 
-  /** Reports a note whose topic has no handler. */
-  unhandled(topic: string): void {
-    this.#reportIfInvalid(topic, unknownTopic(topic));
+  /**
+   * Delivers a note synchronously, subject to a rate limit. Even the fastest heartbeats stay far
+   * below the limit, so a peer that exceeds it is faulty or hostile.
+   * @returns false if the peer exceeds the rate limit. The caller then closes the stream.
+   * @throws BAD_MESSAGE if the note is too large or its handler rejects it as malformed.
+   */
+  handleNote({ topic, body }: Message): boolean {
+    const { dispatcher, noteHandlers, counters, log } = this.#deps;
+    if (!dispatcher.admit(this.#peer, topic, body)) return false;
+    const handler = noteHandlers.get(topic);
+    if (handler === undefined) {
+      counters.idleNotes++;
+      this.#reportIfInvalid(topic, unknownTopic(topic));
+      return true;
+    }
+    try {
+      runAs(this.#peer, () => handler(this.#peer, body));
+    } catch (thrown) {
+      const error = toBzzzError(thrown);
+      if (error.code === 'BAD_MESSAGE') throw error;
+      counters.idleNotes++;
+      log.error(
+        { peer: this.#peer, topic, error: error.toShape(), hint: REPORT_IT },
+        'a message of another host could not be handled',
+      );
+    }
+    return true;
   }
 
   async #run({ topic, body }: Message): Promise<Uint8Array | undefined> {

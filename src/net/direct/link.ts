@@ -4,10 +4,12 @@
  * frames or by not reading.
  * @module
  */
+
 import type { Stream } from '@libp2p/interface';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Cancel, Clock } from '../../base/ports.ts';
+import type { Clock } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import { encodeFrame, FrameDecoder } from '../wire/frames.ts';
 import { decodeDirectFrame, encodeDirectFrame, type Frame, type Hello, type Note } from './wire.ts';
 
@@ -53,14 +55,16 @@ export class DirectLink {
   #instance: Uint8Array | undefined;
   #full = false;
   #notesWhenFull = 0;
-  #readTimeout: Cancel | undefined;
-  #writeTimeout: Cancel | undefined;
+  readonly #readTimeout: Timer;
+  readonly #writeTimeout: Timer;
 
   constructor(stream: Stream, opener: 'self' | 'peer', options: LinkOptions, deps: LinkDeps) {
     this.#stream = stream;
     this.opener = opener;
     this.#options = options;
     this.#deps = deps;
+    this.#writeTimeout = new Timer(deps.clock);
+    this.#readTimeout = new Timer(deps.clock);
   }
 
   /**
@@ -74,7 +78,7 @@ export class DirectLink {
     stream.addEventListener('drain', () => {
       this.#full = false;
       this.#notesWhenFull = 0;
-      this.#cancelWriteTimeout();
+      this.#writeTimeout.clear();
       if (this.#state === 'live') this.#deps.events.drained(this);
     });
     stream.addEventListener('message', (event) => this.#onData(event.data.subarray()));
@@ -145,10 +149,10 @@ export class DirectLink {
     if (this.#state === 'closed') return;
     try {
       const frames = this.#decoder.push(chunk).map(decodeDirectFrame);
-      if (this.#state === 'live' && frames.length > 0) this.#cancelReadTimeout();
+      if (this.#state === 'live' && frames.length > 0) this.#readTimeout.clear();
       const rest = this.#state === 'greeting' ? this.#onHello(frames) : frames;
       if (rest.length > 0) this.#deps.events.frames(this, rest);
-      if (this.live && this.#decoder.partial && this.#readTimeout === undefined) {
+      if (this.live && this.#decoder.partial && !this.#readTimeout.isPending) {
         this.#setReadTimeout(this.#options.frameMs, 'a frame began and did not end');
       }
     } catch (thrown) {
@@ -162,7 +166,7 @@ export class DirectLink {
     if (hello.kind !== 'hello') {
       throw new BzzzError('BAD_MESSAGE', 'a stream began without a greeting (hello)');
     }
-    this.#cancelReadTimeout();
+    this.#readTimeout.clear();
     this.#state = 'live';
     this.#instance = hello.instance;
     this.#deps.events.onHello(this, hello);
@@ -170,34 +174,25 @@ export class DirectLink {
   }
 
   #setReadTimeout(ms: number, what: string): void {
-    this.#readTimeout = this.#deps.clock.after(ms, () => {
+    this.#readTimeout.set(ms, () => {
       this.abort(new BzzzError('TIMEOUT', `${what} for ${ms} ms`), true);
     });
   }
 
   /** Resets the stream if the peer stops reading, which would otherwise pin the buffer forever. */
   #setWriteTimeout(): void {
-    this.#writeTimeout ??= this.#deps.clock.after(this.#options.frameMs, () => {
+    if (this.#writeTimeout.isPending) return;
+    this.#writeTimeout.set(this.#options.frameMs, () => {
       const ms = this.#options.frameMs;
       this.abort(new BzzzError('TIMEOUT', `the other host read nothing for ${ms} ms`), true);
     });
   }
 
-  #cancelWriteTimeout(): void {
-    this.#writeTimeout?.();
-    this.#writeTimeout = undefined;
-  }
-
-  #cancelReadTimeout(): void {
-    this.#readTimeout?.();
-    this.#readTimeout = undefined;
-  }
-
   #end(fault: BzzzError | undefined): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
-    this.#cancelReadTimeout();
-    this.#cancelWriteTimeout();
+    this.#readTimeout.clear();
+    this.#writeTimeout.clear();
     this.#deps.events.closed(this, fault);
   }
 }

@@ -5,9 +5,11 @@
  * handshake.
  * @module
  */
+
 import { networkInterfaces } from 'node:os';
 import type { PeerId } from '../../base/brands.ts';
-import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import type { Clock, Logger } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
 import { emptyMdns, type MdnsEffect, type MdnsEvent, type MdnsState, stepMdns } from './core.ts';
 import {
@@ -78,14 +80,16 @@ export class MdnsService {
   readonly #unicasts = new TokenBuckets(1);
   #own: ReadonlySet<string> = new Set();
   #state: MdnsState = emptyMdns;
-  #wake: Cancel | undefined;
-  #scanTimer: Cancel | undefined;
+  readonly #wake: Timer;
+  readonly #scanTimer: Timer;
   #warned = false;
   #stopped = true;
 
   constructor(options: MdnsOptions, deps: MdnsServiceDeps) {
     this.#options = options;
     this.#deps = deps;
+    this.#scanTimer = new Timer(deps.clock);
+    this.#wake = new Timer(deps.clock);
     this.#port = options.port ?? 5_353;
   }
 
@@ -96,8 +100,8 @@ export class MdnsService {
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    this.#wake?.();
-    this.#scanTimer?.();
+    this.#wake.clear();
+    this.#scanTimer.clear();
     for (const { socket } of this.#links.values()) socket.close();
     this.#links.clear();
   }
@@ -108,7 +112,7 @@ export class MdnsService {
   }
 
   #scan(): void {
-    this.#scanTimer = this.#deps.clock.after(SCAN_MS, () => this.#scan());
+    this.#scanTimer.set(SCAN_MS, () => this.#scan());
     this.membersChanged();
     const found = linksOf((this.#deps.interfaces ?? networkInterfaces)());
     this.#own = new Set(found.flatMap((link) => link.addresses));
@@ -221,7 +225,7 @@ export class MdnsService {
     const input = { ...event, now: clock.now() };
     const { state, effects } = stepMdns(this.#state, input, { jitter });
     this.#state = state;
-    this.#wake?.();
+    this.#wake.clear();
     for (const effect of effects) this.#run(effect);
   }
 
@@ -229,7 +233,7 @@ export class MdnsService {
     const { clock } = this.#deps;
     if (effect.type === 'wake') {
       const ms = Math.max(1, effect.at - clock.now());
-      this.#wake = clock.after(ms, () => this.#step({ type: 'tick' }));
+      this.#wake.set(ms, () => this.#step({ type: 'tick' }));
       return;
     }
     const entry = this.#links.get(effect.link);

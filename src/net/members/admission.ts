@@ -8,12 +8,13 @@
  * | --- | --- | --- |
  * | member | everything | while it is a member |
  * | non-member | identify, roster exchange, join | for `nonMemberMs`, unless evicted earlier |
- * | removed | identify, roster exchange | for `removedMs`, to learn of its removal |
+ * | removed | identify, roster exchange | for `REMOVED_MS`, to learn of its removal |
  *
  * The status value for a non-member is `stranger`, which is its wire name.
  * @module
  */
-import type { Connection, PeerId as LibPeerId, Stream } from '@libp2p/interface';
+
+import type { Connection, Stream } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId } from '../../base/brands.ts';
@@ -21,7 +22,9 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { NOTHING_LOST, SETTLE_FORK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import type { MemberStatus } from '../../roster/types.ts';
+import { idOf, openConnections, type ProtocolHost } from '../connections.ts';
 import { frameStream } from '../wire/frames.ts';
 import { ConnectionLimit, hostOf } from './connection-limit.ts';
 import type { MemberGate } from './gate.ts';
@@ -35,38 +38,10 @@ export interface AdmissionOptions {
   readonly nonMemberMs?: number;
   /** The most inbound connections from all non-members together. */
   readonly maxNonMembers?: number;
-  /** How long a removed peer may stay connected. Must be below 2 s. */
-  readonly removedMs?: number;
-  /** Timeout for one roster exchange. */
-  readonly exchangeMs?: number;
-  /** How long a stream may wait for the decision about its peer. */
-  readonly settleMs?: number;
-  /** Roster changes within this window are pushed in one exchange. */
-  readonly pushMs?: number;
-}
-
-/** The parts of libp2p that admission uses. */
-interface AdmissionHost {
-  readonly peerId: LibPeerId;
-  handle(
-    protocol: string,
-    handler: (stream: Stream, connection: Connection) => void | Promise<void>,
-    options: { maxInboundStreams: number; maxOutboundStreams: number },
-  ): Promise<void>;
-  unhandle(protocol: string): Promise<void>;
-  getConnections(peer?: LibPeerId): Connection[];
-  addEventListener(
-    type: 'connection:open' | 'connection:close',
-    listener: (event: CustomEvent<Connection>) => void,
-  ): void;
-  removeEventListener(
-    type: 'connection:open' | 'connection:close',
-    listener: (event: CustomEvent<Connection>) => void,
-  ): void;
 }
 
 export interface AdmissionDeps {
-  readonly host: AdmissionHost;
+  readonly host: ProtocolHost;
   readonly gate: MemberGate;
   readonly roster: RosterPort;
   readonly clock: Clock;
@@ -93,6 +68,14 @@ interface PeerState {
   readonly waiting: Set<() => void>;
 }
 
+/** How long a removed peer may stay connected. Must be below 2 s. */
+const REMOVED_MS = 1_000;
+/** Timeout for one roster exchange. */
+const EXCHANGE_MS = 5_000;
+/** How long a stream may wait for the decision about its peer. */
+const SETTLE_MS = 3_000;
+/** Roster changes within this window are pushed in one exchange. */
+const PUSH_MS = 20;
 /** A new stream triggers no exchange if the last one ended this recently. */
 const FRESH_MS = 1_000;
 /** The dialler starts the exchange. If it has not after this long, the listener does. */
@@ -112,20 +95,18 @@ export class Admission implements MembershipCheck {
   readonly #onOpen = (event: CustomEvent<Connection>): void => this.#opened(event.detail);
   readonly #onClose = (event: CustomEvent<Connection>): void => this.#closed(event.detail);
   #unsubscribe: (() => void) | undefined;
-  #push: Cancel | undefined;
+  readonly #push: Timer;
   #stopped = false;
 
   constructor(options: AdmissionOptions, deps: AdmissionDeps) {
     this.#options = {
       nonMemberMs: LIMITS.nonMemberMs,
       maxNonMembers: LIMITS.nonMembers,
-      removedMs: 1_000,
-      exchangeMs: 5_000,
-      settleMs: 3_000,
-      pushMs: 20,
+
       ...options,
     };
     this.#deps = deps;
+    this.#push = new Timer(deps.clock);
     this.#nonMembers = new ConnectionLimit(this.#options.maxNonMembers);
   }
 
@@ -146,7 +127,7 @@ export class Admission implements MembershipCheck {
     this.#stopped = true;
     const { host } = this.#deps;
     this.#unsubscribe?.();
-    this.#push?.();
+    this.#push.clear();
     host.removeEventListener('connection:open', this.#onOpen);
     host.removeEventListener('connection:close', this.#onClose);
     for (const state of this.#peers.values()) this.#forget(state);
@@ -164,7 +145,7 @@ export class Admission implements MembershipCheck {
 
   async settledStatus(peer: PeerId): Promise<MemberStatus> {
     const { clock } = this.#deps;
-    const deadline = clock.now() + this.#options.settleMs;
+    const deadline = clock.now() + SETTLE_MS;
     for (;;) {
       const status = this.status(peer);
       const state = this.#peers.get(peer);
@@ -298,11 +279,9 @@ export class Admission implements MembershipCheck {
   async #startExchange(state: PeerState): Promise<void> {
     const { host } = this.#deps;
     try {
-      const [connection] = host
-        .getConnections(peerIdFromString(state.peer))
-        .filter((c) => c.status === 'open');
+      const [connection] = openConnections(host, state.peer);
       if (connection === undefined) return;
-      const signal = AbortSignal.timeout(this.#options.exchangeMs);
+      const signal = AbortSignal.timeout(EXCHANGE_MS);
       const stream = await connection.newStream(this.#options.protocol, { signal });
       await this.#runExchange(state, stream);
     } catch (thrown) {
@@ -324,10 +303,9 @@ export class Admission implements MembershipCheck {
   }
 
   async #runExchange(state: PeerState, stream: Stream): Promise<void> {
-    const { exchangeMs } = this.#options;
-    const frames = frameStream(stream, { maxBytes: LIMITS.rosterFrameBytes, stepMs: exchangeMs });
+    const frames = frameStream(stream, { maxBytes: LIMITS.rosterFrameBytes, stepMs: EXCHANGE_MS });
     try {
-      await this.#deps.roster.exchange(frames, state.peer, exchangeMs);
+      await this.#deps.roster.exchange(frames, state.peer, EXCHANGE_MS);
       await frames.close();
     } catch (thrown) {
       frames.abort(toBzzzError(thrown));
@@ -372,9 +350,8 @@ export class Admission implements MembershipCheck {
         void this.exchange(state.peer);
       }
     }
-    if (this.#push !== undefined) return;
-    this.#push = this.#deps.clock.after(this.#options.pushMs, () => {
-      this.#push = undefined;
+    if (this.#push.isPending) return;
+    this.#push.set(PUSH_MS, () => {
       for (const state of this.#peers.values()) {
         const status = this.#deps.roster.view().statusOf(state.peer);
         if (status === 'member') void this.exchange(state.peer);
@@ -404,9 +381,9 @@ export class Admission implements MembershipCheck {
     // Keep the first timestamp, or a peer could postpone the disconnect by repeating exchanges.
     state.removed = status === 'removed' ? (state.removed ?? clock.now()) : undefined;
     if (status === 'member' || !roster.ready()) return;
-    const { nonMemberMs, removedMs } = this.#options;
+    const { nonMemberMs } = this.#options;
     const end =
-      state.removed === undefined ? state.arrived + nonMemberMs : state.removed + removedMs;
+      state.removed === undefined ? state.arrived + nonMemberMs : state.removed + REMOVED_MS;
     const left = Math.max(0, end - clock.now());
     state.expiry = clock.after(left, () => this.disconnect(state.peer, status));
   }
@@ -427,5 +404,3 @@ export class Admission implements MembershipCheck {
     for (const end of [...state.waiting]) end();
   }
 }
-
-const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;

@@ -22,6 +22,8 @@ import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { REPORT_IT } from '../../base/hints.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import { every } from '../../base/task.ts';
+import { idOf } from '../connections.ts';
 import type { MembershipCheck } from './ports.ts';
 
 /** The part of libp2p's registrar that services use. */
@@ -30,11 +32,6 @@ export interface RegistrarLike {
   register(protocol: string, topology: Topology): Promise<string>;
   unregister(id: string): void;
   getTopologies(protocol: string): Topology[];
-}
-
-export interface MemberGateOptions {
-  /** Interval between calls of {@link MemberGate.sweep}. */
-  readonly sweepMs: number;
 }
 
 export interface MemberGateDeps {
@@ -52,14 +49,13 @@ interface GuardedTopology {
   readonly admitted: Set<PeerId>;
 }
 
+/** Interval between sweeps, which replace broken gossip and DHT streams. */
+const SWEEP_MS = 2_000;
 /** Delays in ms of the extra sweeps that follow when one of two connections to a peer closes. */
 const EXTRA_SWEEP_MS = [100, 500];
 
-const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;
-
 /** libp2p's services need the gate, so it is created first and `bind` completes it later. */
 export class MemberGate {
-  readonly #options: MemberGateOptions;
   readonly #deps: MemberGateDeps;
   readonly #guarded = new Set<GuardedTopology>();
   #membership: MembershipCheck | undefined;
@@ -71,8 +67,7 @@ export class MemberGate {
   readonly #swept = new Map<PeerId, string>();
   #refused = 0;
 
-  constructor(options: MemberGateOptions, deps: MemberGateDeps) {
-    this.#options = options;
+  constructor(deps: MemberGateDeps) {
     this.#deps = deps;
   }
 
@@ -87,15 +82,12 @@ export class MemberGate {
   }
 
   start(): void {
-    this.#cancelSweep = this.#deps.clock.after(this.#options.sweepMs, () => {
-      this.sweep();
-      this.start();
-    });
+    this.#cancelSweep = every(this.#deps.clock, SWEEP_MS, () => this.sweep());
   }
 
   stop(): void {
     this.#cancelSweep?.();
-    this.#cancelSweep = undefined;
+
     for (const cancel of this.#extraSweeps) cancel();
     this.#extraSweeps.clear();
   }

@@ -8,38 +8,27 @@
  * this node does not know yet, so they are asked a few at a time, least recently asked first.
  * @module
  */
-import type { Connection, PeerId as LibPeerId, Stream } from '@libp2p/interface';
+
+import type { Connection, Stream } from '@libp2p/interface';
+import { backoff } from '../../base/backoff.ts';
 import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import type { Clock, Logger } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import { isFinalRefusal } from '../../roster/join.ts';
+import { idOf, type ProtocolHost } from '../connections.ts';
 import { frameStream } from '../wire/frames.ts';
 import type { JoinPort } from './ports.ts';
 
 export interface JoiningOptions {
   /** The protocol id. */
   readonly protocol: string;
-  /** Minimum and maximum delay between rounds of requests, in ms. */
-  readonly retryMs?: readonly [number, number];
-}
-
-/** The parts of libp2p that joining uses. */
-interface JoiningHost {
-  handle(
-    protocol: string,
-    handler: (stream: Stream, connection: Connection) => void | Promise<void>,
-    options: { maxInboundStreams: number; maxOutboundStreams: number },
-  ): Promise<void>;
-  unhandle(protocol: string): Promise<void>;
-  getConnections(): Connection[];
-  addEventListener(type: 'peer:connect', listener: () => void): void;
-  removeEventListener(type: 'peer:connect', listener: () => void): void;
 }
 
 export interface JoiningDeps {
-  readonly host: JoiningHost;
+  readonly host: ProtocolHost;
   readonly clock: Clock;
   readonly log: Logger;
   /** Returns a random number in [0, 1). */
@@ -58,14 +47,16 @@ export interface JoiningDeps {
 const RESPONSE_MS = 8_000;
 /** The most concurrent requests to unknown inbound peers, which may never respond. */
 const MAX_UNKNOWN_PEERS = 4;
+/** Back-off between rounds of requests. */
+const RETRY_MS = { first: 500, longest: 15_000 };
 const REQUEST_BYTES = 16_384;
 
 /** From `start` on, serves join requests and sends this node's own if it has one. */
 export class Joining {
-  readonly #options: Required<JoiningOptions>;
+  readonly #options: JoiningOptions;
   readonly #deps: JoiningDeps;
   readonly #onConnect = (): void => this.#schedule(0);
-  #timer: Cancel | undefined;
+  readonly #timer: Timer;
   /** Peers with a request outstanding. */
   readonly #pending = new Set<PeerId>();
   /** The serial number of the last request to each peer. */
@@ -76,8 +67,9 @@ export class Joining {
   #done = false;
 
   constructor(options: JoiningOptions, deps: JoiningDeps) {
-    this.#options = { retryMs: [500, 15_000], ...options };
+    this.#options = options;
     this.#deps = deps;
+    this.#timer = new Timer(deps.clock);
   }
 
   /** Whether this node is still trying to join. */
@@ -121,8 +113,7 @@ export class Joining {
 
   #schedule(ms: number): void {
     if (this.#done) return;
-    this.#timer?.();
-    this.#timer = this.#deps.clock.after(ms, () => this.#runRound());
+    this.#timer.set(ms, () => this.#runRound());
   }
 
   #runRound(): void {
@@ -134,8 +125,7 @@ export class Joining {
     }
     this.#checkClock(own);
     for (const connection of this.#pickPeers()) void this.#request(own, connection);
-    const [shortest, longest] = this.#options.retryMs;
-    const pause = Math.min(longest, shortest * 2 ** Math.min(this.#round++, 8));
+    const pause = backoff(this.#round++, RETRY_MS.first, RETRY_MS.longest);
     this.#schedule(pause * (0.5 + jitter() / 2));
   }
 
@@ -230,9 +220,7 @@ export class Joining {
 
   #end(): void {
     this.#done = true;
-    this.#timer?.();
+    this.#timer.clear();
     this.#deps.host.removeEventListener('peer:connect', this.#onConnect);
   }
 }
-
-const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;

@@ -14,7 +14,8 @@ import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Cancel, Clock, KeyValue, Logger } from '../../base/ports.ts';
+import type { Clock, KeyValue, Logger } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import { isMemberName, rosterField } from '../../roster/fields.ts';
 import type { RosterView } from '../../roster/types.ts';
 
@@ -50,11 +51,12 @@ const storedSchema = z
 export class MemberNames {
   readonly #deps: MemberNamesDeps;
   readonly #announced = new Map<PeerId, string>();
-  #save: Cancel | undefined;
+  readonly #save: Timer;
   #saving: Promise<void> = Promise.resolve();
 
   constructor(deps: MemberNamesDeps) {
     this.#deps = deps;
+    this.#save = new Timer(deps.clock);
     this.record(deps.self, deps.ownName);
   }
 
@@ -76,7 +78,7 @@ export class MemberNames {
   }
 
   async stop(): Promise<void> {
-    if (this.#save !== undefined) this.#store();
+    if (this.#save.isPending) this.#store();
     await this.#saving;
   }
 
@@ -84,7 +86,8 @@ export class MemberNames {
   record(peer: PeerId, name: string | undefined): void {
     if (name === undefined || !isMemberName(name) || this.#announced.get(peer) === name) return;
     this.#announced.set(peer, name);
-    if (peer !== this.#deps.self) this.#saveSoon();
+    if (peer === this.#deps.self || this.#save.isPending) return;
+    this.#save.set(SAVE_MS, () => this.#store());
   }
 
   list(): readonly NamedMember[] {
@@ -99,13 +102,9 @@ export class MemberNames {
     return { peerId, name, ...(isRenamed ? { formerName: admittedAs } : {}) };
   }
 
-  #saveSoon(): void {
-    this.#save ??= this.#deps.clock.after(SAVE_MS, () => this.#store());
-  }
-
   #store(): void {
-    this.#save?.();
-    this.#save = undefined;
+    this.#save.clear();
+
     const { roster, self, store, log } = this.#deps;
     const { members } = roster();
     for (const peer of this.#announced.keys()) {

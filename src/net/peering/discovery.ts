@@ -32,6 +32,7 @@ import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, KeyValue, Logger } from '../../base/ports.ts';
 import { type Backend, mainBackend, Switch } from '../../base/switch.ts';
+import { Timer } from '../../base/task.ts';
 import type { RosterView } from '../../roster/types.ts';
 import { rendezvousCid } from '../wire/protocols.ts';
 import { AddressBook, isClaim, type Source } from './address-book.ts';
@@ -106,8 +107,8 @@ export class Discovery {
   readonly live: LiveSources;
   readonly #options: DiscoveryOptions;
   readonly #deps: DiscoveryDeps;
-  #searchTimer: Cancel | undefined;
-  #save: Cancel | undefined;
+  readonly #searchTimer: Timer;
+  readonly #save: Timer;
   #saving: Promise<void> = Promise.resolve();
   #isSearching = false;
   #provided = false;
@@ -118,6 +119,8 @@ export class Discovery {
   constructor(options: DiscoveryOptions, deps: DiscoveryDeps) {
     this.#options = options;
     this.#deps = deps;
+    this.#save = new Timer(deps.clock);
+    this.#searchTimer = new Timer(deps.clock);
     const { backend = 'hybrid', thresholdErrors = () => 3 } = options;
     this.choice = new Switch('discovery', { backend, percent: 100 });
     this.live = new LiveSources(thresholdErrors);
@@ -150,8 +153,8 @@ export class Discovery {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#unsubscribe?.();
-    this.#searchTimer?.();
-    this.#save?.();
+    this.#searchTimer.clear();
+    this.#save.clear();
     this.#store();
     await this.#saving;
   }
@@ -188,8 +191,7 @@ export class Discovery {
 
   #scheduleSearch(ms: number): void {
     if (this.#stopped) return;
-    this.#searchTimer?.();
-    this.#searchTimer = this.#deps.clock.after(ms, () => void this.#search());
+    this.#searchTimer.set(ms, () => void this.#search());
   }
 
   /** Runs one search with the current backend and schedules the next. */
@@ -334,12 +336,11 @@ export class Discovery {
   }
 
   #saveSoon(): void {
-    if (this.#save !== undefined || this.#stopped) return;
-    this.#save = this.#deps.clock.after(SAVE_MS, () => this.#store());
+    if (this.#save.isPending || this.#stopped) return;
+    this.#save.set(SAVE_MS, () => this.#store());
   }
 
   #store(): void {
-    this.#save = undefined;
     const members = [...this.#deps.roster().members.keys()].map((peer) => {
       const { proven, claimed } = this.addressBook.byTrust(peer);
       return { peer, addrs: proven.length > 0 ? proven : claimed };

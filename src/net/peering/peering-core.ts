@@ -17,6 +17,7 @@
  * waste all their time on handshakes that never complete.
  * @module
  */
+import { backoff } from '../../base/backoff.ts';
 import type { Step } from '../../base/machine-runner.ts';
 
 /** `peer:<id>`, or `addr:<multiaddr>` if the peer id is unknown. */
@@ -139,7 +140,7 @@ function transition(
       if (target.state !== 'dialling') return target;
       const attempts = target.attempts + 1;
       const slow = input.slow ? target.slow + 1 : 0;
-      const dueAt = input.now + backoff(attempts, deps);
+      const dueAt = input.now + retryDelay(attempts, deps);
       return { ...target, state: 'waiting', attempts, slow, dueAt };
     }
   }
@@ -167,7 +168,7 @@ function dialDue(targets: Map<TargetKey, Target>, now: number, effects: PeeringE
   for (const [key, target] of due) {
     if (free-- <= 0) return;
     targets.set(key, { ...target, state: 'dialling', lastDialAt: now });
-    const timeoutMs = Math.min(DIAL_TIMEOUT_MS.longest, DIAL_TIMEOUT_MS.first * 2 ** target.slow);
+    const timeoutMs = backoff(target.slow, DIAL_TIMEOUT_MS.first, DIAL_TIMEOUT_MS.longest);
     effects.push({ type: 'dial', key, attempt: target.attempts, timeoutMs });
   }
 }
@@ -176,7 +177,7 @@ const initialDelay = (key: TargetKey, deps: PeeringDeps): number =>
   (deps.first(key) ? 0 : YIELD_MS) + deps.jitter() * JITTER_MS;
 
 /** Back-off with equal jitter, so that hosts that start together do not dial in waves. */
-function backoff(attempts: number, deps: PeeringDeps): number {
-  const full = Math.min(BACKOFF_MS.longest, BACKOFF_MS.first * 2 ** Math.min(attempts, 10));
+function retryDelay(attempts: number, deps: PeeringDeps): number {
+  const full = backoff(attempts, BACKOFF_MS.first, BACKOFF_MS.longest);
   return full / 2 + (deps.jitter() * full) / 2;
 }

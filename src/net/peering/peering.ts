@@ -5,14 +5,16 @@
  * are dialled here too, and retried indefinitely, so `@libp2p/bootstrap` is not used.
  * @module
  */
-import type { AbortOptions, Connection, PeerId as LibPeerId } from '@libp2p/interface';
+import type { Connection, PeerId as LibPeerId, Libp2p } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import type { BootstrapPeer } from '../../../bootstrap/peer-address.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
-import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import type { Clock, Logger } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import type { MemberStatus, RosterView } from '../../roster/types.ts';
+import { idOf, openConnections } from '../connections.ts';
 import type { Addresses } from './address-book.ts';
 import { addressesToDial, rotate } from './dial-order.ts';
 import {
@@ -27,29 +29,13 @@ import {
 export interface PeeringOptions {
   readonly self: PeerId;
   readonly bootstrapPeers: readonly BootstrapPeer[];
-  /** Delay before a duplicate connection is closed, in ms. */
-  readonly duplicateMs?: number;
-}
-
-/** The parts of libp2p that peering uses. */
-interface PeeringHost {
-  dial(
-    to: Multiaddr,
-    options: AbortOptions & { onProgress: (event: { readonly type: string }) => void },
-  ): Promise<Connection>;
-  getConnections(peer?: LibPeerId): Connection[];
-  addEventListener(
-    type: 'connection:open' | 'connection:close',
-    listener: (event: CustomEvent<Connection>) => void,
-  ): void;
-  removeEventListener(
-    type: 'connection:open' | 'connection:close',
-    listener: (event: CustomEvent<Connection>) => void,
-  ): void;
 }
 
 export interface PeeringDeps {
-  readonly host: PeeringHost;
+  readonly host: Pick<
+    Libp2p,
+    'dial' | 'getConnections' | 'addEventListener' | 'removeEventListener'
+  >;
   readonly clock: Clock;
   readonly log: Logger;
   readonly jitter: () => number;
@@ -73,6 +59,7 @@ type DialEffect = Extract<PeeringEffect, { readonly type: 'dial' }>;
 
 /** libp2p's progress event for "TCP connected, handshake starting". */
 const ACCEPTED = 'upgrader:encrypt-outbound-connection';
+/** Delay before a duplicate connection is closed. */
 const DUPLICATE_MS = 500;
 /** Connections opened within this time of each other count as a simultaneous dial. */
 const SIMULTANEOUS_MS = 3_000;
@@ -93,12 +80,13 @@ export class Peering {
   readonly #onOpen = (event: CustomEvent<Connection>): void => this.#opened(event.detail);
   readonly #onClose = (event: CustomEvent<Connection>): void => this.#closed(event.detail);
   #state: PeeringState = emptyPeering;
-  #wake: Cancel | undefined;
+  readonly #wake: Timer;
   #stopped = true;
 
   constructor(options: PeeringOptions, deps: PeeringDeps) {
     this.#options = options;
     this.#deps = deps;
+    this.#wake = new Timer(deps.clock);
   }
 
   async start(): Promise<void> {
@@ -110,7 +98,7 @@ export class Peering {
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    this.#wake?.();
+    this.#wake.clear();
     this.#deps.host.removeEventListener('connection:open', this.#onOpen);
     this.#deps.host.removeEventListener('connection:close', this.#onClose);
   }
@@ -205,8 +193,7 @@ export class Peering {
       for (const key of this.#keysOf(peer)) this.#step({ type: 'connected', key });
     }
     if (this.#open(peer).length > 1) {
-      const ms = this.#options.duplicateMs ?? DUPLICATE_MS;
-      this.#deps.clock.after(ms, () => this.#dropDuplicates(peer));
+      this.#deps.clock.after(DUPLICATE_MS, () => this.#dropDuplicates(peer));
     }
     this.refresh();
   }
@@ -244,9 +231,7 @@ export class Peering {
   }
 
   #open(peer: PeerId): readonly Connection[] {
-    return this.#deps.host
-      .getConnections(peerIdFromString(peer))
-      .filter((connection) => connection.status === 'open');
+    return openConnections(this.#deps.host, peer);
   }
 
   /** The members that accept connections but repeatedly time out in the handshake. */
@@ -274,9 +259,8 @@ export class Peering {
   #run(effect: PeeringEffect): void {
     const { clock, log } = this.#deps;
     if (effect.type === 'wake') {
-      this.#wake?.();
       const ms = Math.max(1, effect.at - clock.now());
-      this.#wake = clock.after(ms, () => this.#step({ type: 'tick' }));
+      this.#wake.set(ms, () => this.#step({ type: 'tick' }));
     } else if (effect.type === 'dial') {
       void this.#dial(effect);
     } else {
@@ -359,6 +343,5 @@ export class Peering {
   }
 }
 
-const idOf = (peer: LibPeerId): PeerId => peer.toString() as PeerId;
 const peerKey = (peer: PeerId): TargetKey => `peer:${peer}`;
 const addrKey = (addr: string): TargetKey => `addr:${addr}`;

@@ -4,9 +4,11 @@
  * may only ever look at one host.
  * @module
  */
+
 import { z } from 'zod';
 import { decode, encode, field } from '../../base/codec.ts';
 import type { Cancel, Clock, KeyValue } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import type { KeyAge } from '../../mpc/keys/key-age.ts';
 
 export interface BackupRecord {
@@ -88,7 +90,7 @@ const CHECK_MS = 60_000;
 /** Checks for a backup gap now, after each backup and every minute, until cancelled. */
 export function watchBackup({ clock, keys, backups, ignored, onChange }: WatchDeps): Cancel {
   let reported: BackupGap | undefined;
-  let next: Cancel = () => {};
+  const timer = new Timer(clock);
   const check = (): void => {
     const found = overdueBackup(keys(), backups.last);
     const gap = ignored().includes(found === 'missing' ? 'no-backup' : 'backup')
@@ -96,13 +98,12 @@ export function watchBackup({ clock, keys, backups, ignored, onChange }: WatchDe
       : found;
     if (gap !== reported) onChange(gap);
     reported = gap;
-    next();
-    next = clock.after(CHECK_MS, check);
+    timer.set(CHECK_MS, check);
   };
   const unsubscribe = backups.onConfirmed(check);
   check();
   return () => {
     unsubscribe();
-    next();
+    timer.clear();
   };
 }

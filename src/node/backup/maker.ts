@@ -3,7 +3,9 @@
  * after the client confirms that it has stored the file.
  * @module
  */
+import { BoundedMap } from '../../base/bounded-map.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
+import { Listeners } from '../../base/listeners.ts';
 import type { Cancel, KeyValue, Logger, Random } from '../../base/ports.ts';
 import { type CollectDeps, collect } from './collect.ts';
 import { type BackupItem, type BackupSummary, summaryOf } from './contents.ts';
@@ -28,8 +30,8 @@ interface ShareTally {
 export class BackupMaker {
   readonly #deps: MakerDeps;
   readonly #node: KeyValue;
-  readonly #made = new Map<number, BackupRecord>();
-  readonly #listeners = new Set<() => void>();
+  readonly #made = new BoundedMap<number, BackupRecord>(MAX_UNCONFIRMED);
+  readonly #listeners = new Listeners();
   #last: BackupRecord | undefined;
 
   private constructor(deps: MakerDeps, node: KeyValue, last: BackupRecord | undefined) {
@@ -72,7 +74,7 @@ export class BackupMaker {
     const tally: ShareTally = { epochs: new Map(), shares: 0 };
     const summary = (): BackupSummary => summaryOf(head, tally.shares);
     const ended = (): void => {
-      this.#remember({ createdAtMs: head.createdAtMs, epochs: tally.epochs });
+      this.#made.set(head.createdAtMs, { createdAtMs: head.createdAtMs, epochs: tally.epochs });
       this.#deps.onCreated(summary());
     };
     const backup = { head, items: tallied(items, tally, ended) };
@@ -93,7 +95,7 @@ export class BackupMaker {
     }
     await rememberBackup(this.#node, record);
     this.#last = record;
-    for (const listener of this.#listeners) listener();
+    this.#listeners.emit();
   }
 
   /**
@@ -101,14 +103,7 @@ export class BackupMaker {
    * @returns a function that unsubscribes.
    */
   onConfirmed(listener: () => void): Cancel {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
-  }
-
-  #remember(record: BackupRecord): void {
-    this.#made.set(record.createdAtMs, record);
-    const [oldest] = this.#made.keys();
-    if (this.#made.size > MAX_UNCONFIRMED && oldest !== undefined) this.#made.delete(oldest);
+    return this.#listeners.add(listener);
   }
 }
 
