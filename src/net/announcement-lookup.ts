@@ -12,13 +12,14 @@ import type { PeerId } from '../base/brands.ts';
 import { field, wireObject } from '../base/codec.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Clock, Direct, Logger } from '../base/ports.ts';
+import type { Direct } from '../base/ports.ts';
 import { messageCodec, rpc } from '../base/rpc.ts';
 import type { TagSupport } from '../base/tags.ts';
 import { majority } from '../roster/entry.ts';
 import type { RosterView } from '../roster/types.ts';
 import { type AnnouncementEntry, ageOf, verifyAnnouncement } from './announcement.ts';
 import type { Announcer } from './announcer.ts';
+import type { NetEnv } from './env.ts';
 
 /** How many other members to ask, in addition to the member itself. */
 const FANOUT = 3;
@@ -57,14 +58,12 @@ export interface LookupResult {
  */
 export type LookupLevel = 'local' | 'fresh' | 'quorum';
 
-export interface AnnouncementLookupDeps {
+export interface AnnouncementLookupDeps extends NetEnv {
   readonly announcer: Pick<Announcer, 'entry'>;
   readonly direct: Pick<Direct, 'handle' | 'request' | 'connected'>;
   readonly tags: Pick<TagSupport, 'supports'>;
   readonly roster: () => RosterView;
   readonly self: PeerId;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /** The constructor registers the request handler. */

@@ -13,7 +13,7 @@ import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { Listeners } from '../base/listeners.ts';
-import type { Cancel, Clock, Direct, Gossip, Logger, Signer } from '../base/ports.ts';
+import type { Cancel, Direct, Gossip, Signer } from '../base/ports.ts';
 import { Timer } from '../base/task.ts';
 import type { SharedSetting } from '../config/shared.ts';
 import type { Resources } from '../election/machine/score.ts';
@@ -28,6 +28,7 @@ import {
   signAnnouncement,
   verifyAnnouncement,
 } from './announcement.ts';
+import type { NetEnv } from './env.ts';
 import { GossipProbe } from './gossip-probe.ts';
 
 /** The part of an announcement that changes while the node runs. */
@@ -50,7 +51,6 @@ export interface SelfState {
 }
 
 export interface AnnouncerOptions {
-  readonly intervalMs: number;
   readonly boot: number;
   /** Random 8-byte id of this run of the process. */
   readonly run: Uint8Array;
@@ -59,10 +59,8 @@ export interface AnnouncerOptions {
   readonly state: SelfState;
 }
 
-export interface AnnouncerDeps {
+export interface AnnouncerDeps extends NetEnv {
   readonly signer: Signer;
-  readonly clock: Clock;
-  readonly log: Logger;
   readonly direct: Direct;
   readonly gossip: Gossip;
   readonly roster: () => RosterView;
@@ -128,21 +126,22 @@ export class Announcer {
   /** Checks that this node's gossip reaches other members. */
   readonly probe: GossipProbe;
   #state: SelfState;
-  #intervalMs: number;
+
   #seq = 0;
   /** This node's latest announcement. */
   #own: AnnouncementEntry | undefined;
-  #tick: Cancel | undefined;
+  readonly #tick: Timer;
   readonly #soon: Timer;
-  #unsubscribe: Cancel | undefined;
+  #cleanups: readonly Cancel[] = [];
   #stopped = false;
 
   constructor(options: AnnouncerOptions, deps: AnnouncerDeps) {
     this.#options = options;
     this.#deps = deps;
+    this.#tick = new Timer(deps.clock);
     this.#soon = new Timer(deps.clock);
     this.#state = options.state;
-    this.#intervalMs = options.intervalMs;
+
     this.probe = new GossipProbe({
       clock: deps.clock,
       candidates: () =>
@@ -164,32 +163,29 @@ export class Announcer {
   }
 
   async start(): Promise<void> {
-    this.#unsubscribe = this.#deps.direct.onPeer((peer, live) => {
-      if (live) void this.#sendAll(peer);
-    });
+    const { direct, settings } = this.#deps;
+    this.#cleanups = [
+      direct.onPeer((peer, live) => {
+        if (live) void this.#sendAll(peer);
+      }),
+      settings.onChange((config, previous) => {
+        if (config.announceInterval !== previous.announceInterval) this.#tickNow();
+      }),
+    ];
     this.#tickNow();
   }
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    this.#tick?.();
+    this.#tick.clear();
     this.#soon.clear();
-    this.#unsubscribe?.();
+    for (const cleanup of this.#cleanups) cleanup();
   }
 
   /** Updates this node's state and schedules an announcement. */
   update(change: Partial<SelfState>): void {
     this.#state = { ...this.#state, ...change };
     this.announceSoon();
-  }
-
-  /** Changes the announcement interval. */
-  setInterval(intervalMs: number): void {
-    if (intervalMs === this.#intervalMs) return;
-    this.#intervalMs = intervalMs;
-    if (this.#tick === undefined) return;
-    this.#tick();
-    this.#tickNow();
   }
 
   /** Schedules an announcement. Call it when this node's addresses, role or roster change. */
@@ -289,7 +285,7 @@ export class Announcer {
   #tickNow(): void {
     if (this.#stopped) return;
     this.#publish();
-    this.#tick = this.#deps.clock.after(this.#intervalMs, () => this.#tickNow());
+    this.#tick.set(this.#deps.settings.current.announceInterval, () => this.#tickNow());
   }
 
   #publish(): void {

@@ -10,8 +10,9 @@
 
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
-import type { Cancel, Clock, Direct } from '../base/ports.ts';
+import type { Cancel, Direct } from '../base/ports.ts';
 import { every } from '../base/task.ts';
+import type { NetEnv } from './env.ts';
 
 /** Clocks may differ by ten minutes, and an invitation lasts an hour by default. */
 const TOLERANCE_MS = 15 * 60_000;
@@ -41,9 +42,8 @@ function errorOf(offset: number, majority: number | undefined): number {
   return Math.abs(error) > TOLERANCE_MS ? error : 0;
 }
 
-export interface ClockSkewDeps {
+export interface ClockSkewDeps extends NetEnv {
   readonly direct: Pick<Direct, 'note' | 'onNote' | 'connected' | 'onPeer'>;
-  readonly clock: Clock;
 }
 
 /** Tracks the clock offsets of connected members. */

@@ -20,8 +20,9 @@
 
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
-import type { Cancel, Clock, Direct, Logger } from '../base/ports.ts';
+import type { Cancel, Direct } from '../base/ports.ts';
 import { every } from '../base/task.ts';
+import type { NetEnv } from './env.ts';
 
 export interface ConnectionMonitorOptions {
   readonly everyMs: number;
@@ -31,10 +32,8 @@ export interface ConnectionMonitorOptions {
   readonly measureMs: number;
 }
 
-export interface ConnectionMonitorDeps {
+export interface ConnectionMonitorDeps extends NetEnv {
   readonly direct: Pick<Direct, 'note' | 'onNote' | 'connected' | 'onPeer'>;
-  readonly clock: Clock;
-  readonly log: Logger;
   /** The members with a libp2p connection, with or without a direct stream. */
   readonly connectedMembers: () => readonly PeerId[];
   /** Aborts all connections to the peer. */

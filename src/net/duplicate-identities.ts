@@ -3,15 +3,14 @@
  * its data directory. The network layer reports every sighting of a duplicate here.
  * @module
  */
+
 import type { PeerId } from '../base/brands.ts';
-import type { Clock, Logger } from '../base/ports.ts';
+import type { NetEnv } from './env.ts';
 
 /** After this long without a sighting, assume that one of the two processes has stopped. */
 const RECENT_MS = 120_000;
 
-export interface DuplicateIdentitiesDeps {
-  readonly clock: Clock;
-  readonly log: Logger;
+export interface DuplicateIdentitiesDeps extends NetEnv {
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
 }
 

@@ -5,8 +5,12 @@
  * @module
  */
 
-import type { GossipSub, Message, SignedMessage } from '@libp2p/gossipsub';
-import { TopicValidatorResult } from '@libp2p/gossipsub';
+import {
+  type GossipSub,
+  type Message,
+  type SignedMessage,
+  TopicValidatorResult,
+} from '@libp2p/gossipsub';
 import type { PeerId as LibPeerId } from '@libp2p/interface';
 import { BoundedMap } from '../base/bounded-map.ts';
 import type { PeerId } from '../base/brands.ts';
@@ -14,17 +18,16 @@ import type { Topic } from '../base/budgets.ts';
 import { BzzzError, errorText, isBadMessage } from '../base/errors.ts';
 import { REPORT_IT } from '../base/hints.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Clock, Gossip, Logger } from '../base/ports.ts';
+import type { Gossip } from '../base/ports.ts';
 import { checkTopic, type PeerDispatcher } from '../system/limits/peer-dispatcher.ts';
 import { runAs } from '../system/limits/sender.ts';
+import type { NetEnv } from './env.ts';
 import type { ProtocolNames } from './wire/protocols.ts';
 import { tooLong } from './wire/too-long.ts';
 
-export interface GossipDeps {
+export interface GossipDeps extends NetEnv {
   readonly pubsub: GossipSub;
   readonly names: ProtocolNames;
-  readonly clock: Clock;
-  readonly log: Logger;
   readonly dispatcher: PeerDispatcher;
   readonly isMember: (peer: PeerId) => boolean;
   /** Disconnects a flooding peer. */

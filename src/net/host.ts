@@ -29,10 +29,10 @@ import { createLibp2p, type Libp2pOptions } from 'libp2p';
 import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Logger } from '../base/ports.ts';
 import { systemReason } from '../base/system-reason.ts';
 import { jitterSource, systemClock, systemRandom } from '../system/system.ts';
 import { idOf } from './connections.ts';
+import type { NetEnv } from './env.ts';
 import { MdnsService, type MemberConnectivity } from './mdns/mdns.ts';
 import { ConnectionLimit, hostOf } from './members/connection-limit.ts';
 import type { MemberGate } from './members/gate.ts';
@@ -47,20 +47,15 @@ import { type StreamOpener, StreamPool } from './wire/stream-pool.ts';
 import { sendFewerWindowUpdates } from './wire/window-updates.ts';
 import { withWriteCoalescing } from './wire/write-coalescing.ts';
 
-/** `listen` and `announce` are multiaddrs without a peer id. An empty `announce` means all. */
 export interface HostOptions {
   readonly key: Ed25519PrivateKey;
   readonly names: ProtocolNames;
-  readonly listen: readonly string[];
-  readonly announce: readonly string[];
-  readonly maxConnections: number;
-  readonly mdns: boolean;
+
   readonly version: string;
 }
 
-export interface HostDeps {
+export interface HostDeps extends NetEnv {
   readonly gate: MemberGate;
-  readonly log: Logger;
   /** The DHT's protocol id, validators and timeouts. */
   readonly kad: KadDHTInit;
   /**
@@ -113,18 +108,18 @@ function limitHandshakes(): ConnectionGater {
 /** Creates the node without starting it, so that handlers can be registered first. */
 export async function createHost(options: HostOptions, deps: HostDeps): Promise<Host> {
   sendFewerWindowUpdates();
+  const { listen, announceAddrs, maxConnections } = deps.settings.current;
+  const announce = announceAddrs.flatMap((addr) => normalise(addr) ?? []);
   const listeners = new Set<Listener>();
   const host = await createLibp2p<HostServices>({
     start: false,
     privateKey: options.key,
     nodeInfo: { name: 'bzzz', version: options.version },
     addresses: {
-      listen: [...options.listen],
-      announce: [...options.announce],
+      listen: [...listen],
+      announce,
       announceFilter: (checked) =>
-        withoutLoopback(
-          options.announce.length > 0 ? checked : withListenAddresses(listeners, checked),
-        ),
+        withoutLoopback(announce.length > 0 ? checked : withListenAddresses(listeners, checked)),
     },
     transports: [
       deps.onHttp === undefined ? tcp() : sharedPort(tcp(), deps.onHttp),
@@ -138,7 +133,7 @@ export async function createHost(options: HostOptions, deps: HostDeps): Promise<
     peerStore: { maxAddressAge: Number.POSITIVE_INFINITY },
     connectionManager: {
       // Keep these high, because libp2p's own limits would reject members too.
-      maxConnections: options.maxConnections + CONNECTION_HEADROOM,
+      maxConnections: maxConnections + CONNECTION_HEADROOM,
       inboundConnectionThreshold: 100,
       maxIncomingPendingConnections: CONNECTION_HEADROOM,
       // These are upper bounds. Peering sets a shorter timeout on each dial.
@@ -210,7 +205,8 @@ function services(options: HostOptions, deps: HostDeps): Factories {
     },
     pubsub: (components) => withProtocolId(pubsub(gate.components(components)), names.gossip),
   };
-  if (options.mdns) factories.mdns = (components) => mdns(names.mdns, components, deps);
+  if (deps.settings.current.mdnsEnabled)
+    factories.mdns = (components) => mdns(names.mdns, components, deps);
   return factories;
 }
 
@@ -221,6 +217,7 @@ function mdns(service: string, components: Components, deps: HostDeps): MdnsServ
     {
       clock: systemClock,
       log: deps.log,
+      settings: deps.settings,
       members: deps.connectivity,
       jitter: jitterSource(systemRandom),
       addrs: () => addressManager.getAddresses().flatMap((addr) => normalise(String(addr)) ?? []),

@@ -5,28 +5,38 @@
  * @module
  */
 
+import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { type BootstrapPeer, parseBootstrapPeer } from '../../bootstrap/peer-address.ts';
-import { SrvDiscovery } from '../../bootstrap/srv-discovery.ts';
+import { type ResolveSrv, SrvDiscovery } from '../../bootstrap/srv-discovery.ts';
 import type { PeerId } from '../base/brands.ts';
 import type { Topic } from '../base/budgets.ts';
 import { BzzzError } from '../base/errors.ts';
-import type { Service } from '../base/ports.ts';
+import type { KeyValue, Random, Service, Signer } from '../base/ports.ts';
 import { type TagSupport, tagSupport } from '../base/tags.ts';
 import { Timer } from '../base/task.ts';
-import { INVITATION_TOPIC, MEMBERSHIP_REQUEST_TOPIC, MembershipRequests } from '../roster/join.ts';
+import type { Invitation } from '../roster/invitation.ts';
+import type { InvitationStore } from '../roster/invitation-store.ts';
+import {
+  INVITATION_TOPIC,
+  type JoinDeps,
+  MEMBERSHIP_REQUEST_TOPIC,
+  MembershipRequests,
+} from '../roster/join.ts';
+import type { RosterService } from '../roster/service.ts';
 import { PeerDispatcher } from '../system/limits/peer-dispatcher.ts';
 import { jitterSource } from '../system/system.ts';
 import type { Announcement } from './announcement.ts';
 import { AnnouncementLookup } from './announcement-lookup.ts';
-import { Announcer } from './announcer.ts';
+import { Announcer, type SelfState } from './announcer.ts';
 import { ClockSkew } from './clock-skew.ts';
 import { ConnectionMonitor } from './connection-monitor.ts';
 import { idOf } from './connections.ts';
 import { DirectService } from './direct/direct.ts';
 import { DuplicateIdentities } from './duplicate-identities.ts';
+import type { NetEnv } from './env.ts';
 import { GossipService } from './gossip.ts';
-import { createHost, type Host, startHost } from './host.ts';
+import { createHost, type Host, type HostDeps, startHost } from './host.ts';
 import type { MemberConnectivity } from './mdns/mdns.ts';
 import { Admission } from './members/admission.ts';
 import { MemberGate } from './members/gate.ts';
@@ -34,10 +44,8 @@ import { Joining } from './members/joining.ts';
 import { MemberNames } from './members/names.ts';
 import { joinPort, rosterPort } from './members/ports.ts';
 import { ProtocolViolations } from './members/violations.ts';
-import type { NetworkDeps, NetworkOptions } from './network-ports.ts';
 import { isOwnAddress, ownAddresses, ownResources } from './own-host.ts';
 import type { PeerStatus } from './peer-status.ts';
-import { normalise } from './peering/address-book.ts';
 import { Discovery } from './peering/discovery.ts';
 import { finderOf, routingTableOf } from './peering/finder.ts';
 import { Peering } from './peering/peering.ts';
@@ -50,6 +58,54 @@ import { UnreadStreams } from './wire/unread-streams.ts';
 const REMOVAL_GRACE_MS = 300;
 /** `deadMs` is long enough for a busy host, and short enough to notice an unplugged one. */
 const MONITOR_OPTIONS = { everyMs: 1_000, deadMs: 5_000, noStreamMs: 10_000, measureMs: 10_000 };
+
+export interface NetworkOptions {
+  readonly key: Ed25519PrivateKey;
+  /** The durable boot counter of this run. */
+  readonly boot: number;
+  readonly version: string;
+  readonly name: string | undefined;
+
+  /** The configured bootstrap peers. */
+  readonly bootstrapPeers: readonly BootstrapPeer[];
+  /** DNS names whose SRV records list more bootstrap peers. */
+  readonly srvNames?: readonly string[];
+
+  /** The state to put in the first announcement. */
+  readonly state: SelfState;
+  /** Present until this node is admitted. */
+  readonly invitation: Invitation | undefined;
+  /** Shorter timeouts and lower limits, for tests. */
+  readonly timing?: {
+    readonly nonMemberMs?: number;
+    readonly maxNonMembers?: number;
+    readonly helloMs?: number;
+    readonly frameMs?: number;
+  };
+}
+
+export interface NetworkDeps extends NetEnv {
+  readonly roster: RosterService;
+  readonly invitations: InvitationStore;
+  readonly signer: Signer;
+  readonly random: Random;
+  /** A storage namespace reserved for the network layer. */
+  readonly store: KeyValue;
+  /**
+   * Locates the leader, which decides on joins and departures. Absent if elections are disabled.
+   */
+  readonly election?: Pick<JoinDeps, 'leader' | 'handOver'>;
+  /** The configuration of kad-dht. `datastore` holds its records. */
+  readonly kad: HostDeps['kad'];
+  readonly datastore: HostDeps['datastore'];
+  readonly onHttp?: HostDeps['onHttp'];
+  /** Emits a node event, such as `peer.connected`, `identity.copied` or `join.refused`. */
+  readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
+  /** Defaults to `node:dns`. */
+  readonly resolveSrv?: ResolveSrv;
+  /** Called when this node's request to join is permanently refused. */
+  readonly onJoinRefused: (reason: BzzzError) => void;
+}
 
 export class Network implements Service {
   readonly name = 'network';
@@ -81,7 +137,8 @@ export class Network implements Service {
   readonly #closing: Timer;
 
   private constructor(host: Host, gate: MemberGate, options: NetworkOptions, deps: NetworkDeps) {
-    const { roster, signer, clock, random, log } = deps;
+    const { roster, signer, clock, random, log, settings } = deps;
+    const env: NetEnv = { clock, log, settings };
     const names = protocolNames(roster.view.tag);
     const self = signer.peerId;
     const jitter = jitterSource(random);
@@ -89,7 +146,7 @@ export class Network implements Service {
     this.#deps = deps;
     this.#closing = new Timer(deps.clock);
     this.violations = new ProtocolViolations({
-      clock,
+      ...env,
       reset: (peer, reason) => this.direct.reset(peer, reason),
       disconnect: (peer, reason) => this.admission.disconnect(peer, reason),
     });
@@ -99,7 +156,7 @@ export class Network implements Service {
       this.admission.disconnect(peer, reason);
     const isMember = (peer: PeerId): boolean => this.#isMember(peer);
     this.duplicateIdentities = new DuplicateIdentities(deps);
-    const dispatcher = new PeerDispatcher({ clock, log });
+    const dispatcher = new PeerDispatcher(env);
 
     this.direct = new DirectService(
       {
@@ -109,10 +166,9 @@ export class Network implements Service {
         ...options.timing,
       },
       {
+        ...env,
         host,
         gate,
-        clock,
-        log,
         isMember,
         violations: this.violations,
         dispatcher,
@@ -120,19 +176,17 @@ export class Network implements Service {
       },
     );
     this.presence = new Presence(this.direct, clock);
-    this.clockSkew = new ClockSkew({ direct: this.direct, clock });
+    this.clockSkew = new ClockSkew({ ...env, direct: this.direct });
     this.names = new MemberNames({
+      ...env,
       self,
       ownName: options.name,
       roster: () => roster.view,
       store: deps.store,
-      clock,
-      log,
     });
     this.#monitor = new ConnectionMonitor(MONITOR_OPTIONS, {
+      ...env,
       direct: this.direct,
-      clock,
-      log,
       connectedMembers: () => this.#connectedMembers(),
       disconnect: (peer, reason) => {
         for (const connection of host.getConnections(peerIdFromString(peer))) {
@@ -156,15 +210,14 @@ export class Network implements Service {
     const port = rosterPort(roster, this.membershipRequests, clock);
     this.admission = new Admission(
       { self, protocol: names.roster, ...options.timing },
-      { host, gate, roster: port, clock, log },
+      { ...env, host, gate, roster: port },
     );
     gate.bind(this.admission);
     this.#joining = new Joining(
       { protocol: names.join },
       {
+        ...env,
         host,
-        clock,
-        log,
         jitter,
         isMember,
         serveJoin: port.serveJoin,
@@ -179,53 +232,42 @@ export class Network implements Service {
       },
     );
     this.gossip = new GossipService({
+      ...env,
       pubsub: host.services.pubsub,
       dispatcher,
       names,
-      clock,
-      log,
       isMember,
       disconnect,
       onInvalid: (peer, reason) => this.violations.recordInvalid(peer, reason),
     });
     this.#unread = new UnreadStreams({
+      ...env,
       host,
       names,
-      clock,
-      log,
       pubsub: host.services.pubsub,
       lastFrame: (peer) => this.gossip.lastFrame(peer),
     });
-    this.discovery = new Discovery(
-      {
-        self,
-        refreshMs: options.discoveryRefreshMs,
-        backend: options.discoveryBackend,
-        thresholdErrors: options.fallbackThreshold,
-      },
-      {
-        clock,
-        log,
-        roster: () => roster.view,
-        isConnected: (peer) => this.peering.isConnected(peer),
-        finder: finderOf(host.services.dht),
-        store: deps.store,
-        onPeerFound: (peer, fresh) => this.peering.hint(peer, fresh),
-        changed: (change) => deps.emit(`backend.${change}`, { component: 'discovery' }),
-      },
-    );
+    this.discovery = new Discovery({
+      ...env,
+      self,
+      roster: () => roster.view,
+      isConnected: (peer) => this.peering.isConnected(peer),
+      finder: finderOf(host.services.dht),
+      store: deps.store,
+      onPeerFound: (peer, fresh) => this.peering.hint(peer, fresh),
+      changed: (change) => deps.emit(`backend.${change}`, { component: 'discovery' }),
+    });
     this.peering = new Peering(
       { self, bootstrapPeers: bootstrapPeersOf(options) },
       {
+        ...env,
         host,
-        clock,
-        log,
         jitter,
         roster: () => roster.view,
         isJoining: () => this.#joining.isJoining,
         addrs: (peer) => this.discovery.addressBook.byTrust(peer),
         relayAddresses: (peer) => relayAddressesOf(peer, this.#connectedMembers(), this),
-        isOwn: (addr) => isOwnAddress(host, options.listen, addr),
+        isOwn: (addr) => isOwnAddress(host, settings.current.listen, addr),
         onBootstrapPeer: (peer, addr) => this.discovery.record('bootstrap', peer, [addr]),
         evict: (peer) => routingTableOf(host.services.dht).remove(peer),
       },
@@ -239,7 +281,6 @@ export class Network implements Service {
     });
     this.announcer = new Announcer(
       {
-        intervalMs: options.announceIntervalMs,
         boot: options.boot,
         run: random.bytes(8),
         version: options.version,
@@ -247,9 +288,8 @@ export class Network implements Service {
         state: options.state,
       },
       {
+        ...env,
         signer,
-        clock,
-        log,
         direct: this.direct,
         gossip: this.gossip,
         roster: () => roster.view,
@@ -268,39 +308,31 @@ export class Network implements Service {
     });
     const { announcer, direct, tags } = this;
     this.announcementLookup = new AnnouncementLookup({
+      ...env,
       announcer,
       direct,
       tags,
       self,
-      clock,
-      log,
       roster: () => roster.view,
     });
   }
 
   /** Creates all components. Register handlers and topics, then call `start`. */
   static async create(options: NetworkOptions, deps: NetworkDeps): Promise<Network> {
-    const { clock, log } = deps;
     // The host's callbacks need the network, which is created later. None fires before `start`.
     const late: { network?: Network } = {};
     const beforeSweep = () => late.network?.sweepStreams();
-    const gate = new MemberGate({ clock, log, beforeSweep });
+    const gate = new MemberGate({ ...deps, beforeSweep });
     const host = await createHost(
       {
         key: options.key,
         names: protocolNames(deps.roster.view.tag),
-        listen: options.listen,
-        announce: options.announce.flatMap((addr) => normalise(addr) ?? []),
-        maxConnections: options.maxConnections,
-        mdns: options.mdns,
+
         version: options.version,
       },
       {
+        ...deps,
         gate,
-        log,
-        kad: deps.kad,
-        datastore: deps.datastore,
-        onHttp: deps.onHttp,
         onPeerFound: (source, peer, addrs) => late.network?.discovery.record(source, peer, addrs),
         connectivity: () => late.network?.connectivity() ?? { missing: [], connected: [] },
         mayDial: (peer) => late.network?.peering.mayDial(peer) ?? false,
@@ -320,7 +352,7 @@ export class Network implements Service {
       await this.direct.start();
       await this.#joining.start();
       this.#listen();
-      await startHost(this.host, this.#options.listen);
+      await startHost(this.host, this.#deps.settings.current.listen);
       this.gossip.start();
       this.gate.start();
       await this.discovery.start();

@@ -1,6 +1,6 @@
 /**
- * The status of another member as the network layer sees it, for `bzzz peers` and
- * for ranking voters.
+ * The status of another member as the network layer sees it, for `bzzz peers` and for ranking
+ * voters.
  * @module
  */
 import type { PeerId } from '../base/brands.ts';

@@ -13,6 +13,7 @@
  * `/p2p/BEN/p2p-circuit/p2p/CYD`, so libp2p knows that the connection is not direct.
  * @module
  */
+
 import type {
   Connection,
   PeerId as LibPeerId,
@@ -28,16 +29,15 @@ import { z } from 'zod';
 import type { PeerId } from '../base/brands.ts';
 import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
-import type { Logger } from '../base/ports.ts';
 import type { TagSupport } from '../base/tags.ts';
 import type { Announcer } from './announcer.ts';
+import type { NetEnv } from './env.ts';
 import type { MemberGate, RegistrarLike } from './members/gate.ts';
 import type { Peering } from './peering/peering.ts';
 import { frameStream } from './wire/frames.ts';
 
-export interface RelayDeps {
+export interface RelayDeps extends NetEnv {
   readonly gate: Pick<MemberGate, 'guard'>;
-  readonly log: Logger;
 }
 
 /** The parts of libp2p that the relay uses. */

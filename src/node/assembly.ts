@@ -4,6 +4,7 @@
  * @module
  */
 
+import { loadPeers } from '../../bootstrap/loader.ts';
 import { type Audit, openAudit } from '../audit/audit.ts';
 import type { Recorder } from '../audit/recorder.ts';
 import { keyDirectory, sessionMetadata } from '../audit/session-metadata.ts';
@@ -14,6 +15,7 @@ import { BzzzError, errorText } from '../base/errors.ts';
 import type { Clock, Logger, Random } from '../base/ports.ts';
 import { TAGS } from '../base/tags.ts';
 import type { Config, EffectiveConfig } from '../config/config.ts';
+import { LiveSettings } from '../config/live-settings.ts';
 import { checkAgainstRoster } from '../config/rules.ts';
 import { Keyring } from '../mpc/keys/keyring.ts';
 import { StoppedKeys } from '../mpc/keys/stopped-keys.ts';
@@ -37,9 +39,8 @@ import { policyProgram } from '../system/policy-program.ts';
 import { nextTurn } from '../system/system.ts';
 import { type Abstention, loadAbstention } from './backup/abstention.ts';
 import { BackupMaker } from './backup/maker.ts';
-import { announcedSettings, type LiveSettings } from './config-reload.ts';
+import { announcedSettings } from './config-reload.ts';
 import { Leadership, PROTOCOLS } from './leader-tasks/leadership.ts';
-import { keepRule, networkOptions, partyOptions, recordsOptions } from './node-options.ts';
 import { ownName } from './own-name.ts';
 import { announcementView, type OwnStatus, reachPort } from './party-view.ts';
 import { Backends } from './records/backends.ts';
@@ -113,9 +114,10 @@ export async function assemble<N extends Assembled>(
     clock,
   });
   const emit: EventLog['emit'] = (kind, data) => events.emit(kind, data);
-  const liveSettings: LiveSettings = { current: config };
+  const settings = new LiveSettings(config);
   const outbox = await Outbox.open({ kv: store.root.sub('results'), log: logOf('mpc') });
-  const plan = planRecords(recordsOptions(config), {
+  const plan = planRecords({
+    settings,
     store,
     roster,
     signer,
@@ -125,7 +127,7 @@ export async function assemble<N extends Assembled>(
     emit,
     journal: store.root.sub('records'),
     versions: await openVersionStorage(store.root.sub('versions'), roster, random),
-    keepVersions: () => keepRule(liveSettings.current),
+
     acceptedCertificate: (found) => keyring.accepted(found),
     unpublished: (address) => outbox.at(address),
     refused: (peer, why) => recorder.recordViolation(peer, 'records', why),
@@ -134,13 +136,21 @@ export async function assemble<N extends Assembled>(
   });
   const networkStore = store.root.sub('network');
   const admittedAs = roster.view.members.get(roster.self)?.name;
+  const bootstrap = await loadPeers(
+    { nodes: config.bootstrapNodes, file: config.bootstrapFile },
+    { log: logOf('bootstrap') },
+  );
   let node: N | undefined;
   const network = await Network.create(
     {
-      ...(await networkOptions(files, deps)),
+      key: files.key,
+      invitation: files.invitation,
+      version: deps.version,
+      bootstrapPeers: bootstrap.peers,
+      srvNames: bootstrap.services,
       boot,
       name: await ownName(deps.effective, networkStore, admittedAs),
-      fallbackThreshold: () => liveSettings.current.fallbackThresholdErrors,
+
       state: {
         partyReady: false,
         draining: false,
@@ -157,6 +167,7 @@ export async function assemble<N extends Assembled>(
       clock,
       random,
       log: logOf('network'),
+      settings,
       store: networkStore,
       kad: plan.kad,
       datastore: plan.datastore,
@@ -215,12 +226,25 @@ export async function assemble<N extends Assembled>(
   // Subscribe before the network starts, because it may deliver roster entries at once.
   roster.onChange((_view, added) => recorder.rosterChanged(added));
   const party = new Party(
-    partyOptions(liveSettings, {
+    {
+      // These settings are live, so they are read on every use.
+      get sessionTimeoutMs() {
+        return settings.current.sessionTimeout;
+      },
+      get signPolicy() {
+        return settings.current.signPolicy;
+      },
+      get keyRefreshMs() {
+        return settings.current.keyRefresh;
+      },
+      get keyMaxAgeMs() {
+        return settings.current.keyMaxAge;
+      },
       boot,
       delegateMs: config.delegateTtl,
       archivesSessions: true,
       ...deps.party,
-    }),
+    },
     {
       direct: network.direct,
       gossip: network.gossip,
@@ -260,7 +284,7 @@ export async function assemble<N extends Assembled>(
     clock,
     random,
     logOf,
-    settings: () => liveSettings.current,
+    settings: () => settings.current,
     store: store.root,
     party: () => party,
     emit,
@@ -291,7 +315,7 @@ export async function assemble<N extends Assembled>(
     network,
     leadership,
     backends,
-    liveSettings,
+    liveSettings: settings,
     backups,
     audit,
     tokens,

@@ -20,29 +20,16 @@ import {
   SETTINGS,
 } from '../config/config.ts';
 import { settingText } from '../config/format.ts';
+import type { LiveSettings } from '../config/live-settings.ts';
 import { replaceFile } from '../config/replace-file.ts';
 import { sharedSettings } from '../config/shared.ts';
 import type { HybridOptions } from '../dht/backends/hybrid-options.ts';
 import type { Announcer, SelfState } from '../net/announcer.ts';
 import type { EventLog } from '../system/log/events.ts';
-import type { Resolver, ResolverOptions } from '../ucxl/resolver.ts';
+import type { Resolver } from '../ucxl/resolver.ts';
 import type { Backends } from './records/backends.ts';
+import { cacheOptions, hybridOptions } from './records/options.ts';
 import type { ChangedSettingDocument } from './schemas/setting-schemas.ts';
-
-/** The current settings. A reload replaces `current`, so read it on every use. */
-export interface LiveSettings {
-  current: Config;
-}
-
-/** Maximum interval between probes while the DHT's circuit breaker is open. */
-const OPEN_INTERVAL_MS = 2_000;
-
-/** The options of the resolver cache. */
-export const cacheOptions = (config: Config): ResolverOptions => ({
-  cacheEnabled: config.cacheEnabled,
-  cacheMaxBytes: config.cacheMaxBytes,
-  cacheTtlMs: config.cacheTtl,
-});
 
 /**
  * The settings that this host announces for drift detection. Older releases read only `configHash`,
@@ -53,14 +40,6 @@ export const announcedSettings = (config: Config): Pick<SelfState, 'configHash' 
   const hash = sha256(encode({ replication, sessionTimeout, signPolicy }));
   return { configHash: toHex(hash).slice(0, 16), settings: sharedSettings(config) };
 };
-
-/** The options of the record store's hybrid backend. */
-export const hybridOptions = (config: Config): HybridOptions => ({
-  thresholdErrors: config.fallbackThresholdErrors,
-  backoffMs: config.fallbackBackoff,
-  intervalMs: config.healthCheckInterval,
-  openIntervalMs: Math.min(OPEN_INTERVAL_MS, config.healthCheckInterval),
-});
 
 /** The changed settings, by configuration file key. */
 interface Changes {
@@ -77,7 +56,7 @@ interface Reloadable {
     readonly backends: { configure(options: HybridOptions): void };
     readonly resolver: Pick<Resolver, 'configure'>;
   };
-  readonly network: { readonly announcer: Pick<Announcer, 'setInterval' | 'update'> };
+  readonly network: { readonly announcer: Pick<Announcer, 'update'> };
 }
 
 export interface ReloaderDeps {
@@ -191,11 +170,12 @@ export class ConfigReloader {
   #apply(before: Config, now: Config): void {
     const { node, setLogLevel } = this.#deps;
     const { backends, liveSettings, records, network } = node;
-    liveSettings.current = now;
+
     setLogLevel(now.logLevel);
+    liveSettings.replace(now);
     records.backends.configure(hybridOptions(now));
     records.resolver.configure(cacheOptions(now));
-    network.announcer.setInterval(now.announceInterval);
+
     const announced = announcedSettings(now);
     if (!isDeepStrictEqual(announced, announcedSettings(before))) {
       network.announcer.update(announced);

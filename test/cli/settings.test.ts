@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { LiveSettings } from '../../src/config/live-settings.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { ConfigReloader } from '../../src/node/config-reload.ts';
 import { EventLog } from '../../src/system/log/events.ts';
@@ -42,9 +43,9 @@ async function daemon(text?: string): Promise<void> {
     node: {
       deps: { log: quietLogger, events: new EventLog(systemClock) },
       backends: { set: () => [] as never },
-      liveSettings: { current: effective.config },
+      liveSettings: new LiveSettings(effective.config),
       records: { backends: { configure: nothing }, resolver: { configure: nothing } },
-      network: { announcer: { setInterval: nothing, update: nothing } },
+      network: { announcer: { update: nothing } },
     },
   });
   h.node.set('changeSetting', (change) => settings.set(change));

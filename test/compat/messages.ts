@@ -13,6 +13,7 @@ import { encodeDirectFrame } from '../../src/net/direct/wire.ts';
 import { helloOf } from '../../src/roster/exchange-wire.ts';
 import { encodeLeave } from '../../src/roster/join-wire.ts';
 import { ada, admit, ben, chainWith, cyd } from '../roster/support.ts';
+import { testSettings } from '../support/settings.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
 const chain = chainWith([admit(ben), admit(cyd)]);
@@ -27,7 +28,6 @@ async function announced(): Promise<Uint8Array> {
   const state = { partyReady: true, draining: false, suites: ['ed25519'], protocols: ['wire/2'] };
   const announcer = new Announcer(
     {
-      intervalMs: 10_000,
       boot: 3,
       run: bytes(8),
       version: '0.1.0',
@@ -38,6 +38,7 @@ async function announced(): Promise<Uint8Array> {
       signer: ada,
       clock: testClock(),
       log: quietLogger,
+      settings: testSettings(),
       roster: () => chain.view,
       direct: {
         send: async () => {},

@@ -2,12 +2,14 @@
  * Tests what the announcer publishes about its own host, and how it handles announcements from
  * newer releases. gossip.test.ts covers the rest over real streams.
  */
+
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { encode } from '../../src/base/codec.ts';
 import { verifyAnnouncement } from '../../src/net/announcement.ts';
 import { Announcer, type AnnouncerDeps } from '../../src/net/announcer.ts';
 import { ada, admit, ben, chainWith, cyd } from '../roster/support.ts';
+import { testSettings } from '../support/settings.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
 const { view } = chainWith([admit(ben), admit(cyd)]);
@@ -20,7 +22,6 @@ function announcerWith(deps: Partial<AnnouncerDeps>) {
   let connect: (peer: PeerId) => void = () => {};
   const announcer = new Announcer(
     {
-      intervalMs: 10_000,
       boot: 1,
       run: new Uint8Array(8),
       version: '0.0.0',
@@ -38,6 +39,7 @@ function announcerWith(deps: Partial<AnnouncerDeps>) {
       signer: ada,
       clock: testClock(),
       log: quietLogger,
+      settings: testSettings(),
       roster: () => view,
       direct: {
         send: async (_peer, _topic, body) => void sent.push(body),
@@ -90,6 +92,20 @@ it('samples and clamps resource usage for each announcement', async () => {
     { freeMemory: 1, cpus: 4, load1: 0.5 },
     { freeMemory: 1, cpus: 4, load1: 0 },
   ]);
+});
+
+it('announces at once when the interval changes, and then at the new interval', async () => {
+  const clock = testClock();
+  const settings = testSettings();
+  const { announcer, published } = announcerWith({ clock, settings });
+  await announcer.start();
+  settings.replace({ ...settings.current, logLevel: 'debug' });
+  expect(published).toHaveLength(1);
+  settings.replace({ ...settings.current, announceInterval: 3_000 });
+  expect(published).toHaveLength(2);
+  clock.advance(10_000);
+  expect(published).toHaveLength(5);
+  await announcer.stop();
 });
 
 it('omits resource usage if there is no sampler', () => {

@@ -1,9 +1,11 @@
 /** Tests clock skew detection: a clock is blamed only if a majority agrees on a different time. */
+
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { Clock, NoteHandler } from '../../src/base/ports.ts';
 import { ClockSkew, majorityOffset } from '../../src/net/clock-skew.ts';
-import { testClock } from '../support/world.ts';
+import { testSettings } from '../support/settings.ts';
+import { quietLogger, testClock } from '../support/world.ts';
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 1_440 * MINUTE_MS;
@@ -35,6 +37,8 @@ function hosts(names: readonly string[]) {
       const others = names.filter((other) => other !== name) as PeerId[];
       const clock: Clock = { ...time, wallMs: () => time.wallMs() + (ahead.get(name) ?? 0) };
       const clocks = new ClockSkew({
+        log: quietLogger,
+        settings: testSettings(),
         clock,
         direct: {
           connected: () => others,

@@ -1,8 +1,10 @@
 /** Tests the connection monitor with a fake clock and a simulated link. */
+
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { NoteHandler } from '../../src/base/ports.ts';
 import { ConnectionMonitor } from '../../src/net/connection-monitor.ts';
+import { testSettings } from '../support/settings.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
 const OPTIONS = { everyMs: 1_000, deadMs: 3_000, noStreamMs: 10_000, measureMs: 10_000 };
@@ -20,6 +22,7 @@ function pair(travelMs = 4) {
     new ConnectionMonitor(OPTIONS, {
       clock,
       log: quietLogger,
+      settings: testSettings(),
       connectedMembers: () => [other],
       disconnect: (peer, reason) => void cuts.push(`${self} cuts ${peer}: ${reason.message}`),
       direct: {

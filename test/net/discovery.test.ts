@@ -1,4 +1,5 @@
 /** Tests peer discovery with each source and backend, using a fake clock and DHT. */
+
 import { peerIdFromString } from '@libp2p/peer-id';
 import { multiaddr } from '@multiformats/multiaddr';
 import { describe, expect, it } from 'vitest';
@@ -7,6 +8,7 @@ import { encode } from '../../src/base/codec.ts';
 import type { Backend } from '../../src/base/switch.ts';
 import { Discovery, type Finder } from '../../src/net/peering/discovery.ts';
 import type { RosterView } from '../../src/roster/types.ts';
+import { testSettings } from '../support/settings.ts';
 import { memoryKeyValue, quietLogger, type TestClock, testClock } from '../support/world.ts';
 import { peerIdOf, sleep } from './support.ts';
 
@@ -48,20 +50,19 @@ function world(inDht: ReadonlyMap<PeerId, string> = new Map()) {
   };
   const connected = new Set<PeerId>();
   const changes: string[] = [];
-  const make = (backend?: Backend): Discovery =>
-    new Discovery(
-      { self: ada, refreshMs: 30_000, backend, thresholdErrors: () => 2 },
-      {
-        clock,
-        log: quietLogger,
-        roster: () => view,
-        isConnected: (peer) => connected.has(peer),
-        finder,
-        store,
-        onPeerFound: (peer, fresh) => void found.push([peer, fresh]),
-        changed: (change) => void changes.push(change),
-      },
-    );
+  const make = (discoveryBackend: Backend = 'hybrid'): Discovery =>
+    new Discovery({
+      self: ada,
+      settings: testSettings({ discoveryBackend, fallbackThresholdErrors: 2 }),
+      clock,
+      log: quietLogger,
+      roster: () => view,
+      isConnected: (peer) => connected.has(peer),
+      finder,
+      store,
+      onPeerFound: (peer, fresh) => void found.push([peer, fresh]),
+      changed: (change) => void changes.push(change),
+    });
   return { clock, found, asked, store, connected, changes, make };
 }
 

@@ -1,4 +1,5 @@
 /** Tests the mDNS service with real sockets, on the loopback interface and a non-standard port. */
+
 import { createSocket } from 'node:dgram';
 import { networkInterfaces } from 'node:os';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -6,6 +7,7 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { type Interfaces, LinkSocket, linksOf } from '../../src/net/mdns/links.ts';
 import { MdnsService, type MemberConnectivity } from '../../src/net/mdns/mdns.ts';
 import { readPacket, responsePacket } from '../../src/net/mdns/packets.ts';
+import { testSettings } from '../support/settings.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { quietLogger } from '../support/world.ts';
 import { peerIdOf, sleep, until } from './support.ts';
@@ -65,6 +67,7 @@ describe('mDNS services on one link', () => {
       {
         clock: steadyClock,
         log: quietLogger,
+        settings: testSettings(),
         jitter: Math.random,
         members,
         addrs: () => [`/ip4/127.0.0.1/tcp/${1_000 + name.length}`],

@@ -1,9 +1,11 @@
 /** Tests members' display names across renames and restarts. */
+
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { utf8Bytes } from '../../src/base/bytes.ts';
 import { MemberNames } from '../../src/net/members/names.ts';
 import type { RosterView } from '../../src/roster/types.ts';
+import { testSettings } from '../support/settings.ts';
 import { memoryKeyValue, quietLogger, testClock } from '../support/world.ts';
 import { peerIdOf } from './support.ts';
 
@@ -22,7 +24,7 @@ function world() {
   ]);
   const store = memoryKeyValue();
   const clock = testClock();
-  const deps = { store, clock, log: quietLogger, self: ada };
+  const deps = { store, clock, log: quietLogger, settings: testSettings(), self: ada };
   const roster = () => ({ members }) as unknown as RosterView;
   const again = async (ownName: string): Promise<MemberNames> => {
     const names = new MemberNames({ ...deps, roster, ownName });

@@ -1,9 +1,11 @@
 /** Tests the peering shell with a fake libp2p host. */
+
 import type { Multiaddr } from '@multiformats/multiaddr';
 import { expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { Peering, type PeeringDeps } from '../../src/net/peering/peering.ts';
 import type { RosterView } from '../../src/roster/types.ts';
+import { testSettings } from '../support/settings.ts';
 import { steadyClock } from '../support/steady-clock.ts';
 import { quietLogger } from '../support/world.ts';
 import { peerIdOf, until } from './support.ts';
@@ -29,6 +31,7 @@ it('increases the timeout of a slow relayed dial on each attempt', async () => {
     },
     clock: steadyClock,
     log: quietLogger,
+    settings: testSettings(),
     jitter: () => 0,
     isJoining: () => false,
     roster: () => view as unknown as RosterView,

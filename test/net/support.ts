@@ -17,14 +17,15 @@ import { createSigner } from '../../src/base/envelope.ts';
 import type { BzzzError } from '../../src/base/errors.ts';
 import type { KeyValue, Logger } from '../../src/base/ports.ts';
 import { kadInit } from '../../src/dht/kad/kad-init.ts';
+import type { NetworkOptions } from '../../src/net/network.ts';
 import { Network } from '../../src/net/network.ts';
-import type { NetworkOptions } from '../../src/net/network-ports.ts';
 import { entriesFrom } from '../../src/roster/chain.ts';
 import { createGenesis, type Genesis } from '../../src/roster/genesis.ts';
 import { type Invitation, parseInvitation } from '../../src/roster/invitation.ts';
 import { InvitationStore } from '../../src/roster/invitation-store.ts';
 import { RosterService } from '../../src/roster/service.ts';
 import { systemRandom } from '../../src/system/system.ts';
+import { testSettings } from '../support/settings.ts';
 import { steadyClock, steadySleep } from '../support/steady-clock.ts';
 import { memoryKeyValue, quietLogger, testKey } from '../support/world.ts';
 
@@ -133,14 +134,10 @@ export class Lab {
         boot: s.boot ?? 1,
         version: '0.0.0',
         name,
-        listen: s.dialOnly ? [] : [s.listen ?? '/ip4/127.0.0.1/tcp/0'],
-        announce: [],
-        maxConnections: s.maxConnections ?? 300,
-        mdns: s.mdns ?? false,
+
         bootstrapPeers: s.bootstrapPeers ?? [],
         srvNames: s.services ?? [],
-        discoveryRefreshMs: s.discoveryRefreshMs ?? 30_000,
-        announceIntervalMs: s.announceIntervalMs ?? 10_000,
+
         state: {
           partyReady: true,
           draining: false,
@@ -159,6 +156,13 @@ export class Lab {
         clock: { ...steadyClock, wallMs: () => steadyClock.wallMs() + (s.aheadMs ?? 0) },
         random: systemRandom,
         log: s.log ?? quietLogger,
+        settings: testSettings({
+          listen: s.dialOnly ? [] : [s.listen ?? '/ip4/127.0.0.1/tcp/0'],
+          maxConnections: s.maxConnections ?? 300,
+          mdnsEnabled: s.mdns ?? false,
+          discoveryRefresh: s.discoveryRefreshMs ?? 30_000,
+          announceInterval: s.announceIntervalMs ?? 10_000,
+        }),
         store: store.sub('net'),
         kad: kadInit(roster.view.tag, []),
         datastore: new MemoryDatastore(),

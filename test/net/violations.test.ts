@@ -7,8 +7,9 @@ import { BzzzError } from '../../src/base/errors.ts';
 import { ProtocolViolations } from '../../src/net/members/violations.ts';
 import { networkWarnings } from '../../src/net/warnings.ts';
 import { rateLimitedLog } from '../../src/system/log/rate-limited-log.ts';
+import { testSettings } from '../support/settings.ts';
 import { steadyClock } from '../support/steady-clock.ts';
-import { testClock } from '../support/world.ts';
+import { quietLogger, testClock } from '../support/world.ts';
 import {
   bootstrapPeerOf,
   genesisOf,
@@ -104,6 +105,8 @@ describe('ProtocolViolations', () => {
     const clock = testClock();
     const done: string[] = [];
     const offences = new ProtocolViolations({
+      log: quietLogger,
+      settings: testSettings(),
       clock,
       reset: () => void done.push('reset'),
       disconnect: () => void done.push('cut'),

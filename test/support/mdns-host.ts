@@ -4,6 +4,7 @@
  * peers that it discovers. `old` uses the first release's library and query interval. `count` only
  * counts the other hosts' packets.
  */
+
 import { createSocket } from 'node:dgram';
 import type { PeerInfo } from '@libp2p/interface';
 import { mdns } from '@libp2p/mdns';
@@ -12,6 +13,7 @@ import type { PeerId } from '../../src/base/brands.ts';
 import { createSigner } from '../../src/base/envelope.ts';
 import { MdnsService } from '../../src/net/mdns/mdns.ts';
 import { systemClock } from '../../src/system/system.ts';
+import { testSettings } from './settings.ts';
 import { quietLogger, testKey } from './world.ts';
 
 const [, , version, address = '', names = ''] = process.argv;
@@ -50,6 +52,7 @@ async function runNew(): Promise<void> {
     {
       clock: systemClock,
       log: quietLogger,
+      settings: testSettings(),
       jitter: Math.random,
       addrs: () => [addr],
       members: () => ({

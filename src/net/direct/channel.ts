@@ -17,7 +17,7 @@ import { equalBytes } from '../../base/bytes.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { NOTHING_LOST } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Cancel, Clock } from '../../base/ports.ts';
+import type { Cancel } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
 import { HandlerCalls, type HandlerCallsDeps, type Request } from './handler-calls.ts';
 import { DirectInbox, type InboxOptions } from './inbox.ts';
@@ -51,7 +51,6 @@ export interface ChannelOptions {
 }
 
 export interface ChannelDeps extends HandlerCallsDeps {
-  readonly clock: Clock;
   readonly counters: DirectCounters;
 
   /** Opens a stream over an existing connection. */
@@ -122,7 +121,7 @@ export class DirectChannel {
     this.#handlers = new HandlerCalls(options.peer, deps);
 
     this.#inbox = new DirectInbox(options.inbox, {
-      clock: deps.clock,
+      ...deps,
       onSlow: (topic) =>
         deps.log.warn(
           { peer: options.peer, topic, hint: 'see whether its processor or disk is busy' },
@@ -150,7 +149,7 @@ export class DirectChannel {
       return;
     }
     const link = new DirectLink(stream, opener, this.#options.link, {
-      clock: this.#deps.clock,
+      ...this.#deps,
       hello: this.#session.hello(),
       events: {
         onHello: (_from, hello) => this.#onHello(hello),

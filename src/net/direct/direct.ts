@@ -11,20 +11,14 @@ import type { Topic } from '../../base/budgets.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
-import type {
-  Cancel,
-  Clock,
-  Direct,
-  DirectHandler,
-  Logger,
-  NoteHandler,
-} from '../../base/ports.ts';
+import type { Cancel, Direct, DirectHandler, NoteHandler } from '../../base/ports.ts';
 import {
   checkResponse,
   checkTopic,
   type PeerDispatcher,
 } from '../../system/limits/peer-dispatcher.ts';
 import { idOf, openConnections, type ProtocolHost } from '../connections.ts';
+import type { NetEnv } from '../env.ts';
 import type { MemberGate } from '../members/gate.ts';
 import type { ProtocolViolations } from '../members/violations.ts';
 import { tooLong } from '../wire/too-long.ts';
@@ -41,11 +35,9 @@ export interface DirectOptions {
   readonly frameMs?: number;
 }
 
-export interface DirectDeps {
+export interface DirectDeps extends NetEnv {
   readonly host: ProtocolHost;
   readonly gate: MemberGate;
-  readonly clock: Clock;
-  readonly log: Logger;
   /** Membership according to the roster, whether or not the peer is connected. */
   readonly isMember: (peer: PeerId) => boolean;
   readonly anomaly: (peer: PeerId, kind: 'two-runs' | 'boot-not-higher') => void;
@@ -195,7 +187,7 @@ export class DirectService implements Direct {
     const existing = this.#channels.get(peer);
     if (existing !== undefined) return existing;
     const { self, run } = this.#options;
-    const { clock, log, anomaly, violations, dispatcher } = this.#deps;
+    const { anomaly, violations } = this.#deps;
     const channel = new DirectChannel(
       {
         self,
@@ -213,8 +205,7 @@ export class DirectService implements Direct {
         },
       },
       {
-        clock,
-        log,
+        ...this.#deps,
         counters: this.counters,
         handlers: this.#handlers,
         noteHandlers: this.#noteHandlers,
@@ -223,7 +214,6 @@ export class DirectService implements Direct {
         anomaly: (kind) => anomaly(peer, kind),
         onFault: (reason) => violations.recordFault(peer, reason),
         onInvalid: (reason) => violations.recordInvalid(peer, reason),
-        dispatcher,
       },
     );
     this.#channels.set(peer, channel);

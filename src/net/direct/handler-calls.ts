@@ -1,8 +1,8 @@
 /**
  * Runs the handlers for one member's messages, requests and notes (best-effort messages), and
- * contains their errors so that they
- * never end the stream or the process. A message that is invalid regardless of this node's state,
- * such as one with an unknown topic, counts as a protocol violation by the sender.
+ * contains their errors so that they never end the stream or the process. A message that is invalid
+ * regardless of this node's state, such as one with an unknown topic, counts as a protocol
+ * violation by the sender.
  * @module
  */
 
@@ -10,13 +10,13 @@ import type { PeerId } from '../../base/brands.ts';
 import { isTopic } from '../../base/budgets.ts';
 import { BzzzError, isBadMessage, toBzzzError } from '../../base/errors.ts';
 import { REPORT_IT } from '../../base/hints.ts';
-import type { DirectHandler, Logger, NoteHandler } from '../../base/ports.ts';
+import type { DirectHandler, NoteHandler } from '../../base/ports.ts';
 import type { PeerDispatcher } from '../../system/limits/peer-dispatcher.ts';
 import { runAs } from '../../system/limits/sender.ts';
+import type { NetEnv } from '../env.ts';
 import type { Payload } from './wire.ts';
 
-export interface HandlerCallsDeps {
-  readonly log: Logger;
+export interface HandlerCallsDeps extends NetEnv {
   readonly handlers: ReadonlyMap<string, DirectHandler>;
   readonly noteHandlers: ReadonlyMap<string, NoteHandler>;
   readonly counters: { idleNotes: number };

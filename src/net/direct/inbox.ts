@@ -3,7 +3,7 @@
  * different topics and all requests run concurrently, so a slow handler cannot block other topics.
  * @module
  */
-import type { Clock } from '../../base/ports.ts';
+import type { NetEnv } from '../env.ts';
 
 export interface InboxOptions {
   /** The most messages that may be queued or running. */
@@ -13,8 +13,7 @@ export interface InboxOptions {
   readonly slowMs: number;
 }
 
-export interface InboxDeps {
-  readonly clock: Clock;
+export interface InboxDeps extends NetEnv {
   readonly onSlow: (topic: string) => void;
 }
 

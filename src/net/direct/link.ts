@@ -8,8 +8,8 @@
 import type { Stream } from '@libp2p/interface';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
+import type { NetEnv } from '../env.ts';
 import { encodeFrame, FrameDecoder } from '../wire/frames.ts';
 import { decodeDirectFrame, encodeDirectFrame, type Frame, type Hello, type Note } from './wire.ts';
 
@@ -32,8 +32,7 @@ interface LinkEvents {
   closed(link: DirectLink, fault: BzzzError | undefined): void;
 }
 
-export interface LinkDeps {
-  readonly clock: Clock;
+export interface LinkDeps extends NetEnv {
   readonly events: LinkEvents;
   readonly hello: Hello;
 }

@@ -8,9 +8,9 @@
 
 import { networkInterfaces } from 'node:os';
 import type { PeerId } from '../../base/brands.ts';
-import type { Clock, Logger } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
 import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
+import type { NetEnv } from '../env.ts';
 import { emptyMdns, type MdnsEffect, type MdnsEvent, type MdnsState, stepMdns } from './core.ts';
 import {
   type Interfaces,
@@ -44,9 +44,7 @@ export interface MemberConnectivity {
   readonly connected: readonly PeerId[];
 }
 
-export interface MdnsServiceDeps {
-  readonly clock: Clock;
-  readonly log: Logger;
+export interface MdnsServiceDeps extends NetEnv {
   readonly jitter: () => number;
   /** This host's multiaddrs, without the peer id. */
   readonly addrs: () => readonly string[];

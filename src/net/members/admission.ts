@@ -21,10 +21,11 @@ import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { NOTHING_LOST, SETTLE_FORK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import type { Cancel } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
 import type { MemberStatus } from '../../roster/types.ts';
 import { idOf, openConnections, type ProtocolHost } from '../connections.ts';
+import type { NetEnv } from '../env.ts';
 import { frameStream } from '../wire/frames.ts';
 import { ConnectionLimit, hostOf } from './connection-limit.ts';
 import type { MemberGate } from './gate.ts';
@@ -40,12 +41,10 @@ export interface AdmissionOptions {
   readonly maxNonMembers?: number;
 }
 
-export interface AdmissionDeps {
+export interface AdmissionDeps extends NetEnv {
   readonly host: ProtocolHost;
   readonly gate: MemberGate;
   readonly roster: RosterPort;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /** The state of a connected peer. Times are monotonic, in ms. */

@@ -21,9 +21,10 @@ import type {
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { REPORT_IT } from '../../base/hints.ts';
-import type { Cancel, Clock, Logger } from '../../base/ports.ts';
+import type { Cancel } from '../../base/ports.ts';
 import { every } from '../../base/task.ts';
 import { idOf } from '../connections.ts';
+import type { NetEnv } from '../env.ts';
 import type { MembershipCheck } from './ports.ts';
 
 /** The part of libp2p's registrar that services use. */
@@ -34,9 +35,7 @@ export interface RegistrarLike {
   getTopologies(protocol: string): Topology[];
 }
 
-export interface MemberGateDeps {
-  readonly clock: Clock;
-  readonly log: Logger;
+export interface MemberGateDeps extends NetEnv {
   /** Called before each sweep. */
   readonly beforeSweep?: () => void;
 }

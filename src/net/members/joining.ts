@@ -15,10 +15,10 @@ import { BoundedMap } from '../../base/bounded-map.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock, Logger } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
 import { isFinalRefusal } from '../../roster/join.ts';
 import { idOf, type ProtocolHost } from '../connections.ts';
+import type { NetEnv } from '../env.ts';
 import { frameStream } from '../wire/frames.ts';
 import type { JoinPort } from './ports.ts';
 
@@ -27,10 +27,8 @@ export interface JoiningOptions {
   readonly protocol: string;
 }
 
-export interface JoiningDeps {
+export interface JoiningDeps extends NetEnv {
   readonly host: ProtocolHost;
-  readonly clock: Clock;
-  readonly log: Logger;
   /** Returns a random number in [0, 1). */
   readonly jitter: () => number;
   readonly serveJoin: (request: Uint8Array, from: PeerId) => Promise<Uint8Array>;

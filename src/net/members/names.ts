@@ -14,10 +14,11 @@ import { decode, encode, field, wireObject } from '../../base/codec.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Clock, KeyValue, Logger } from '../../base/ports.ts';
+import type { KeyValue } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
 import { isMemberName, rosterField } from '../../roster/fields.ts';
 import type { RosterView } from '../../roster/types.ts';
+import type { NetEnv } from '../env.ts';
 
 /** A member and its names. */
 export interface NamedMember {
@@ -28,14 +29,12 @@ export interface NamedMember {
   readonly formerName?: string;
 }
 
-export interface MemberNamesDeps {
+export interface MemberNamesDeps extends NetEnv {
   readonly self: PeerId;
   /** This host's current name. */
   readonly ownName: string | undefined;
   readonly roster: () => RosterView;
   readonly store: KeyValue;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 const KEY = 'names';

@@ -10,12 +10,12 @@
  * | 5 faults in a minute | the peer is disconnected |
  * @module
  */
+
 import type { PeerId } from '../../base/brands.ts';
 import type { BzzzError } from '../../base/errors.ts';
-import type { Clock } from '../../base/ports.ts';
+import type { NetEnv } from '../env.ts';
 
-export interface ProtocolViolationsDeps {
-  readonly clock: Clock;
+export interface ProtocolViolationsDeps extends NetEnv {
   /** Resets the direct streams to a peer. */
   readonly reset: (peer: PeerId, reason: BzzzError) => void;
   /** Closes all connections to a peer. */

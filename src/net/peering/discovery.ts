@@ -30,23 +30,14 @@ import { decode, encode, field } from '../../base/codec.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
 import { CHECK_DISK } from '../../base/hints.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { Cancel, Clock, KeyValue, Logger } from '../../base/ports.ts';
+import type { Cancel, KeyValue } from '../../base/ports.ts';
 import { type Backend, mainBackend, Switch } from '../../base/switch.ts';
 import { Timer } from '../../base/task.ts';
 import type { RosterView } from '../../roster/types.ts';
+import type { NetEnv } from '../env.ts';
 import { rendezvousCid } from '../wire/protocols.ts';
 import { AddressBook, isClaim, type Source } from './address-book.ts';
 import { LiveSources } from './live-sources.ts';
-
-export interface DiscoveryOptions {
-  readonly self: PeerId;
-  /** Interval between searches for missing members (`BZZZ_DISCOVERY_REFRESH`). */
-  readonly refreshMs: number;
-  /** @default hybrid */
-  readonly backend?: Backend | undefined;
-  /** The live sources fail after this many consecutive searches without a response. @default 3 */
-  readonly thresholdErrors?: (() => number) | undefined;
-}
 
 /** The parts of the DHT that discovery uses. */
 export interface Finder {
@@ -57,9 +48,8 @@ export interface Finder {
   findProviders(cid: CID, options: AbortOptions): AsyncIterable<PeerInfo>;
 }
 
-export interface DiscoveryDeps {
-  readonly clock: Clock;
-  readonly log: Logger;
+export interface DiscoveryDeps extends NetEnv {
+  readonly self: PeerId;
   readonly roster: () => RosterView;
   readonly isConnected: (peer: PeerId) => boolean;
   readonly finder: Finder;
@@ -105,7 +95,7 @@ export class Discovery {
   readonly choice: Switch;
   readonly meter: BackendMeter;
   readonly live: LiveSources;
-  readonly #options: DiscoveryOptions;
+
   readonly #deps: DiscoveryDeps;
   readonly #searchTimer: Timer;
   readonly #save: Timer;
@@ -116,14 +106,14 @@ export class Discovery {
   #stopped = false;
   #unsubscribe: Cancel | undefined;
 
-  constructor(options: DiscoveryOptions, deps: DiscoveryDeps) {
-    this.#options = options;
+  constructor(deps: DiscoveryDeps) {
     this.#deps = deps;
     this.#save = new Timer(deps.clock);
     this.#searchTimer = new Timer(deps.clock);
-    const { backend = 'hybrid', thresholdErrors = () => 3 } = options;
+    const { settings } = deps;
+    const backend = settings.current.discoveryBackend;
     this.choice = new Switch('discovery', { backend, percent: 100 });
-    this.live = new LiveSources(thresholdErrors);
+    this.live = new LiveSources(() => settings.current.fallbackThresholdErrors);
     this.meter = new BackendMeter('discovery', () => this.live.fallback);
   }
 
@@ -169,7 +159,7 @@ export class Discovery {
   }
 
   #record(source: Source | undefined, peer: PeerId, addrs: readonly string[]): void {
-    if (peer === this.#options.self || this.#stopped) return;
+    if (peer === this.#deps.self || this.#stopped) return;
     if (isLive(source)) this.#changed(this.live.record());
     const fresh = this.addressBook.record(source, peer, addrs, this.#deps.clock.now());
     this.addressBook.prune((other) => this.#isMember(other));
@@ -208,13 +198,15 @@ export class Discovery {
       // If the backend was switched during this search, search again soon.
       const same = backend === this.#backend;
       const maxIntervalMs = this.trouble === undefined ? Infinity : FAILED_MS;
-      this.#scheduleSearch(same ? Math.min(this.#options.refreshMs, maxIntervalMs) : SWITCHED_MS);
+      this.#scheduleSearch(
+        same ? Math.min(this.#deps.settings.current.discoveryRefresh, maxIntervalMs) : SWITCHED_MS,
+      );
     }
   }
 
   #missing(): readonly PeerId[] {
     return [...this.#deps.roster().members.keys()].filter(
-      (peer) => peer !== this.#options.self && !this.#deps.isConnected(peer),
+      (peer) => peer !== this.#deps.self && !this.#deps.isConnected(peer),
     );
   }
 
@@ -267,7 +259,7 @@ export class Discovery {
   }
 
   async #provide(): Promise<void> {
-    if (this.#provided || !this.#isMember(this.#options.self)) return;
+    if (this.#provided || !this.#isMember(this.#deps.self)) return;
     const cid = rendezvousCid(this.#deps.roster().clusterId);
     await this.#deps.finder.provide(cid, { signal: AbortSignal.timeout(LOOKUP_MS) });
     this.#provided = true;
@@ -310,7 +302,7 @@ export class Discovery {
    */
   #recordDhtResult(info: PeerInfo): boolean {
     const peer = info.id.toString() as PeerId;
-    if (info.multiaddrs.length === 0 || peer === this.#options.self) return false;
+    if (info.multiaddrs.length === 0 || peer === this.#deps.self) return false;
     this.#record('dht', peer, info.multiaddrs.map(String));
     return true;
   }

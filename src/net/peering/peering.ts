@@ -5,16 +5,17 @@
  * are dialled here too, and retried indefinitely, so `@libp2p/bootstrap` is not used.
  * @module
  */
+
 import type { Connection, PeerId as LibPeerId, Libp2p } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import type { BootstrapPeer } from '../../../bootstrap/peer-address.ts';
 import type { PeerId } from '../../base/brands.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
-import type { Clock, Logger } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
 import type { MemberStatus, RosterView } from '../../roster/types.ts';
 import { idOf, openConnections } from '../connections.ts';
+import type { NetEnv } from '../env.ts';
 import type { Addresses } from './address-book.ts';
 import { addressesToDial, rotate } from './dial-order.ts';
 import {
@@ -31,13 +32,11 @@ export interface PeeringOptions {
   readonly bootstrapPeers: readonly BootstrapPeer[];
 }
 
-export interface PeeringDeps {
+export interface PeeringDeps extends NetEnv {
   readonly host: Pick<
     Libp2p,
     'dial' | 'getConnections' | 'addEventListener' | 'removeEventListener'
   >;
-  readonly clock: Clock;
-  readonly log: Logger;
   readonly jitter: () => number;
   readonly roster: () => RosterView;
   /** Whether this node is asking to join. A removed host may do so with a new invitation. */

@@ -4,18 +4,17 @@
  * undecodable frame, but does not reset the stream. The network calls `sweep` every few seconds.
  * @module
  */
+
 import type { GossipSub } from '@libp2p/gossipsub';
 import type { Connection, Stream } from '@libp2p/interface';
 import { BzzzError } from '../../base/errors.ts';
-import type { Clock, Logger } from '../../base/ports.ts';
+import type { NetEnv } from '../env.ts';
 import type { ProtocolNames } from './protocols.ts';
 
-export interface UnreadDeps {
+export interface UnreadDeps extends NetEnv {
   readonly host: { getConnections(): Connection[] };
   readonly pubsub: GossipSub;
   readonly names: ProtocolNames;
-  readonly clock: Clock;
-  readonly log: Logger;
   /** When a peer's last complete gossip frame arrived, on the monotonic clock. */
   readonly lastFrame: (peer: string) => number | undefined;
 }

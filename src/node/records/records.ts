@@ -13,10 +13,9 @@ import type { PeerId } from '../../base/brands.ts';
 import { errorText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Cancel, Clock, Direct, Env, KeyValue, Logger, Signer } from '../../base/ports.ts';
-import type { Backend, Choice } from '../../base/switch.ts';
 import type { TagSupport } from '../../base/tags.ts';
-import { type DhtOptions, DhtStore } from '../../dht/backends/dht-store.ts';
-import type { HybridOptions } from '../../dht/backends/hybrid-options.ts';
+import type { LiveSettings } from '../../config/live-settings.ts';
+import { DhtStore } from '../../dht/backends/dht-store.ts';
 import { Counters } from '../../dht/counters.ts';
 import { kadInit } from '../../dht/kad/kad-init.ts';
 import { createRules, type Rule } from '../../dht/rules.ts';
@@ -39,30 +38,19 @@ import { NAMESPACES, recordNamespaces } from '../../ucxl/namespaces.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import { membershipAddress } from '../../ucxl/protocol-addresses.ts';
 import { decodeCandidates, type RecordRules, requireKind } from '../../ucxl/records.ts';
-import { Resolver, type ResolverOptions } from '../../ucxl/resolver.ts';
+import { Resolver } from '../../ucxl/resolver.ts';
 import { rosterKind } from '../../ucxl/roster-kind.ts';
 import type { Exchange } from '../../ucxl/versions/exchange.ts';
-import type { RetentionRule } from '../../ucxl/versions/retention.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
 import { Announcements, announcementKind } from './announcements.ts';
 import { Content, type ContentDeps } from './content.ts';
 import { DecisionLinks } from './decision-links.ts';
 import type { DiskRollbacks } from './disk-rollbacks.ts';
 import type { MemberBackends } from './member-backends.ts';
+import { cacheOptions, hybridOptions } from './options.ts';
 import { RecordBackends } from './record-backends.ts';
 import { ResolverBackends } from './resolver-backends.ts';
 import { createVersions, type VersionStorage } from './versions.ts';
-
-export interface RecordsOptions {
-  readonly dht: DhtOptions;
-  readonly resolver: ResolverOptions;
-  readonly hybrid: HybridOptions;
-  /** The record store's initial backend. */
-  readonly choice: Choice;
-  /** The initial backends of the components `resolver` and `sync`. */
-  readonly resolverBackend: Backend;
-  readonly syncBackend: Backend;
-}
 
 export interface RecordsDeps extends Env {
   /** Checks a key certificate that a read found against the key ring; see `HeadKind.accepted`. */
@@ -72,10 +60,9 @@ export interface RecordsDeps extends Env {
   readonly journal: KeyValue;
   readonly roster: RosterService;
   readonly signer: Signer;
+  readonly settings: LiveSettings;
   readonly emit: (kind: string, data: Readonly<Record<string, unknown>>) => void;
   readonly versions: VersionStorage;
-  /** Returns the current retention rule for the content of old versions. */
-  readonly keepVersions: () => RetentionRule;
   /** Called when a peer sends an invalid record. */
   readonly refused: (by: PeerId, why: string) => void;
   readonly openSpoolFile: ContentDeps['openSpoolFile'];
@@ -132,7 +119,7 @@ export interface Records {
 }
 
 /** Creates the record rules and the validating datastore. Nothing is opened or started yet. */
-export function planRecords(options: RecordsOptions, deps: RecordsDeps): RecordsPlan {
+export function planRecords(deps: RecordsDeps): RecordsPlan {
   const { store, journal, roster, clock, random, log } = deps;
   const counters = new Counters();
   const recordRules = rulesOf(deps, counters);
@@ -164,16 +151,20 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
         results: { order: store.root.sub('records-order'), limit: LIMITS.recordStoreRecords },
         hasCapacity: () => datastore.space.hasCapacity,
       });
-      const replication = options.dht.replication ?? LIMITS.replication;
+      const config = deps.settings.current;
+      const dhtOptions = { replication: config.replication, republishMs: config.republishInterval };
       const backends = new RecordBackends(
-        { choice: options.choice, hybrid: options.hybrid },
+        {
+          choice: { backend: config.dhtBackend, percent: config.rolloutPercent },
+          hybrid: hybridOptions(config),
+        },
         {
           ...shared,
           journal: ownWrites,
           emit: deps.emit,
           members: () => [...roster.view.members.keys()],
           dht: (members) =>
-            new DhtStore(options.dht, {
+            new DhtStore(dhtOptions, {
               ...shared,
               journal: ownWrites,
               kad,
@@ -183,30 +174,27 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
             }),
         },
       );
-      const content = new Content(
-        { replication, ...republishing(options.dht) },
-        {
-          self,
-          clock,
-          random,
-          log,
-          streams: network,
-          disk: store.root.sub('blocks'),
-          providers: backends.dht.providers,
-          repairer: backends.dht.repairer,
-          signer: deps.signer,
-          clusterId: roster.view.clusterId,
-          openSpoolFile: deps.openSpoolFile,
-          supports: network.tags.supports,
-          wasStoredHere: async (pin) => {
-            const { namespace, suffix } = contentLocation(pin);
-            return (await ownWrites.read(rules.key(namespace, suffix))) !== undefined;
-          },
-          protocol: protocolNames(roster.view.tag).blocks,
-          members: () => backends.members(),
-          statusOf: (peer) => roster.view.statusOf(peer),
+      const content = new Content(dhtOptions, {
+        self,
+        clock,
+        random,
+        log,
+        streams: network,
+        disk: store.root.sub('blocks'),
+        providers: backends.dht.providers,
+        repairer: backends.dht.repairer,
+        signer: deps.signer,
+        clusterId: roster.view.clusterId,
+        openSpoolFile: deps.openSpoolFile,
+        supports: network.tags.supports,
+        wasStoredHere: async (pin) => {
+          const { namespace, suffix } = contentLocation(pin);
+          return (await ownWrites.read(rules.key(namespace, suffix))) !== undefined;
         },
-      );
+        protocol: protocolNames(roster.view.tag).blocks,
+        members: () => backends.members(),
+        statusOf: (peer) => roster.view.statusOf(peer),
+      });
       backends.choice.onChange(() => content.membersChanged());
       const { direct, tags } = network;
       const {
@@ -226,8 +214,11 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
         emit: deps.emit,
         refused: deps.refused,
         isRestored: deps.isRestored,
-        backend: options.syncBackend,
-        keep: deps.keepVersions,
+        backend: config.syncBackend,
+        keep: () => {
+          const { keepVersions, keepAge } = deps.settings.current;
+          return { versions: keepVersions, ageMs: keepAge };
+        },
         blocks: content.blocks,
         roundTrip: (peer) => network.roundTrip(peer),
       });
@@ -238,7 +229,7 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
         roster,
         clock,
       });
-      const resolver = new Resolver(options.resolver, {
+      const resolver = new Resolver(cacheOptions(config), {
         versions,
         store: backends.store,
         blocks: content.blocks,
@@ -265,7 +256,7 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
         direct,
         clock,
         emit: deps.emit,
-        backend: options.resolverBackend,
+        backend: config.resolverBackend,
       });
       const keep: Records['keep'] = async (address, record) => {
         const target = parseConcrete(address);
@@ -307,9 +298,6 @@ export function planRecords(options: RecordsOptions, deps: RecordsDeps): Records
     },
   };
 }
-
-const republishing = ({ republishMs }: DhtOptions) =>
-  republishMs === undefined ? {} : { republishMs };
 
 function rulesOf({ roster, acceptedCertificate }: RecordsDeps, counters: Counters): RecordRules {
   const { clusterId, clusterName } = roster.view;

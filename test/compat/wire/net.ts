@@ -24,6 +24,7 @@ import { encodeFrame, FrameDecoder } from '../../../src/net/wire/frames.ts';
 import { protocolNames } from '../../../src/net/wire/protocols.ts';
 import * as repairs from '../../../src/node/leader-tasks/repairs.ts';
 import { ada } from '../../roster/support.ts';
+import { testSettings } from '../../support/settings.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
 import {
   bytes,
@@ -59,13 +60,23 @@ function noteLink() {
 
 function clockNote(wallMs: number): Uint8Array {
   const { direct, sent } = noteLink();
-  new ClockSkew({ direct, clock: testClock(wallMs) }).start();
+  new ClockSkew({
+    direct,
+    log: quietLogger,
+    settings: testSettings(),
+    clock: testClock(wallMs),
+  }).start();
   return sent[0]!;
 }
 
 function readClockNote(note: Uint8Array): number | undefined {
   const { direct, receive } = noteLink();
-  const clocks = new ClockSkew({ direct, clock: testClock(0) });
+  const clocks = new ClockSkew({
+    direct,
+    log: quietLogger,
+    settings: testSettings(),
+    clock: testClock(0),
+  });
   receive(note);
   return clocks.offsetsMs().get(peer);
 }
@@ -80,6 +91,7 @@ function pinging() {
       direct: link.direct,
       clock,
       log: quietLogger,
+      settings: testSettings(),
       connectedMembers: () => [],
       disconnect: () => {},
     },

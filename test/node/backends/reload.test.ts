@@ -1,9 +1,11 @@
 /** SIGHUP: settings that apply at once, settings that need a restart, and bad configurations. */
+
 import { describe, expect, it } from 'vitest';
 import { BackendMeter } from '../../../src/base/backend-meter.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import { Switch } from '../../../src/base/switch.ts';
 import type { EffectiveConfig } from '../../../src/config/config.ts';
+import { LiveSettings } from '../../../src/config/live-settings.ts';
 import { loadConfig } from '../../../src/config/load.ts';
 import { ConfigReloader } from '../../../src/node/config-reload.ts';
 import { Backends } from '../../../src/node/records/backends.ts';
@@ -36,9 +38,10 @@ async function setup(first: Env = {}) {
     emit: (kind, data) => events.emit(kind, data),
     log: quietLogger,
   });
-  const liveSettings = { current: config };
+  const liveSettings = new LiveSettings(config);
   const other: unknown[][] = [];
   const note = (...seen: unknown[]): void => void other.push(seen);
+  liveSettings.onChange(({ announceInterval }) => note('announce', announceInterval));
   const reloading = new ConfigReloader(effective, {
     load: async () => {
       if (env.error !== undefined) throw env.error;
@@ -55,7 +58,6 @@ async function setup(first: Env = {}) {
       },
       network: {
         announcer: {
-          setInterval: (ms) => note('announce', ms),
           update: (state) => note('told', state),
         },
       },
@@ -120,8 +122,9 @@ describe('reloading the configuration', () => {
     await w.reloading.reload();
     expect(w.other).toEqual([
       ['log', 'debug'],
-      ['cache', { cacheEnabled: true, cacheMaxBytes: 1_048_576, cacheTtlMs: 300_000 }],
       ['announce', 2_000],
+      ['cache', { cacheEnabled: true, cacheMaxBytes: 1_048_576, cacheTtlMs: 300_000 }],
+
       ['told', { configHash: expect.any(String), settings: [['sessions.timeout', '5s']] }],
     ]);
     expect(w.liveSettings.current.sessionTimeout).toBe(5_000);

@@ -14,6 +14,7 @@ import { parseConcrete } from '../../../src/ucxl/parse.ts';
 import { registryAddress } from '../../../src/ucxl/protocol-addresses.ts';
 import { ada, admit, ben, chainWith, cyd, dov, eve, fay } from '../../roster/support.ts';
 import { MemoryNet } from '../../support/memory-net.ts';
+import { testSettings } from '../../support/settings.ts';
 import { quietLogger, testClock } from '../../support/world.ts';
 
 const { view } = chainWith([ben, cyd, dov, eve].map((who) => admit(who)));
@@ -62,6 +63,7 @@ function setup(old: readonly Signer[] = []) {
       );
     receive(announcementOf(who));
     const words = new AnnouncementLookup({
+      settings: testSettings(),
       self: who.peerId,
       clock,
       log: quietLogger,
