@@ -50,19 +50,19 @@ describe('planChange', () => {
     ['an unknown setting', { key: 'log.lvl' }, 'BAD_CONFIG', /no setting log.lvl/],
     ['a bad value', { value: 'loud' }, 'BAD_CONFIG', /log.level: "loud" is bad/],
     [
-      'one that takes a restart',
+      'a setting that needs a restart',
       { key: 'dht.replication', value: '3' },
       'CONFLICT',
       /cannot change/,
     ],
     [
-      'a contradiction',
+      'a conflict with another setting',
       { key: 'election.timeout', value: '150ms', afterRestart: true },
       'BAD_CONFIG',
       /heartbeat_interval.*contradicts/,
     ],
     [
-      'the place of the file itself',
+      'the path of the file itself',
       { key: 'node.config', value: '/x', afterRestart: true },
       'BAD_CONFIG',
       /cannot stand in/,

@@ -324,12 +324,12 @@ describe('configuration errors', () => {
   });
 
   it.each([
-    ['not YAML', 'a: [1'],
-    ['a key twice', 'log:\n  level: info\n  level: warn\n'],
+    ['invalid YAML', 'a: [1'],
+    ['a duplicate key', 'log:\n  level: info\n  level: warn\n'],
     ['an alias', 'a: &x 1\nlog: *x\n'],
-    ['a list at the top', '- 1\n'],
-    ['a scalar where a mapping stands', 'dht: 5\n'],
-    ['a mapping where a scalar stands', 'log:\n  level:\n    a: 1\n'],
+    ['a top-level list', '- 1\n'],
+    ['a scalar in place of a mapping', 'dht: 5\n'],
+    ['a mapping in place of a scalar', 'log:\n  level:\n    a: 1\n'],
     ['__proto__', '__proto__:\n  polluted: 1\n'],
     ['the path of the file itself', 'node:\n  config: /x\n'],
   ])('report a file with %s', async (_name, text) => {

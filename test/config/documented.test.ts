@@ -16,8 +16,8 @@ const documented = (name: string): string => resolve(import.meta.dirname, 'docum
 function exported(): Record<string, string> {
   const script = '. "$0" && env -0';
   const env = { PATH: process.env.PATH };
-  const told = execFileSync('sh', ['-c', script, documented('exports.sh')], { env });
-  const entries = told.toString().split('\0').filter(Boolean);
+  const reported = execFileSync('sh', ['-c', script, documented('exports.sh')], { env });
+  const entries = reported.toString().split('\0').filter(Boolean);
   return Object.fromEntries(entries.map((entry) => entry.split(/=(.*)/s).slice(0, 2)));
 }
 
@@ -33,7 +33,7 @@ const EVERYWHERE = {
 
 it.each([
   ['file', async () => ({ BZZZ_CONFIG: documented('hybrid.yaml') }), 'hybrid'],
-  ['lines for a shell', async () => exported(), 'mock'],
+  ['shell exports', async () => exported(), 'mock'],
 ] as const)('the documented configuration loads from %s', async (_, env, resolverBackend) => {
   const effective = await load(await env());
   expect(effective.config).toMatchObject({ ...EVERYWHERE, resolverBackend });

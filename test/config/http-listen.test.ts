@@ -26,6 +26,6 @@ it.each([
   ['[::1]:4750', '/ip4/0.0.0.0/tcp/4750', false],
   ['127.0.0.1:4750', '/ip4/0.0.0.0/tcp/4751', false],
 ])('HTTP at %s and libp2p at %s share a port: %s', (typed, listen, shares) => {
-  const place = parseHttpListen(typed);
-  expect(place && sharesPort(place, [listen])).toBe(shares);
+  const address = parseHttpListen(typed);
+  expect(address && sharesPort(address, [listen])).toBe(shares);
 });

@@ -66,17 +66,17 @@ describe('a configuration file is read', () => {
   };
 
   it.each<readonly [string, string | Uint8Array]>([
-    ['as it is', TEXT],
+    ['in UTF-8', TEXT],
     ['with a byte order mark', `\ufeff${TEXT}`],
     ['in UTF-16', Buffer.from(`\ufeff${TEXT}`, 'utf16le')],
-    ['in UTF-16 without a mark', Buffer.from(TEXT, 'utf16le')],
+    ['in UTF-16 without a byte order mark', Buffer.from(TEXT, 'utf16le')],
     ['in big-endian UTF-16', Buffer.from(`\ufeff${TEXT}`, 'utf16le').swap16()],
-    ['in the code page of Windows', Buffer.from(TEXT, 'latin1')],
+    ['in Latin-1', Buffer.from(TEXT, 'latin1')],
     ['with CR LF', TEXT.replaceAll('\n', '\r\n')],
     ['with CR', TEXT.replaceAll('\n', '\r')],
     ['with tabs', TEXT.replaceAll('  ', '\t')],
-    ['with the blanks of a web page', TEXT.replaceAll(': ', ':\u00a0')],
-    ['with its fence', `\`\`\`yaml\n${TEXT}\`\`\`\n`],
+    ['with non-breaking spaces', TEXT.replaceAll(': ', ':\u00a0')],
+    ['inside a Markdown code fence', `\`\`\`yaml\n${TEXT}\`\`\`\n`],
   ])('%s', async (_how, content) => {
     const { logLevel, keyPassphraseFile } = await read(content);
     expect([logLevel, keyPassphraseFile]).toEqual(['warn', `${home}/pass`]);

@@ -17,18 +17,18 @@ afterEach(() => rm(home, { recursive: true }));
 it('tries each invitation once when it appears, logs a bad one, and retries after a disk error', async () => {
   const path = join(home, 'invitation');
   const tried: string[] = [];
-  const told: object[] = [];
+  const logged: object[] = [];
   const take = async (text: string): Promise<void> => {
     tried.push(text);
     if (tried.length === 2) throw new BzzzError('DISK_FAILED', 'the disk is full');
     if (text === 'bad') throw new BzzzError('INVALID_INVITATION', 'no', { why: 'it is bad' });
   };
-  const note = (fields: object): void => void told.push(fields);
+  const note = (fields: object): void => void logged.push(fields);
   const log = { debug: note, info: note, warn: note, error: note, child: () => log };
   const end = new AbortController();
-  let isWanted = true;
+  let isNeeded = true;
   const ended = joinFromFile(path, {
-    isNeeded: () => isWanted,
+    isNeeded: () => isNeeded,
     join: take,
     log,
     signal: end.signal,
@@ -36,12 +36,12 @@ it('tries each invitation once when it appears, logs a bad one, and retries afte
   // Kubernetes mounts a secret as a symbolic link.
   await symlink('..data', path);
   await writeFile(join(home, '..data'), 'bad\n');
-  await until('the bad one is told', () => told.length === 1);
-  expect(told[0]).toMatchObject({ path, code: 'INVALID_INVITATION', why: 'it is bad' });
+  await until('the bad invitation is logged', () => logged.length === 1);
+  expect(logged[0]).toMatchObject({ path, code: 'INVALID_INVITATION', why: 'it is bad' });
   await writeFile(join(home, '..data'), ' bzzz1abc\n');
   // The first attempt fails with a full disk.
-  await until('the good one is taken', () => told.length === 3);
-  isWanted = false;
+  await until('the good invitation is used', () => logged.length === 3);
+  isNeeded = false;
   await writeFile(join(home, '..data'), 'bzzz1def\n');
   await sleep(1_500);
   end.abort();

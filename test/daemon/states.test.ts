@@ -23,35 +23,45 @@ function play(...inputs: Input[]): { state: State; effects: Effect[] } {
   return { state, effects };
 }
 
-const order = (id: number): Input => ({ type: 'request', id });
+const request = (id: number): Input => ({ type: 'request', id });
 const done = (hasNode: boolean): Input => ({ type: 'done', hasNode });
 const stop: Input = { type: 'stop' };
 const found: Input = { type: 'found' };
 
 it.each<[string, Input[], State['type'], string[]]>([
-  ['an order', [order(1), done(true)], 'set up', ['execute 1', 'run the node']],
-  ['a failed order', [order(1), done(false)], 'waiting', ['execute 1']],
   [
-    'two orders',
-    [order(1), order(2), done(true), done(true)],
+    'runs the node after a successful request',
+    [request(1), done(true)],
+    'set up',
+    ['execute 1', 'run the node'],
+  ],
+  ['keeps waiting after a failed request', [request(1), done(false)], 'waiting', ['execute 1']],
+  [
+    'executes two requests in order',
+    [request(1), request(2), done(true), done(true)],
     'set up',
     ['execute 1', 'execute 2', 'run the node'],
   ],
   [
-    'an order after a failed one',
-    [order(1), order(2), done(false), done(true)],
+    'executes a queued request after a failed one',
+    [request(1), request(2), done(false), done(true)],
     'set up',
     ['execute 1', 'execute 2', 'run the node'],
   ],
-  ['a node that was restored', [found, found], 'set up', ['run the node']],
-  ['a stop', [stop, order(1)], 'ended', ['end', 'refuse 1']],
+  ['runs a node that an offline command wrote', [found, found], 'set up', ['run the node']],
+  ['refuses requests after a stop', [stop, request(1)], 'ended', ['end', 'refuse 1']],
   [
-    'a stop in between',
-    [order(1), order(2), stop, order(3), done(true)],
+    'finishes the running request on a stop, and refuses the rest',
+    [request(1), request(2), stop, request(3), done(true)],
     'ended',
     ['execute 1', 'refuse 2', 'refuse 3', 'end'],
   ],
-  ['an order to a node', [found, order(1), done(true)], 'set up', ['run the node', 'execute 1']],
+  [
+    'still executes requests once the node exists',
+    [found, request(1), done(true)],
+    'set up',
+    ['run the node', 'execute 1'],
+  ],
 ])('%s', (_, inputs, is, expected) => {
   const { state, effects } = play(...inputs);
   expect(state.type).toBe(is);
@@ -62,35 +72,37 @@ it.each<[string, Input[], State['type'], string[]]>([
 });
 
 it('runs one request at a time until a node exists, and responds to each exactly once', () => {
-  const what = fc.constantFrom('order', 'good', 'bad', 'found', 'stop');
+  const what = fc.constantFrom('request', 'good', 'bad', 'found', 'stop');
   fc.assert(
     fc.property(fc.array(what, { maxLength: 30 }), (script) => {
       let state = INITIAL_STATE;
-      let [last, underWay, ends] = [0, 0, 0];
-      const answered: number[] = [];
+      let [last, running, ends] = [0, 0, 0];
+      const responded: number[] = [];
       const take = (input: Input): void => {
         const next = step(state, input);
         state = next.state;
         for (const effect of next.effects) {
-          if ('id' in effect) answered.push(effect.id);
+          if ('id' in effect) responded.push(effect.id);
           else ends++;
-          if (effect.type === 'execute') underWay++;
+          if (effect.type === 'execute') running++;
         }
-        if (state.type !== 'set up') expect(underWay).toBeLessThanOrEqual(1);
+        if (state.type !== 'set up') expect(running).toBeLessThanOrEqual(1);
       };
       const finish = (hasNode: boolean): void => {
-        if (underWay === 0) return;
-        underWay--;
+        if (running === 0) return;
+        running--;
         take(done(hasNode));
       };
       for (const word of script) {
-        if (word === 'order') take(order(++last));
+        if (word === 'request') take(request(++last));
         else if (word === 'found') take(found);
         else if (word === 'stop') take(stop);
         else finish(word === 'good');
       }
-      while (underWay > 0) finish(false);
-      expect(answered.sort((a, b) => a - b)).toEqual(Array.from({ length: last }, (_, i) => i + 1));
+      while (running > 0) finish(false);
+      expect(responded.sort((a, b) => a - b)).toEqual(
+        Array.from({ length: last }, (_, i) => i + 1),
+      );
       expect(ends).toBeLessThanOrEqual(1);
     }),
   );

@@ -23,19 +23,19 @@ describe('AddressBook', () => {
   });
 
   it('learns a peer from any single source', () => {
-    const sighting = fc.record({
+    const report = fc.record({
       source: fc.constantFrom(...SOURCES),
       port: fc.integer({ min: 1, max: 40 }),
     });
     fc.assert(
       fc.property(
-        fc.array(sighting, { minLength: 1, maxLength: 40 }),
+        fc.array(report, { minLength: 1, maxLength: 40 }),
         fc.constantFrom(...SOURCES),
-        (sightings, only) => {
+        (reports, only) => {
           const all = new AddressBook();
           const one = new AddressBook();
           let last: string | undefined;
-          for (const [i, { source, port }] of sightings.entries()) {
+          for (const [i, { source, port }] of reports.entries()) {
             const addr = `/ip4/10.0.0.1/tcp/${port}`;
             all.record(source, ada, [addr], i);
             if (source !== only) continue;
@@ -45,7 +45,7 @@ describe('AddressBook', () => {
           expect(all.addrs(ada).length).toBeGreaterThan(0);
           expect(one.addrs(ada)[0]).toBe(last);
           expect(all.sources(ada)).toEqual(
-            SOURCES.filter((s) => sightings.some((seen) => seen.source === s)),
+            SOURCES.filter((s) => reports.some((seen) => seen.source === s)),
           );
         },
       ),

@@ -18,25 +18,25 @@ import {
   ended,
   genesisOf,
   invite,
-  Lab,
   meshed,
   rawStream,
   sleep,
+  TestNetwork,
   until,
 } from './support.ts';
 
 const genesis = await genesisOf('ada');
-const lab = new Lab(genesis);
-const strangers = new Lab(genesis);
+const lab = new TestNetwork(genesis);
+const nonMembers = new TestNetwork(genesis);
 const chain = await lab.entries('ada', ['ben', 'cyd']);
 const cleanups: (() => Promise<void>)[] = [];
 
 afterEach(async () => {
   await Promise.all(cleanups.splice(0).map((end) => end()));
-  await Promise.all([lab.close(), strangers.close()]);
+  await Promise.all([lab.close(), nonMembers.close()]);
 });
 
-async function stranger() {
+async function nonMember() {
   const host = await bareHost('mallory');
   cleanups.push(async () => void (await host.stop()));
   return host;
@@ -46,7 +46,7 @@ describe('a non-member', () => {
   it('is denied gossip, DHT and direct streams while members are served', async () => {
     const ada = await lab.start('ada', chain);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
-    const host = await stranger();
+    const host = await nonMember();
     const names = protocolNames(ada.roster.view.tag);
     const kad = `/${names.prefix}/kad/1.0.0`;
     for (const protocol of [names.direct, names.gossip, kad]) {
@@ -62,7 +62,7 @@ describe('a non-member', () => {
 
   it('is never queried by the DHT or added to a routing table', async () => {
     const ada = await lab.start('ada', chain);
-    const host = await stranger();
+    const host = await nonMember();
     const names = protocolNames(ada.roster.view.tag);
     let asked = 0;
     await host.handle(`/${names.prefix}/kad/1.0.0`, (stream) => {
@@ -85,17 +85,17 @@ describe('a non-member', () => {
 
   it('is disconnected after its time limit, and not before', async () => {
     const ada = await lab.start('ada', chain, { timing: { nonMemberMs: 600 } });
-    const host = await stranger();
+    const host = await nonMember();
     const started = performance.now();
     const stream = await rawStream(host, ada, protocolNames(ada.roster.view.tag).roster);
-    await until('shown out', () => host.getConnections().length === 0);
+    await until('evicted', () => host.getConnections().length === 0);
     expect(performance.now() - started).toBeGreaterThan(450);
     expect(stream.status).not.toBe('open');
   });
 
   it('has its roster and join streams closed for malformed, oversized or unfinished frames', async () => {
     const ada = await lab.start('ada', chain);
-    const host = await stranger();
+    const host = await nonMember();
     const names = protocolNames(ada.roster.view.tag);
     const oversized = Uint8Array.of(0xff, 0xff, 0xff, 0xff);
     const garbage = encodeFrame(new Uint8Array(64).fill(0xc3));
@@ -116,7 +116,7 @@ describe('a non-member', () => {
 
   it('cannot enter the roster, the mesh or the address book through mDNS', async () => {
     const ada = await lab.start('ada', chain);
-    const host = await stranger();
+    const host = await nonMember();
     const id = host.peerId.toString() as typeof ada.peerId;
     ada.network.discovery.record('mdns', id, ['/ip4/127.0.0.1/tcp/9']);
     await sleep(300);
@@ -137,7 +137,7 @@ describe('a member that was offline', () => {
     await dov.roster.extend(newer);
     await dov.network.start();
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(dov)] });
-    await until('both speak', () => meshed([ben, dov]));
+    await until('both have sent packets', () => meshed([ben, dov]));
     expect(ben.roster.view.epoch).toBe(dov.roster.view.epoch);
     await until('gossip too', () => ben.network.announcer.fresh().length === 1);
   });
@@ -211,7 +211,7 @@ describe('a removed member', () => {
       [ada, ben].every(
         (n) => n.network.host.getConnections(peerIdFromString(cyd.peerId)).length === 0,
       );
-    await until('cut', gone);
+    await until('disconnected', gone);
     // The guarantee is 2 s. The test allows twice that for a busy machine.
     expect(steadyClock.now() - started).toBeLessThan(4_000);
     expect(cyd.roster.status).toBe('removed');
@@ -241,6 +241,8 @@ describe('a removed member', () => {
         () => undefined,
       );
     }, 100);
-    await until('cut', () => host.getConnections().length === 0).finally(() => clearInterval(busy));
+    await until('disconnected', () => host.getConnections().length === 0).finally(() =>
+      clearInterval(busy),
+    );
   });
 });

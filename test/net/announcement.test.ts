@@ -40,8 +40,8 @@ const announcement = (extra: Partial<Announcement> = {}): Announcement => ({
 
 describe('an announcement', () => {
   it('round-trips through signing and verification', () => {
-    const sealed = signAnnouncement(CLUSTER, ada, announcement({ name: 'host-a' }));
-    expect(verifyAnnouncement(CLUSTER, sealed)).toEqual(announcement({ name: 'host-a' }));
+    const signed = signAnnouncement(CLUSTER, ada, announcement({ name: 'host-a' }));
+    expect(verifyAnnouncement(CLUSTER, signed)).toEqual(announcement({ name: 'host-a' }));
   });
 
   it('is valid with or without resource usage', () => {
@@ -58,8 +58,8 @@ describe('an announcement', () => {
     fc.assert(
       fc.property(reading, reading, reading, (freeMemory, cpus, load1) => {
         const resources = boundedResources({ freeMemory, cpus, load1 });
-        const sealed = signAnnouncement(CLUSTER, ada, announcement({ resources }));
-        expect(verifyAnnouncement(CLUSTER, sealed).resources).toEqual(resources);
+        const signed = signAnnouncement(CLUSTER, ada, announcement({ resources }));
+        expect(verifyAnnouncement(CLUSTER, signed).resources).toEqual(resources);
       }),
       { numRuns: 200 },
     );
@@ -72,10 +72,10 @@ describe('an announcement', () => {
     expect(() => verifyAnnouncement(CLUSTER, forged)).toThrow(/announced itself as/);
     const foreign = signAnnouncement(OTHER, ada, announcement());
     expect(() => verifyAnnouncement(CLUSTER, foreign)).toThrow(/signature/);
-    const sealed = signAnnouncement(CLUSTER, ada, announcement());
+    const signed = signAnnouncement(CLUSTER, ada, announcement());
     fc.assert(
-      fc.property(fc.nat(sealed.length * 8 - 1), (bit) => {
-        const altered = new Uint8Array(sealed);
+      fc.property(fc.nat(signed.length * 8 - 1), (bit) => {
+        const altered = new Uint8Array(signed);
         altered[bit >> 3] = (altered[bit >> 3] ?? 0) ^ (1 << (bit & 7));
         expect(() => verifyAnnouncement(CLUSTER, altered)).toThrow();
       }),
@@ -109,112 +109,122 @@ describe('an announcement', () => {
       addrs: Array(16).fill(`/dns/${'a'.repeat(60)}/tcp/4750`),
     });
     expect(() => signAnnouncement(CLUSTER, ada, large)).toThrow(/too much/);
-    const sealed = ada.seal(`bzzz/${CLUSTER}/announce/1`, encode(large));
-    expect(() => verifyAnnouncement(CLUSTER, sealed)).toThrow(/bytes/);
+    const signed = ada.seal(`bzzz/${CLUSTER}/announce/1`, encode(large));
+    expect(() => verifyAnnouncement(CLUSTER, signed)).toThrow(/bytes/);
   });
 });
 
 describe('AnnouncementTable', () => {
   const MAX = LIMITS.announceAgeMs;
-  type Said = Partial<Announcement> & { readonly ageMs?: number; readonly own?: boolean };
+  type Overrides = Partial<Announcement> & { readonly ageMs?: number; readonly own?: boolean };
 
-  function bookOf() {
-    const book = new AnnouncementTable();
-    const verdict = ({ ageMs = 0, own = false, ...said }: Said, now = 0) => {
-      const word = { announcement: announcement(said), signed: new Uint8Array([1]), ageMs, own };
-      return book.add(word, now);
+  function tableOf() {
+    const table = new AnnouncementTable();
+    const result = ({ ageMs = 0, own = false, ...fields }: Overrides, now = 0) => {
+      const received = {
+        announcement: announcement(fields),
+        signed: new Uint8Array([1]),
+        ageMs,
+        own,
+      };
+      return table.add(received, now);
     };
-    const take = (said: Said, now = 0): boolean => verdict(said, now).isNew;
-    return { book, take, verdict, held: () => book.get(ada.peerId)?.announcement };
+    const add = (fields: Overrides, now = 0): boolean => result(fields, now).isNew;
+    return {
+      book: table,
+      take: add,
+      verdict: result,
+      held: () => table.get(ada.peerId)?.announcement,
+    };
   }
   const runOf = (id: number): Uint8Array => new Uint8Array(8).fill(id);
 
   it("measures age on the receiver's clock, from the last new announcement", () => {
-    const { book, take } = bookOf();
-    expect(take({ seq: 5 })).toBe(true);
-    expect(book.isFresh(ada.peerId, MAX - 1)).toBe(true);
-    expect(book.isFresh(ada.peerId, MAX)).toBe(false);
-    expect(take({ seq: 6 }, MAX)).toBe(true);
-    expect(book.isFresh(ada.peerId, 2 * MAX - 1)).toBe(true);
+    const { book: table, take: add } = tableOf();
+    expect(add({ seq: 5 })).toBe(true);
+    expect(table.isFresh(ada.peerId, MAX - 1)).toBe(true);
+    expect(table.isFresh(ada.peerId, MAX)).toBe(false);
+    expect(add({ seq: 6 }, MAX)).toBe(true);
+    expect(table.isFresh(ada.peerId, 2 * MAX - 1)).toBe(true);
   });
 
   it('is not refreshed by a replayed or older announcement', () => {
-    const { book, take, held } = bookOf();
-    take({ boot: 2, seq: 5, run: runOf(2) });
-    expect(take({ boot: 2, seq: 5, run: runOf(2) }, 1_000)).toBe(false);
-    expect(take({ boot: 2, seq: 4, run: runOf(2) }, 1_000)).toBe(false);
-    expect(take({ boot: 1, seq: 99, run: runOf(1) }, 1_000)).toBe(false);
-    expect(book.isFresh(ada.peerId, MAX)).toBe(false);
-    expect(held()?.seq).toBe(5);
+    const { book: table, take: add, held: stored } = tableOf();
+    add({ boot: 2, seq: 5, run: runOf(2) });
+    expect(add({ boot: 2, seq: 5, run: runOf(2) }, 1_000)).toBe(false);
+    expect(add({ boot: 2, seq: 4, run: runOf(2) }, 1_000)).toBe(false);
+    expect(add({ boot: 1, seq: 99, run: runOf(1) }, 1_000)).toBe(false);
+    expect(table.isFresh(ada.peerId, MAX)).toBe(false);
+    expect(stored()?.seq).toBe(5);
   });
 
   it('treats a higher boot counter as a restart, regardless of the sequence number', () => {
-    const { verdict } = bookOf();
-    verdict({ boot: 1, seq: 900, run: runOf(1) });
-    expect(verdict({ boot: 2, seq: 1, run: runOf(2) }, 1)).toEqual({
+    const { verdict: result } = tableOf();
+    result({ boot: 1, seq: 900, run: runOf(1) });
+    expect(result({ boot: 2, seq: 1, run: runOf(2) }, 1)).toEqual({
       isNew: true,
       isDuplicate: false,
     });
-    const late = verdict({ boot: 1, seq: 901, run: runOf(1) }, 1);
+    const late = result({ boot: 1, seq: 901, run: runOf(1) }, 1);
     expect(late).toEqual({ isNew: false, isDuplicate: false });
   });
 
   it('lets a forwarder make an announcement older, but never younger', () => {
-    const { book, take } = bookOf();
-    take({ ageMs: MAX - 5_000 }, 10_000);
-    expect(book.isFresh(ada.peerId, 14_999)).toBe(true);
-    expect(book.isFresh(ada.peerId, 15_000)).toBe(false);
-    const other = bookOf();
+    const { book: table, take: add } = tableOf();
+    add({ ageMs: MAX - 5_000 }, 10_000);
+    expect(table.isFresh(ada.peerId, 14_999)).toBe(true);
+    expect(table.isFresh(ada.peerId, 15_000)).toBe(false);
+    const other = tableOf();
     other.take({ ageMs: -1e9 }, 10_000);
     expect(other.book.isFresh(ada.peerId, 10_000 + MAX)).toBe(false);
   });
 
   it('accepts two runs with the same boot counter, and follows the survivor at once', () => {
-    const { book, verdict, held } = bookOf();
-    verdict({ boot: 3, seq: 1, run: runOf(1) });
+    const { book: table, verdict: result, held: stored } = tableOf();
+    result({ boot: 3, seq: 1, run: runOf(1) });
     const both = { isNew: true, isDuplicate: true };
-    expect(verdict({ boot: 3, seq: 40, run: runOf(2), draining: true }, 1)).toEqual(both);
-    expect(verdict({ boot: 3, seq: 2, run: runOf(1) }, 2)).toEqual(both);
-    expect(held()).toMatchObject({ seq: 2, draining: false });
-    expect(verdict({ boot: 3, seq: 40, run: runOf(2) }, MAX)).toEqual({ ...both, isNew: false });
-    expect(book.isFresh(ada.peerId, MAX + 2)).toBe(false);
+    expect(result({ boot: 3, seq: 40, run: runOf(2), draining: true }, 1)).toEqual(both);
+    expect(result({ boot: 3, seq: 2, run: runOf(1) }, 2)).toEqual(both);
+    expect(stored()).toMatchObject({ seq: 2, draining: false });
+    expect(result({ boot: 3, seq: 40, run: runOf(2) }, MAX)).toEqual({ ...both, isNew: false });
+    expect(table.isFresh(ada.peerId, MAX + 2)).toBe(false);
   });
 
   it('accepts a lower boot counter only from the peer itself, and after that by gossip', () => {
-    const { take, verdict, held } = bookOf();
-    take({ boot: 9, seq: 7, run: runOf(9) });
+    const { take: add, verdict: result, held: stored } = tableOf();
+    add({ boot: 9, seq: 7, run: runOf(9) });
     const back = { boot: 4, run: runOf(4) };
-    expect(verdict({ ...back, seq: 1 })).toEqual({ isNew: false, isDuplicate: false });
-    expect(verdict({ ...back, seq: 1, own: true })).toEqual({ isNew: true, isDuplicate: true });
-    expect(take({ ...back, seq: 2 })).toBe(true);
-    expect(take({ boot: 9, seq: 7, run: runOf(9) })).toBe(false);
-    expect(held()).toMatchObject({ boot: 4, seq: 2 });
+    expect(result({ ...back, seq: 1 })).toEqual({ isNew: false, isDuplicate: false });
+    expect(result({ ...back, seq: 1, own: true })).toEqual({ isNew: true, isDuplicate: true });
+    expect(add({ ...back, seq: 2 })).toBe(true);
+    expect(add({ boot: 9, seq: 7, run: runOf(9) })).toBe(false);
+    expect(stored()).toMatchObject({ boot: 4, seq: 2 });
   });
 
   it('tracks a bounded number of runs per peer', () => {
-    const { take } = bookOf();
-    for (let id = 1; id <= 5; id++) take({ boot: 1, seq: 10, run: runOf(id) });
-    expect(take({ boot: 1, seq: 10, run: runOf(2) })).toBe(false);
-    expect(take({ boot: 1, seq: 10, run: runOf(1) })).toBe(true);
+    const { take: add } = tableOf();
+    for (let id = 1; id <= 5; id++) add({ boot: 1, seq: 10, run: runOf(id) });
+    expect(add({ boot: 1, seq: 10, run: runOf(2) })).toBe(false);
+    expect(add({ boot: 1, seq: 10, run: runOf(1) })).toBe(true);
   });
 
   it('keeps the latest announcement in any arrival order', () => {
-    const word = fc.record({ boot: fc.nat(3), seq: fc.nat(20) });
+    const received = fc.record({ boot: fc.nat(3), seq: fc.nat(20) });
     fc.assert(
-      fc.property(fc.array(word, { minLength: 1, maxLength: 30 }), (words) => {
-        const { take, held } = bookOf();
-        for (const w of words) take({ ...w, run: runOf(w.boot) });
+      fc.property(fc.array(received, { minLength: 1, maxLength: 30 }), (words) => {
+        const { take: add, held: stored } = tableOf();
+        for (const w of words) add({ ...w, run: runOf(w.boot) });
         const rank = (w: { boot: number; seq: number }): number => w.boot * 1_000 + w.seq;
-        const last = held();
+        const last = stored();
         expect(last && rank(last)).toBe(Math.max(...words.map(rank)));
       }),
     );
   });
 
   it('drops peers that left the roster', () => {
-    const { book, take } = bookOf();
-    take({});
-    book.retain((peer: PeerId) => peer !== ada.peerId);
-    expect(book.get(ada.peerId)).toBeUndefined();
+    const { book: table, take: add } = tableOf();
+    add({});
+    table.retain((peer: PeerId) => peer !== ada.peerId);
+    expect(table.get(ada.peerId)).toBeUndefined();
   });
 });

@@ -87,8 +87,8 @@ it('samples and clamps resource usage for each announcement', async () => {
   load1 = Number.NaN;
   await announcer.flush();
   await announcer.stop();
-  const said = published.map((body) => verifyAnnouncement(view.clusterId, body).resources);
-  expect(said).toEqual([
+  const fields = published.map((body) => verifyAnnouncement(view.clusterId, body).resources);
+  expect(fields).toEqual([
     { freeMemory: 1, cpus: 4, load1: 0.5 },
     { freeMemory: 1, cpus: 4, load1: 0 },
   ]);
@@ -131,22 +131,27 @@ it.each([{ backupOutdated: true }, { backupMissing: true }, { restored: 'voter' 
 
 describe('an announcement from a newer release', () => {
   const newer = (more: object): Uint8Array => {
-    const said = { ...announcerWith({}).announcer.self(), peerId: ben.peerId, ...more };
-    return ben.seal(`bzzz/${view.clusterId}/announce/1`, encode(said));
+    const fields = { ...announcerWith({}).announcer.self(), peerId: ben.peerId, ...more };
+    return ben.seal(`bzzz/${view.clusterId}/announce/1`, encode(fields));
   };
 
   it('is parsed without its unknown fields and forwarded unchanged', async () => {
     const host = announcerWith({});
-    const word = newer({ mood: 'good', resources: { freeMemory: 1, cpus: 2, load1: 0, gpus: 1 } });
+    const received = newer({
+      mood: 'good',
+      resources: { freeMemory: 1, cpus: 2, load1: 0, gpus: 1 },
+    });
     await host.announcer.start();
-    expect(host.hear(ben.peerId, word)).toBe(true);
+    expect(host.hear(ben.peerId, received)).toBe(true);
     expect(host.announcer.fresh()).toMatchObject([
       { peerId: ben.peerId, resources: { freeMemory: 1, cpus: 2, load1: 0 } },
     ]);
     expect(host.announcer.fresh()[0]).not.toHaveProperty('mood');
     host.meet(cyd.peerId);
     await host.announcer.stop();
-    expect(host.sent.some((frame) => Buffer.from(frame).includes(Buffer.from(word)))).toBe(true);
+    expect(host.sent.some((frame) => Buffer.from(frame).includes(Buffer.from(received)))).toBe(
+      true,
+    );
   });
 
   it('is rejected if it marks an unknown field as required', async () => {

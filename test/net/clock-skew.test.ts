@@ -12,14 +12,14 @@ const DAY_MS = 1_440 * MINUTE_MS;
 
 describe('majorityOffset', () => {
   it.each<[string, number[], number | undefined]>([
-    ['one host', [0], 0],
-    ['ten minutes apart', [0, 10, 5], 5],
-    ['one far ahead', [0, 0, 1_440], 0],
-    ['this host far behind', [0, 1_440, 1_441, 1_439], 1_440],
-    ['two that disagree', [0, 1_440], undefined],
-    ['two against two', [0, 1, 1_440, 1_441], undefined],
-    ['all different, as after a power cut', [0, 100, 200], undefined],
-    ['two liars among five', [0, 1, 2, 9_999, -9_999], 1],
+    ['is 0 for a single host', [0], 0],
+    ['is the median of clocks ten minutes apart', [0, 10, 5], 5],
+    ['ignores one clock that is far ahead', [0, 0, 1_440], 0],
+    ['follows the others if this host is far behind', [0, 1_440, 1_441, 1_439], 1_440],
+    ['is undefined for two clocks that disagree', [0, 1_440], undefined],
+    ['is undefined for a tie', [0, 1, 1_440, 1_441], undefined],
+    ['is undefined if all clocks differ, as after a power cut', [0, 100, 200], undefined],
+    ['ignores two liars among five', [0, 1, 2, 9_999, -9_999], 1],
   ])('%s', (_name, minutes, common) => {
     const result = majorityOffset(minutes.map((n) => n * MINUTE_MS));
     expect(result).toBe(common === undefined ? undefined : common * MINUTE_MS);

@@ -12,14 +12,14 @@ import {
   bareHost,
   bootstrapPeerOf,
   genesisOf,
-  Lab,
   meshed,
   type Node,
   sleep,
+  TestNetwork,
   until,
 } from './support.ts';
 
-const lab = new Lab(await genesisOf('ada'));
+const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben']);
 const cleanups: (() => Promise<unknown>)[] = [];
 
@@ -29,7 +29,7 @@ afterEach(async () => {
 });
 
 /** Starts non-members that reconnect whenever they are disconnected. */
-async function crowd(count: number, node: Node): Promise<readonly Libp2p[]> {
+async function startNonMembers(count: number, node: Node): Promise<readonly Libp2p[]> {
   const names = Array.from({ length: count }, (_, i) => `stranger${i}`);
   const hosts = await Promise.all(names.map(bareHost));
   const address = multiaddr(node.network.addresses()[0] ?? '');
@@ -53,12 +53,12 @@ async function crowd(count: number, node: Node): Promise<readonly Libp2p[]> {
 describe('a starting member', () => {
   it('connects although non-members exceed the connection limit', async () => {
     const ada = await lab.start('ada', chain, { maxConnections: 8, timing: { maxNonMembers: 4 } });
-    await crowd(16, ada);
-    const strangers = () => ada.network.host.getConnections().length;
-    await until('the places are taken', () => strangers() >= 4);
+    await startNonMembers(16, ada);
+    const nonMembers = () => ada.network.host.getConnections().length;
+    await until('the limit is reached', () => nonMembers() >= 4);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
-    await until('the members have met', () => meshed([ada, ben]), 30_000);
-    await until('strangers have four places', () => strangers() <= 5);
+    await until('the members are connected', () => meshed([ada, ben]), 30_000);
+    await until('four non-members are connected', () => nonMembers() <= 5);
   });
 
   it('connects although a hundred idle sockets are open', async () => {
@@ -74,20 +74,20 @@ describe('a starting member', () => {
     }
     await sleep(1_100);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
-    await until('the members have met', () => meshed([ada, ben]));
+    await until('the members are connected', () => meshed([ada, ben]));
     expect(silent.filter((socket) => !socket.closed).length).toBeGreaterThan(30);
   });
 });
 
 describe('ConnectionLimit', () => {
   it('evicts the oldest connection of the address that has the most', () => {
-    const places = new ConnectionLimit<string>(3);
-    for (const guest of ['a1', 'b1', 'a2'])
-      expect(places.add(guest, guest[0] ?? '')).toBe(undefined);
-    expect(places.add('b2', 'b')).toBe('a1');
-    expect(places.add('b3', 'b')).toBe('b1');
-    places.remove('b2');
-    expect(places.add('c1', 'c')).toBe(undefined);
-    expect(places.size).toBe(3);
+    const limit = new ConnectionLimit<string>(3);
+    for (const connection of ['a1', 'b1', 'a2'])
+      expect(limit.add(connection, connection[0] ?? '')).toBe(undefined);
+    expect(limit.add('b2', 'b')).toBe('a1');
+    expect(limit.add('b3', 'b')).toBe('b1');
+    limit.remove('b2');
+    expect(limit.add('c1', 'c')).toBe(undefined);
+    expect(limit.size).toBe(3);
   });
 });

@@ -19,18 +19,18 @@ import {
   bootstrapPeerOf,
   ended,
   genesisOf,
-  Lab,
   meshed,
   type Node,
   peerIdOf,
   rawStream,
   sleep,
+  TestNetwork,
   until,
 } from './support.ts';
 import { DATA, ECHO, NOTE, OTHER, UNKNOWN } from './topics.ts';
 
 const OTHERS = ['ben', 'cyd', 'dan', 'eve', 'fay'];
-const lab = new Lab(await genesisOf('ada'));
+const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', OTHERS);
 const text = (s: string): Uint8Array => new TextEncoder().encode(s);
 const cleanups: (() => Promise<void>)[] = [];
@@ -115,7 +115,7 @@ describe('a note', () => {
     });
     ada.network.direct.note(ben.peerId, UNKNOWN, text('x'));
     ada.network.direct.note(ben.peerId, OTHER, text('x'));
-    await until('both came', () => ben.network.direct.counters.idleNotes === 2);
+    await until('both arrived', () => ben.network.direct.counters.idleNotes === 2);
     expect(ben.network.direct.counters.faults).toBe(0);
     expect(meshed([ada, ben])).toBe(true);
   });
@@ -137,7 +137,7 @@ describe('a note', () => {
       await sleep(2);
     }
     await Promise.all(sends);
-    await until('the notes came', () => beats === sent);
+    await until('the notes arrived', () => beats === sent);
   });
 
   it('is dropped rather than buffered if the peer does not read (P3)', async () => {
@@ -146,7 +146,7 @@ describe('a note', () => {
     const stream = await rawStream(host, ada, directOf(ada));
     stream.send(hello);
     const benId = await peerIdOf('ben');
-    await until('greeted', () => ada.network.direct.connected().length === 1);
+    await until('hello exchanged', () => ada.network.direct.connected().length === 1);
     stream.pause();
     const body = new Uint8Array(LIMITS.noteBytes);
     let written = 0;

@@ -162,11 +162,11 @@ describe('DirectSession', () => {
     const b = new DirectSession(B, BOUNDS);
     b.onHello(former.hello());
     b.delivered(run(1, 0xa0).instance, 1);
-    const reborn = new DirectSession(run(2, 0xa1), BOUNDS);
-    reborn.enqueue(payload(7));
-    reborn.next();
-    expect(reborn.onHello(b.hello()).acked).toEqual([]);
-    expect(reborn.pending).toBe(1);
+    const restarted = new DirectSession(run(2, 0xa1), BOUNDS);
+    restarted.enqueue(payload(7));
+    restarted.next();
+    expect(restarted.onHello(b.hello()).acked).toEqual([]);
+    expect(restarted.pending).toBe(1);
   });
 
   it('starts numbering afresh for a restarted peer', () => {

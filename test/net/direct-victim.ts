@@ -6,11 +6,11 @@
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { fromHex } from '../../src/base/bytes.ts';
-import { genesisOf, Lab } from './support.ts';
+import { genesisOf, TestNetwork } from './support.ts';
 
 const [name = '', addr = '', port = ''] = process.argv.slice(2);
 const lines = (await text(process.stdin)).trim().split('\n');
 const chain = lines.map((line) => fromHex(line) ?? new Uint8Array());
-const lab = new Lab(await genesisOf('ada'));
+const lab = new TestNetwork(await genesisOf('ada'));
 const socket = connect(Number(port), '127.0.0.1', () => socket.write(name));
 await lab.start(name, chain, { bootstrapPeers: [{ addr }] });

@@ -14,17 +14,17 @@ import {
   bootstrapPeerOf,
   ended,
   genesisOf,
-  Lab,
   meshed,
   type Node,
   type NodeSettings,
   rawStream,
   sleep,
+  TestNetwork,
   until,
 } from './support.ts';
 import { DATA, ECHO, OTHER, UNKNOWN } from './topics.ts';
 
-const lab = new Lab(await genesisOf('ada'));
+const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben', 'cyd']);
 const text = (s: string): Uint8Array => new TextEncoder().encode(s);
 const cleanups: (() => Promise<void>)[] = [];
@@ -220,8 +220,8 @@ describe('a member that violates the protocol', () => {
     ['sends garbage first', [encodeFrame(new Uint8Array(100).fill(0xf5))]],
     ['sends garbage later', [hello(), encodeFrame(text('not cbor'))]],
     ['claims a frame of 2 GiB', [hello(), oversized]],
-    ['says hello twice', [hello(), hello()]],
-    ['acknowledges what was never sent', [hello(), frame({ kind: 'ack', seq: 4_000_000 })]],
+    ['sends a second hello', [hello(), hello()]],
+    ['acknowledges a frame that was never sent', [hello(), frame({ kind: 'ack', seq: 4_000_000 })]],
   ];
   it.each(bad)(
     'has its stream reset, while others are still served, if it %s',
@@ -324,7 +324,7 @@ describe('a member that violates the protocol', () => {
     for (const fill of [1, 2]) {
       const stream = await rawStream(host, ada, directOf(ada));
       stream.send(hello(fill, 3));
-      await until('greeted', () => ada.network.direct.connected().length === 1);
+      await until('hello exchanged', () => ada.network.direct.connected().length === 1);
     }
     await until('noticed', () => ada.events.some((e) => e.kind === 'identity.copied'));
   });

@@ -3,9 +3,9 @@ import { peerIdFromString } from '@libp2p/peer-id';
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, expect, it, vi } from 'vitest';
 import { finderOf } from '../../src/net/peering/finder.ts';
-import { bootstrapPeerOf, genesisOf, Lab, meshed, until } from './support.ts';
+import { bootstrapPeerOf, genesisOf, meshed, TestNetwork, until } from './support.ts';
 
-const lab = new Lab(await genesisOf('ada'));
+const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben', 'cyd']);
 
 afterEach(async () => {
@@ -30,7 +30,7 @@ it('the DHT returns the new address of a member that moved, even hours later', a
     return multiaddrs.map(String);
   };
   await host.peerStore.patch(moved, { multiaddrs: [old] });
-  await until('ben tells', async () => (await found()).includes(bootstrapPeerOf(cyd).addr));
+  await until('ben announces', async () => (await found()).includes(bootstrapPeerOf(cyd).addr));
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 2 * 3_600_000 });
   expect(await found()).toContain(bootstrapPeerOf(cyd).addr);
 });

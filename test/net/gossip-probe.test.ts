@@ -5,16 +5,16 @@ import { GossipProbe } from '../../src/net/gossip-probe.ts';
 
 function world(names: readonly string[]) {
   let now = 0;
-  let there = names as readonly PeerId[];
+  let online = names as readonly PeerId[];
   const clock = { now: () => now, wallMs: () => 1_000_000 + now };
-  const probe = new GossipProbe({ clock: clock as never, candidates: () => there });
+  const probe = new GossipProbe({ clock: clock as never, candidates: () => online });
   return {
     probe,
     pass: (ms: number) => {
       now += ms;
     },
     leave: (name: string) => {
-      there = there.filter((peer) => peer !== name);
+      online = online.filter((peer) => peer !== name);
     },
   };
 }

@@ -10,10 +10,18 @@ import { LIMITS } from '../../src/base/limits.ts';
 import { signAnnouncement } from '../../src/net/announcement.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
 import { testKey } from '../support/world.ts';
-import { bootstrapPeerOf, genesisOf, Lab, meshed, type Node, sleep, until } from './support.ts';
+import {
+  bootstrapPeerOf,
+  genesisOf,
+  meshed,
+  type Node,
+  sleep,
+  TestNetwork,
+  until,
+} from './support.ts';
 import { GOSSIP } from './topics.ts';
 
-const lab = new Lab(await genesisOf('ada'));
+const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben', 'cyd']);
 const text = (s: string): Uint8Array => new TextEncoder().encode(s);
 
@@ -100,7 +108,7 @@ describe('gossip', () => {
     await until('flooded', () => ada.network.gossip.counters.flooded > 100);
     await cyd.network.gossip.publish(GOSSIP, text('still here'));
     await until('heard', () => heard.some((h) => h.body === 'still here'));
-    await until('cut off', () => cuts > 0).finally(() => clearInterval(flood));
+    await until('disconnected', () => cuts > 0).finally(() => clearInterval(flood));
   });
 
   it('authored by a non-member is ignored, even if a member forwards it', async () => {
@@ -168,6 +176,6 @@ describe('announcements between nodes', () => {
     });
     const body = encode([{ age: 0, sealed: twin }]);
     await ben.network.direct.send(ada.peerId, 'announce/sync', body);
-    await until('told', () => ada.events.some((e) => e.kind === 'identity.copied'));
+    await until('reported', () => ada.events.some((e) => e.kind === 'identity.copied'));
   });
 });

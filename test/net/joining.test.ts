@@ -8,13 +8,13 @@ import {
   bootstrapPeerOf,
   genesisOf,
   invite,
-  Lab,
   meshed,
   sleep,
+  TestNetwork,
   until,
 } from './support.ts';
 
-const lab = new Lab(await genesisOf('ada'));
+const lab = new TestNetwork(await genesisOf('ada'));
 const cleanups: (() => Promise<unknown>)[] = [];
 const HOURS = 3_600_000;
 
@@ -27,7 +27,7 @@ afterEach(async () => {
  * Creates an offline founder. Returns its invitation and a function that restarts it at that
  * address.
  */
-async function founderAway() {
+async function offlineFounder() {
   const store = memoryKeyValue();
   const ada = await lab.start('ada', [], { store });
   const invitation = await invite(ada);
@@ -39,7 +39,7 @@ async function founderAway() {
 
 describe('a joining host', () => {
   it('contacts a member at once, even while ten other peers stall its requests', async () => {
-    const { invitation, back } = await founderAway();
+    const { invitation, back } = await offlineFounder();
     const dov = await lab.start('dov', [], { invitation });
     const { join } = protocolNames(dov.roster.view.tag);
     let asked = 0;
@@ -49,14 +49,14 @@ describe('a joining host', () => {
       await silent.handle(join, () => void asked++);
       await silent.dial(multiaddr(dov.network.addresses()[0] ?? ''));
     }
-    await until('the silent ones are asked', () => asked > 0);
+    await until('the unresponsive peers are asked', () => asked > 0);
     const ada = await back();
     await until('dov is in', () => meshed([ada, dov]));
     expect(asked).toBeLessThan(10);
   });
 
   it('still tries to join if its clock is three hours ahead', async () => {
-    const { invitation, back } = await founderAway();
+    const { invitation, back } = await offlineFounder();
     const dov = await lab.start('dov', [], { invitation, aheadMs: 3 * HOURS });
     await sleep(500);
     expect(dov.refusals).toEqual([]);
@@ -65,7 +65,7 @@ describe('a joining host', () => {
   });
 
   it('is refused by a member whose clock says the invitation expired, and sees both times', async () => {
-    const { invitation, back } = await founderAway();
+    const { invitation, back } = await offlineFounder();
     await back(3 * HOURS);
     const dov = await lab.start('dov', [], { invitation });
     await until('dov is refused', () => dov.refusals.length > 0);

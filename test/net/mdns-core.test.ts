@@ -15,26 +15,26 @@ import { createRng } from '../sim/random.ts';
 import { VirtualTime } from '../sim/time.ts';
 import { MdnsLan } from '../support/mdns-lan.ts';
 
-type Spoken = { readonly at: number; readonly type: MdnsEffect['type']; readonly link: string };
+type SentPacket = { readonly at: number; readonly type: MdnsEffect['type']; readonly link: string };
 
 const HOUR = 3_600_000;
 const MINUTE = 60_000;
 
 /** A single host with no neighbours on its links. */
-function host(chance: () => number = () => 0.5) {
+function host(jitter: () => number = () => 0.5) {
   const time = new VirtualTime(100_000);
-  const spoken: Spoken[] = [];
+  const sent: SentPacket[] = [];
   let state = emptyMdns;
   let cancel = (): void => undefined;
   const step = (event: MdnsEvent): void => {
-    const next = stepMdns(state, { ...event, now: time.now }, { jitter: chance });
+    const next = stepMdns(state, { ...event, now: time.now }, { jitter });
     state = next.state;
     cancel();
     for (const effect of next.effects) {
       if (effect.type === 'wake') {
         cancel = time.at(effect.at - time.now, () => step({ type: 'tick' }));
       } else {
-        spoken.push({ at: time.now, ...effect });
+        sent.push({ at: time.now, ...effect });
       }
     }
   };
@@ -52,13 +52,13 @@ function host(chance: () => number = () => 0.5) {
       ...more,
     });
   const times = (type: 'query' | 'respond', link = 'a') =>
-    spoken.filter((s) => s.type === type && s.link === link).map((s) => s.at);
-  return { time, step, links, misses, asked, times, spoken };
+    sent.filter((s) => s.type === type && s.link === link).map((s) => s.at);
+  return { time, step, links, misses, asked, times, spoken: sent };
 }
 
 /** A host that has sent its unsolicited responses and is missing no member. */
-function settled(chance?: () => number) {
-  const h = host(chance);
+function settled(jitter?: () => number) {
+  const h = host(jitter);
   h.links('a');
   h.time.run(10_000);
   h.spoken.length = 0;
@@ -166,8 +166,8 @@ describe('queries', () => {
   });
 
   it("are suppressed by another host's duplicate with probability 3/4 when nearly due", () => {
-    const second = (chance: number, same: boolean, afterMs: number): number | undefined => {
-      const h = host(() => chance);
+    const second = (jitter: number, same: boolean, afterMs: number): number | undefined => {
+      const h = host(() => jitter);
       h.misses('ben');
       h.links('a');
       h.time.run(200 + afterMs);

@@ -25,7 +25,7 @@ beforeAll(async () => {
 });
 
 const read = (bytes: Uint8Array | undefined) => readPacket(SERVICE, Buffer.from(bytes ?? []));
-const answerOf = (addrs: readonly string[]) => responsePacket(SERVICE, { peer: ada, addrs });
+const responseOf = (addrs: readonly string[]) => responsePacket(SERVICE, { peer: ada, addrs });
 function hostsIn(bytes: Uint8Array | undefined) {
   const heard = read(bytes);
   return heard?.type === 'response' ? heard.hosts : [];
@@ -65,14 +65,14 @@ describe('a query', () => {
 
   it('is matched case-insensitively', () => {
     const questions = [{ name: SERVICE.toUpperCase(), type: 'PTR' as const }];
-    expect(read(encode({ type: 'query', questions }))).toMatchObject({ asks: true });
+    expect(read(encode({ type: 'query', questions }))).toMatchObject({ asksForService: true });
   });
 });
 
 describe('a response', () => {
   it('contains as many addresses as fit in one packet, in order', () => {
     const addrs = Array.from({ length: 16 }, (_, i) => at(i));
-    const packet = answerOf(addrs);
+    const packet = responseOf(addrs);
     expect(packet?.length).toBeLessThanOrEqual(PACKET_BYTES);
     expect(hostsIn(packet)).toMatchObject([{ peer: ada }]);
     const sent = hostsIn(packet)[0]?.addrs ?? [];
@@ -81,8 +81,8 @@ describe('a response', () => {
   });
 
   it('is not built for a host without a usable address', () => {
-    expect(answerOf([])).toBeUndefined();
-    expect(answerOf([`/dns4/${'a'.repeat(250)}/tcp/4750`])).toBeUndefined();
+    expect(responseOf([])).toBeUndefined();
+    expect(responseOf([`/dns4/${'a'.repeat(250)}/tcp/4750`])).toBeUndefined();
   });
 
   const answer = (texts: readonly string[], name = `x.${SERVICE}`) =>
@@ -111,14 +111,16 @@ describe('a response', () => {
   it('has SRV and address records for other DNS-SD clients', () => {
     const addrs = ['/dns4/lab.example/tcp/1', at(1), '/ip6/fd00::1/tcp/9', '/ip6/fd00::2/tcp/4750'];
     const [name, target] = [`${instanceOf(ada)}.${SERVICE}`, `bzzz-${instanceOf(ada)}.local`];
-    expect(decode(Buffer.from(answerOf(addrs) ?? [])).answers).toMatchObject([
+    expect(decode(Buffer.from(responseOf(addrs) ?? [])).answers).toMatchObject([
       { type: 'PTR', name: SERVICE, data: name, flush: false },
       { type: 'TXT', name, flush: true },
       { type: 'SRV', name, data: { target, port: 4_750 }, flush: true },
       { type: 'A', name: target, data: '10.0.1.2', flush: true },
       { type: 'AAAA', name: target, data: 'fd00::2', flush: true },
     ]);
-    expect(hostsIn(answerOf(addrs.slice(0, 1)))).toEqual([{ peer: ada, addrs: addrs.slice(0, 1) }]);
+    expect(hostsIn(responseOf(addrs.slice(0, 1)))).toEqual([
+      { peer: ada, addrs: addrs.slice(0, 1) },
+    ]);
   });
 });
 
@@ -226,7 +228,7 @@ describe('a one-shot query', () => {
 });
 
 it('ignores other services, garbage, and truncated or corrupted packets', () => {
-  const good = answerOf([at(1), at(2)]) ?? new Uint8Array();
+  const good = responseOf([at(1), at(2)]) ?? new Uint8Array();
   expect(readPacket('_bzzz-other._udp.local', Buffer.from(good))).toBeUndefined();
   expect(read(Buffer.concat([good, Buffer.alloc(9_000)]))).toBeUndefined();
   expect(

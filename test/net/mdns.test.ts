@@ -110,7 +110,7 @@ describe('mDNS services on one link', () => {
       onError: (error) => void heard.push(error.message),
     });
     await start('ada', () => ({ missing: ['ben'], connected: [] }));
-    await until('the third question', () => heard.filter((t) => t === 'query').length === 3);
+    await until('the third query', () => heard.filter((t) => t === 'query').length === 3);
     await sleep(300);
     listener.close();
     expect(heard.filter((type) => type === 'response')).toHaveLength(2);

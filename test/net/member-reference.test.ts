@@ -29,12 +29,12 @@ describe('resolveMember', () => {
 
   it.each([
     ['a part of a name', 'node-1'],
-    ['the start that all ids share', '12D3KooW'],
+    ['the prefix that all ids share', '12D3KooW'],
     ['nothing', ''],
-    ['an end alone', PEER_A.slice(-6)],
-    ['a cut id of nobody', '12D3KooW..111111'],
-    ['a cut id that says too little', `12D3KooW..${PEER_A.slice(-3)}`],
-    ['another case', 'Shelf'],
+    ['a suffix without dots', PEER_A.slice(-6)],
+    ['an unknown abbreviated id', '12D3KooW..111111'],
+    ['an abbreviated id that is too short', `12D3KooW..${PEER_A.slice(-3)}`],
+    ['a name in the wrong case', 'Shelf'],
   ])('finds no member for %s', (_name, who) => {
     expect(() => resolveMember(MEMBERS, who)).toThrow(
       expect.objectContaining({
@@ -46,9 +46,9 @@ describe('resolveMember', () => {
 
   it.each([
     ['a prefix of two ids', PEER_B.slice(0, 10)],
-    ['the cut form of two ids', `${PEER_B.slice(0, 8)}..${PEER_B.slice(-6)}`],
-    ['a name of two', 'shelf'],
-    ['the former name of another', 'vm'],
+    ['the abbreviation of two ids', `${PEER_B.slice(0, 8)}..${PEER_B.slice(-6)}`],
+    ['a name shared by two members', 'shelf'],
+    ['a former name shared by two members', 'vm'],
   ])('rejects %s as ambiguous and lists both members', (_name, who) => {
     const members = [...MEMBERS, { peerId: TWIN, name: 'shelf', formerName: 'vm' }];
     expect(() => resolveMember(members, who)).toThrow(

@@ -2,11 +2,11 @@
 
 import { afterEach, describe, expect, it } from 'vitest';
 import { memoryKeyValue } from '../support/world.ts';
-import { bootstrapPeerOf, genesisOf, Lab, meshed, sleep, until } from './support.ts';
+import { bootstrapPeerOf, genesisOf, meshed, sleep, TestNetwork, until } from './support.ts';
 import { ECHO, UNKNOWN } from './topics.ts';
 
 const NAMES = ['ada', 'ben', 'cyd', 'dov', 'eve'] as const;
-const lab = new Lab(await genesisOf('ada'));
+const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', NAMES.slice(1));
 
 afterEach(() => lab.close());
@@ -50,8 +50,8 @@ describe('members', () => {
     await until('the other loss is seen', () =>
       others.every((n) => n.network.direct.connected().length === 2),
     );
-    const reborn = await lab.start('eve', chain, { store, boot: 2 });
-    await until('eve is back', () => meshed([reborn, ...others]));
+    const restarted = await lab.start('eve', chain, { store, boot: 2 });
+    await until('eve is back', () => meshed([restarted, ...others]));
   });
 
   it('start while DNS is down, and connect through it once it responds', async () => {
@@ -70,7 +70,7 @@ describe('members', () => {
     });
     expect(meshed([ada, ben])).toBe(false);
     answer();
-    await until('they have met', () => meshed([ada, ben]));
+    await until('they are connected', () => meshed([ada, ben]));
   });
 
   it('connect to a member that they know only from announcements', async () => {

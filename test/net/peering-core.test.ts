@@ -18,7 +18,7 @@ type Event = PeeringInput extends infer I ? (I extends unknown ? Omit<I, 'now'> 
 class World {
   now = 0;
   state: PeeringState = emptyPeering;
-  readonly dials: { key: string; at: number; patienceMs: number }[] = [];
+  readonly dials: { key: string; at: number; timeoutMs: number }[] = [];
   /** If true, failed dials time out in the handshake instead of failing to connect. */
   slow = false;
   readonly evicted: string[] = [];
@@ -26,15 +26,15 @@ class World {
   readonly linked = new Set<string>();
   #later: { at: number; event: Event }[] = [];
   #wake = Number.POSITIVE_INFINITY;
-  readonly #chance: () => number;
+  readonly #jitter: () => number;
   most = 0;
 
-  constructor(chance: () => number = () => 0.5) {
-    this.#chance = chance;
+  constructor(jitter: () => number = () => 0.5) {
+    this.#jitter = jitter;
   }
 
   input(event: Event): void {
-    const deps = { jitter: this.#chance, first: (key: string) => key < 'm' };
+    const deps = { jitter: this.#jitter, first: (key: string) => key < 'm' };
     const input = { ...event, now: this.now } as PeeringInput;
     const { state, effects } = stepPeering(this.state, input, deps);
     this.state = state;
@@ -48,7 +48,7 @@ class World {
     else if (effect.type === 'evict') this.evicted.push(effect.key);
     else {
       const { key } = effect;
-      this.dials.push({ key, at: this.now, patienceMs: effect.timeoutMs });
+      this.dials.push({ key, at: this.now, timeoutMs: effect.timeoutMs });
       const ok = this.up.has(key);
       if (ok) this.linked.add(key);
       const event: Event = ok
@@ -115,21 +115,21 @@ describe('stepPeering', () => {
     world.slow = true;
     world.input({ type: 'want', keys: ['a'] });
     world.run(120_000);
-    const patience = world.dials.map(({ patienceMs }) => patienceMs);
-    expect(patience.slice(0, 6)).toEqual([1_000, 2_000, 4_000, 8_000, 10_000, 10_000]);
+    const timeouts = world.dials.map(({ timeoutMs }) => timeoutMs);
+    expect(timeouts.slice(0, 6)).toEqual([1_000, 2_000, 4_000, 8_000, 10_000, 10_000]);
     world.up.add('a');
     world.run(60_000);
     world.up.delete('a');
     world.input({ type: 'lost', key: 'a' });
     world.run(300);
-    expect(world.dials.at(-1)?.patienceMs).toBe(DIAL_TIMEOUT_MS.first);
+    expect(world.dials.at(-1)?.timeoutMs).toBe(DIAL_TIMEOUT_MS.first);
   });
 
   it('keeps the initial timeout for an address that does not accept connections', () => {
     const world = new World();
     world.input({ type: 'want', keys: ['a'] });
     world.run(120_000);
-    expect(new Set(world.dials.map(({ patienceMs }) => patienceMs))).toEqual(new Set([1_000]));
+    expect(new Set(world.dials.map(({ timeoutMs }) => timeoutMs))).toEqual(new Set([1_000]));
   });
 
   it('dials at most twice per second, however many hints arrive', () => {

@@ -2,9 +2,9 @@
 import { peerIdFromString } from '@libp2p/peer-id';
 import { afterEach, describe, expect, it } from 'vitest';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
-import { bootstrapPeerOf, genesisOf, Lab, meshed, peerIdOf, until } from './support.ts';
+import { bootstrapPeerOf, genesisOf, meshed, peerIdOf, TestNetwork, until } from './support.ts';
 
-const lab = new Lab(await genesisOf('ada'));
+const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben']);
 afterEach(() => lab.close());
 
@@ -56,8 +56,8 @@ describe('ping', () => {
   it('fails at once without a connection, and times out without a response', async () => {
     const { ada, ben, adaId } = await pair();
     const { ping } = ben.network.host.services;
-    const stranger = peerIdFromString(await peerIdOf('cyd'));
-    await expect(ping.ping(stranger)).rejects.toMatchObject({ code: 'PEER_UNREACHABLE' });
+    const nonMember = peerIdFromString(await peerIdOf('cyd'));
+    await expect(ping.ping(nonMember)).rejects.toMatchObject({ code: 'PEER_UNREACHABLE' });
     const { prefix } = protocolNames(ada.roster.view.tag);
     await ada.network.host.unhandle(`/${prefix}/ping/1.0.0`);
     await ada.network.host.handle(`/${prefix}/ping/1.0.0`, () => {});

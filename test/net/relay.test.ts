@@ -13,15 +13,23 @@ import type { Announcer } from '../../src/net/announcer.ts';
 import { relayAddressesOf } from '../../src/net/relay.ts';
 import { frameStream } from '../../src/net/wire/frames.ts';
 import { protocolNames } from '../../src/net/wire/protocols.ts';
-import { bootstrapPeerOf, genesisOf, Lab, meshed, type Node, peerIdOf, until } from './support.ts';
+import {
+  bootstrapPeerOf,
+  genesisOf,
+  meshed,
+  type Node,
+  peerIdOf,
+  TestNetwork,
+  until,
+} from './support.ts';
 import { ECHO } from './topics.ts';
 
-const lab = new Lab(await genesisOf('ada'));
+const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben', 'cyd', 'dov']);
 
 afterEach(() => lab.close());
 
-const WORDS = { maxBytes: 256, stepMs: 3_000 };
+const HEADER_FRAMES = { maxBytes: 256, stepMs: 3_000 };
 const protocolOf = (node: Node): string => protocolNames(node.roster.view.tag).relay;
 
 function connectionOf(from: Node, to: Node): Connection {
@@ -31,9 +39,9 @@ function connectionOf(from: Node, to: Node): Connection {
 }
 
 /** Asks the peer at the other end of `connection` to relay a stream to `target`. */
-async function askedFor(target: Node, connection: Connection): Promise<Stream> {
+async function openCircuit(target: Node, connection: Connection): Promise<Stream> {
   const stream = await connection.newStream(protocolOf(target));
-  const words = frameStream(stream, WORDS);
+  const words = frameStream(stream, HEADER_FRAMES);
   await words.write(encode({ way: 'to', peer: target.peerId }));
   await words.read();
   words.release();
@@ -59,8 +67,8 @@ describe('two members that cannot be dialled', () => {
     expect(cyd.network.peering.relayed()).toEqual([ben.peerId]);
     expect(ada.network.peering.relayed()).toEqual([]);
 
-    const detour = connectionOf(ben, cyd);
-    await expect(askedFor(ada, detour), 'it leads no further').rejects.toThrow();
+    const relayed = connectionOf(ben, cyd);
+    await expect(openCircuit(ada, relayed), 'it leads no further').rejects.toThrow();
 
     // Larger than any window or buffer on the path.
     const body = new Uint8Array(1_000_000).fill(7);
@@ -75,23 +83,23 @@ describe('two members that cannot be dialled', () => {
 
     await ada.network.stop();
     await until('the loss is seen', () => ben.network.direct.connected().length < 3);
-    await until('they meet again', () => meshed([ben, cyd, dov]));
+    await until('they reconnect', () => meshed([ben, cyd, dov]));
   });
 });
 
 it('uses only directly connected members as relays', async () => {
   const [ada, ben, cyd] = await Promise.all(['ada', 'ben', 'cyd'].map(peerIdOf));
   const latest = () => ({ fresh: true }) as ReturnType<Announcer['latest']>;
-  const ways = relayAddressesOf(cyd as PeerId, [ada as PeerId, ben as PeerId], {
+  const relays = relayAddressesOf(cyd as PeerId, [ada as PeerId, ben as PeerId], {
     announcer: { latest },
     tags: { supports: () => true },
     peering: { relayed: () => [ben as PeerId] },
   });
-  expect(ways).toEqual([`/p2p/${ada}/p2p-circuit/p2p/${cyd}`]);
+  expect(relays).toEqual([`/p2p/${ada}/p2p-circuit/p2p/${cyd}`]);
 });
 
 /** A local TCP proxy that slows down the node's responses. */
-async function slowLine(to: Node): Promise<Server> {
+async function slowProxy(to: Node): Promise<Server> {
   const port = Number(bootstrapPeerOf(to).addr.split('/').at(-1));
   const server = createServer((near) => {
     const far = connect(port, '127.0.0.1');
@@ -110,7 +118,7 @@ async function slowLine(to: Node): Promise<Server> {
 
 it('a relay buffers little for a slow receiver, and lets the sender disconnect', async () => {
   const ada = await lab.start('ada', chain, { protocols: TAGS });
-  const line = await slowLine(ada);
+  const line = await slowProxy(ada);
   const { port } = line.address() as AddressInfo;
   const ben = await lab.start('ben', chain, {
     protocols: TAGS,
@@ -126,7 +134,7 @@ it('a relay buffers little for a slow receiver, and lets the sender disconnect',
   let received = 0;
   await cyd.network.host.unhandle(protocol);
   await cyd.network.host.handle(protocol, async (stream) => {
-    const words = frameStream(stream, WORDS);
+    const words = frameStream(stream, HEADER_FRAMES);
     await words.read();
     await words.write(new Uint8Array([1]));
     words.release();
@@ -135,18 +143,18 @@ it('a relay buffers little for a slow receiver, and lets the sender disconnect',
     });
     stream.addEventListener('remoteCloseWrite', () => void stream.close().catch(() => undefined));
   });
-  const near = await askedFor(cyd, connectionOf(ben, ada));
+  const near = await openCircuit(cyd, connectionOf(ben, ada));
   const streams = [ben, cyd].flatMap((end) => connectionOf(ada, end).streams);
   const passed = streams.filter((stream) => stream.protocol === protocol);
   for (let i = 0; i < 48; i++) near.send(new Uint8Array(1_048_576));
-  let most = 0;
-  await until('much has passed', () => {
+  let maxBytes = 0;
+  await until('enough data was relayed', () => {
     const held = passed.map((stream) => stream.readBufferLength + stream.writeBufferLength);
-    most = Math.max(most, ...held);
+    maxBytes = Math.max(maxBytes, ...held);
     return received > 12 * 1_048_576 || near.status !== 'open';
   });
   expect(near.status).toBe('open');
-  expect(most).toBeLessThan(2 * 1_048_576);
+  expect(maxBytes).toBeLessThan(2 * 1_048_576);
 
   near.abort(new Error('gone'));
   await until('both ends are closed', () => passed.every(({ status }) => status !== 'open'));

@@ -18,8 +18,10 @@ const clients: Socket[] = [];
 
 beforeEach(async () => {
   met.length = 0;
-  const transport = sharedPort(tcp(), (connection, speech) => {
-    connection.on('error', () => undefined).once('data', (first) => met.push(`${speech} ${first}`));
+  const transport = sharedPort(tcp(), (connection, protocol) => {
+    connection
+      .on('error', () => undefined)
+      .once('data', (first) => met.push(`${protocol} ${first}`));
   })(components);
   const upgrader = { upgradeInbound: async () => void met.push('peer') };
   listener = transport.createListener({ upgrader } as unknown as CreateListenerOptions);

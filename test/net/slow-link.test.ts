@@ -7,14 +7,14 @@ import { freePort } from '../support/free-port.ts';
 import {
   bootstrapPeerOf,
   genesisOf,
-  Lab,
   meshed,
   peerIdOf,
   recordingLog,
+  TestNetwork,
   until,
 } from './support.ts';
 
-const lab = new Lab(await genesisOf('ada'));
+const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben']);
 const cleanups: (() => void)[] = [];
 
@@ -23,13 +23,13 @@ afterEach(async () => {
   await lab.close();
 });
 
-/** Starts a TCP server that passes each connection to `meet`. */
-async function port(meet: (socket: Socket) => void): Promise<string> {
+/** Starts a TCP server that passes each connection to `onConnection`. */
+async function port(onConnection: (socket: Socket) => void): Promise<string> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
     sockets.add(socket);
     socket.on('error', () => socket.destroy());
-    meet(socket);
+    onConnection(socket);
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   cleanups.push(() => {
@@ -42,7 +42,7 @@ async function port(meet: (socket: Socket) => void): Promise<string> {
 }
 
 /** Starts a TCP proxy that adds `ms` of latency in each direction. */
-function line(to: string, ms: number): Promise<string> {
+function delayingProxy(to: string, ms: number): Promise<string> {
   const target = Number(to.split('/').at(-1));
   return port((near) => {
     const far = open(target, '127.0.0.1');
@@ -60,10 +60,10 @@ function line(to: string, ms: number): Promise<string> {
 describe('two members', () => {
   it('connect over a link with a round-trip time of 500 ms', async () => {
     const ada = await lab.start('ada', chain);
-    const addr = await line(bootstrapPeerOf(ada).addr, 250);
+    const addr = await delayingProxy(bootstrapPeerOf(ada).addr, 250);
     const ben = await lab.start('ben', chain, { bootstrapPeers: [{ addr, peerId: ada.peerId }] });
-    await until('they have met', () => meshed([ada, ben]), 60_000);
-    await until('the line is known', () => networkWarnings(ben.network).length > 0, 60_000);
+    await until('they are connected', () => meshed([ada, ben]), 60_000);
+    await until('the latency is measured', () => networkWarnings(ben.network).length > 0, 60_000);
     expect(networkWarnings(ben.network)[0]).toMatch(/^slow lines to ada \(\d+ ms\).*bzzz peers$/);
   });
 });
@@ -82,16 +82,16 @@ describe('a member that accepts connections but never completes the handshake', 
         { addr: dead, peerId: cyd },
       ],
     });
-    const patience = (peer: PeerId) =>
+    const timeouts = (peer: PeerId) =>
       lines.flatMap(({ message, fields }) => {
         const { key, patienceMs } = fields as { key?: string; patienceMs?: number };
         return message === 'a dial failed' && key === `peer:${peer}` ? [patienceMs] : [];
       });
-    await until('it has been named', () => networkWarnings(ada.network).length > 0);
+    await until('the peer is reported', () => networkWarnings(ada.network).length > 0);
     expect(networkWarnings(ada.network)).toEqual([
       expect.stringContaining(`${ben} takes connections`),
     ]);
-    expect(patience(ben).slice(0, 3)).toEqual([1_000, 2_000, 4_000]);
-    expect(new Set(patience(cyd))).toEqual(new Set([1_000]));
+    expect(timeouts(ben).slice(0, 3)).toEqual([1_000, 2_000, 4_000]);
+    expect(new Set(timeouts(cyd))).toEqual(new Set([1_000]));
   });
 });

@@ -40,7 +40,7 @@ function countUpdates(): void {
   };
 }
 
-export class SmallTalk {
+export class WindowUpdateCounter {
   readonly #listener: Libp2p;
   readonly #dialler: Libp2p;
   #received = 0;
@@ -51,16 +51,16 @@ export class SmallTalk {
     this.#dialler = dialler;
   }
 
-  static async start(): Promise<SmallTalk> {
+  static async start(): Promise<WindowUpdateCounter> {
     countUpdates();
-    const talk = new SmallTalk(await host(['/ip4/127.0.0.1/tcp/0']), await host([]));
-    await talk.#listener.handle(PROTOCOL, (stream: Stream) => {
+    const counter = new WindowUpdateCounter(await host(['/ip4/127.0.0.1/tcp/0']), await host([]));
+    await counter.#listener.handle(PROTOCOL, (stream: Stream) => {
       stream.addEventListener('message', ({ data }) => {
-        talk.#received += data.byteLength;
-        talk.#wake();
+        counter.#received += data.byteLength;
+        counter.#wake();
       });
     });
-    return talk;
+    return counter;
   }
 
   async stop(): Promise<void> {
@@ -108,7 +108,7 @@ export class SmallTalk {
 }
 
 if (process.argv[1] === import.meta.filename) {
-  const talk = await SmallTalk.start();
-  console.log(await talk.small());
-  await talk.stop();
+  const counter = await WindowUpdateCounter.start();
+  console.log(await counter.small());
+  await counter.stop();
 }

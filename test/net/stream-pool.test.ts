@@ -78,8 +78,8 @@ describe('a pooled stream', () => {
 
   it.each<[string, (stream: FakeStream) => void]>([
     ['was reset', (stream) => stream.abort()],
-    ['the other side ended', (stream) => (stream.remoteWriteStatus = 'closed')],
-    ['has an answer that nobody read', (stream) => (stream.readBufferLength = 9)],
+    ['was closed by the peer', (stream) => (stream.remoteWriteStatus = 'closed')],
+    ['has an unread response', (stream) => (stream.readBufferLength = 9)],
   ])('is not reused if it %s, whether before or after it was returned', async (_, change) => {
     const before = await open();
     for (const stream of opened) change(stream);

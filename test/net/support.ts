@@ -86,7 +86,7 @@ export async function genesisOf(founder: string, cluster = 'lab'): Promise<Genes
 }
 
 /** A test cluster. `close` stops every node that it created. */
-export class Lab {
+export class TestNetwork {
   readonly #genesis: Genesis;
   readonly #nodes: Node[] = [];
 

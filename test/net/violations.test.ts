@@ -13,14 +13,14 @@ import { quietLogger, testClock } from '../support/world.ts';
 import {
   bootstrapPeerOf,
   genesisOf,
-  Lab,
   meshed,
   type Node,
   recordingLog,
+  TestNetwork,
   until,
 } from './support.ts';
 
-const lab = new Lab(await genesisOf('ada'));
+const lab = new TestNetwork(await genesisOf('ada'));
 const chain = await lab.entries('ada', ['ben', 'cyd']);
 const text = (s: string): Uint8Array => new TextEncoder().encode(s);
 const forged = encode([{ age: 0, sealed: text('made up') }]);
@@ -32,15 +32,21 @@ type Line = { level: string; message: string; fields: object };
 describe('a flooding member', () => {
   const floods: readonly [string, (from: Node, to: PeerId) => Promise<void>][] = [
     ['forged announcements', (from, to) => from.network.direct.send(to, 'announce/sync', forged)],
-    ['messages of no topic', (from, to) => from.network.direct.send(to, 'nonsense', text('x'))],
     [
-      'requests of wrong form',
+      'messages on an unknown topic',
+      (from, to) => from.network.direct.send(to, 'nonsense', text('x')),
+    ],
+    [
+      'malformed requests',
       async (from, to) =>
         void (await from.network.direct.request(to, 'roster/invitation', text('x'))),
     ],
-    ['notes of no topic', async (from, to) => void from.network.direct.note(to, 'beat', text('x'))],
     [
-      'gossip of wrong form',
+      'notes on an unknown topic',
+      async (from, to) => void from.network.direct.note(to, 'beat', text('x')),
+    ],
+    [
+      'malformed gossip',
       (from) => from.network.gossip.publish('announce', text(Math.random().toString())),
     ],
   ];
@@ -55,7 +61,7 @@ describe('a flooding member', () => {
       const bootstrapPeers = [bootstrapPeerOf(ada)];
       const ben = await lab.start('ben', chain, { bootstrapPeers });
       const cyd = await lab.start('cyd', chain, { bootstrapPeers });
-      await until('all have met', () => meshed([ada, ben, cyd]));
+      await until('all are connected', () => meshed([ada, ben, cyd]));
       let cydLost = 0;
       ada.network.direct.onPeer((peer, live) => {
         if (peer === cyd.peerId && !live) cydLost++;
@@ -84,7 +90,7 @@ describe('a flooding member', () => {
 it('a host with elections disabled does not count election and job messages as violations', async () => {
   const ada = await lab.start('ada', chain);
   const ben = await lab.start('ben', chain, { bootstrapPeers: [bootstrapPeerOf(ada)] });
-  await until('they have met', () => meshed([ada, ben]));
+  await until('they are connected', () => meshed([ada, ben]));
   let lost = 0;
   ada.network.direct.onPeer((_peer, live) => {
     if (!live) lost++;
@@ -101,44 +107,44 @@ it('a host with elections disabled does not count election and job messages as v
 describe('ProtocolViolations', () => {
   const peer = 'p' as PeerId;
   const wrong = new BzzzError('BAD_MESSAGE', 'wrong');
-  function court() {
+  function setup() {
     const clock = testClock();
     const done: string[] = [];
-    const offences = new ProtocolViolations({
+    const violations = new ProtocolViolations({
       log: quietLogger,
       settings: testSettings(),
       clock,
       reset: () => void done.push('reset'),
       disconnect: () => void done.push('cut'),
     });
-    return { clock, done, offences };
+    return { clock, done, offences: violations };
   }
 
   it('reports every violation to its listener, for the audit log', () => {
-    const { offences } = court();
-    const told: string[] = [];
-    offences.watch((by, what, reason) => told.push(`${by} ${what} ${reason}`));
-    offences.recordInvalid(peer, wrong);
-    offences.recordFault(peer, wrong);
-    expect(told).toEqual(['p messages wrong', 'p streams wrong']);
+    const { offences: violations } = setup();
+    const reported: string[] = [];
+    violations.watch((by, what, reason) => reported.push(`${by} ${what} ${reason}`));
+    violations.recordInvalid(peer, wrong);
+    violations.recordFault(peer, wrong);
+    expect(reported).toEqual(['p messages wrong', 'p streams wrong']);
   });
 
   it('tolerates occasional invalid messages indefinitely', () => {
-    const { clock, done, offences } = court();
+    const { clock, done, offences: violations } = setup();
     for (let i = 0; i < 1_000; i++) {
-      offences.recordInvalid(peer, wrong);
+      violations.recordInvalid(peer, wrong);
       clock.advance(10_000);
     }
     expect(done).toEqual([]);
-    expect(offences.list()).toEqual([]);
+    expect(violations.list()).toEqual([]);
   });
 
   it('resets the streams on every eighth invalid message in a minute, and disconnects on the fifth reset', () => {
-    const { clock, done, offences } = court();
-    for (let i = 0; i < 40; i++) offences.recordInvalid(peer, wrong);
+    const { clock, done, offences: violations } = setup();
+    for (let i = 0; i < 40; i++) violations.recordInvalid(peer, wrong);
     expect(done).toEqual(['reset', 'reset', 'reset', 'reset', 'reset', 'cut']);
-    expect(offences.list()).toEqual([{ peer, times: 1, reason: 'wrong' }]);
+    expect(violations.list()).toEqual([{ peer, times: 1, reason: 'wrong' }]);
     clock.advance(3_600_000);
-    expect(offences.list()).toEqual([]);
+    expect(violations.list()).toEqual([]);
   });
 });

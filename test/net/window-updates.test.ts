@@ -3,15 +3,15 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { sendFewerWindowUpdates } from '../../src/net/wire/window-updates.ts';
-import { MESSAGES, SmallTalk } from './small-talk.ts';
+import { MESSAGES, WindowUpdateCounter } from './small-talk.ts';
 
 const BULK = 8 * 1_048_576;
 
-let talk: SmallTalk;
+let counter: WindowUpdateCounter;
 beforeAll(async () => {
-  talk = await SmallTalk.start();
+  counter = await WindowUpdateCounter.start();
 });
-afterAll(() => talk?.stop());
+afterAll(() => counter?.stop());
 
 it('unpatched yamux sends an update for every message', () => {
   const program = join(import.meta.dirname, 'small-talk.ts');
@@ -22,8 +22,8 @@ it('unpatched yamux sends an update for every message', () => {
 it('patched yamux sends none for small messages, and enough for a bulk transfer', async () => {
   sendFewerWindowUpdates();
   sendFewerWindowUpdates();
-  expect(await talk.small()).toBe(0);
-  const updates = await talk.bulk(BULK);
+  expect(await counter.small()).toBe(0);
+  const updates = await counter.bulk(BULK);
   expect(updates).toBeGreaterThan(0);
   expect(updates).toBeLessThan(BULK / (64 * 1_024));
 });

@@ -44,9 +44,9 @@ it("dials only announced addresses that match the requester's IP address", async
   const { ask, dialled } = await pair('/ip4/10.0.0.7/tcp/50123', [...other, OWN]);
   expect(await ask()).toEqual({ address: OWN, reach: 'open' });
   expect(dialled).toEqual([OWN]);
-  const stranger = await pair('/ip4/10.0.0.9/tcp/50123', other);
-  expect(await stranger.ask()).toBeNull();
-  expect(stranger.dialled).toEqual([]);
+  const nonMember = await pair('/ip4/10.0.0.9/tcp/50123', other);
+  expect(await nonMember.ask()).toBeNull();
+  expect(nonMember.dialled).toEqual([]);
 });
 
 it('never dials a DNS name, which could point anywhere', async () => {

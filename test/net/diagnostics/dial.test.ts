@@ -28,21 +28,21 @@ async function listening(serve: (socket: Socket) => void): Promise<string> {
 
 const HELLO = '\u0013/multistream/1.0.0\n';
 /**
- * A server that speaks multistream-select but loses everything beyond `most` bytes after the
+ * A server that speaks multistream-select but loses everything beyond `maxBytes` after the
  * header.
  */
-const greeter = (most: number) => (socket: Socket) => {
+const multistreamServer = (maxBytes: number) => (socket: Socket) => {
   let got = 0;
   socket.on('data', (bytes) => {
     if (got === 0) socket.write(HELLO);
     got += bytes.length;
-    if (got - HELLO.length > 1_000 && got - HELLO.length <= most) socket.write('\u0003na\n');
+    if (got - HELLO.length > 1_000 && got - HELLO.length <= maxBytes) socket.write('\u0003na\n');
   });
 };
 
 it.each([
-  ['open', greeter(10_000)],
-  ['narrow', greeter(0)],
+  ['open', multistreamServer(10_000)],
+  ['narrow', multistreamServer(0)],
   ['mute', () => {}],
   ['foreign', (socket: Socket) => socket.end('SSH-2.0-OpenSSH_9.2\r\n')],
 ] as const)('reports %s', async (reach, serve) => {

@@ -43,12 +43,12 @@ const codeOf = (promise: Promise<unknown>) =>
     (error: { code?: string }) => error.code,
   );
 
-const opening = (file: Uint8Array, words = passphrase) => decryptBackup(sourceOf(file), [words]);
+const decrypt = (file: Uint8Array, words = passphrase) => decryptBackup(sourceOf(file), [words]);
 
 describe('a backup file', () => {
   it('decrypts with its passphrase and contains no share or key in plaintext', async () => {
     const file = await fileOf();
-    const opened = await opening(file);
+    const opened = await decrypt(file);
     expect(opened.head).toEqual(head());
     expect(opened.shares).toBe(2);
     expect(await all(opened.items())).toEqual(items());
@@ -63,13 +63,13 @@ describe('a backup file', () => {
 
   it('does not decrypt with another passphrase or with a flipped bit', async () => {
     const file = await fileOf();
-    expect(await codeOf(opening(file, utf8Bytes('five other words')))).toBe('WRONG_PASSPHRASE');
+    expect(await codeOf(decrypt(file, utf8Bytes('five other words')))).toBe('WRONG_PASSPHRASE');
     const changed = file.slice();
     changed[changed.length - 40] = (changed[changed.length - 40] ?? 0) ^ 1;
-    expect(['WRONG_PASSPHRASE', 'BAD_MESSAGE']).toContain(await codeOf(opening(changed)));
-    expect(await codeOf(opening(file.subarray(0, 90)))).toBe('BAD_MESSAGE');
-    expect(await codeOf(opening(utf8Bytes('no backup')))).toBe('BAD_MESSAGE');
-    expect(await codeOf(opening(new Uint8Array()))).toBe('BAD_MESSAGE');
+    expect(['WRONG_PASSPHRASE', 'BAD_MESSAGE']).toContain(await codeOf(decrypt(changed)));
+    expect(await codeOf(decrypt(file.subarray(0, 90)))).toBe('BAD_MESSAGE');
+    expect(await codeOf(decrypt(utf8Bytes('no backup')))).toBe('BAD_MESSAGE');
+    expect(await codeOf(decrypt(new Uint8Array()))).toBe('BAD_MESSAGE');
   });
 
   it('is rejected if its version is unknown or its KDF parameters are too weak or too costly', async () => {
@@ -82,7 +82,7 @@ describe('a backup file', () => {
       { kdf: { ...kdf, memoryKiB: 2 ** 30 } },
       { kdf: { ...kdf, passes: 60 } },
     ]) {
-      expect(await codeOf(opening(encode({ ...good, ...change })))).toBe('BAD_MESSAGE');
+      expect(await codeOf(decrypt(encode({ ...good, ...change })))).toBe('BAD_MESSAGE');
     }
   });
 

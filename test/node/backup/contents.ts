@@ -40,26 +40,26 @@ export const head = (): Backup['head'] => ({
   genesis: utf8Bytes('genesis'),
 });
 
-export async function* stream<T>(things: Iterable<T>): AsyncGenerator<T> {
-  yield* things;
+export async function* stream<T>(values: Iterable<T>): AsyncGenerator<T> {
+  yield* values;
 }
 
-export async function all<T>(things: AsyncIterable<T>): Promise<T[]> {
+export async function all<T>(values: AsyncIterable<T>): Promise<T[]> {
   const out: T[] = [];
-  for await (const thing of things) out.push(structuredClone(thing));
+  for await (const value of values) out.push(structuredClone(value));
   return out;
 }
 
 /** Encrypts the items into a complete file. Uses format version 2 if they do not fit version 1. */
 export async function fileOf(
-  things: Iterable<BackupItem> = items(),
+  values: Iterable<BackupItem> = items(),
   options: { readonly words?: Uint8Array; readonly maxV1Bytes?: number } = {},
 ): Promise<Uint8Array> {
   const { words = passphrase, ...rest } = options;
-  const backup = { head: head(), items: stream(things) };
-  const sealed = await encryptBackup(backup, words, systemRandom, rest);
-  if (sealed.version === 1) return sealed.file;
-  return new Uint8Array(Buffer.concat(await all(sealed.parts)));
+  const backup = { head: head(), items: stream(values) };
+  const encrypted = await encryptBackup(backup, words, systemRandom, rest);
+  if (encrypted.version === 1) return encrypted.file;
+  return new Uint8Array(Buffer.concat(await all(encrypted.parts)));
 }
 
 /** Streams a file in parts whose size is not aligned with any chunk boundary. */

@@ -35,7 +35,7 @@ const write = (calls: FileCalls, check = async () => 'fine') =>
 describe('writeBackup', () => {
   it.each([
     ['an ordinary disk', fileCalls],
-    ['a stick', fat],
+    ['a FAT drive', fat],
   ])(
     'writes to %s, verifies the file before renaming it, and never overwrites',
     async (_, calls) => {

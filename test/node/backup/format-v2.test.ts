@@ -18,9 +18,9 @@ const many = (): BackupItem[] => [
   ...items(),
 ];
 
-const opening = (file: Uint8Array) => decryptBackup(sourceOf(file), [passphrase]);
+const decrypt = (file: Uint8Array) => decryptBackup(sourceOf(file), [passphrase]);
 const codeOf = (file: Uint8Array) =>
-  opening(file).then(
+  decrypt(file).then(
     () => 'accepted',
     (error: { code?: string }) => error.code,
   );
@@ -50,13 +50,14 @@ describe('rechunk', () => {
 describe('a version 2 backup', async () => {
   const file = await fileOf(many(), { maxV1Bytes: MIB });
   const begin = file.length - Math.floor(file.length / CHUNK) * CHUNK;
-  const lock = 2 + new DataView(file.buffer).getUint16(0);
-  const chunk = (i: number) => file.subarray(lock + i * CHUNK, lock + (i + 1) * CHUNK);
+  const headerLength = 2 + new DataView(file.buffer).getUint16(0);
+  const chunk = (i: number) =>
+    file.subarray(headerLength + i * CHUNK, headerLength + (i + 1) * CHUNK);
 
   it('is used when the contents do not fit version 1, and round-trips', async () => {
     expect(file.length).toBeGreaterThan(3 * MIB);
     expect(begin).toBeGreaterThan(0);
-    const opened = await opening(file);
+    const opened = await decrypt(file);
     expect([opened.head, opened.shares]).toEqual([head(), 4]);
     expect(await all(opened.items())).toEqual(many());
     // A second iteration starts from the beginning.
@@ -64,17 +65,17 @@ describe('a version 2 backup', async () => {
   });
 
   it('is rejected if truncated, even at a chunk boundary', async () => {
-    expect(await codeOf(file.subarray(0, lock + 2 * CHUNK))).toBe('BAD_MESSAGE');
+    expect(await codeOf(file.subarray(0, headerLength + 2 * CHUNK))).toBe('BAD_MESSAGE');
     expect(await codeOf(file.subarray(0, file.length - 1))).toBe('BAD_MESSAGE');
-    expect(await codeOf(file.subarray(0, lock - 1))).toBe('BAD_MESSAGE');
+    expect(await codeOf(file.subarray(0, headerLength - 1))).toBe('BAD_MESSAGE');
     // In the first chunk, tampering is indistinguishable from a wrong passphrase.
-    expect(await codeOf(file.subarray(0, lock + CHUNK))).toBe('WRONG_PASSPHRASE');
+    expect(await codeOf(file.subarray(0, headerLength + CHUNK))).toBe('WRONG_PASSPHRASE');
   });
 
   it('is rejected if chunks are swapped, dropped, repeated or appended', async () => {
     const [first, second, third] = [chunk(0), chunk(1), chunk(2)];
-    const rest = file.subarray(lock + 3 * CHUNK);
-    const of = (...parts: Uint8Array[]) => joined(file.subarray(0, lock), ...parts);
+    const rest = file.subarray(headerLength + 3 * CHUNK);
+    const of = (...parts: Uint8Array[]) => joined(file.subarray(0, headerLength), ...parts);
     expect(await codeOf(of(first, second, third, rest))).toBe('accepted');
     expect(await codeOf(of(first, third, second, rest))).toBe('BAD_MESSAGE');
     expect(await codeOf(of(first, third, rest))).toBe('BAD_MESSAGE');
@@ -84,7 +85,7 @@ describe('a version 2 backup', async () => {
   });
 
   it('is rejected if a bit is flipped in the header or in any chunk', async () => {
-    for (const at of [20, lock + 5, lock + CHUNK + 5, file.length - 1]) {
+    for (const at of [20, headerLength + 5, headerLength + CHUNK + 5, file.length - 1]) {
       const changed = file.slice();
       changed[at] = (changed[at] ?? 0) ^ 1;
       expect(['WRONG_PASSPHRASE', 'BAD_MESSAGE'], `${at}`).toContain(await codeOf(changed));

@@ -145,15 +145,15 @@ describe('the last backup', () => {
   it('is recorded with its epochs once confirmed, and survives a restart', async () => {
     const maker = await BackupMaker.open(deps);
     const backup = await maker.make(passphrase);
-    if (backup.version !== 1) throw new Error('a small backup has form 1');
+    if (backup.version !== 1) throw new Error('a small backup should use format version 1');
     expect((await decryptBackup(sourceOf(backup.file), [passphrase])).shares).toBe(2);
     expect(made).toEqual([backup.summary()]);
     expect(maker.last).toBeUndefined();
     const createdAtMs = Date.parse(backup.summary().createdAt);
-    const kept: unknown[] = [];
-    maker.onConfirmed(() => kept.push(maker.last));
+    const confirmed: unknown[] = [];
+    maker.onConfirmed(() => confirmed.push(maker.last));
     await maker.confirm(createdAtMs);
-    expect(kept).toEqual([maker.last]);
+    expect(confirmed).toEqual([maker.last]);
     expect(maker.last).toEqual({ createdAtMs, epochs: new Map([[keyId, 3]]) });
     expect((await BackupMaker.open(deps)).last).toEqual(maker.last);
     expect(await lastBackup(store.sub('node'))).toEqual(maker.last);
@@ -186,13 +186,13 @@ describe('the last backup', () => {
 
   it('is announced as overdue until a new backup is made or the warning is ignored', () => {
     const clock = testClock();
-    const told: (BackupGap | undefined)[] = [];
+    const reported: (BackupGap | undefined)[] = [];
     let ignored: readonly string[] = [];
-    let kept = (): void => {};
+    let confirmed = (): void => {};
     const backups = {
       last: undefined as BackupRecord | undefined,
       onConfirmed(listener: () => void) {
-        kept = listener;
+        confirmed = listener;
         return () => {};
       },
     };
@@ -201,21 +201,21 @@ describe('the last backup', () => {
       backups,
       keys: () => [key({ epoch: 4 })],
       ignored: () => ignored,
-      onChange: (gap) => told.push(gap),
+      onChange: (gap) => reported.push(gap),
     });
-    expect(told.splice(0)).toEqual(['missing']);
+    expect(reported.splice(0)).toEqual(['missing']);
     ignored = ['no-backup'];
     clock.advance(60_000);
-    expect(told.splice(0)).toEqual([undefined]);
+    expect(reported.splice(0)).toEqual([undefined]);
     backups.last = last;
     clock.advance(180_000);
-    expect(told.splice(0)).toEqual(['outdated']);
+    expect(reported.splice(0)).toEqual(['outdated']);
     backups.last = { ...last, epochs: new Map([[keyId, 4]]) };
-    kept();
-    expect(told.splice(0)).toEqual([undefined]);
+    confirmed();
+    expect(reported.splice(0)).toEqual([undefined]);
     end();
     backups.last = last;
     clock.advance(60_000);
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
   });
 });

@@ -41,8 +41,8 @@ it('a restored holder keeps its promise to a key change, and the change complete
   const inOrder = cluster.nodes.toSorted((x, y) => (x.peerId < y.peerId ? -1 : 1));
   const [a, b, c] = inOrder as [TestNode, TestNode, TestNode];
   const participants = cluster.nodes.map(({ peerId }) => peerId);
-  const wish = { name: 'release', suite: 'ed25519', threshold: 2, participants } as const;
-  await a.party.createKey(wish, forever());
+  const request = { name: 'release', suite: 'ed25519', threshold: 2, participants } as const;
+  await a.party.createKey(request, forever());
   const epochs = () => [a, b].map(({ party }) => party.key('release').epoch);
   await until('all hold it', () =>
     cluster.nodes.every(({ party }) => party.key('release').status === 'active'),

@@ -84,9 +84,9 @@ it('stopped keys stay stopped after a restore from backup', async () => {
     roster: { self, view: { clusterId, clusterName: 'lab' } as RosterView },
     files: { key: identity, genesis: { bytes: head().genesis } as never },
   });
-  const sealed = await encryptBackup(backup, passphrase, random);
-  if (sealed.version !== 2) throw new Error('form 1 has no way to say it');
-  const file = new Uint8Array(Buffer.concat(await all(sealed.parts)));
+  const encrypted = await encryptBackup(backup, passphrase, random);
+  if (encrypted.version !== 2) throw new Error('form 1 has no way to say it');
+  const file = new Uint8Array(Buffer.concat(await all(encrypted.parts)));
 
   const paths = await prepareDataDir(join(home, 'data'));
   const next = keyFile(paths.shareKey, random);

@@ -27,14 +27,14 @@ it("a backup includes a stopped key's share and state, in a format that older re
     });
   const random = testRandom('backup');
   const passphrase = new TextEncoder().encode('five random words');
-  const form = async () => {
-    const sealed = await encryptBackup({ ...make(), head: head() }, passphrase, random);
-    if (sealed.version === 2) sealed.discard();
-    return sealed.version;
+  const version = async () => {
+    const encrypted = await encryptBackup({ ...make(), head: head() }, passphrase, random);
+    if (encrypted.version === 2) encrypted.discard();
+    return encrypted.version;
   };
-  expect(await form()).toBe(1);
+  expect(await version()).toBe(1);
   const { keyId } = await a.party.stopKey('old');
-  expect(await form()).toBe(2);
+  expect(await version()).toBe(2);
   const items = [];
   for await (const item of make().items) items.push(item);
   const shares = items.flatMap((item) => ('share' in item ? [item.share.id] : []));
