@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { sendFewerWindowUpdates } from '../../src/net/wire/window-updates.ts';
-import { MESSAGES, WindowUpdateCounter } from './small-talk.ts';
+import { MESSAGES, WindowUpdateCounter } from './window-update-counter.ts';
 
 const BULK = 8 * 1_048_576;
 
@@ -14,7 +14,7 @@ beforeAll(async () => {
 afterAll(() => counter?.stop());
 
 it('unpatched yamux sends an update for every message', () => {
-  const program = join(import.meta.dirname, 'small-talk.ts');
+  const program = join(import.meta.dirname, 'window-update-counter.ts');
   const updates = Number(execFileSync(process.execPath, [program], { encoding: 'utf8' }));
   expect(updates).toBeGreaterThanOrEqual(MESSAGES - 1);
 });
