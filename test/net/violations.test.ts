@@ -117,11 +117,11 @@ describe('ProtocolViolations', () => {
       reset: () => void done.push('reset'),
       disconnect: () => void done.push('cut'),
     });
-    return { clock, done, offences: violations };
+    return { clock, done, violations };
   }
 
   it('reports every violation to its listener, for the audit log', () => {
-    const { offences: violations } = setup();
+    const { violations } = setup();
     const reported: string[] = [];
     violations.watch((by, what, reason) => reported.push(`${by} ${what} ${reason}`));
     violations.recordInvalid(peer, wrong);
@@ -130,7 +130,7 @@ describe('ProtocolViolations', () => {
   });
 
   it('tolerates occasional invalid messages indefinitely', () => {
-    const { clock, done, offences: violations } = setup();
+    const { clock, done, violations } = setup();
     for (let i = 0; i < 1_000; i++) {
       violations.recordInvalid(peer, wrong);
       clock.advance(10_000);
@@ -140,7 +140,7 @@ describe('ProtocolViolations', () => {
   });
 
   it('resets the streams on every eighth invalid message in a minute, and disconnects on the fifth reset', () => {
-    const { clock, done, offences: violations } = setup();
+    const { clock, done, violations } = setup();
     for (let i = 0; i < 40; i++) violations.recordInvalid(peer, wrong);
     expect(done).toEqual(['reset', 'reset', 'reset', 'reset', 'reset', 'cut']);
     expect(violations.list()).toEqual([{ peer, times: 1, reason: 'wrong' }]);

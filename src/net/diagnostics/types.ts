@@ -76,6 +76,7 @@ export interface HostFacts {
   };
   /** Empty while the daemon is running, because it holds the ports itself. */
   readonly listen: readonly ListenFacts[];
+  /** The bootstrap peers. `entrances` is the JSON name. */
   readonly entrances: readonly BootstrapPeerFacts[];
 }
 

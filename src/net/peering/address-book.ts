@@ -8,7 +8,7 @@
  *   source are kept, and they never displace a proven address.
  *
  * Members are never evicted, while the number of non-members is bounded. A false address cannot
- * impersonate a peer, because the Noise handshake authenticates whoever is there.
+ * impersonate a peer, because the Noise handshake authenticates the remote host.
  * @module
  */
 import { multiaddr } from '@multiformats/multiaddr';

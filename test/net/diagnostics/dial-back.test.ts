@@ -9,7 +9,7 @@ import { quietLogger, testClock, testSigner } from '../../support/world.ts';
 
 /** Two hosts whose requests go straight to each other's handler. Dials are only recorded. */
 async function pair(from: string, announced: readonly string[], supports = true) {
-  const { peerId } = await testSigner('asker');
+  const { peerId } = await testSigner('requester');
   const dialled: string[] = [];
   const clock = testClock();
   let serve: DirectHandler = async () => undefined;
@@ -50,7 +50,7 @@ it("dials only announced addresses that match the requester's IP address", async
 });
 
 it('never dials a DNS name, which could point anywhere', async () => {
-  const name = '/dns4/asker.example/tcp/4750';
+  const name = '/dns4/requester.example/tcp/4750';
   const { ask, dialled } = await pair(name, [name]);
   expect(await ask()).toBeNull();
   expect(dialled).toEqual([]);
