@@ -198,7 +198,7 @@ export class Network implements Service {
       ...deps,
       log,
       ...deps.election,
-      forward: (to, petition) => this.#request(to, MEMBERSHIP_REQUEST_TOPIC, petition),
+      forward: (to, request) => this.#request(to, MEMBERSHIP_REQUEST_TOPIC, request),
       askIssuer: (issuer, query) => this.#request(issuer, INVITATION_TOPIC, query),
     });
     this.direct.handle(MEMBERSHIP_REQUEST_TOPIC, (from, bytes) =>
