@@ -19,7 +19,7 @@ import { majority } from '../roster/entry.ts';
 import type { RosterView } from '../roster/types.ts';
 import { type AnnouncementEntry, ageOf, verifyAnnouncement } from './announcement.ts';
 import type { Announcer } from './announcer.ts';
-import type { NetEnv } from './env.ts';
+import type { NetEnv } from './common/env.ts';
 
 /** How many other members to ask, in addition to the member itself. */
 const FANOUT = 3;

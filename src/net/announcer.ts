@@ -28,7 +28,7 @@ import {
   signAnnouncement,
   verifyAnnouncement,
 } from './announcement.ts';
-import type { NetEnv } from './env.ts';
+import type { NetEnv } from './common/env.ts';
 import { GossipProbe } from './gossip-probe.ts';
 
 /** The part of an announcement that changes while the node runs. */

@@ -9,7 +9,7 @@ import type { PeerId } from '../base/brands.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { BlockNet, BlockStream } from '../dht/blocks/wire.ts';
-import { idOf, openConnections, type ProtocolHost } from './connections.ts';
+import { idOf, openConnections, type ProtocolHost } from './common/connections.ts';
 import type { MemberGate } from './members/gate.ts';
 import { frameStream } from './wire/frames.ts';
 

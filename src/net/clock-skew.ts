@@ -12,7 +12,7 @@ import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Cancel, Direct } from '../base/ports.ts';
 import { every } from '../base/task.ts';
-import type { NetEnv } from './env.ts';
+import type { NetEnv } from './common/env.ts';
 
 /** Clocks may differ by ten minutes, and an invitation lasts an hour by default. */
 const TOLERANCE_MS = 15 * 60_000;

@@ -22,7 +22,7 @@ import type { PeerId } from '../base/brands.ts';
 import { BzzzError } from '../base/errors.ts';
 import type { Cancel, Direct } from '../base/ports.ts';
 import { every } from '../base/task.ts';
-import type { NetEnv } from './env.ts';
+import type { NetEnv } from './common/env.ts';
 
 export interface ConnectionMonitorOptions {
   readonly everyMs: number;

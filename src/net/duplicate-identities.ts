@@ -5,7 +5,7 @@
  */
 
 import type { PeerId } from '../base/brands.ts';
-import type { NetEnv } from './env.ts';
+import type { NetEnv } from './common/env.ts';
 
 /** After this long without a sighting, assume that one of the two processes has stopped. */
 const RECENT_MS = 120_000;

@@ -21,7 +21,7 @@ import { LIMITS } from '../base/limits.ts';
 import type { Gossip } from '../base/ports.ts';
 import { checkTopic, type PeerDispatcher } from '../system/limits/peer-dispatcher.ts';
 import { runAs } from '../system/limits/sender.ts';
-import type { NetEnv } from './env.ts';
+import type { NetEnv } from './common/env.ts';
 import type { ProtocolNames } from './wire/protocols.ts';
 import { tooLong } from './wire/too-long.ts';
 

@@ -31,7 +31,7 @@ import { decode, encode, field, wireObject } from '../base/codec.ts';
 import { BzzzError, toBzzzError } from '../base/errors.ts';
 import type { TagSupport } from '../base/tags.ts';
 import type { Announcer } from './announcer.ts';
-import type { NetEnv } from './env.ts';
+import type { NetEnv } from './common/env.ts';
 import type { MemberGate, RegistrarLike } from './members/gate.ts';
 import type { Peering } from './peering/peering.ts';
 import { frameStream } from './wire/frames.ts';

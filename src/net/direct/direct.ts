@@ -17,8 +17,8 @@ import {
   checkTopic,
   type PeerDispatcher,
 } from '../../system/limits/peer-dispatcher.ts';
-import { idOf, openConnections, type ProtocolHost } from '../connections.ts';
-import type { NetEnv } from '../env.ts';
+import { idOf, openConnections, type ProtocolHost } from '../common/connections.ts';
+import type { NetEnv } from '../common/env.ts';
 import type { MemberGate } from '../members/gate.ts';
 import type { ProtocolViolations } from '../members/violations.ts';
 import { tooLong } from '../wire/too-long.ts';

@@ -13,7 +13,7 @@ import { REPORT_IT } from '../../base/hints.ts';
 import type { DirectHandler, NoteHandler } from '../../base/ports.ts';
 import type { PeerDispatcher } from '../../system/limits/peer-dispatcher.ts';
 import { runAs } from '../../system/limits/sender.ts';
-import type { NetEnv } from '../env.ts';
+import type { NetEnv } from '../common/env.ts';
 import type { Payload } from './wire.ts';
 
 export interface HandlerCallsDeps extends NetEnv {

@@ -3,7 +3,7 @@
  * different topics and all requests run concurrently, so a slow handler cannot block other topics.
  * @module
  */
-import type { NetEnv } from '../env.ts';
+import type { NetEnv } from '../common/env.ts';
 
 export interface InboxOptions {
   /** The most messages that may be queued or running. */

@@ -9,7 +9,7 @@ import type { Stream } from '@libp2p/interface';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Timer } from '../../base/task.ts';
-import type { NetEnv } from '../env.ts';
+import type { NetEnv } from '../common/env.ts';
 import { encodeFrame, FrameDecoder } from '../wire/frames.ts';
 import { decodeDirectFrame, encodeDirectFrame, type Frame, type Hello, type Note } from './wire.ts';
 

@@ -10,7 +10,7 @@ import { networkInterfaces } from 'node:os';
 import type { PeerId } from '../../base/brands.ts';
 import { Timer } from '../../base/task.ts';
 import { type Rate, TokenBuckets } from '../../base/token-buckets.ts';
-import type { NetEnv } from '../env.ts';
+import type { NetEnv } from '../common/env.ts';
 import { emptyMdns, type MdnsEffect, type MdnsEvent, type MdnsState, stepMdns } from './core.ts';
 import {
   type Interfaces,

@@ -23,8 +23,8 @@ import { BzzzError, errorText } from '../../base/errors.ts';
 import { REPORT_IT } from '../../base/hints.ts';
 import type { Cancel } from '../../base/ports.ts';
 import { every } from '../../base/task.ts';
-import { idOf } from '../connections.ts';
-import type { NetEnv } from '../env.ts';
+import { idOf } from '../common/connections.ts';
+import type { NetEnv } from '../common/env.ts';
 import type { MembershipCheck } from './ports.ts';
 
 /** The part of libp2p's registrar that services use. */

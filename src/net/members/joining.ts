@@ -17,8 +17,8 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { Timer } from '../../base/task.ts';
 import { isFinalRefusal } from '../../roster/join.ts';
-import { idOf, type ProtocolHost } from '../connections.ts';
-import type { NetEnv } from '../env.ts';
+import { idOf, type ProtocolHost } from '../common/connections.ts';
+import type { NetEnv } from '../common/env.ts';
 import { frameStream } from '../wire/frames.ts';
 import type { JoinPort } from './ports.ts';
 

@@ -18,7 +18,7 @@ import type { KeyValue } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
 import { isMemberName, rosterField } from '../../roster/fields.ts';
 import type { RosterView } from '../../roster/types.ts';
-import type { NetEnv } from '../env.ts';
+import type { NetEnv } from '../common/env.ts';
 
 /** A member and its names. */
 export interface NamedMember {

@@ -13,7 +13,7 @@
 
 import type { PeerId } from '../../base/brands.ts';
 import type { BzzzError } from '../../base/errors.ts';
-import type { NetEnv } from '../env.ts';
+import type { NetEnv } from '../common/env.ts';
 
 export interface ProtocolViolationsDeps extends NetEnv {
   /** Resets the direct streams to a peer. */

@@ -34,7 +34,7 @@ import type { Cancel, KeyValue } from '../../base/ports.ts';
 import { type Backend, mainBackend, Switch } from '../../base/switch.ts';
 import { Timer } from '../../base/task.ts';
 import type { RosterView } from '../../roster/types.ts';
-import type { NetEnv } from '../env.ts';
+import type { NetEnv } from '../common/env.ts';
 import { rendezvousCid } from '../wire/protocols.ts';
 import { AddressBook, isClaim, type Source } from './address-book.ts';
 import { LiveSources } from './live-sources.ts';

@@ -14,8 +14,8 @@ import type { PeerId } from '../../base/brands.ts';
 import { errorText, toBzzzError } from '../../base/errors.ts';
 import { Timer } from '../../base/task.ts';
 import type { MemberStatus, RosterView } from '../../roster/types.ts';
-import { idOf, openConnections } from '../connections.ts';
-import type { NetEnv } from '../env.ts';
+import { idOf, openConnections } from '../common/connections.ts';
+import type { NetEnv } from '../common/env.ts';
 import type { Addresses } from './address-book.ts';
 import { addressesToDial, rotate } from './dial-order.ts';
 import {

@@ -8,7 +8,7 @@
 import type { GossipSub } from '@libp2p/gossipsub';
 import type { Connection, Stream } from '@libp2p/interface';
 import { BzzzError } from '../../base/errors.ts';
-import type { NetEnv } from '../env.ts';
+import type { NetEnv } from '../common/env.ts';
 import type { ProtocolNames } from './protocols.ts';
 
 export interface UnreadDeps extends NetEnv {

@@ -4,7 +4,7 @@
  */
 import type { Connection, PeerId as LibPeerId, Libp2p } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
-import type { PeerId } from '../base/brands.ts';
+import type { PeerId } from '../../base/brands.ts';
 
 /** The parts of libp2p that a protocol handler needs. */
 export type ProtocolHost = Pick<

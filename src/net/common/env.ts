@@ -3,8 +3,8 @@
  * the components that it creates, so any of them can read a setting directly.
  * @module
  */
-import type { Env } from '../base/ports.ts';
-import type { LiveSettings } from '../config/live-settings.ts';
+import type { Env } from '../../base/ports.ts';
+import type { LiveSettings } from '../../config/live-settings.ts';
 
 export interface NetEnv extends Pick<Env, 'clock' | 'log'> {
   readonly settings: LiveSettings;
