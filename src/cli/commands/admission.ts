@@ -5,7 +5,6 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError } from '../../base/errors.ts';
-import type { StatusBeforeDocument, StatusDocument } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
 /** Generous, because hosts on a LAN normally find each other within two seconds. */
@@ -22,7 +21,7 @@ export async function waitForAdmission(
 ): Promise<boolean> {
   const end = performance.now() + TIMEOUT_MS;
   while (performance.now() < end) {
-    const status = await daemon.call<StatusDocument | StatusBeforeDocument>('GET', '/v1/status');
+    const status = await daemon.invoke('GET /v1/status');
     if (status.role !== null) return true;
     const roster = status.components.find(({ component }) => component === 'roster');
     if (roster?.status === 'failed') {

@@ -8,9 +8,7 @@ import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { offeredKeys } from '../../frontends/ssh-agent/offered.ts';
-import type { KeyView } from '../../mpc/api/responses.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
-import type { StatusBeforeDocument, StatusDocument } from '../../node/schemas/schemas.ts';
 import { exists } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -51,8 +49,8 @@ async function agent(context: Context, { shell }: AgentOptions): Promise<void> {
   // This often runs from a shell profile, so it must not block while the daemon is starting.
   const client = await context.client({ waitForStart: false });
   const [keys, { peerId }] = await Promise.all([
-    client.call<readonly KeyView[]>('GET', '/v1/keys'),
-    client.call<StatusDocument | StatusBeforeDocument>('GET', '/v1/status'),
+    client.invoke('GET /v1/keys'),
+    client.invoke('GET /v1/status'),
   ]);
   const socket = agentPath((await findSocket(await context.settings())).path);
   if (!(await exists(socket))) {

@@ -17,7 +17,7 @@ import { changeText } from './texts/key-changes.ts';
 import { signingText } from './texts/sessions-text.ts';
 
 const getSession = (client: ControlClient, id: string): Promise<SessionResponse> =>
-  client.call<SessionResponse>('GET', `/v1/sessions/${encodeURIComponent(id)}`);
+  client.invoke('GET /v1/sessions/:id', { params: { id } });
 
 /**
  * A long-running request is retried in consecutive sessions. This resolves the ID of any of them to

@@ -34,11 +34,11 @@ export async function auditNotices(
   { rows }: AuditPage,
 ): Promise<readonly string[]> {
   const page = (params: Query): Promise<AuditPage> =>
-    client.call('GET', '/v1/audit', { query: params });
+    client.invoke('GET /v1/audit', { query: params });
   const [first] = rows;
   if (first === undefined) {
     const newest = await page({ limit: MAX_LIMIT });
-    const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+    const { members } = await client.invoke('GET /v1/roster');
     // Only the daemon can tell which rows belong to a key.
     const { key, ...others } = query;
     const isUsed = key !== undefined && (await page({ key, limit: 1 })).rows.length > 0;

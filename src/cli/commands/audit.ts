@@ -6,8 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { AuditRow } from '../../audit/row.ts';
-import type { AuditPage, AuditPart, AuditVerified } from '../../audit/schemas.ts';
-import type { ScoreResponse } from '../../audit/score.ts';
+import type { AuditPage, AuditVerified } from '../../audit/schemas.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
@@ -38,7 +37,7 @@ async function list(context: Context, options: AuditOptions): Promise<void> {
   };
   const client = await context.client({ waitForStart: true });
   const page = (after?: number): Promise<AuditPage> =>
-    client.call('GET', '/v1/audit', {
+    client.invoke('GET /v1/audit', {
       query: { ...query, ...times, ...(after === undefined ? {} : { after }) },
       timeoutMs: context.timeoutMs ?? VERIFY_MS,
     });
@@ -112,7 +111,7 @@ async function verify(
     const client = await context.client({ waitForStart: true });
     const query = { since: parseOptionalTime('--since', since) };
     const timeoutMs = context.timeoutMs ?? VERIFY_MS;
-    found = await client.call('GET', '/v1/audit/verify', { query, timeoutMs });
+    found = await client.invoke('GET /v1/audit/verify', { query, timeoutMs });
   } else {
     const { checkReadable, fileSource } = await import('../../node/backup/file-io.ts');
     const { verifyArchive } = await import('../../audit/archive.ts');
@@ -149,7 +148,7 @@ function faultText({ line, to = line, what, sealedAt, witness }: AuditVerified['
 async function archive(context: Context, file: string, before: string): Promise<void> {
   const client = await context.client({ waitForStart: true, uninterruptible: true });
   const query = { before: parseTime('--before', before) };
-  const part = await client.call<AuditPart>('GET', '/v1/audit/part', {
+  const part = await client.invoke('GET /v1/audit/part', {
     query,
     timeoutMs: context.timeoutMs ?? VERIFY_MS,
   });
@@ -172,7 +171,7 @@ async function archive(context: Context, file: string, before: string): Promise<
       });
     },
   });
-  const { rows } = await client.call<{ rows: number }>('POST', '/v1/audit/archived', { json: end });
+  const { rows } = await client.invoke('POST /v1/audit/archived', { json: end });
   context.result({ file, rows, first: begin.seq + 1, last: end.seq }, (done) =>
     fields([
       ['file', done.file],
@@ -188,7 +187,7 @@ async function* rowsOf(
 ): AsyncGenerator<AuditRow> {
   for (let next = after; next < last; ) {
     const query = { after: next, limit: Math.min(PAGE, last - next) };
-    const page = await client.call<AuditPage>('GET', '/v1/audit', { query });
+    const page = await client.invoke('GET /v1/audit', { query });
     if (page.next === next) return;
     yield* page.rows;
     next = page.next;
@@ -197,7 +196,7 @@ async function* rowsOf(
 
 async function score(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  context.result(await client.call<ScoreResponse>('GET', '/v1/audit/score'), (s) =>
+  context.result(await client.invoke('GET /v1/audit/score'), (s) =>
     fields([
       ['score', `${s.score} of 100`],
       ...s.findings.map(

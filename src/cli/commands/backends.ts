@@ -3,13 +3,14 @@
  * or hybrid) of each component, and print per-backend request metrics.
  * @module
  */
+
 import type { Command } from 'commander';
-import type { BackendMetrics } from '../../base/backend-meter.ts';
 import { backendAlias } from '../../base/backend-names.ts';
 import type { BackendDocument } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { parseInteger } from '../terminal/input.ts';
+import type { RouteArgs, RouteName } from '../terminal/routes.ts';
 import { fields, table } from '../terminal/text.ts';
 
 const shareText = (percent: number): string => (percent === 100 ? '' : `${percent} %`);
@@ -33,22 +34,22 @@ function showText(context: Context, all: readonly BackendDocument[]): string {
 
 async function show(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const all = await client.call<BackendDocument[]>('GET', '/v1/backends');
+  const all = await client.invoke('GET /v1/backends');
   context.result(all, (list) => showText(context, list));
 }
 
-async function change(context: Context, path: string, json: unknown): Promise<void> {
+async function change<Name extends Extract<RouteName, `POST /v1/backends/${string}`>>(
+  context: Context,
+  route: Name,
+  ...input: RouteArgs<Name>
+): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const call = json === undefined ? {} : { json };
-  const done = await client.call<BackendDocument>('POST', `/v1/backends${path}`, call);
-  context.result(done, (b) => showText(context, [b]));
+  context.result(await client.invoke(route, ...input), (b) => showText(context, [b]));
 }
-
-const component = (name: string): string => encodeURIComponent(name);
 
 async function metrics(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const all = await client.call<BackendMetrics[]>('GET', '/v1/metrics');
+  const all = await client.invoke('GET /v1/metrics');
   context.result(all, (list) =>
     list.map((one) => fields(Object.entries(one).map(([k, v]) => [k, String(v)]))).join('\n'),
   );
@@ -70,9 +71,12 @@ export function addBackends(program: Command, act: Act): void {
     .option('--percent <share>', 'for this share of the keys; the others are local', '100')
     .action(
       act<{ percent: string }>((context, options, [name = '', word = '']) =>
-        change(context, `/${component(name)}`, {
-          backend: word,
-          percent: parseInteger('--percent', options.percent),
+        change(context, 'POST /v1/backends/:component', {
+          params: { component: name },
+          json: {
+            backend: word,
+            percent: parseInteger('--percent', options.percent),
+          },
         }),
       ),
     );
@@ -82,7 +86,7 @@ export function addBackends(program: Command, act: Act): void {
     .argument('[component]', 'the one that was changed last when absent')
     .action(
       act((context, _o, [name]) =>
-        change(context, '/rollback', name === undefined ? {} : { component: name }),
+        change(context, 'POST /v1/backends/rollback', { json: { component: name } }),
       ),
     );
   program
@@ -90,7 +94,9 @@ export function addBackends(program: Command, act: Act): void {
     .description('serve a component locally until `backend set` or `backend rollback`')
     .argument('<component>', 'dht, discovery, resolver or sync')
     .action(
-      act((context, _o, [name = '']) => change(context, `/${component(name)}/isolate`, undefined)),
+      act((context, _o, [name = '']) =>
+        change(context, 'POST /v1/backends/:component/isolate', { params: { component: name } }),
+      ),
     );
   program
     .command('metrics')

@@ -3,16 +3,17 @@
  * file has been read back and decrypted with the passphrase.
  * @module
  */
+
 import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
 import type { BackupSummary, DecryptedBackup } from '../../node/backup/contents.ts';
 import type { BackupSource } from '../../node/backup/format-v2.ts';
-import type { BackupDocument } from '../../node/schemas/schemas.ts';
 import { exists, prepareDataDir } from '../../storage/datadir.ts';
-import type { ClientCall, ControlClient } from '../terminal/client.ts';
+import type { ControlClient } from '../terminal/client.ts';
 import { type Act, settingOptions } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
+import type { RouteInput } from '../terminal/routes.ts';
 import { fields } from '../terminal/text.ts';
 import { ownSettings } from './local-node.ts';
 import { restorePrompt } from './prompts.ts';
@@ -74,7 +75,9 @@ async function backup(context: Context, file: string, options: Options): Promise
  * Sends the passphrase as JSON if it is valid UTF-8. Otherwise it sends raw bytes, which older
  * daemons reject.
  */
-function bodyOf([passphrase = new Uint8Array(0)]: readonly Uint8Array[]): ClientCall {
+function bodyOf([
+  passphrase = new Uint8Array(0),
+]: readonly Uint8Array[]): RouteInput<'POST /v1/backup'> {
   try {
     const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
     return { json: { passphrase: decoder.decode(passphrase) } };
@@ -87,19 +90,22 @@ function bodyOf([passphrase = new Uint8Array(0)]: readonly Uint8Array[]): Client
  * Streams the backup from the daemon. Falls back to JSON for an older daemon that is still running
  * after an upgrade.
  */
-async function* fileFrom(client: ControlClient, call: ClientCall): AsyncGenerator<Uint8Array> {
+async function* fileFrom(
+  client: ControlClient,
+  call: RouteInput<'POST /v1/backup'>,
+): AsyncGenerator<Uint8Array> {
   try {
     yield* client.octets('POST', '/v1/backup', call);
   } catch (thrown) {
     if (!(thrown instanceof BzzzError) || thrown.code !== 'UNSUPPORTED_MEDIA') throw thrown;
-    const made = await client.call<BackupDocument>('POST', '/v1/backup', call);
+    const made = await client.invoke('POST /v1/backup', call);
     yield Buffer.from(made.backup, 'base64');
   }
 }
 
 /** Tells the daemon that the backup was stored. Older daemons do not have this route. */
 async function confirmStored(client: ControlClient, { createdAt }: BackupSummary): Promise<void> {
-  await client.call('POST', '/v1/backup/kept', { json: { createdAt } }).catch((thrown) => {
+  await client.invoke('POST /v1/backup/kept', { json: { createdAt } }).catch((thrown) => {
     if (!(thrown instanceof BzzzError) || thrown.code !== 'NOT_FOUND') throw thrown;
   });
 }

@@ -44,7 +44,7 @@ async function links(context: Context, address: string, options: LinksFlags): Pr
   const back = options.back === true ? 'true' : undefined;
   const read = (after: string | undefined): Promise<LinkedDocument> => {
     const query = { address, type: options.type, depth, back, after };
-    return client.call<LinkedDocument>('GET', '/v1/records/query', { query });
+    return client.invoke('GET /v1/records/query', { query });
   };
   await printPages(context, read, linksText, PARTIAL);
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { counted } from '../../base/counted.ts';
-import type { EnrollmentView, JoinEnrollmentResponse } from '../../mpc/api/responses.ts';
+import type { EnrollmentView } from '../../mpc/api/responses.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Context } from '../terminal/context.ts';
 import { fields } from '../terminal/text.ts';
@@ -35,7 +35,7 @@ export const whileEnrolling = <T>(
   request: Promise<T>,
 ): Promise<T> =>
   whileWaiting(context, `key ${name}`, request, async (over) => {
-    const all = await client.call<EnrollmentView[]>('GET', '/v1/sessions/gatherings');
+    const all = await client.invoke('GET /v1/sessions/gatherings');
     const mine = all.find((enrollment) => enrollment.name === name);
     if (mine === undefined || over.aborted) return false;
     printInstructions(context, mine);
@@ -45,7 +45,7 @@ export const whileEnrolling = <T>(
 /** Implements `session join TOKEN`. */
 export async function joinSession(context: Context, token: string): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const joined = await client.call<JoinEnrollmentResponse>('POST', '/v1/sessions/join', {
+  const joined = await client.invoke('POST /v1/sessions/join', {
     json: { token },
     timeoutMs: context.callTimeoutMs(0),
   });

@@ -19,7 +19,7 @@ const reasonsText = (jobs: readonly JobView[]): string =>
 
 async function list(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const jobs = await client.call<JobView[]>('GET', '/v1/jobs');
+  const jobs = await client.invoke('GET /v1/jobs');
   context.result(
     jobs,
     (all) =>
@@ -64,11 +64,9 @@ async function submit(
   const client = await context.client({ waitForStart: true });
   // The subject of a refresh is `KEY` or `KEY@EPOCH`. Check first that the key exists.
   const [key = ''] = subject.split('@');
-  if (kind === 'refresh') await client.call('GET', `/v1/keys/${encodeURIComponent(key)}`);
+  if (kind === 'refresh') await client.invoke('GET /v1/keys/:name', { params: { name: key } });
   const json = { kind, subject, ...(id === undefined ? {} : { id }) };
-  context.result(await client.call<JobView>('POST', '/v1/jobs', { json }), jobText, ({ id }) => [
-    id,
-  ]);
+  context.result(await client.invoke('POST /v1/jobs', { json }), jobText, ({ id }) => [id]);
 }
 
 export function addJobs(program: Command, act: Act): void {

@@ -6,9 +6,8 @@
 import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
-import type { ForgetResponse, KeyView, ResolveResponse } from '../../mpc/api/responses.ts';
+import type { KeyView } from '../../mpc/api/responses.ts';
 import { resolveMember } from '../../net/members/reference.ts';
-import type { RosterDocument } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
@@ -17,8 +16,6 @@ import { fetchNames, nameLookup } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
 import { conflictText } from './texts/key-conflicts.ts';
 import { keyText, memberNames } from './texts/keys-text.ts';
-
-const path = (name: string, action = ''): string => `/v1/keys/${encodeURIComponent(name)}${action}`;
 
 async function show<T>(
   context: Context,
@@ -38,10 +35,10 @@ interface ResolveOptions {
 
 async function resolve(context: Context, name: string, options: ResolveOptions): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+  const { members } = await client.invoke('GET /v1/roster');
   const nameOf = nameLookup(members, context.full);
   const peerId = resolveMember(members, options.with);
-  const key = await client.call<KeyView>('GET', path(name));
+  const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
   const conflict = key.conflicts?.find((one) => one.peerId === peerId);
   await confirm(context, options.yes, async () => {
     const difference =
@@ -57,7 +54,7 @@ async function resolve(context: Context, name: string, options: ResolveOptions):
     from: options.from,
     configHash: conflict?.configHash ?? key.configHash,
   };
-  const result = await client.call<ResolveResponse>('POST', path(name, '/resolve'), { json });
+  const result = await client.invoke('POST /v1/keys/:name/resolve', { params: { name }, json });
   if (result.state === 'done') return show(context, client, result, result.key);
   const hosts = result.waitingFor.map(nameOf).sort().join(', ');
   throw new BzzzError('SESSION_EXPIRED', `the fork of key ${key.name} waits for more consents`, {
@@ -82,7 +79,7 @@ async function trust(
   }
   const client = await context.client({ waitForStart: true });
   await confirm(context, yes, async () => {
-    const key = await client.call<KeyView>('GET', path(name));
+    const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
     const conflict = key.conflicts?.find((one) => one.configHash === configHash);
     const text =
       `This host adopts another configuration of key ${visible(key.name)} without checking consents.\n` +
@@ -92,7 +89,8 @@ async function trust(
       'Continue only if you copied the hash from `bzzz key show` on a holder that you trust.\n';
     return { text, subject: 'key', names: [key.name, key.keyId] };
   });
-  const key = await client.call<KeyView>('POST', path(name, '/trust'), {
+  const key = await client.invoke('POST /v1/keys/:name/trust', {
+    params: { name },
     json: { configHash },
   });
   await show(context, client, key, key);
@@ -115,7 +113,7 @@ async function forget(
   }
   const client = await context.client({ waitForStart: true });
   const json = { key, creator, undo };
-  const result = await client.call<ForgetResponse>('POST', '/v1/keys/forget', { json });
+  const result = await client.invoke('POST /v1/keys/forget', { json });
   context.result(result, ({ forgotten, kept }) => {
     if (undo === true) return 'This host accepts these keys again.\n';
     const target = creator === undefined ? forgotten.join('') : `--creator ${visible(creator)}`;

@@ -6,12 +6,7 @@
 import type { Command } from 'commander';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
-import type {
-  ExportResponse,
-  ImportResponse,
-  LentShareResponse,
-  ShareResponse,
-} from '../../mpc/api/responses.ts';
+import type { ExportResponse, LentShareResponse } from '../../mpc/api/responses.ts';
 import {
   createPublicFile,
   readPrivateFile,
@@ -38,9 +33,6 @@ interface ExportOptions {
   readonly share?: boolean;
   readonly out?: string;
 }
-
-const pathOf = (name: string, verb: string): string =>
-  `/v1/keys/${encodeURIComponent(name)}/${verb}`;
 
 async function exportKey(context: Context, name: string, options: ExportOptions): Promise<void> {
   if (options.share === true) return exportShare(context, name, options);
@@ -71,7 +63,7 @@ async function exported(
   format: string,
 ): Promise<Pick<ExportResponse, 'text'> & { readonly format: string }> {
   if (format !== 'openpgp') {
-    return client.call<ExportResponse>('GET', pathOf(name, 'export'), { query: { format } });
+    return client.invoke('GET /v1/keys/:name/export', { params: { name }, query: { format } });
   }
   const { openPgpExport } = await import('./signing/export-openpgp.ts');
   return { format, text: await openPgpExport(context, client, name) };
@@ -87,7 +79,7 @@ async function exportShare(context: Context, name: string, options: ExportOption
     });
   }
   const client = await context.client({ waitForStart: true });
-  const { text } = await client.call<ShareResponse>('POST', pathOf(name, 'share-export'));
+  const { text } = await client.invoke('POST /v1/keys/:name/share-export', { params: { name } });
   await writeShare(options.out, text, 'create');
   const document = { format: options.format, file: options.out, warning: WARNING };
   context.result(
@@ -104,7 +96,7 @@ async function exportShare(context: Context, name: string, options: ExportOption
 async function takeShare(context: Context, name: string, out: string): Promise<void> {
   const client = await context.client({ waitForStart: true, uninterruptible: true });
   const lent = await client
-    .call<LentShareResponse>('POST', pathOf(name, 'share/lend'))
+    .invoke('POST /v1/keys/:name/share/lend', { params: { name } })
     .catch((thrown: unknown) => {
       if (thrown instanceof BzzzError && thrown.code === 'NOT_FOUND') return undefined;
       throw thrown;
@@ -126,7 +118,10 @@ async function storeLentShare(
   { name, out, text, receipt }: LentShareResponse & { readonly name: string; readonly out: string },
 ): Promise<void> {
   const settle = (written: boolean): Promise<unknown> =>
-    client.call('POST', pathOf(name, 'share/settle'), { json: { receipt, written } });
+    client.invoke('POST /v1/keys/:name/share/settle', {
+      params: { name },
+      json: { receipt, written },
+    });
   try {
     await writeShare(out, text, 'create');
     if (context.signal.aborted) {
@@ -161,7 +156,7 @@ async function storeLentShare(
 async function takeShareInOneStep(client: ControlClient, name: string, out: string): Promise<void> {
   await writePrivateFile(out, new Uint8Array(0), 'create');
   try {
-    const { text } = await client.call<ShareResponse>('POST', pathOf(name, 'share'));
+    const { text } = await client.invoke('POST /v1/keys/:name/share', { params: { name } });
     await writeShare(out, text, 'replace');
   } catch (error) {
     await removePrivateFile(out);
@@ -208,7 +203,7 @@ async function importKey(context: Context, file: string, options: ImportOptions)
   secret.fill(0);
   const client = await context.client({ waitForStart: true });
   const call = { json, timeoutMs: times.client };
-  const done = await client.call<ImportResponse>('POST', '/v1/keys/import', call);
+  const done = await client.invoke('POST /v1/keys/import', call);
   context.result(
     done,
     ({ key, waitingFor }) =>

@@ -18,8 +18,6 @@ import { whileRunning } from './signing/session-progress.ts';
 import { waitingText, whileAwaitingConsent } from './texts/key-changes.ts';
 import { keyText, memberNames } from './texts/keys-text.ts';
 
-const path = (name: string, what: string): string => `/v1/keys/${encodeURIComponent(name)}/${what}`;
-
 async function show(context: Context, client: ControlClient, key: KeyView): Promise<void> {
   const names = await memberNames(context, client);
   context.result(key, (k) => keyText(context, k, names));
@@ -34,7 +32,11 @@ async function change(
   const { client: timeoutMs, server } = context.sessionTimeouts();
   const json = { ...body, ...(server === undefined ? {} : { timeoutMs: server }) };
   const client = await context.client({ waitForStart: true });
-  const request = client.call<KeyView>('POST', path(name, verb), { json, timeoutMs });
+  const request = client.invoke(`POST /v1/keys/:name/${verb}`, {
+    params: { name },
+    json,
+    timeoutMs,
+  });
   const waits = verb === 'reshare' || verb === 'rules';
   const changed = waits ? whileAwaitingConsent(context, client, name, request) : request;
   const key = await whileRunning(context, client, `key ${name}`, changed, (session) => {
@@ -46,7 +48,11 @@ async function change(
 
 async function stopOrStart(context: Context, name: string, verb: 'stop' | 'start'): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  await show(context, client, await client.call<KeyView>('POST', path(name, verb)));
+  await show(
+    context,
+    client,
+    await client.invoke(`POST /v1/keys/:name/${verb}`, { params: { name } }),
+  );
 }
 
 interface RetireOptions {
@@ -62,7 +68,7 @@ async function retire(
   const client = await context.client({ waitForStart: true });
   await confirm(context, yes, () => retirePrompt(client, name, wipe));
   const json = { wipe };
-  const key = await client.call<KeyView>('POST', path(name, 'retire'), { json });
+  const key = await client.invoke('POST /v1/keys/:name/retire', { params: { name }, json });
   const open = key.changes?.filter(({ retires }) => retires) ?? [];
   if (!context.json && open.length > 0) {
     const nameOf = await fetchNames(context, client);

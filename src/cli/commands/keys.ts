@@ -4,7 +4,6 @@
  * @module
  */
 import type { Command } from 'commander';
-import type { KeyView } from '../../mpc/api/responses.ts';
 import { SUITES } from '../../mpc/types.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -25,8 +24,6 @@ import {
 import { addKeyPassphrase } from './key-passphrase.ts';
 import { whileRunning } from './signing/session-progress.ts';
 import { keyText, memberNames, statusText } from './texts/keys-text.ts';
-
-const segment = (name: string): string => encodeURIComponent(name);
 
 interface CreateOptions extends KeyConfigOptions {
   readonly suite: string;
@@ -60,7 +57,7 @@ async function createKey(context: Context, name: string, options: CreateOptions)
   const client = await context.client({ waitForStart: true });
   const names = await memberNames(context, client);
   context.inform(`making key ${name} together with the other parties...`);
-  const request = client.call<KeyView>('POST', '/v1/keys', { json, timeoutMs: times.client });
+  const request = client.invoke('POST /v1/keys', { json, timeoutMs: times.client });
   const made = whileEnrolling(context, client, name, request);
   const key = await whileRunning(context, client, `key ${name}`, made, (session) => {
     return session.kind === 'keygen' && session.key === name;
@@ -91,7 +88,7 @@ const hasStandardVerifier = (suite: string): boolean =>
 
 async function listKeys(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const list = await client.call<KeyView[]>('GET', '/v1/keys');
+  const list = await client.invoke('GET /v1/keys');
   const members = await memberNames(context, client);
   context.result(
     list,
@@ -113,7 +110,7 @@ async function listKeys(context: Context): Promise<void> {
 
 async function showKey(context: Context, name: string): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const key = await client.call<KeyView>('GET', `/v1/keys/${segment(name)}`);
+  const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
   const names = await memberNames(context, client);
   context.result(
     key,

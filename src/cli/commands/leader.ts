@@ -4,19 +4,13 @@
  * @module
  */
 import type { Command } from 'commander';
-import type {
-  LeaderDocument,
-  StepDownDocument,
-  TermDocument,
-  TransferDocument,
-} from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { fields, table } from '../terminal/text.ts';
 
 async function leader(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const document = await client.call<LeaderDocument>('GET', '/v1/leader');
+  const document = await client.invoke('GET /v1/leader');
   context.result(
     document,
     (l) =>
@@ -33,7 +27,7 @@ async function leader(context: Context): Promise<void> {
 
 async function history(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const terms = await client.call<TermDocument[]>('GET', '/v1/leader/history');
+  const terms = await client.invoke('GET /v1/leader/history');
   context.result(terms, (all) =>
     table(
       ['TERM', 'LEADER', 'SINCE', 'UNTIL', 'TRIGGER'],
@@ -45,7 +39,7 @@ async function history(context: Context): Promise<void> {
 
 async function transfer(context: Context, to: string | undefined): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const next = await client.call<TransferDocument>('POST', '/v1/leader/transfer', {
+  const next = await client.invoke('POST /v1/leader/transfer', {
     json: to === undefined ? {} : { to },
   });
   context.result(
@@ -61,7 +55,7 @@ async function transfer(context: Context, to: string | undefined): Promise<void>
 
 async function stepDown(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const ended = await client.call<StepDownDocument>('POST', '/v1/leader/step-down');
+  const ended = await client.invoke('POST /v1/leader/step-down');
   context.result(ended, (e) => fields([['ended term', e.term]]));
 }
 

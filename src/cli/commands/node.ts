@@ -6,11 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { backendAlias } from '../../base/backend-names.ts';
 import { durationText } from '../../base/duration-text.ts';
-import type {
-  PeerDocument,
-  StatusBeforeDocument,
-  StatusDocument,
-} from '../../node/schemas/schemas.ts';
+import type { StatusBeforeDocument, StatusDocument } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
@@ -95,7 +91,7 @@ async function status(context: Context, { watch, ready }: StatusOptions): Promis
   // Do not wait for a daemon that is starting, because scripts poll with this command.
   const client = await context.client({ waitForStart: false });
   for (;;) {
-    const now = await client.call<StatusDocument | StatusBeforeDocument>('GET', '/v1/status');
+    const now = await client.invoke('GET /v1/status');
     const terminal = watch === true && !context.json && context.io.out.isTTY === true;
     context.result(now, (s) => (terminal ? CLEAR : '') + statusText(s));
     if (watch !== true) return ready === true && !now.ready ? 1 : 0;
@@ -105,7 +101,7 @@ async function status(context: Context, { watch, ready }: StatusOptions): Promis
 
 async function peers(context: Context, { can }: { readonly can?: string }): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const list = await client.call<PeerDocument[]>('GET', '/v1/peers', { query: { can } });
+  const list = await client.invoke('GET /v1/peers', { query: { can } });
   const number = (n: number | null): string => (n === null ? '' : String(n));
   // The sources of addresses are shown only with `--full`.
   const last = (sources: string): string[] => (context.full ? [sources] : []);
@@ -177,7 +173,7 @@ export function addNode(program: Command, act: Act): void {
     .action(
       act(async (context) => {
         const client = await context.client({ waitForStart: false });
-        const list = await client.call<Health[]>('GET', '/v1/health');
+        const list = await client.invoke('GET /v1/health');
         context.result(list, healthText);
         return list.some((h) => h.status === 'failed') ? 1 : 0;
       }),

@@ -4,24 +4,21 @@
  * nothing to confirm.
  * @module
  */
-import type { KeyView, SessionResponse } from '../../mpc/api/responses.ts';
+
+import type { KeyView } from '../../mpc/api/responses.ts';
 import { resolveMember } from '../../net/members/reference.ts';
 import { hasIdentity } from '../../node/control-socket/find-socket.ts';
-import type {
-  ContentResponse,
-  RosterDocument,
-  StatusDocument,
-} from '../../node/schemas/schemas.ts';
+import type { RosterDocument, StatusDocument } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Prompt } from '../terminal/confirm.ts';
 import { nameLookup } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
 
 const fetchRoster = (client: ControlClient): Promise<RosterDocument> =>
-  client.call<RosterDocument>('GET', '/v1/roster');
+  client.invoke('GET /v1/roster');
 
 const fetchKey = (client: ControlClient, name: string): Promise<KeyView> =>
-  client.call<KeyView>('GET', `/v1/keys/${encodeURIComponent(name)}`);
+  client.invoke('GET /v1/keys/:name', { params: { name } });
 
 /**
  * Lists the keys of which a host holds a share, such as `release (2 of 3 sign)`, and those that
@@ -29,7 +26,7 @@ const fetchKey = (client: ControlClient, name: string): Promise<KeyView> =>
  * @param hostName how the prompt refers to the host.
  */
 async function sharesOf(client: ControlClient, peerId: string, hostName: string): Promise<string> {
-  const keys = await client.call<KeyView[]>('GET', '/v1/keys');
+  const keys = await client.invoke('GET /v1/keys');
   const { members } = await fetchRoster(client);
   const remaining = new Set(
     members.map((member) => member.peerId).filter((peer) => peer !== peerId),
@@ -56,7 +53,7 @@ async function sharesOf(client: ControlClient, peerId: string, hostName: string)
 
 /** The prompt for `leave`. */
 export async function leavePrompt(client: ControlClient): Promise<Prompt> {
-  const { peerId, cluster } = await client.call<StatusDocument>('GET', '/v1/status');
+  const { peerId, cluster } = (await client.invoke('GET /v1/status')) as StatusDocument;
   const text =
     `This host leaves cluster ${cluster}, and comes back only with a new invitation.\n` +
     (await sharesOf(client, peerId, 'this host'));
@@ -98,8 +95,7 @@ export async function approvePrompt(
   client: ControlClient,
   id: string,
 ): Promise<Prompt | undefined> {
-  const path = `/v1/sessions/${encodeURIComponent(id)}`;
-  const { change, keyId } = await client.call<SessionResponse>('GET', path);
+  const { change, keyId } = await client.invoke('GET /v1/sessions/:id', { params: { id } });
   if (change?.state !== 'open') return undefined;
   const { key, before, after, needs } = change;
   const names: Prompt['names'] = keyId === undefined ? [key] : [key, keyId];
@@ -110,7 +106,7 @@ export async function approvePrompt(
       'with it any more, and its name stays taken. No command takes that back.\n';
     return { text, subject: 'key', names };
   }
-  const { peerId } = await client.call<StatusDocument>('GET', '/v1/status');
+  const { peerId } = (await client.invoke('GET /v1/status')) as StatusDocument;
   const holds = ({ parties }: typeof before): boolean =>
     parties.some((party) => party.peerId === peerId);
   if (!holds(before) || holds(after)) return undefined;
@@ -138,7 +134,7 @@ export async function unpinPrompt(
   client: ControlClient,
   what: string,
 ): Promise<Prompt | undefined> {
-  const all = await client.call<ContentResponse[]>('GET', '/v1/records/contents');
+  const all = await client.invoke('GET /v1/records/contents');
   const found = all.find(({ pin }) => what.includes(pin));
   // Unknown content needs no prompt: the daemon will report the error.
   if (found === undefined) return undefined;

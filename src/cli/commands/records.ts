@@ -5,11 +5,7 @@
  */
 import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
-import type {
-  ContentResponse,
-  RemovedDocument,
-  ResolveDocument,
-} from '../../node/schemas/schemas.ts';
+import type { RemovedDocument, ResolveDocument } from '../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../ucxl/encrypted/type.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
@@ -96,7 +92,7 @@ async function remove(
   }
   const client = await context.client({ waitForStart: true });
   if (what === undefined) {
-    const all = await client.call<ContentResponse[]>('GET', '/v1/records/contents');
+    const all = await client.invoke('GET /v1/records/contents');
     context.result(
       all,
       (rows) =>
@@ -119,7 +115,7 @@ async function remove(
   if (!HAS_PIN.test(what)) return removeVersion(context, what, options);
   await confirm(context, options.yes, () => unpinPrompt(client, what));
   const json = { content: what };
-  const done = await client.call<RemovedDocument>('POST', '/v1/records/rm', { json });
+  const done = await client.invoke('POST /v1/records/rm', { json });
   const names = await memberNames(context, client);
   context.result(done, (r) => removedText(context, r, names));
 }
@@ -165,8 +161,7 @@ export function addRecords(program: Command, act: Act): void {
     .action(
       act(async (context, _o, [address = '']) => {
         const client = await context.client({ waitForStart: true });
-        const path = '/v1/records/resolve';
-        const found = await client.call<ResolveDocument>('GET', path, { query: { address } });
+        const found = await client.invoke('GET /v1/records/resolve', { query: { address } });
         const readers =
           found.type === ENCRYPTED_TYPE ? await readersOf(client, found.pin) : undefined;
         const nameOf = await namesOrIds(context, client);

@@ -28,10 +28,10 @@ export async function recover(context: Context, options: RecoverOptions): Promis
     });
   }
   const client = await context.client({ waitForStart: true });
-  const roster = await client.call<RosterDocument>('GET', '/v1/roster');
+  const roster = await client.invoke('GET /v1/roster');
   await requireName(context, options.yes, recoveryPrompt(roster, options.voters));
   const json = { voters: options.voters, confirm: roster.cluster };
-  const done = await client.call<RecoveryDocument>('POST', '/v1/roster/recover', { json });
+  const done = await client.invoke('POST /v1/roster/recover', { json });
   context.result(done, (d) => recoveryText(d, roster));
 }
 

@@ -4,11 +4,6 @@
  * @module
  */
 import type { Command } from 'commander';
-import type {
-  MemberRemovedDocument,
-  RosterChangeDocument,
-  RosterDocument,
-} from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
@@ -19,7 +14,7 @@ import { type RecoverOptions, recover } from './recover.ts';
 
 async function roster(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const document = await client.call<RosterDocument>('GET', '/v1/roster');
+  const document = await client.invoke('GET /v1/roster');
   context.result(
     document,
     (r) =>
@@ -49,7 +44,7 @@ async function remove(context: Context, peer: string, yes: string | undefined): 
   const client = await context.client({ waitForStart: true });
   await confirm(context, yes, () => removePrompt(client, peer));
   const json = { peer };
-  const done = await client.call<MemberRemovedDocument>('POST', '/v1/roster/remove', { json });
+  const done = await client.invoke('POST /v1/roster/remove', { json });
   context.result(done, (d) =>
     fields([
       ['removed at epoch', d.epoch],
@@ -64,8 +59,7 @@ async function changeVote(
   peer: string,
 ): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const path = `/v1/roster/${verb}`;
-  const done = await client.call<RosterChangeDocument>('POST', path, { json: { peer } });
+  const done = await client.invoke(`POST /v1/roster/${verb}`, { json: { peer } });
   context.result(done, (d) => fields([[`${verb}d at epoch`, d.epoch]]));
 }
 

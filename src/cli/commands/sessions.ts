@@ -3,15 +3,17 @@
  * is one run of a threshold protocol, such as a signature or a key generation.
  * @module
  */
+
 import { writeFile } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { BzzzError, systemCode } from '../../base/errors.ts';
-import type { ContentResponse, SessionResponse } from '../../mpc/api/responses.ts';
+import type { SessionResponse } from '../../mpc/api/responses.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
 import { fetchNames, type NameLookup } from '../terminal/host-names.ts';
+import type { RouteBody } from '../terminal/routes.ts';
 import { visible } from '../terminal/text.ts';
 import { confirmApproval } from './approval.ts';
 import { joinSession } from './enrollment.ts';
@@ -21,7 +23,7 @@ import { sessionsText, sessionText } from './texts/sessions-text.ts';
 
 async function list(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const all = await client.call<SessionResponse[]>('GET', '/v1/sessions');
+  const all = await client.invoke('GET /v1/sessions');
   const nameOf = await namesFor(context, client);
   const pending = all.filter(({ approval }) => approval?.state === 'waiting');
   const ids = context.json || context.quiet ? [] : pending.map(({ sessionId }) => sessionId);
@@ -58,8 +60,9 @@ async function writeMessage(
   { sessionId }: SessionResponse,
   out: string,
 ): Promise<void> {
-  const path = `/v1/sessions/${sessionId}/message`;
-  const { message, shown } = await client.call<ContentResponse>('GET', path);
+  const { message, shown } = await client.invoke('GET /v1/sessions/:id/message', {
+    params: { id: sessionId },
+  });
   await writeNew(out, Buffer.from(message, 'hex'));
   context.inform(`the message is in ${visible(out)}`);
   if (shown === null) return;
@@ -80,18 +83,27 @@ async function writeNew(path: string, bytes: Uint8Array): Promise<void> {
 }
 
 /** Applies an action to a session, and prints its new state. */
-async function change(context: Context, id: string, verb: string, json?: object): Promise<void> {
+async function change(
+  context: Context,
+  id: string,
+  verb: 'cancel' | 'deny',
+  json?: RouteBody<'POST /v1/sessions/:id/deny'>,
+): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const path = `/v1/sessions/${encodeURIComponent(id)}/${verb}`;
   const options = json === undefined ? {} : { json };
-  await show(context, client, await client.call<SessionResponse>('POST', path, options));
+  await show(
+    context,
+    client,
+    await client.invoke(`POST /v1/sessions/:id/${verb}`, { params: { id }, ...options }),
+  );
 }
 
 async function approve(context: Context, id: string, yes?: string | true): Promise<void> {
   const client = await context.client({ waitForStart: true });
   const confirmed = await confirmApproval(context, client, id, yes);
-  const path = `/v1/sessions/${encodeURIComponent(confirmed)}/approve`;
-  const session = await client.call<SessionResponse>('POST', path);
+  const session = await client.invoke('POST /v1/sessions/:id/approve', {
+    params: { id: confirmed },
+  });
   const { change: asked } = session;
   const isAgreed = asked?.state === 'agreed' || asked?.state === 'done';
   if (isAgreed && asked.after === null) {
@@ -121,8 +133,7 @@ export function addSessions(program: Command, act: Act): void {
     .action(
       act<{ out?: string }>(async (context, { out }, [id = '']) => {
         const client = await context.client({ waitForStart: true });
-        const path = `/v1/sessions/${encodeURIComponent(id)}`;
-        const session = await client.call<SessionResponse>('GET', path);
+        const session = await client.invoke('GET /v1/sessions/:id', { params: { id } });
         if (out !== undefined) await writeMessage(context, client, session, out);
         await show(context, client, session);
       }),

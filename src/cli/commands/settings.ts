@@ -5,11 +5,7 @@
 import type { Command } from 'commander';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
-import type { RosterDocument } from '../../node/schemas/schemas.ts';
-import type {
-  ChangedSettingDocument,
-  SettingsEverywhereDocument,
-} from '../../node/schemas/setting-schemas.ts';
+import type { ChangedSettingDocument } from '../../node/schemas/setting-schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { table, visible } from '../terminal/text.ts';
@@ -28,7 +24,7 @@ async function set(
 ): Promise<void> {
   const client = await context.client({ waitForStart: true });
   const { afterRestart = false, temporary = false } = options;
-  const changed = await client.call<ChangedSettingDocument>('POST', '/v1/config', {
+  const changed = await client.invoke('POST /v1/config', {
     json: { key, value: value ?? null, afterRestart, temporary },
   });
   context.result(changed, (done) => {
@@ -69,9 +65,9 @@ function undoText({ key, ...before }: ChangedSettingDocument, afterRestart: bool
 
 async function diff(context: Context, all: boolean): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const found = await client.call<SettingsEverywhereDocument>('GET', '/v1/config/diff');
+  const found = await client.invoke('GET /v1/config/diff');
   if (context.json) return context.result(found, () => '');
-  const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+  const { members } = await client.invoke('GET /v1/roster');
   const nameOf = (hosts: readonly string[]): string =>
     hosts.map((peer) => (context.full ? peer : shortNameOf(members, peer))).join(' ');
   const rows = found.settings

@@ -12,16 +12,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { isBusyOrStarting } from '../../client/node/busy-daemon.ts';
 import { isGiven } from '../../config/config.ts';
 import { hasIdentity, hasService, isNodeNamed } from '../../node/control-socket/find-socket.ts';
-import type {
-  AcceptedDocument,
-  FoundedDocument,
-  InvitationDocument,
-  InvitedDocument,
-  RevokedDocument,
-  RosterChangeDocument,
-  StatusBeforeDocument,
-  StatusDocument,
-} from '../../node/schemas/schemas.ts';
+import type { AcceptedDocument, FoundedDocument } from '../../node/schemas/schemas.ts';
 import { dataDirPaths, writePrivateFile } from '../../storage/datadir.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { type Act, settingOptions } from '../terminal/command.ts';
@@ -42,7 +33,7 @@ async function init(context: Context): Promise<void> {
     // Send only what was given explicitly. The daemon uses its own settings for the rest.
     const nodeName = isGiven(effective, 'nodeName') ? config.nodeName : undefined;
     const json = { cluster: config.cluster, nodeName };
-    made = await daemon.call<FoundedDocument>('POST', '/v1/setup/init', { json });
+    made = await daemon.invoke('POST /v1/setup/init', { json });
   } else {
     if (config.cluster === undefined) {
       throw new BzzzError('BAD_USAGE', 'no cluster is named', {
@@ -79,7 +70,7 @@ async function join(context: Context, given: string): Promise<void> {
   const { running, ...joined } =
     daemon === undefined
       ? await joinOffline(context, text)
-      : await daemon.call<AcceptedDocument>('POST', '/v1/setup/join', {
+      : await daemon.invoke('POST /v1/setup/join', {
           json: { invitation: text },
         });
   const isMember = running === 'member';
@@ -150,7 +141,7 @@ async function daemonToSetUp(context: Context): Promise<ControlClient | undefine
   const isForService = !isNamed && (await hasService());
   const client = await context.client({ waitForStart: isForService });
   try {
-    const status = await client.call<StatusDocument | StatusBeforeDocument>('GET', '/v1/status');
+    const status = await client.invoke('GET /v1/status');
     return status.peerId === null || !isNamed ? client : undefined;
   } catch (thrown) {
     const error = toBzzzError(thrown);
@@ -171,7 +162,7 @@ async function runningAs(
 ): Promise<'member' | 'guest' | undefined> {
   const client = await context.client({ waitForStart: false });
   try {
-    const status = await client.call<StatusDocument>('GET', '/v1/status');
+    const status = await client.invoke('GET /v1/status');
     if (status.peerId !== peerId) return undefined;
     return status.role === null ? 'guest' : 'member';
   } catch (thrown) {
@@ -205,7 +196,7 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
   };
   if (out !== undefined) await confirmOverwrite(context, out, isInvitation);
   const client = await context.client({ waitForStart: true });
-  const invited = await client.call<InvitedDocument>('POST', '/v1/invitations', { json });
+  const invited = await client.invoke('POST /v1/invitations', { json });
   const { invitation, expiresAt, id } = invited;
   if (out === undefined)
     context.result(
@@ -230,7 +221,7 @@ async function invite(context: Context, options: InviteOptions): Promise<void> {
 
 async function listInvitations(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const list = await client.call<InvitationDocument[]>('GET', '/v1/invitations');
+  const list = await client.invoke('GET /v1/invitations');
   context.result(
     list,
     (all) =>
@@ -287,8 +278,7 @@ export function addSetup(program: Command, act: Act): void {
     .action(
       act(async (context, _options, [id = '']) => {
         const client = await context.client({ waitForStart: true });
-        const path = `/v1/invitations/${encodeURIComponent(id)}`;
-        const done = await client.call<RevokedDocument>('DELETE', path);
+        const done = await client.invoke('DELETE /v1/invitations/:id', { params: { id } });
         context.result(done, (d) => fields([['revoked', d.revoked]]));
       }),
     );
@@ -301,7 +291,7 @@ export function addSetup(program: Command, act: Act): void {
       act<{ yes?: string }>(async (context, { yes }) => {
         const client = await context.client({ waitForStart: true });
         await confirm(context, yes, () => leavePrompt(client));
-        const left = await client.call<RosterChangeDocument>('POST', '/v1/leave');
+        const left = await client.invoke('POST /v1/leave');
         context.result(left, (l) => fields([['left at epoch', l.epoch]]));
       }),
     );

@@ -6,11 +6,7 @@
 import { writeFile } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { parseToken } from '../../base/token-text.ts';
-import type {
-  CertificateDocument,
-  MadeTokenDocument,
-  TokenDocument,
-} from '../../node/schemas/token-schemas.ts';
+import type { TokenDocument } from '../../node/schemas/token-schemas.ts';
 import { writePrivateFile } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -29,13 +25,13 @@ async function create(context: Context, options: CreateOptions): Promise<void> {
   const client = await context.client({ waitForStart: true });
   const ttlMs = ttl === undefined ? undefined : durationMs('--ttl', ttl);
   const json = { may, name, ttlMs };
-  const created = await client.call<MadeTokenDocument>('POST', '/v1/tokens', { json });
+  const created = await client.invoke('POST /v1/tokens', { json });
   if (out !== undefined) {
     try {
       await writePrivateFile(out, Buffer.from(`${created.token}\n`), 'create');
     } catch (thrown) {
       // Revoke the token: nobody has its secret, and its name would stay taken.
-      await client.call('DELETE', `/v1/tokens/${created.id}`);
+      await client.invoke('DELETE /v1/tokens/:id', { params: { id: created.id } });
       throw thrown;
     }
     const { token: _, ...rest } = created;
@@ -61,7 +57,7 @@ const tokenText = (token: TokenDocument & { readonly file: string }): string =>
 
 async function list(context: Context): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const tokens = await client.call<TokenDocument[]>('GET', '/v1/tokens');
+  const tokens = await client.invoke('GET /v1/tokens');
   context.result(
     tokens,
     (all) =>
@@ -84,8 +80,7 @@ async function revoke(context: Context, what: string): Promise<void> {
   const client = await context.client({ waitForStart: true });
   // Accept a complete token too, but send only its id.
   const id = what.startsWith('bzzz-token1.') ? parseToken(what).id : what;
-  const path = `/v1/tokens/${encodeURIComponent(id)}`;
-  const revoked = await client.call<TokenDocument>('DELETE', path);
+  const revoked = await client.invoke('DELETE /v1/tokens/:id', { params: { id } });
   context.result(
     revoked,
     ({ name }) => fields([['revoked', name]]),
@@ -95,7 +90,7 @@ async function revoke(context: Context, what: string): Promise<void> {
 
 async function certificate(context: Context, out: string | undefined): Promise<void> {
   const client = await context.client({ waitForStart: true });
-  const found = await client.call<CertificateDocument>('GET', '/v1/certificate');
+  const found = await client.invoke('GET /v1/certificate');
   if (out !== undefined) await writeFile(out, found.certificate);
   context.result(
     found,

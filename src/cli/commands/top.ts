@@ -67,7 +67,7 @@ async function snapshot(
   find: string | undefined,
   known: Decoded = new Map(),
 ): Promise<Snapshot> {
-  const overview = await client.call<OverviewDocument>('GET', '/v1/overview', { query: { find } });
+  const overview = await client.invoke('GET /v1/overview', { query: { find } });
   const pending = json || quiet ? [] : overview.questions;
   const ids = pending.flatMap(({ sessionId, message }) => (message === null ? [] : sessionId));
   // A session's message never changes, so refetch the details only when a new approval appears.

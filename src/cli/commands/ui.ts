@@ -32,7 +32,7 @@ async function ui(context: Context, { port, open }: UiOptions): Promise<void> {
   // Import lazily, because no other command needs an HTTP server.
   const { serveUi } = await import('../ui/server.ts');
   // Fail early if the daemon is not running.
-  await (await context.client({ waitForStart: true })).call('GET', '/livez');
+  await (await context.client({ waitForStart: true })).invoke('GET /livez');
   const effective = await context.settings();
   const socketPath = async (): Promise<string> => (await findSocket(effective)).path;
   let deleteRedirect: (() => void) | undefined;

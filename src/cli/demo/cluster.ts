@@ -11,7 +11,7 @@ import { availableParallelism, loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { InvitedDocument, PeerDocument, StatusDocument } from '../../node/schemas/schemas.ts';
+import type { StatusDocument } from '../../node/schemas/schemas.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { Program } from '../../system/program.ts';
 import { installationRoot } from '../../system/version.ts';
@@ -95,7 +95,7 @@ export class DemoNode {
   async ready(): Promise<void> {
     const status = await eventually(`${this.name} is ready`, async () => {
       if (!this.running) throw new BzzzError('INTERNAL', await this.#exitMessage());
-      const now = await this.client.call<StatusDocument>('GET', '/v1/status');
+      const now = (await this.client.invoke('GET /v1/status')) as StatusDocument;
       return now.ready ? now : undefined;
     });
     this.peerId = status.peerId;
@@ -173,7 +173,7 @@ export class DemoCluster {
       invited.map(async ([node, role]) => {
         const { client } = founder;
         const call = { json: { role } };
-        const { invitation } = await client.call<InvitedDocument>('POST', '/v1/invitations', call);
+        const { invitation } = await client.invoke('POST /v1/invitations', call);
         await node.command(['join', '-'], invitation);
         await node.start();
       }),
@@ -185,9 +185,7 @@ export class DemoCluster {
     const running = this.nodes.filter((node) => node.running);
     await Promise.all(running.map((node) => node.ready()));
     await eventually('everybody sees everybody', async () => {
-      const views = await Promise.all(
-        running.map((node) => node.client.call<PeerDocument[]>('GET', '/v1/peers')),
-      );
+      const views = await Promise.all(running.map((node) => node.client.invoke('GET /v1/peers')));
       const full = views.every(
         (view) => view.filter((peer) => peer.connected && peer.ready).length >= running.length - 1,
       );

@@ -7,8 +7,8 @@ import { createPublicKey, verify } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { KeyView, SessionResponse, SignResponse } from '../../mpc/api/responses.ts';
-import type { ResolveDocument, StatusDocument } from '../../node/schemas/schemas.ts';
+import type { KeyView, SignResponse } from '../../mpc/api/responses.ts';
+import type { StatusDocument } from '../../node/schemas/schemas.ts';
 import { installationRoot } from '../../system/version.ts';
 import { DemoCluster, type DemoNode, eventually } from './cluster.ts';
 import { Progress } from './progress.ts';
@@ -163,7 +163,7 @@ class Demo {
 
   async #voters(): Promise<LeaderShape> {
     await eventually(`${VOTERS} voters`, async () => {
-      const { voters } = await this.#node(0).client.call<StatusDocument>('GET', '/v1/status');
+      const { voters } = await this.#node(0).client.invoke('GET /v1/status');
       this.#progress.setStep(`${voters} of ${VOTERS} voters`);
       return voters >= VOTERS ? voters : undefined;
     });
@@ -175,7 +175,7 @@ class Demo {
     const alive = this.#cluster.nodes.filter(({ running }) => running);
     this.#progress.setStep('waiting for a leader');
     return eventually('a leader', async () => {
-      const status = await alive[0]?.client.call<StatusDocument>('GET', '/v1/status');
+      const status = await alive[0]?.client.invoke('GET /v1/status');
       const leader = status?.leader ?? undefined;
       return alive.some(({ peerId }) => peerId === leader?.peerId) ? leader : undefined;
     });
@@ -191,10 +191,10 @@ class Demo {
     let attempts = 0;
     const key = await this.#withRetries('making the key', async () => {
       // An attempt that seemed to fail may have created the key after all.
-      const [made] = await client.call<readonly KeyView[]>('GET', '/v1/keys');
+      const [made] = await client.invoke('GET /v1/keys');
       if (made !== undefined) return made;
       const json = { ...config, name: attempts++ === 0 ? KEY : `${KEY}-${attempts}` };
-      return client.call<KeyView>('POST', '/v1/keys', { json });
+      return client.invoke('POST /v1/keys', { json });
     });
     this.#keyId = key.keyId;
     return key;
@@ -202,7 +202,7 @@ class Demo {
 
   #requestSignature(node: DemoNode, message: Uint8Array): Promise<SignResponse> {
     const json = { key: this.#keyId, message: Buffer.from(message).toString('hex') };
-    return node.client.call('POST', '/v1/sign', { json });
+    return node.client.invoke('POST /v1/sign', { json });
   }
 
   #sign(node: DemoNode, message: Uint8Array): Promise<SignResponse> {
@@ -239,7 +239,7 @@ class Demo {
     this.#progress.setStep(`${proposer.name} asks for a signature that it will not live to see`);
     const request = this.#requestSignature(proposer, message).catch((cause: unknown) => cause);
     await eventually('the request runs at a second node', async () => {
-      const sessions = await witness.client.call<readonly SessionResponse[]>('GET', '/v1/sessions');
+      const sessions = await witness.client.invoke('GET /v1/sessions');
       return sessions.find((s) => s.initiator === proposer.peerId && !ENDED.has(s.state));
     });
     await Promise.all([proposer.end('SIGKILL'), victim.end('SIGKILL')]);
@@ -263,7 +263,7 @@ class Demo {
     // A result is published after the response. If its author was killed, another node publishes
     // it.
     const found = await eventually(`${address} at the observer`, () =>
-      observer.client.call<ResolveDocument>('GET', '/v1/records/resolve', { query: { address } }),
+      observer.client.invoke('GET /v1/records/resolve', { query: { address } }),
     );
     this.#print(
       `the observer, which took no part, resolves ${found.size} bytes from ${found.source}`,

@@ -51,7 +51,7 @@ async function hostsIn(folder: string): Promise<DataDirPaths[]> {
 /** Stops the daemon of a data directory. Returns false if none was running. */
 async function stop({ dir, socket, db }: DataDirPaths): Promise<boolean> {
   const client = new ControlClient({ socketPath: socket, dataDir: dir, timeoutMs: CALL_MS });
-  const ran = await client.call('POST', '/v1/shutdown').then(
+  const ran = await client.invoke('POST /v1/shutdown').then(
     () => true,
     (thrown: unknown) => {
       const error = toBzzzError(thrown);

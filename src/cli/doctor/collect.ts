@@ -104,8 +104,9 @@ async function logOf(): Promise<string> {
 /** Collects whatever is available, whether or not the daemon is running. */
 export async function collect(context: Context): Promise<Collected> {
   const client = await context.client({ waitForStart: false });
-  const get = async (path: string): Promise<unknown> =>
-    client.call('GET', path, { timeoutMs: TIMEOUT_MS });
+  const get = async (
+    route: `GET /v1/${'config' | 'status' | 'health' | 'peers' | 'roster'}`,
+  ): Promise<unknown> => client.invoke(route, { timeoutMs: TIMEOUT_MS });
   const host = {
     version: programVersion(),
     node: process.version,
@@ -120,13 +121,13 @@ export async function collect(context: Context): Promise<Collected> {
   const parts: Readonly<Record<string, () => Promise<string>>> = {
     'host.json': async () => json(host),
     'doctor.json': async () => json(await examine(context)),
-    'settings.json': async () => json(await get('/v1/config')),
-    'status.json': async () => json(await get('/v1/status')),
-    'health.json': async () => json(await get('/v1/health')),
-    'peers.json': async () => json(await get('/v1/peers')),
-    'roster.json': async () => json(await get('/v1/roster')),
+    'settings.json': async () => json(await get('GET /v1/config')),
+    'status.json': async () => json(await get('GET /v1/status')),
+    'health.json': async () => json(await get('GET /v1/health')),
+    'peers.json': async () => json(await get('GET /v1/peers')),
+    'roster.json': async () => json(await get('GET /v1/roster')),
     'sessions.json': async () => {
-      const sessions = await client.call<SessionResponse[]>('GET', '/v1/sessions');
+      const sessions = await client.invoke('GET /v1/sessions');
       return json(sessions.map(sessionOf));
     },
     // The metrics include memory and CPU usage.

@@ -75,7 +75,7 @@ async function runChecks(context: Context): Promise<DiagnosisDocument> {
   try {
     const client = await context.client({ waitForStart: false });
     const timeoutMs = Math.min(context.timeoutMs ?? DAEMON_MS, DAEMON_MS);
-    const found = await client.call<DiagnosisDocument>('GET', '/v1/doctor', { timeoutMs });
+    const found = await client.invoke('GET /v1/doctor', { timeoutMs });
     return { ...found, findings: [...findings, ...found.findings] };
   } catch (thrown) {
     const error = toBzzzError(thrown);

@@ -124,7 +124,7 @@ export class SignRequests {
       if (entry !== 'acquired') throw tooMany();
       request.isSent = true;
       try {
-        return await this.#client.until(withdraw.signal).call<SignResponse>('POST', '/v1/sign', {
+        return await this.#client.until(withdraw.signal).invoke('POST /v1/sign', {
           json: { key, message, encoding: 'utf8', timeoutMs: LIMITS.signRequestMs },
           timeoutMs: LIMITS.signRequestMs + SLACK_MS,
         });
@@ -154,7 +154,7 @@ export class SignRequests {
   ): Promise<Omit<PendingSignature, 'status' | 'next'>> {
     let sessions: readonly SessionResponse[];
     try {
-      sessions = await this.#client.call('GET', '/v1/sessions', { timeoutMs: LOOKUP_MS });
+      sessions = await this.#client.invoke('GET /v1/sessions', { timeoutMs: LOOKUP_MS });
     } catch (thrown) {
       // For example, a token may have the scope `sign` without `read`.
       return { reason: `no signature yet, and its session cannot be read: ${errorText(thrown)}` };

@@ -66,21 +66,21 @@ export const TOOLS: readonly Tool[] = [
     kind: 'read',
     input: nothing,
     doc: 'How this host and its cluster are: ready or not, members, leader, warnings',
-    call: (client) => client.call('GET', '/v1/status'),
+    call: (client) => client.invoke('GET /v1/status'),
   }),
   tool({
     name: 'peers',
     kind: 'read',
     input: nothing,
     doc: 'The other hosts of the cluster, and whether they are connected and ready',
-    call: (client) => client.call('GET', '/v1/peers'),
+    call: (client) => client.invoke('GET /v1/peers'),
   }),
   tool({
     name: 'keys',
     kind: 'read',
     input: nothing,
     doc: 'The threshold keys, with holders, threshold, rules and whether they can sign',
-    call: (client) => client.call('GET', '/v1/keys'),
+    call: (client) => client.invoke('GET /v1/keys'),
   }),
   tool({
     name: 'verify',
@@ -88,7 +88,8 @@ export const TOOLS: readonly Tool[] = [
     doc: 'Whether a signature of a key is valid for a message',
     input: z.strictObject({ key, message, signature: z.string().describe('in hex') }),
     call: (client, { key: name, ...body }) =>
-      client.call('POST', `/v1/keys/${encodeURIComponent(name)}/verify`, {
+      client.invoke('POST /v1/keys/:name/verify', {
+        params: { name },
         json: { ...body, encoding: 'utf8' },
       }),
   }),
@@ -101,22 +102,21 @@ export const TOOLS: readonly Tool[] = [
       after: z.string().optional().describe('`next` of the page before'),
     }),
     call: (client, { pattern, after }) =>
-      client.call('GET', '/v1/records/discover', { query: { address: pattern, after } }),
+      client.invoke('GET /v1/records/discover', { query: { address: pattern, after } }),
   }),
   tool({
     name: 'get',
     kind: 'read',
     doc: 'The newest content at an address, or the version that the address names',
     input: z.strictObject({ address }),
-    call: async (client, query) =>
-      asText(await client.call<ContentResponse>('GET', '/v1/records/get', { query })),
+    call: async (client, query) => asText(await client.invoke('GET /v1/records/get', { query })),
   }),
   tool({
     name: 'history',
     kind: 'read',
     doc: 'The versions of an address, oldest first: number, time, author, size',
     input: z.strictObject({ address }),
-    call: (client, query) => client.call('GET', '/v1/records/history', { query }),
+    call: (client, query) => client.invoke('GET /v1/records/history', { query }),
   }),
   tool({
     name: 'sign',
@@ -143,6 +143,6 @@ export const TOOLS: readonly Tool[] = [
         .describe('fails unless this is the newest version; 0 if there is none'),
     }),
     call: (client, { text, ...body }) =>
-      client.call('POST', '/v1/records/put', { json: { ...body, bytes: text, encoding: 'utf8' } }),
+      client.invoke('POST /v1/records/put', { json: { ...body, bytes: text, encoding: 'utf8' } }),
   }),
 ];

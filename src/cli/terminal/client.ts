@@ -19,6 +19,7 @@ import { checkRecipient } from '../../client/secrets.ts';
 import { noAccess } from '../../node/control-socket/find-socket.ts';
 import type { SocketPlace } from '../../node/control-socket/socket.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
+import type { RouteArgs, RouteName, RouteResult } from './routes.ts';
 
 export interface ClientOptions {
   /** The socket path, or a function that locates the socket before each connection attempt. */
@@ -89,6 +90,25 @@ export class ControlClient {
       ...this.#options,
       signal: AbortSignal.any([signal, ...this.#signals()]),
     });
+  }
+
+  /**
+   * Calls an operation by its route. The compiler checks the input and infers the result.
+   * @returns the JSON response, without the UCXI envelope if there is one.
+   * @throws the daemon's error; DAEMON_UNREACHABLE, BUSY, UNAUTHORISED, TIMEOUT, INTERRUPTED.
+   */
+  invoke<Name extends RouteName>(
+    route: Name,
+    ...[input]: RouteArgs<Name>
+  ): Promise<RouteResult<Name>> {
+    const { params = {}, ...call } = (input ?? {}) as ClientCall & {
+      params?: Readonly<Record<string, string>>;
+    };
+    const [method, template = ''] = route.split(' ');
+    const path = template.replaceAll(/:(\w+)/g, (_, name) =>
+      encodeURIComponent(params[name] ?? ''),
+    );
+    return this.call(method as Method, path, call);
   }
 
   /**

@@ -1,11 +1,4 @@
-/**
- * Fetches the names of keys, hosts, sessions and settings for shell completion. The user is waiting
- * at the prompt, so if the daemon does not respond at once, there are no completions.
- * @module
- */
-import type { KeyView, SessionResponse } from '../../mpc/api/responses.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
-import type { BackendDocument, RosterDocument } from '../../node/schemas/schemas.ts';
 import type { SettingDocument } from '../../node/schemas/setting-schemas.ts';
 import type { ControlClient } from './client.ts';
 import type { Context } from './context.ts';
@@ -13,23 +6,23 @@ import type { Context } from './context.ts';
 type Source = (client: ControlClient) => Promise<readonly string[]>;
 
 const settingsOf = (client: ControlClient): Promise<readonly SettingDocument[]> =>
-  client.call<SettingDocument[]>('GET', '/v1/config');
+  client.invoke('GET /v1/config');
 
 const SOURCES = {
   keys: async (client) => {
-    const keys = await client.call<KeyView[]>('GET', '/v1/keys');
+    const keys = await client.invoke('GET /v1/keys');
     return keys.map(({ name }) => name);
   },
   hosts: async (client) => {
-    const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+    const { members } = await client.invoke('GET /v1/roster');
     return members.map(({ peerId }) => shortNameOf(members, peerId));
   },
   sessions: async (client) => {
-    const sessions = await client.call<SessionResponse[]>('GET', '/v1/sessions');
+    const sessions = await client.invoke('GET /v1/sessions');
     return sessions.filter(({ endedAt }) => endedAt === undefined).map((s) => s.sessionId);
   },
   components: async (client) => {
-    const backends = await client.call<BackendDocument[]>('GET', '/v1/backends');
+    const backends = await client.invoke('GET /v1/backends');
     return backends.map(({ component }) => component);
   },
   backends: async () => ['local', 'dht', 'hybrid'],

@@ -5,7 +5,6 @@
  */
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { type Named, shortNameOf } from '../../net/members/reference.ts';
-import type { RosterDocument } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from './client.ts';
 import type { Context } from './context.ts';
 import { cutMiddle, visible } from './text.ts';
@@ -35,7 +34,7 @@ export function nameLookup(members: readonly Named[], full = false): NameLookup 
 
 /** Fetches the roster from the daemon and returns its {@link nameLookup}. */
 export async function fetchNames(context: Context, client: ControlClient): Promise<NameLookup> {
-  const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+  const { members } = await client.invoke('GET /v1/roster');
   const nameOf = nameLookup(members, context.full);
   FETCHED.set(context, nameOf);
   return nameOf;

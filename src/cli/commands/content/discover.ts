@@ -48,7 +48,7 @@ async function discover(context: Context, address: string, options: DiscoverFlag
   const nameOf = await namesOrIds(context, client);
   const read = async (after: string | undefined): Promise<DiscoverDocument> => {
     const query = { address, removed, after };
-    const all = await client.call<DiscoverDocument>('GET', '/v1/records/discover', { query });
+    const all = await client.invoke('GET /v1/records/discover', { query });
     return { ...all, found: all.found.filter(({ time }) => time >= since) };
   };
   await printPages(context, read, (page, isFirst) => foundText(page, nameOf, isFirst), PARTIAL);

@@ -10,11 +10,7 @@ import type { Command } from 'commander';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { requireExactAddress } from '../../../base/write-address.ts';
-import type {
-  HistoryDocument,
-  PutDocument,
-  ResolveDocument,
-} from '../../../node/schemas/schemas.ts';
+import type { HistoryDocument, PutDocument } from '../../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
@@ -176,9 +172,8 @@ class EditSession {
 
   async #heads(): Promise<readonly VersionRef[]> {
     const query = { address: `${this.#address}?siblings` };
-    const path = '/v1/records/resolve';
     try {
-      const found = await this.#client.call<ResolveDocument>('GET', path, { query });
+      const found = await this.#client.invoke('GET /v1/records/resolve', { query });
       const { version, pin, type, writer, siblings = [] } = found;
       return [{ version: version ?? 0, pin, type, author: writer }, ...siblings];
     } catch (thrown) {
@@ -190,13 +185,13 @@ class EditSession {
     }
   }
 
-  #history(limit: number, before?: number): Promise<HistoryDocument[]> {
+  #history(limit: number, before?: number): Promise<readonly HistoryDocument[]> {
     const query = { address: this.#address, limit, before };
-    return this.#client.call('GET', '/v1/records/history', { query });
+    return this.#client.invoke('GET /v1/records/history', { query });
   }
 
   /** Fetches the history back to a common ancestor of all heads, or to the first version. */
-  async #historySinceFork(heads: readonly VersionRef[]): Promise<HistoryDocument[]> {
+  async #historySinceFork(heads: readonly VersionRef[]): Promise<readonly HistoryDocument[]> {
     const lowest = Math.min(...heads.map(({ version }) => version));
     const history: HistoryDocument[] = [];
     if (lowest < 2) return history;

@@ -8,7 +8,6 @@ import { fromHex, toHex } from '../../../base/bytes.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import type { RecordDocument } from '../../../node/schemas/schemas.ts';
-import type { UnsealedDocument } from '../../../node/schemas/sealed-schemas.ts';
 import { series } from '../../../ucxl/address.ts';
 import { expandSelf, selfAgent } from '../../../ucxl/agents.ts';
 import { streamOf } from '../../../ucxl/content.ts';
@@ -55,7 +54,7 @@ export async function* decryptStream(
   try {
     const preamble = await preambleOf(content);
     const json = { address, preamble: toHex(preamble) };
-    const { key } = await client.call<UnsealedDocument>('POST', '/v1/records/unseal', { json });
+    const { key } = await client.invoke('POST /v1/records/unseal', { json });
     await content.take(preamble.length);
     yield* decrypt(fromHex(key) ?? new Uint8Array(), content);
   } finally {

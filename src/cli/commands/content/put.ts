@@ -3,6 +3,7 @@
  * encrypts the content for the given members (its readers).
  * @module
  */
+
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import type { Command } from 'commander';
@@ -12,18 +13,14 @@ import { BzzzError, contentTooLarge, toBzzzError } from '../../../base/errors.ts
 import { LIMITS } from '../../../base/limits.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { shortNameOf } from '../../../net/members/reference.ts';
-import type {
-  PeerDocument,
-  PutDocument,
-  RosterDocument,
-  StatusDocument,
-} from '../../../node/schemas/schemas.ts';
+import type { PutDocument, StatusDocument } from '../../../node/schemas/schemas.ts';
 import { DECISION_TYPE } from '../../../ucxl/decisions/names.ts';
-import type { ClientCall, ControlClient } from '../../terminal/client.ts';
+import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { commaList, readChunks } from '../../terminal/input.ts';
+import type { RouteInput } from '../../terminal/routes.ts';
 import { fields, mebibytes } from '../../terminal/text.ts';
 import { whileSlow } from '../../terminal/while-waiting.ts';
 import type { Encryption } from './encryption.ts';
@@ -113,7 +110,7 @@ async function put(
   const timeoutMs = context.callTimeoutMs(size);
   const call = { query, octets, timeoutMs };
   const send = (parts: readonly Uint8Array[]): Promise<PutDocument> =>
-    client.call('POST', '/v1/records/put', { ...call, octets: parts });
+    client.invoke('POST /v1/records/put', { ...call, octets: parts });
   const stored = send(octets).catch(async (thrown) => {
     const before =
       readers && (await earlierCiphertext(client, address, { octets, readers }, thrown));
@@ -193,8 +190,8 @@ async function readersNamed(
   client: ControlClient,
   words: readonly string[],
 ): Promise<'all' | Readers> {
-  const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
-  const { peerId } = await client.call<StatusDocument>('GET', '/v1/status');
+  const { members } = await client.invoke('GET /v1/roster');
+  const { peerId } = (await client.invoke('GET /v1/status')) as StatusDocument;
   return resolveReaders(members, peerId, words);
 }
 
@@ -203,7 +200,7 @@ async function encryptionAt(
   address: string,
   readers: Readers,
 ): Promise<Encryption> {
-  const { peerId, clusterId } = await client.call<StatusDocument>('GET', '/v1/status');
+  const { peerId, clusterId } = (await client.invoke('GET /v1/status')) as StatusDocument;
   return (await loadEncryption()).encryptionFor(clusterId, peerId, address, readers);
 }
 
@@ -232,7 +229,7 @@ export async function putKeepingReaders(
   client: ControlClient,
   address: string,
   text: Uint8Array,
-  call: ClientCall,
+  call: RouteInput<'POST /v1/records/put'>,
   encryptedPins: ReadonlySet<string>,
 ): Promise<PutDocument & { readonly readers?: Readers }> {
   const putFor = async (readers: Readers) => {
@@ -240,11 +237,11 @@ export async function putKeepingReaders(
     const octets = await collectChunks(transform(Readable.from([text])));
     const query = { ...call.query, readers: 'some' };
     const full = { ...call, query, octets };
-    return { ...(await client.call<PutDocument>('POST', '/v1/records/put', full)), readers };
+    return { ...(await client.invoke('POST /v1/records/put', full)), readers };
   };
   if (encryptedPins.size > 0) return putFor(await commonReaders(client, [...encryptedPins]));
   try {
-    return await client.call<PutDocument>('POST', '/v1/records/put', { ...call, octets: text });
+    return await client.invoke('POST /v1/records/put', { ...call, octets: text });
   } catch (thrown) {
     const readers = await currentReaders(client, thrown);
     if (readers === undefined) throw thrown;
@@ -267,7 +264,7 @@ async function commonReaders(client: ControlClient, pins: readonly string[]): Pr
 }
 
 async function stillMembers(client: ControlClient, readers: Readers): Promise<Readers> {
-  const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+  const { members } = await client.invoke('GET /v1/roster');
   return readers.filter((reader) => members.some(({ peerId }) => peerId === reader));
 }
 
@@ -294,7 +291,7 @@ async function withReadersHint(
   const readers = known ?? (await currentReaders(client, thrown));
   if (readers === undefined) return thrown;
   const { code, message, why = '', details } = toBzzzError(thrown);
-  const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+  const { members } = await client.invoke('GET /v1/roster');
   const names = readers.map((reader) => shortNameOf(members, reader)).join(',');
   return new BzzzError(code, message, {
     why,
@@ -308,7 +305,7 @@ async function oldReaderWarning(
   client: ControlClient,
   readers: readonly PeerId[],
 ): Promise<string> {
-  const peers = await client.call<PeerDocument[]>('GET', '/v1/peers');
+  const peers = await client.invoke('GET /v1/peers');
   const old = peers.filter(
     ({ peerId, version, capabilities }) =>
       version !== null &&

@@ -100,7 +100,7 @@ export async function readRecord(
   query: ContentQuery,
   asStored = false,
 ): Promise<RecordDocument> {
-  const record = await client.call<RecordDocument>('GET', '/v1/records/get', {
+  const record = await client.invoke('GET /v1/records/get', {
     query: { ...query },
   });
   if (asStored || record.type !== ENCRYPTED_TYPE) return record;

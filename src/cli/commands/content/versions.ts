@@ -7,11 +7,7 @@ import type { Command } from 'commander';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { requestIdOf } from '../../../node/schemas/idempotency-key.ts';
-import type {
-  HistoryDocument,
-  VersionDocument,
-  VersionRemovedDocument,
-} from '../../../node/schemas/schemas.ts';
+import type { VersionDocument } from '../../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -93,7 +89,7 @@ export async function removeVersion(
 ): Promise<void> {
   const client = await context.client({ waitForStart: true });
   const query = { address, ...writeQuery(flags) };
-  const removed = client.call<VersionRemovedDocument>('DELETE', '/v1/records', { query });
+  const removed = client.invoke('DELETE /v1/records', { query });
   const done = await removed.catch((thrown: unknown) => {
     throw withRetryHint(thrown, query);
   });
@@ -115,7 +111,7 @@ async function history(context: Context, address: string, options: HistoryFlags)
   const before =
     options.before === undefined ? undefined : `${parseInteger('--before', options.before)}`;
   const query = { address, limit, before };
-  const found = await client.call<HistoryDocument[]>('GET', '/v1/records/history', { query });
+  const found = await client.invoke('GET /v1/records/history', { query });
   const nameOf = await namesOrIds(context, client);
   context.result(
     found,

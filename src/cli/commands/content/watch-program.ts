@@ -114,7 +114,7 @@ export class ExecQueue {
   /** Queries the latest version, because versions may reach hosts in different orders. */
   async #newest(address: string): Promise<Newest | undefined> {
     const query = { address, removed: 'true' };
-    const call = this.#client.call<DiscoverDocument>('GET', '/v1/records/discover', { query });
+    const call = this.#client.invoke('GET /v1/records/discover', { query });
     return (await call).found[0];
   }
 

@@ -4,9 +4,9 @@
  * hosts export the same key.
  * @module
  */
+
 import { createHash } from 'node:crypto';
 import { BzzzError } from '../../../base/errors.ts';
-import type { KeyView } from '../../../mpc/api/responses.ts';
 import { openPgpKey, userIdOf } from '../../../mpc/formats/files/openpgp-write.ts';
 import type { StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -22,14 +22,14 @@ export async function openPgpExport(
   client: ControlClient,
   name: string,
 ): Promise<string> {
-  const key = await client.call<KeyView>('GET', `/v1/keys/${encodeURIComponent(name)}`);
+  const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
   if (key.suite !== 'ed25519') {
     throw new BzzzError('NOT_SUPPORTED', `a ${key.suite} key has no openpgp form`, {
       why: 'bzzz writes OpenPGP keys with Ed25519 only',
       hint: 'make a key of the suite ed25519 for it',
     });
   }
-  const { cluster } = await client.call<StatusDocument>('GET', '/v1/status');
+  const { cluster } = (await client.invoke('GET /v1/status')) as StatusDocument;
   const publicKey = Buffer.from(key.publicKey, 'hex');
   const { preimage: shown, text } = openPgpKey(publicKey, userIdOf(key.name, cluster));
   const digest = createHash('sha512').update(shown).digest();

@@ -12,7 +12,7 @@ import { parseArgs } from 'node:util';
 import { toHex } from '../../../base/bytes.ts';
 import { toBzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
-import type { KeyView, SignResponse } from '../../../mpc/api/responses.ts';
+import type { KeyView } from '../../../mpc/api/responses.ts';
 import { toBase64 } from '../../../mpc/formats/files/armour.ts';
 import { readSshKey, sshSignatureText } from '../../../mpc/formats/files/ssh.ts';
 import { encodeSshSig } from '../../../mpc/formats/ssh-sig.ts';
@@ -74,7 +74,7 @@ async function findClusterKey(
     const key = readSshKey(await readFile(file, 'utf8'));
     if (typeof key !== 'object') return undefined;
     const wanted = toHex(key.publicKey);
-    const keys = await client.call<readonly KeyView[]>('GET', '/v1/keys');
+    const keys = await client.invoke('GET /v1/keys');
     return keys.find(({ suite, publicKey }) => suite === 'ed25519' && publicKey === wanted);
   } catch (thrown) {
     // Leave file errors for ssh-keygen to report.
@@ -118,7 +118,7 @@ export async function gitSign(context: Context, argv: readonly string[]): Promis
   const text = await readFile(file);
   const digest = createHash('sha512').update(text).digest();
   const message = encodeSshSig({ namespace, hash: 'sha512', digest });
-  const request = client.call<SignResponse>('POST', '/v1/sign', {
+  const request = client.invoke('POST /v1/sign', {
     json: {
       key: key.keyId,
       message: toBase64(message),

@@ -80,7 +80,7 @@ export async function requestSignature(
     const call = body
       ? { json: { ...body, meta, timeoutMs: server } }
       : { query: { ...query, timeoutMs: server }, octets };
-    return client.call<SignResponse>('POST', '/v1/sign', { ...call, timeoutMs });
+    return client.invoke('POST /v1/sign', { ...call, timeoutMs });
   });
   return whileApproving(context, client, octets, request);
 }

@@ -3,11 +3,12 @@
  * operators still have to approve, or which hosts have not finished.
  * @module
  */
+
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { systemCode, toBzzzError } from '../../../base/errors.ts';
 import type { SessionResponse } from '../../../mpc/api/responses.ts';
-import type { PeerDocument, StatusDocument } from '../../../node/schemas/schemas.ts';
+import type { StatusDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { fetchNames, type NameLookup } from '../../terminal/host-names.ts';
@@ -83,14 +84,14 @@ export function whileRunning<T>(
   let lastText = '';
   let self: string | undefined;
   return whileWaiting(context, what, request, async (over) => {
-    const sessions = await client.call<SessionResponse[]>('GET', '/v1/sessions');
+    const sessions = await client.invoke('GET /v1/sessions');
     const session = sessions.find((one) => isOpen(one) && isOwn(one));
     if (session === undefined) return false;
     const needsApproval = isWaiting(session);
     if (!needsApproval && performance.now() - since < SLOW_MS) return false;
     const nameOf = await fetchNames(context, client);
-    const peers = await client.call<PeerDocument[]>('GET', '/v1/peers');
-    self ??= (await client.call<StatusDocument>('GET', '/v1/status')).peerId;
+    const peers = await client.invoke('GET /v1/peers');
+    self ??= ((await client.invoke('GET /v1/status')) as StatusDocument).peerId;
     const connected = new Set([self, ...peers.flatMap((p) => (p.connected ? [p.peerId] : []))]);
     const host: NameLookup = (peer) =>
       `${nameOf(peer)}${connected.has(peer) ? '' : ' (not connected)'}`;

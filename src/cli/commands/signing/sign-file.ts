@@ -188,7 +188,7 @@ export async function signFile(
   if (out !== undefined) await requireSafeOverwrite(context, out, isSignatureOf(writer));
   const content = await contentOf(context, dash, options, writer);
   const client = await context.client({ waitForStart: true });
-  const key = await client.call<KeyView>('GET', `/v1/keys/${encodeURIComponent(signer.key)}`);
+  const key = await client.invoke('GET /v1/keys/:name', { params: { name: signer.key } });
   mustBeEd25519(key, options.format);
   const responses: SignResponse[] = [];
   const sign = async (message: Uint8Array, shown?: Uint8Array): Promise<Uint8Array> => {

@@ -160,17 +160,24 @@ async function verify(
   if (isToolFormat(given)) {
     const { verifyNamed } = await import('./verify-file.ts');
     const client = await context.client(KEY_LOOKUP);
-    const known = await client.call<KeyView>('GET', `/v1/keys/${encodeURIComponent(key)}`);
+    const known = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
     return verifyNamed(context, known, given, dash, options);
   }
   const signature = Buffer.from(given).toString('hex');
   const octets = await readMessage(options, dash, context.io.stdin, LIMITS.largeMessageBytes);
   const client = await context.client(KEY_LOOKUP);
-  const path = `/v1/keys/${encodeURIComponent(key)}`;
   const request =
     octets.length > LIMITS.signMessageBytes
-      ? verifyLarge(await client.call<KeyView>('GET', path), octets, given)
-      : client.call<VerifyResponse>('POST', `${path}/verify`, { query: { signature }, octets });
+      ? verifyLarge(
+          await client.invoke('GET /v1/keys/:name', { params: { name: key } }),
+          octets,
+          given,
+        )
+      : client.invoke('POST /v1/keys/:name/verify', {
+          params: { name: key },
+          query: { signature },
+          octets,
+        });
   const done = await whileSlow(context, request, () => 'waits for the daemon of this host');
   const why =
     done.valid || context.json ? '' : await wrongLength(client, key, signature.length / 2);
@@ -201,7 +208,7 @@ async function verifyLarge(
  * right.
  */
 async function wrongLength(client: ControlClient, key: string, length: number): Promise<string> {
-  const { suite } = await client.call<KeyView>('GET', `/v1/keys/${encodeURIComponent(key)}`);
+  const { suite } = await client.invoke('GET /v1/keys/:name', { params: { name: key } });
   const right = SIGNATURE_BYTES[suite];
   return length === right ? '' : `: its signatures have ${right} bytes, this has ${length}`;
 }

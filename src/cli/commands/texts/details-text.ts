@@ -17,7 +17,7 @@ const LISTED_CHARACTERS = 8_192;
 
 /** Fetches the decoded message of a signing request from its current session. */
 export const fetchReview = (client: ControlClient, id: string): Promise<ReviewResponse> =>
-  client.call<ReviewResponse>('GET', `/v1/sessions/${encodeURIComponent(id)}/review`);
+  client.invoke('GET /v1/sessions/:id/review', { params: { id } });
 
 /**
  * Returns the details of a signing request, or a warning if they are unavailable. That happens if

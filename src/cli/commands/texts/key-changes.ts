@@ -4,6 +4,7 @@
  * shown.
  * @module
  */
+
 import type { KeyView, SessionResponse } from '../../../mpc/api/responses.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
 import type { StatusDocument } from '../../../node/schemas/schemas.ts';
@@ -73,9 +74,8 @@ export function whileAwaitingConsent(
   let lastText = '';
   let self: string | undefined;
   return whileWaiting(context, `key ${name}`, request, async (over) => {
-    const path = `/v1/keys/${encodeURIComponent(name)}`;
-    self ??= (await client.call<StatusDocument>('GET', '/v1/status')).peerId;
-    const key = await client.call<KeyView>('GET', path);
+    self ??= ((await client.invoke('GET /v1/status')) as StatusDocument).peerId;
+    const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
     // Ignore changes that other hosts requested.
     const changes = (key.changes ?? []).filter(
       ({ answer, initiator }) => answer === 'approved' || (answer === 'none' && initiator === self),

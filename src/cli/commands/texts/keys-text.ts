@@ -4,7 +4,6 @@
  */
 import { counted } from '../../../base/counted.ts';
 import type { KeyView } from '../../../mpc/api/responses.ts';
-import type { RosterDocument } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { nameLookup } from '../../terminal/host-names.ts';
@@ -29,7 +28,7 @@ export type Names = ReadonlyMap<string, string>;
 /** Fetches the member names, except with `--json`, whose output contains only ids. */
 export async function memberNames(context: Context, client: ControlClient): Promise<Names> {
   if (context.json) return new Map();
-  const { members } = await client.call<RosterDocument>('GET', '/v1/roster');
+  const { members } = await client.invoke('GET /v1/roster');
   return new Map(members.map(({ peerId, name = '' }) => [peerId, name]));
 }
 
