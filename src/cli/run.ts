@@ -3,7 +3,7 @@
  * converts its result or error to output and an exit code. main.ts and the tests call it.
  * @module
  */
-import { Command, CommanderError, Option } from 'commander';
+import { CommanderError, Option } from 'commander';
 import { BzzzError } from '../base/errors.ts';
 import { addAgent } from './commands/agent.ts';
 import { addAudit } from './commands/audit.ts';
@@ -35,7 +35,7 @@ import { addUi } from './commands/ui.ts';
 import type { Act } from './terminal/command.ts';
 import { createAct } from './terminal/command.ts';
 import type { Io } from './terminal/context.ts';
-import { addExamples } from './terminal/examples.ts';
+import { addExamples, Command } from './terminal/examples.ts';
 import { failureJson, failureLines } from './terminal/failure-text.ts';
 import { normalizeArgs, usageError } from './terminal/usage.ts';
 
@@ -49,6 +49,12 @@ const HANDLE_SIGNALS: ReadonlySet<string> = new Set(['daemon', 'edit']);
 export function buildProgram(act: Act, io: Io): Command {
   const program = new Command('bzzz')
     .description('Threshold signing for a handful of hosts, with nothing in the middle.')
+    .examples(
+      'bzzz init --cluster lab',
+      'bzzz key create release --threshold 2 --parties 3',
+      'bzzz sign release --file app.tar.gz --out app.sig',
+      'bzzz help key create',
+    )
     .option('--json', 'print one JSON document (one a line for streams)')
     .option('--socket <path>', 'control socket of the daemon')
     .option('--endpoint <url>', 'daemon of another host, such as http://attic:8750')
@@ -136,7 +142,7 @@ export async function run(
   let code = 0;
   let exitNow = false;
   const interrupt = new Interrupt();
-  const signal = (command: Command): AbortSignal => {
+  const signal = (command: Pick<Command, 'name'>): AbortSignal => {
     const isDaemon = command.name() === 'daemon';
     // `doctor` may have pending calls to a disk or name server that never responds.
     exitNow = isDaemon || command.name() === 'doctor';

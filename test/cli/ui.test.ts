@@ -2,12 +2,12 @@
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
-import { Command } from 'commander';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
 import { bearerOf, parseToken } from '../../src/base/token-text.ts';
 import { addUi } from '../../src/cli/commands/ui.ts';
 import { createAct } from '../../src/cli/terminal/command.ts';
+import { Command } from '../../src/cli/terminal/examples.ts';
 import { serveUi, type UiServer } from '../../src/cli/ui/server.ts';
 import { Harness, untilClosed } from '../api/harness.ts';
 

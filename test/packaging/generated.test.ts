@@ -46,7 +46,7 @@ it('every command has examples, and they all parse', async () => {
       .filter((child) => child.name() !== 'help')
       .flatMap(leaves),
   ];
-  // A new command needs a line in src/cli/terminal/examples.ts.
+  // A new command must call `.examples(...)`.
   const bare = leaves(program).filter((command) => examplesOf(command).length === 0);
   expect(bare.map(pathOf)).toEqual([]);
   for (const command of leaves(program)) {

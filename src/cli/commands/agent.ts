@@ -4,7 +4,6 @@
  * @module
  */
 import { basename } from 'node:path';
-import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { offeredKeys } from '../../frontends/ssh-agent/offered.ts';
@@ -12,6 +11,7 @@ import { findSocket } from '../../node/control-socket/find-socket.ts';
 import { exists } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { oneOf } from '../terminal/input.ts';
 
 const exportLine = (word: string): string => `SSH_AUTH_SOCK=${word}; export SSH_AUTH_SOCK;`;
@@ -78,6 +78,7 @@ export function addAgent(program: Command, act: Act): void {
   program
     .command('agent')
     .description('let ssh and git sign with keys of the cluster: eval "$(bzzz agent)"')
+    .examples('bzzz agent', 'bzzz agent --json')
     .option(
       '--shell <shell>',
       'sh, bash, zsh, csh or fish (default: by $SHELL)',

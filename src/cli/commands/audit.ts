@@ -4,13 +4,13 @@
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Command } from 'commander';
 import type { AuditRow } from '../../audit/row.ts';
 import type { AuditPage, AuditVerified } from '../../audit/schemas.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { type NameLookup, namesOrIds } from '../terminal/host-names.ts';
 import { parseOptionalTime, parseTime } from '../terminal/input.ts';
 import { fields, table, visible } from '../terminal/text.ts';
@@ -210,6 +210,7 @@ export function addAudit(program: Command, act: Act): void {
   const command = program
     .command('audit')
     .description('who did what on this host, the newest last')
+    .examples('bzzz audit --since 2h', 'bzzz audit --key release --follow')
     .option('--since <time>', '2h, 7d, or a time such as 2026-01-31T08:00:00Z')
     .option('--until <time>', 'the same; later lines are left out')
     .option('--actor <who>', 'owner, group, self, or a member')
@@ -237,11 +238,13 @@ export function addAudit(program: Command, act: Act): void {
   command
     .command('verify')
     .description('find lines that were changed, removed or cut off; exit 1 then')
+    .examples('bzzz audit verify')
     .argument('[file]', 'an archive; the log of this host when absent')
     .action(act((context, _options, [file]) => verify(context, file, allowOnly('since').since)));
   command
     .command('archive')
     .description('move old lines into a file')
+    .examples('bzzz audit archive old.audit --before 90d')
     .argument('<file>', 'a new file')
     .requiredOption('--before <time>', '90d, or a time such as 2026-01-31')
     .action(
@@ -253,6 +256,7 @@ export function addAudit(program: Command, act: Act): void {
   command
     .command('score')
     .description('a security score from 0 to 100, and what would raise it')
+    .examples('bzzz audit score')
     .action(
       act((context) => {
         allowOnly();

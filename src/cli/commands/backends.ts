@@ -4,11 +4,11 @@
  * @module
  */
 
-import type { Command } from 'commander';
 import { backendAlias } from '../../base/backend-names.ts';
 import type { BackendDocument } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { parseInteger } from '../terminal/input.ts';
 import type { RouteArgs, RouteName } from '../terminal/routes.ts';
 import { fields, table } from '../terminal/text.ts';
@@ -62,10 +62,12 @@ export function addBackends(program: Command, act: Act): void {
   backend
     .command('show')
     .description('every component with backends')
+    .examples('bzzz backend show')
     .action(act((context) => show(context)));
   backend
     .command('set')
     .description('choose a backend at run time: local, dht or hybrid')
+    .examples('bzzz backend set dht local', 'bzzz backend set dht hybrid --percent 50')
     .argument('<component>', 'dht, discovery, resolver or sync')
     .argument('<backend>')
     .option('--percent <share>', 'for this share of the keys; the others are local', '100')
@@ -83,6 +85,7 @@ export function addBackends(program: Command, act: Act): void {
   backend
     .command('rollback')
     .description('take the last change back')
+    .examples('bzzz backend rollback')
     .argument('[component]', 'the one that was changed last when absent')
     .action(
       act((context, _o, [name]) =>
@@ -92,6 +95,7 @@ export function addBackends(program: Command, act: Act): void {
   program
     .command('isolate')
     .description('serve a component locally until `backend set` or `backend rollback`')
+    .examples('bzzz isolate dht')
     .argument('<component>', 'dht, discovery, resolver or sync')
     .action(
       act((context, _o, [name = '']) =>
@@ -101,5 +105,6 @@ export function addBackends(program: Command, act: Act): void {
   program
     .command('metrics')
     .description('requests, latencies, errors and fallbacks by backend')
+    .examples('bzzz metrics')
     .action(act((context) => metrics(context)));
 }

@@ -4,7 +4,6 @@
  * @module
  */
 
-import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
 import type { BackupSummary, DecryptedBackup } from '../../node/backup/contents.ts';
 import type { BackupSource } from '../../node/backup/format-v2.ts';
@@ -13,6 +12,7 @@ import type { ControlClient } from '../terminal/client.ts';
 import { type Act, settingOptions } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import type { RouteInput } from '../terminal/routes.ts';
 import { fields } from '../terminal/text.ts';
 import { ownSettings } from './local-node.ts';
@@ -171,12 +171,14 @@ export function addBackup(program: Command, act: Act): void {
   program
     .command('backup')
     .description('identity, shares and certificates of this node, in one encrypted file')
+    .examples('bzzz backup cellar.backup --passphrase-file pass')
     .argument('<file>', 'a new file, mode 0600')
     .requiredOption('--passphrase-file <file>', 'what the backup is encrypted under')
     .action(act<Options>((context, options, [file = '']) => backup(context, file, options)));
   const restoring = program
     .command('restore')
     .description('write a data directory from a backup; no daemon may run on it')
+    .examples('bzzz restore cellar.backup --passphrase-file pass')
     .argument('<file>', 'what `bzzz backup` wrote')
     .requiredOption('--passphrase-file <file>', 'what the backup is encrypted under')
     .option('--force', 'move what is in the data directory aside')

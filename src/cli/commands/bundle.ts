@@ -5,9 +5,9 @@
  */
 import { resolve } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import type { Command } from 'commander';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { fields } from '../terminal/text.ts';
 
 async function bundle(context: Context, out: string): Promise<void> {
@@ -32,6 +32,7 @@ export function addBundle(program: Command, act: Act): void {
   program
     .command('bundle')
     .description('pack what somebody needs who helps from afar, without secrets')
+    .examples('bzzz bundle', 'bzzz bundle --out /tmp/shelf.tar.gz')
     .option('--out <file>', 'a file that does not exist yet (default bzzz-bundle.tar.gz)')
     .action(
       act<{ out?: string }>((context, { out }) => bundle(context, out ?? 'bzzz-bundle.tar.gz')),

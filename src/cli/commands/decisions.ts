@@ -3,11 +3,12 @@
  * stored at UCXL addresses.
  * @module
  */
-import type { Command } from 'commander';
+
 import type { LinkedDocument } from '../../node/schemas/operation-schemas.ts';
 import { LINK_TYPES } from '../../ucxl/decisions/names.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { printPages } from '../terminal/pagination.ts';
 import { table } from '../terminal/text.ts';
@@ -53,6 +54,10 @@ export function addDecisions(program: Command, act: Act): void {
   program
     .command('links')
     .description('what a decision links to, or who links to an address')
+    .examples(
+      'bzzz links ucxl://shared:decisions@lab:web/store',
+      'bzzz links ucxl://shared:decisions@lab:web/store --back --depth 9 --type depends-on',
+    )
     .argument('<address>')
     .option('--back', 'who links here')
     .option('--depth <n>', 'so many links in a row; 1 by default')

@@ -3,9 +3,10 @@
  * each member's reachability.
  * @module
  */
-import type { Command } from 'commander';
+
 import type { DiagnosisDocument } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
+import type { Command } from '../terminal/examples.ts';
 import { fields, table } from '../terminal/text.ts';
 
 function diagnosisText({ findings, ways }: DiagnosisDocument, width: number): string {
@@ -28,6 +29,7 @@ export function addDoctor(program: Command, act: Act): void {
   program
     .command('doctor')
     .description('find out what is wrong, and what helps; exit code 1 if anything is')
+    .examples('bzzz doctor')
     .action(
       act(async (context) => {
         const { examine } = await import('../doctor/examine.ts');

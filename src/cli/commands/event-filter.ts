@@ -2,7 +2,7 @@
  * The event filter options that `events` and `session watch` share.
  * @module
  */
-import type { Command } from 'commander';
+import type { Command } from '../terminal/examples.ts';
 
 /** The filter, as the daemon's event stream accepts it. */
 export interface EventFilterOptions {

@@ -3,10 +3,11 @@
  * members.
  * @module
  */
-import type { Command } from 'commander';
+
 import type { JobView } from '../../election/jobs/types.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { fields, table, visible } from '../terminal/text.ts';
 
 /** Lists the reasons for failed jobs, which are too long for a table column. */
@@ -74,10 +75,12 @@ export function addJobs(program: Command, act: Act): void {
   job
     .command('ls')
     .description('the job table as this node knows it')
+    .examples('bzzz job ls')
     .action(act((context) => list(context)));
   job
     .command('submit')
     .description('hand a job to the leader')
+    .examples('bzzz job submit refresh release')
     .argument('<kind>', 'repair, refresh or index')
     .argument('<subject>', 'what it is about, such as the name of a key')
     .option('--id <id>', 'the same id again is the same job (default: a new one)')

@@ -3,7 +3,7 @@
  * `key forget`. See docs/key-history.md.
  * @module
  */
-import type { Command } from 'commander';
+
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
@@ -12,6 +12,7 @@ import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { fetchNames, nameLookup } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
 import { conflictText } from './texts/key-conflicts.ts';
@@ -132,6 +133,7 @@ export function addKeyConflicts(key: Command, act: Act): void {
   key
     .command('resolve')
     .description('repair a fork: give all holders the configuration of one host')
+    .examples('bzzz key resolve release --with cellar')
     .argument('<name>')
     .requiredOption('--with <peer>', 'the host whose holders and rules to keep')
     .option('--from <peer>', 'a host of the other branch, if there are several')
@@ -143,6 +145,9 @@ export function addKeyConflicts(key: Command, act: Act): void {
   key
     .command('trust')
     .description("replace this host's configuration of a key with another host's")
+    .examples(
+      'bzzz key trust release 5b0e7d1c9a4f38e2b6d07c51a9e3f4826d1b0c7e95a3f28d4c6b1e0f7a92d358',
+    )
     .argument('<name>')
     .argument('<hash>', 'the configuration hash, from `bzzz key show` on a holder that you trust')
     .option(...YES)
@@ -154,6 +159,7 @@ export function addKeyConflicts(key: Command, act: Act): void {
   key
     .command('forget')
     .description('delete keys of which this host holds no share, and keep them out')
+    .examples('bzzz key forget old-release', 'bzzz key forget --creator shed')
     .argument('[name]')
     .option('--creator <peer>', 'all present and future keys that this member creates')
     .option('--undo', 'accept the key id or the creator again')

@@ -3,7 +3,7 @@
  * with other tools. A share is only ever written to a file that no other user can read.
  * @module
  */
-import type { Command } from 'commander';
+
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { fileText } from '../../base/file-text.ts';
 import type { ExportResponse, LentShareResponse } from '../../mpc/api/responses.ts';
@@ -16,6 +16,7 @@ import {
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { commaList, oneOf, readInput } from '../terminal/input.ts';
 import { addKeyConfigOptions, type KeyConfigOptions, keyConfigFields } from './key-options.ts';
 import { keyText } from './texts/keys-text.ts';
@@ -219,6 +220,10 @@ export function addKeyExchange(key: Command, act: Act): void {
   key
     .command('export')
     .description('the public key for other tools; with --share this node’s own share')
+    .examples(
+      'bzzz key export release',
+      'bzzz key export release --format minisign --out release.pub',
+    )
     .argument('<name>')
     .option('--format <format>', 'pem, ssh, minisign, signify, openpgp or zf-json', 'pem')
     .option('--share', 'this node’s share, in plain text, as zf-json')
@@ -229,12 +234,16 @@ export function addKeyExchange(key: Command, act: Act): void {
   key
     .command('share')
     .description('on a delegate: take its share, once; it comes back with `sign --share`')
+    .examples('bzzz key share release --out release.share')
     .argument('<name>')
     .requiredOption('--out <file>', 'a new file, mode 0600')
     .action(act<{ out: string }>((context, { out }, [name = '']) => takeShare(context, name, out)));
   const importing = key
     .command('import')
     .description('bring a share of a key from elsewhere; the same command on every holder')
+    .examples(
+      'bzzz key import mine.json --public all.json --name old --participants attic,cellar,shed',
+    )
     .argument('<file>', 'the key package of this holder, JSON or binary, mode 0600')
     .requiredOption('--public <file>', 'the public key package')
     .requiredOption('--name <name>', 'what the key is called here')

@@ -3,13 +3,14 @@
  * `start` and `retire`.
  * @module
  */
-import type { Command } from 'commander';
+
 import { BzzzError } from '../../base/errors.ts';
 import type { KeyView } from '../../mpc/api/responses.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { fetchNames } from '../terminal/host-names.ts';
 import { commaList, parseInteger } from '../terminal/input.ts';
 import { ALLOW, ruleList, warnAboutRules } from './key-options.ts';
@@ -131,11 +132,13 @@ export function addKeyLifecycle(key: Command, act: Act): void {
   key
     .command('refresh')
     .description('new shares for the same holders; old copies of shares become worthless')
+    .examples('bzzz key refresh release')
     .argument('<name>')
     .action(act((context, _o, [name = '']) => change(context, name, 'refresh', {})));
   key
     .command('reshare')
     .description('hand the key on to other holders, or with another threshold')
+    .examples('bzzz key reshare release --threshold 2 --participants attic,cellar,shed')
     .argument('<name>')
     .requiredOption('--threshold <t>', 'so many of the new holders sign')
     .requiredOption('--participants <peers>', 'the new holders, separated by commas', commaList)
@@ -153,6 +156,10 @@ export function addKeyLifecycle(key: Command, act: Act): void {
   key
     .command('rules')
     .description('change who may ask for signatures, for which ones, the policy or the limits')
+    .examples(
+      'bzzz key rules release --policy approve',
+      'bzzz key rules release --requester attic,cellar --max-rate 10',
+    )
     .argument('<name>')
     .option('--requester <peers>', 'who may ask, separated by commas; or: holders', commaList)
     .option('--policy <policy>', 'auto or approve')
@@ -169,22 +176,26 @@ export function addKeyLifecycle(key: Command, act: Act): void {
   key
     .command('repair')
     .description('have the others rebuild the share that a holder has lost')
+    .examples('bzzz key repair release cellar')
     .argument('<name>')
     .argument('<peer>', 'the holder, by peer id or name')
     .action(act((context, _o, [name = '', peer]) => change(context, name, 'repair', { peer })));
   key
     .command('stop')
     .description('this host takes no part in the key any more, until `key start`')
+    .examples('bzzz key stop release')
     .argument('<name>')
     .action(act((context, _o, [name = '']) => stopOrStart(context, name, 'stop')));
   key
     .command('start')
     .description('take a `key stop` back')
+    .examples('bzzz key start release')
     .argument('<name>')
     .action(act((context, _o, [name = '']) => stopOrStart(context, name, 'start')));
   key
     .command('retire')
     .description('stop the key here, and ask its holders to end it for good')
+    .examples('bzzz key retire release', 'bzzz key retire release --wipe --yes release')
     .argument('<name>')
     .option('--wipe', 'also destroy the share on this host, at once')
     .option(...YES)

@@ -3,10 +3,11 @@
  * rules.
  * @module
  */
-import type { Command } from 'commander';
+
 import { mixedRawWarning } from '../../mpc/policy/formats/rules.ts';
 import { POLICIES } from '../../mpc/types.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { commaList, oneOf, parseInteger } from '../terminal/input.ts';
 
 /** The help text of `--allow`. */

@@ -4,11 +4,11 @@
  * @module
  */
 import { resolve } from 'node:path';
-import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
 import { type Act, settingOptions } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { fields } from '../terminal/text.ts';
 import { ownSettings } from './local-node.ts';
 
@@ -58,6 +58,7 @@ export function addKeyPassphrase(key: Command, act: Act): void {
   const command = key
     .command('passphrase')
     .description('encrypt the shares of this node under another passphrase; no daemon may run')
+    .examples('bzzz key passphrase --file pass', 'bzzz key passphrase --none')
     .option('--file <file>', 'holds the new passphrase, mode 0600')
     .option('--none', 'encrypt them under a key file in the data directory')
     .addHelpText(

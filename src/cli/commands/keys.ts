@@ -3,10 +3,11 @@
  * subcommands.
  * @module
  */
-import type { Command } from 'commander';
+
 import { SUITES } from '../../mpc/types.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { commaList, composition, parseInteger } from '../terminal/input.ts';
 import { table } from '../terminal/text.ts';
 import { whileEnrolling } from './enrollment.ts';
@@ -124,6 +125,12 @@ export function addKeys(program: Command, act: Act): void {
   const creating = key
     .command('create')
     .description('make a key together; the secret exists nowhere in whole')
+    .examples(
+      'bzzz key create release --threshold 2 --parties 3',
+      'bzzz key create coins --suite secp256k1-tr --threshold 2 --participants attic,cellar,shed',
+      'bzzz key create release --threshold 3 --parties 5 --policy approve --purpose releases',
+      'bzzz key create ca --threshold 2 --parties 3 --allow ssh-cert:principal=deploy,max=8h',
+    )
     .argument('<name>')
     .option('--suite <suite>', SUITES.join(', '), 'ed25519')
     .requiredOption('--threshold <t>', 'so many parties sign')
@@ -147,10 +154,12 @@ export function addKeys(program: Command, act: Act): void {
   key
     .command('ls')
     .description('all keys that this node knows')
+    .examples('bzzz key ls')
     .action(act((context) => listKeys(context)));
   key
     .command('show')
     .description('one key')
+    .examples('bzzz key show release')
     .argument('<name>')
     .action(act((context, _o, [name = '']) => showKey(context, name)));
   addKeyExchange(key, act);

@@ -3,9 +3,10 @@
  * and move leadership to another voter.
  * @module
  */
-import type { Command } from 'commander';
+
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { fields, table } from '../terminal/text.ts';
 
 async function leader(context: Context): Promise<void> {
@@ -63,6 +64,7 @@ export function addLeader(program: Command, act: Act): void {
   const command = program
     .command('leader')
     .description('who leads; exit 5 when nobody does')
+    .examples('bzzz leader', 'bzzz leader --history')
     .option('--history', 'the terms that this node has seen')
     .action(
       act<{ history?: boolean }>((context, options) =>
@@ -72,10 +74,12 @@ export function addLeader(program: Command, act: Act): void {
   command
     .command('transfer')
     .description('hand leadership to another voter')
+    .examples('bzzz leader transfer', 'bzzz leader transfer cellar')
     .argument('[peer]', 'id or name; the best of the others when absent')
     .action(act((context, _options, [peer]) => transfer(context, peer)));
   command
     .command('step-down')
     .description('have the leader give up; it stands last in the election that follows')
+    .examples('bzzz leader step-down')
     .action(act((context) => stepDown(context)));
 }

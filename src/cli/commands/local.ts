@@ -5,7 +5,6 @@
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
@@ -21,6 +20,7 @@ import { exists } from '../../storage/datadir.ts';
 import { programVersion } from '../../system/version.ts';
 import { type Act, settingOptions } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { table, visible } from '../terminal/text.ts';
 import { settingsToShow } from './local-node.ts';
@@ -127,17 +127,22 @@ export function addLocal(program: Command, act: Act): void {
   const show = config
     .command('show')
     .description('effective settings')
+    .examples('bzzz config show --origin')
     .option('--origin', 'with where each came from');
   settingOptions(show).action(
     act<{ origin?: boolean }>((context, options) => showConfig(context, options.origin === true)),
   );
-  const check = config.command('check').description('read all settings and say what is wrong');
+  const check = config
+    .command('check')
+    .description('read all settings and say what is wrong')
+    .examples('bzzz config check');
   settingOptions(check).action(act((context) => checkConfig(context)));
   addSettings(config, act);
 
   program
     .command('demo')
     .description('real daemons on this machine: a key, signatures, kills, resolution')
+    .examples('bzzz demo', 'bzzz demo --keep', 'bzzz demo --end /tmp/bzzz-demo-x1Y2z3')
     .option('--nodes <n>', 'how many, 5 to 10', '5')
     .option('--keep', 'leave the cluster running, to try commands on it')
     .option('--end <folder>', 'stop and remove a cluster that was kept')
@@ -158,6 +163,7 @@ export function addLocal(program: Command, act: Act): void {
   program
     .command('completion')
     .description('completion script for a shell: bash, zsh or fish')
+    .examples('bzzz completion bash')
     .argument('<shell>')
     .action(
       act(async (context, _o, [shell = '']) => {
@@ -175,6 +181,7 @@ export function addLocal(program: Command, act: Act): void {
   program
     .command('version')
     .description('version of this program')
+    .examples('bzzz version')
     .action(
       act(async (context) => {
         const document = { version: programVersion(), node: process.version };

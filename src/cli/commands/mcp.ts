@@ -4,13 +4,13 @@
  * @module
  */
 import { once } from 'node:events';
-import type { Command } from 'commander';
 import { BzzzError } from '../../base/errors.ts';
 import { programVersion } from '../../system/version.ts';
 import { readLines } from '../mcp/lines.ts';
 import type { ToolKind } from '../mcp/tools.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { commaList } from '../terminal/input.ts';
 
 const KINDS: readonly string[] = ['read', 'sign', 'write'] satisfies readonly ToolKind[];
@@ -62,6 +62,7 @@ export function addMcp(program: Command, act: Act): void {
   program
     .command('mcp')
     .description('offer reads, signatures and writes as tools to an assistant (MCP, on stdio)')
+    .examples('bzzz mcp', 'bzzz mcp --may read')
     .option('--may <list>', 'read, sign, write (default all three)', commaList)
     .action(act<{ may?: readonly string[] }>((context, { may }) => serve(context, may ?? KINDS)));
 }

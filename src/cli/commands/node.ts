@@ -3,13 +3,13 @@
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Command } from 'commander';
 import { backendAlias } from '../../base/backend-names.ts';
 import { durationText } from '../../base/duration-text.ts';
 import type { StatusBeforeDocument, StatusDocument } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
+import type { Command } from '../terminal/examples.ts';
 import { fields, table } from '../terminal/text.ts';
 import { addEventFilter, type EventFilterOptions } from './event-filter.ts';
 
@@ -158,18 +158,21 @@ export function addNode(program: Command, act: Act): void {
   program
     .command('status')
     .description('identity, state and warnings of this node')
+    .examples('bzzz status', 'bzzz status --watch')
     .option('--watch', 'again every second')
     .option('--ready', 'end with exit code 1 while this node is not ready')
     .action(act<StatusOptions>((context, options) => status(context, options)));
   program
     .command('peers')
     .description('the other members')
+    .examples('bzzz peers', 'bzzz peers --full')
     .option('--can <words>', 'those with all of these: a suite, a role, a protocol')
     .action(act<{ can?: string }>((context, options) => peers(context, options)));
 
   program
     .command('health')
     .description('health of every component')
+    .examples('bzzz health')
     .action(
       act(async (context) => {
         const client = await context.client({ waitForStart: false });
@@ -178,7 +181,12 @@ export function addNode(program: Command, act: Act): void {
         return list.some((h) => h.status === 'failed') ? 1 : 0;
       }),
     );
-  addEventFilter(program.command('events').description('what happened on this node'))
+  addEventFilter(
+    program
+      .command('events')
+      .description('what happened on this node')
+      .examples('bzzz events --follow'),
+  )
     .option('--kind <kind>', 'events whose kind begins so, as `session.`')
     .option('-f, --follow', 'and what happens from now on')
     .action(act<EventsOptions>((context, options) => events(context, options)));

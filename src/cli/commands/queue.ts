@@ -3,10 +3,11 @@
  * where programs queue their writes while no daemon is reachable.
  * @module
  */
-import type { Command } from 'commander';
+
 import type { Connector } from '../../client/types.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { fields, table } from '../terminal/text.ts';
 
 /** All of a user's programs share one outbox, whichever daemons they use. */
@@ -61,15 +62,18 @@ export function addQueue(program: Command, act: Act): void {
   queue
     .command('ls')
     .description('list them, oldest first')
+    .examples('bzzz queue ls')
     .action(act((context) => list(context)));
   queue
     .command('retry')
     .description('send one again that was refused')
+    .examples('bzzz queue retry 0001')
     .argument('<id>', 'of `queue ls`')
     .action(act((context, _options, [id = '']) => change(context, 'retry', id)));
   queue
     .command('drop')
     .description('give one up')
+    .examples('bzzz queue drop 0001')
     .argument('<id>', 'of `queue ls`')
     .action(act((context, _options, [id = '']) => change(context, 'drop', id)));
 }

@@ -3,13 +3,14 @@
  * address.
  * @module
  */
-import type { Command } from 'commander';
+
 import { BzzzError } from '../../base/errors.ts';
 import type { RemovedDocument, ResolveDocument } from '../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../ucxl/encrypted/type.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { type NameLookup, namesOrIds } from '../terminal/host-names.ts';
 import { fields, ids, mebibytes, table } from '../terminal/text.ts';
 import { whileSlow } from '../terminal/while-waiting.ts';
@@ -137,6 +138,10 @@ export function addRecords(program: Command, act: Act): void {
   program
     .command('get')
     .description('the bytes at an address, to stdout')
+    .examples(
+      'bzzz get ucxl://self:notes@lab:handbook/page.md',
+      "bzzz get 'ucxl://self:notes@lab:handbook/*~7/page.md'",
+    )
     .argument(
       '<address>',
       'its newest version; with *~7 before the path version 7, with ~~1 the last but one',
@@ -147,6 +152,7 @@ export function addRecords(program: Command, act: Act): void {
   program
     .command('rm')
     .description('remove what stands at an address, or give up large content for good')
+    .examples('bzzz rm ucxl://self:notes@lab:handbook/page.md', 'bzzz rm --list')
     .argument('[what]', 'an address; or a pin, or an address with the pin')
     .option('--list', 'show the large content that there is to give up here')
     .option(...ACK)
@@ -157,6 +163,7 @@ export function addRecords(program: Command, act: Act): void {
   program
     .command('resolve')
     .description('what stands at an address')
+    .examples('bzzz resolve ucxl://leader:slurp@lab:election/current')
     .argument('<address>')
     .action(
       act(async (context, _o, [address = '']) => {

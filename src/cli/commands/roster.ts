@@ -3,10 +3,11 @@
  * `roster demote`, `roster remove` and `roster recover`.
  * @module
  */
-import type { Command } from 'commander';
+
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { commaList } from '../terminal/input.ts';
 import { fields, table } from '../terminal/text.ts';
 import { removePrompt } from './prompts.ts';
@@ -67,26 +68,31 @@ export function addRoster(program: Command, act: Act): void {
   const members = program
     .command('roster')
     .description('who belongs to the cluster')
+    .examples('bzzz roster')
     .action(act((context) => roster(context)));
   members
     .command('promote')
     .description('make a member a voter')
+    .examples('bzzz roster promote cellar')
     .argument('<peer>', 'id or name')
     .action(act((context, _options, [peer = '']) => changeVote(context, 'promote', peer)));
   members
     .command('demote')
     .description('take the vote from a member; it stays one')
+    .examples('bzzz roster demote cellar')
     .argument('<peer>', 'id or name')
     .action(act((context, _options, [peer = '']) => changeVote(context, 'demote', peer)));
   members
     .command('remove')
     .description('take a member off the roster; names the keys whose shares it still holds')
+    .examples('bzzz roster remove cellar', 'bzzz roster remove ..nQ7vQb --yes cellar')
     .argument('<peer>', 'id or name')
     .option(...YES)
     .action(act<{ yes?: string }>((context, { yes }, [peer = '']) => remove(context, peer, yes)));
   members
     .command('recover')
     .description('when a majority of the voters is gone for good: other voters, from here on')
+    .examples('bzzz roster recover --voters cellar,attic,shed')
     .requiredOption('--voters <peers>', 'the new voters, ids or names, with commas', commaList)
     .option('--yes <cluster>', 'the name of the cluster, in place of typing it')
     .action(act<RecoverOptions>((context, options) => recover(context, options)));

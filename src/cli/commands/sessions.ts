@@ -5,13 +5,13 @@
  */
 
 import { writeFile } from 'node:fs/promises';
-import type { Command } from 'commander';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import type { SessionResponse } from '../../mpc/api/responses.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
+import type { Command } from '../terminal/examples.ts';
 import { fetchNames, type NameLookup } from '../terminal/host-names.ts';
 import type { RouteBody } from '../terminal/routes.ts';
 import { visible } from '../terminal/text.ts';
@@ -124,10 +124,15 @@ export function addSessions(program: Command, act: Act): void {
   session
     .command('ls')
     .description('sessions that this node takes or took part in')
+    .examples('bzzz session ls')
     .action(act((context) => list(context)));
   session
     .command('show')
     .description('one session')
+    .examples(
+      'bzzz session show 5f0c2b9a41d3e877',
+      'bzzz session show 5f0c2b9a41d3e877 --out message',
+    )
     .argument('<id>', 'id or unique prefix')
     .option('--out <file>', 'write the message that is to be signed to a new file')
     .action(
@@ -138,17 +143,22 @@ export function addSessions(program: Command, act: Act): void {
         await show(context, client, session);
       }),
     );
-  addEventFilter(session.command('watch').description('events of sessions as they happen')).action(
-    act<EventFilterOptions>((context, options) => watch(context, options)),
-  );
+  addEventFilter(
+    session
+      .command('watch')
+      .description('events of sessions as they happen')
+      .examples('bzzz session watch'),
+  ).action(act<EventFilterOptions>((context, options) => watch(context, options)));
   session
     .command('cancel')
     .description('cancel a session that was proposed here')
+    .examples('bzzz session cancel 5f0c2b9a41d3e877')
     .argument('<id>', 'id or unique prefix')
     .action(act((context, _o, [id = '']) => change(context, id, 'cancel')));
   session
     .command('approve')
     .description('approve a signature or a key change; on a terminal, shows it and asks first')
+    .examples('bzzz session approve 5f0c2b9a41d3e877')
     .argument('<id>', 'id or unique prefix')
     .option('--yes [name]', "do not ask; give the key's name if the key or a share is lost")
     .action(
@@ -157,6 +167,7 @@ export function addSessions(program: Command, act: Act): void {
   session
     .command('deny')
     .description('say no for this host; the one who asked reads the reason')
+    .examples('bzzz session deny 5f0c2b9a41d3e877 --reason untested')
     .argument('<id>', 'id or unique prefix')
     .option('--reason <text>', 'why not', '')
     .action(
@@ -167,6 +178,7 @@ export function addSessions(program: Command, act: Act): void {
   session
     .command('join')
     .description('take a seat in a key that waits on another host, with the token printed there')
+    .examples('bzzz session join bzzzs1abc')
     .argument('<token>', 'as `bzzz key create` printed it')
     .action(act((context, _o, [token = '']) => joinSession(context, token)));
 }

@@ -2,12 +2,13 @@
  * The `config` commands that need a running daemon: `config set`, `config unset` and `config diff`.
  * @module
  */
-import type { Command } from 'commander';
+
 import { shellQuote } from '../../base/shell-quote.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
 import type { ChangedSettingDocument } from '../../node/schemas/setting-schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { table, visible } from '../terminal/text.ts';
 
 interface SetOptions {
@@ -86,6 +87,10 @@ export function addSettings(config: Command, act: Act): void {
   config
     .command('set')
     .description('change a setting of the running daemon, and write it to its file')
+    .examples(
+      'bzzz config set log.level debug',
+      'bzzz config set dht.replication 3 --after-restart',
+    )
     .argument('<key>', 'as `config show` names it')
     .argument('<value>')
     .option('--after-restart', 'also write a setting that takes a restart')
@@ -98,6 +103,7 @@ export function addSettings(config: Command, act: Act): void {
   config
     .command('unset')
     .description('take a setting out of the file of the running daemon, so that its default holds')
+    .examples('bzzz config unset log.level')
     .argument('<key>', 'as `config show` names it')
     .option('--after-restart', 'also take out a setting that takes a restart')
     .option('--temporary', 'until the next start or reload; write nothing')
@@ -105,6 +111,7 @@ export function addSettings(config: Command, act: Act): void {
   config
     .command('diff')
     .description('settings that should be the same on every host, and are not')
+    .examples('bzzz config diff', 'bzzz config diff --all')
     .option('--all', 'also those that are the same')
     .action(act<{ all?: boolean }>((context, options) => diff(context, options.all === true)));
 }

@@ -5,7 +5,6 @@
  */
 
 import { resolve } from 'node:path';
-import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { durationText } from '../../base/duration-text.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -18,6 +17,7 @@ import type { ControlClient } from '../terminal/client.ts';
 import { type Act, settingOptions } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { durationMs, parseInteger, readStdin } from '../terminal/input.ts';
 import { confirmOverwrite, type ExistingFile } from '../terminal/output-file.ts';
 import { cutMiddle, fields, table } from '../terminal/text.ts';
@@ -249,18 +249,21 @@ async function daemon(context: Context, wait: boolean): Promise<void> {
 export function addSetup(program: Command, act: Act): void {
   const initCommand = program
     .command('init')
-    .description('make identity and genesis of a new cluster');
+    .description('make identity and genesis of a new cluster')
+    .examples('bzzz init --cluster lab');
   settingOptions(initCommand, ['cluster', 'nodeName']).action(act((context) => init(context)));
 
   program
     .command('join')
     .description('write identity and invitation; the next `daemon` is admitted at its start')
+    .examples('bzzz join bzzz1abc', 'bzzz join -')
     .argument('<string>', 'what `bzzz invite` printed, or - to read it from stdin')
     .action(act((context, _options, [text = '']) => join(context, text)));
 
   const inviteCommand = program
     .command('invite')
     .description('print one string that admits one host, or several')
+    .examples('bzzz invite', 'bzzz invite --hosts 4 --ttl 1d --out invitation')
     .option('--role <role>', 'persistent, delegate, temporary or observer')
     .option('--no-voter', 'do not let the host become a voter')
     .option('--ttl <duration>', 'how long the string is good (default 1h)')
@@ -270,10 +273,12 @@ export function addSetup(program: Command, act: Act): void {
   inviteCommand
     .command('ls')
     .description('list invitations; without their secrets')
+    .examples('bzzz invite ls')
     .action(act((context) => listInvitations(context)));
   inviteCommand
     .command('revoke')
     .description('revoke an invitation, for all hosts that have not joined with it')
+    .examples('bzzz invite revoke 5f0c2b9a41d3e877')
     .argument('<id>', 'id or unique prefix')
     .action(
       act(async (context, _options, [id = '']) => {
@@ -286,6 +291,7 @@ export function addSetup(program: Command, act: Act): void {
   program
     .command('leave')
     .description('take this node off the roster')
+    .examples('bzzz leave')
     .option(...YES)
     .action(
       act<{ yes?: string }>(async (context, { yes }) => {
@@ -299,6 +305,7 @@ export function addSetup(program: Command, act: Act): void {
   const running = program
     .command('daemon')
     .description('run in the foreground; SIGTERM drains and stops, a second signal forces')
+    .examples('bzzz daemon', 'bzzz daemon --wait --listen :4751 --log-level debug')
     .option('--wait', 'wait for `init` or `join`, and for addresses to listen on, if need be');
   settingOptions(running).action(
     act<{ wait?: boolean }>((context, options) => daemon(context, options.wait === true)),

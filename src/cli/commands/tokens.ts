@@ -4,12 +4,12 @@
  * @module
  */
 import { writeFile } from 'node:fs/promises';
-import type { Command } from 'commander';
 import { parseToken } from '../../base/token-text.ts';
 import type { TokenDocument } from '../../node/schemas/token-schemas.ts';
 import { writePrivateFile } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { commaList, durationMs } from '../terminal/input.ts';
 import { fields, table } from '../terminal/text.ts';
 
@@ -106,6 +106,10 @@ export function addTokens(program: Command, act: Act): void {
   tokens
     .command('create')
     .description('print one string with which a program may do some things on this host')
+    .examples(
+      'bzzz token create --may read,sign:release --name ci --ttl 30d',
+      "bzzz token create --may 'write:ucxl://shared:notes@lab:any/**' --out notes.token",
+    )
     .requiredOption(
       '--may <list>',
       'read, sign, sign:KEY, write, write:ADDRESS, approve, operate',
@@ -118,15 +122,18 @@ export function addTokens(program: Command, act: Act): void {
   tokens
     .command('certificate')
     .description('print what other programs need to trust this host, in PEM')
+    .examples('bzzz token certificate --out attic.pem')
     .option('--out <file>', 'write it there')
     .action(act<{ out?: string }>((context, { out }) => certificate(context, out)));
   tokens
     .command('ls')
     .description('list the tokens of this host; without their secrets')
+    .examples('bzzz token ls')
     .action(act((context) => list(context)));
   tokens
     .command('revoke')
     .description('end a token, and what runs with it')
+    .examples('bzzz token revoke ci')
     .argument('<name>', 'name or id')
     .action(act((context, _options, [what = '']) => revoke(context, what)));
 }

@@ -4,11 +4,11 @@
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Command } from 'commander';
 import type { OverviewDocument } from '../../node/schemas/overview-schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { durationMs } from '../terminal/input.ts';
 import { Screen } from '../terminal/screen.ts';
 import { visible } from '../terminal/text.ts';
@@ -81,6 +81,7 @@ export function addTop(program: Command, act: Act): void {
   program
     .command('top')
     .description('which keys can sign, what waits for you, who is there; kept up to date')
+    .examples('bzzz top', 'bzzz top --once --find release')
     .option('--find <name>', 'only keys whose name or id contains it')
     .option('--every <duration>', 'how often to look (default 2s)')
     .option('--once', 'print it once')

@@ -4,11 +4,11 @@
  * @module
  */
 import { once } from 'node:events';
-import type { Command } from 'commander';
 import { BzzzError, errorText } from '../../base/errors.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
+import type { Command } from '../terminal/examples.ts';
 import { parseInteger } from '../terminal/input.ts';
 import { openInBrowser } from '../ui/browser.ts';
 
@@ -64,6 +64,7 @@ export function addUi(program: Command, act: Act): void {
   program
     .command('ui')
     .description('open a page that shows what `top` does, with yes and no to questions')
+    .examples('bzzz ui', 'bzzz ui --port 8751 --no-open')
     .option('--port <n>', 'of this machine; for a tunnel such as `ssh -L`')
     .option('--no-open', 'print the link only')
     .action(act<UiOptions>(ui));

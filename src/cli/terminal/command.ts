@@ -30,7 +30,7 @@ const SHARED: ReadonlySet<SettingKey> = new Set(['dataDir', 'configFile', 'contr
  * Adds a flag for each setting to a command.
  * @param only limits the flags to these settings.
  */
-export function settingOptions(command: Command, only?: readonly SettingKey[]): Command {
+export function settingOptions<C extends Command>(command: C, only?: readonly SettingKey[]): C {
   for (const [key, setting] of SETTING_LIST) {
     if (SHARED.has(key) || (only !== undefined && !only.includes(key))) continue;
     const text = `${setting.doc} [${setting.env}, default ${setting.defaultText}]`;

@@ -3,12 +3,13 @@
  * streams their new versions.
  * @module
  */
-import type { Command } from 'commander';
+
 import { BzzzError } from '../../../base/errors.ts';
 import type { DiscoverDocument } from '../../../node/schemas/schemas.ts';
 import type { WatchedVersion } from '../../../ucxl/versions/watch.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
+import type { Command } from '../../terminal/examples.ts';
 import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { durationMs, parseOptionalTime } from '../../terminal/input.ts';
 import { printPages } from '../../terminal/pagination.ts';
@@ -100,6 +101,7 @@ export function addFinding(program: Command, act: Act): void {
   program
     .command('discover')
     .description('the newest versions of all addresses that match')
+    .examples("bzzz discover 'ucxl://any:notes@lab:any/**' --since 24h")
     .argument('<pattern>', '`any` for a name, * for a part of the path, ** for any number of them')
     .option('--removed', 'also addresses whose content was removed')
     .option('--since <time>', 'only versions of the last 2h, 7d, or since 2026-01-31T08:00:00Z')
@@ -109,6 +111,10 @@ export function addFinding(program: Command, act: Act): void {
   program
     .command('watch')
     .description('new versions of an address, or of all that match, as they come')
+    .examples(
+      "bzzz watch 'ucxl://any:notes@lab:any/**' --json",
+      'bzzz watch ucxl://shared:config@lab:web/site.conf --exec ./take-config',
+    )
     .argument('<pattern>', 'an address, or a pattern as for `discover`')
     .argument('[args...]', 'of the program of --exec')
     .option('--from <cursor>', 'what came after this `cursor` of --json; 0.0: the newest first')

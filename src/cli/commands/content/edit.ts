@@ -6,7 +6,6 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Command } from 'commander';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { requireExactAddress } from '../../../base/write-address.ts';
@@ -16,6 +15,7 @@ import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
 import { Editor, type Merged } from '../../terminal/editor.ts';
+import type { Command } from '../../terminal/examples.ts';
 import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { putKeepingReaders, putText } from './put.ts';
 import { collectChunks, streamContent, withPin } from './read.ts';
@@ -292,6 +292,7 @@ export function addEditing(program: Command, act: Act): void {
   program
     .command('edit')
     .description('change what stands at an address in your editor, merged with what others write')
+    .examples('bzzz edit ucxl://shared:notes@lab:handbook/page.md')
     .argument('<address>')
     .action(act((context, _o, [address = '']) => edit(context, address)));
 }

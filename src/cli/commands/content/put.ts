@@ -6,7 +6,6 @@
 
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
-import type { Command } from 'commander';
 import type { PeerId } from '../../../base/brands.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { BzzzError, contentTooLarge, toBzzzError } from '../../../base/errors.ts';
@@ -18,6 +17,7 @@ import { DECISION_TYPE } from '../../../ucxl/decisions/names.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
+import type { Command } from '../../terminal/examples.ts';
 import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { commaList, readChunks } from '../../terminal/input.ts';
 import type { RouteInput } from '../../terminal/routes.ts';
@@ -339,6 +339,12 @@ export function addPut(program: Command, act: Act): void {
   program
     .command('put')
     .description('store content at an address, as its next version')
+    .examples(
+      'bzzz put ucxl://self:notes@lab:handbook/page.md --file page.md',
+      "bzzz put ucxl://self:web@lab:etc/site --copy 'ucxl://self:web@lab:etc/~~1/site'",
+      'bzzz put ucxl://shared:decisions@lab:web/store --file store.json --type decision',
+      'bzzz put ucxl://shared:secrets@lab:db/password --file password --for cellar,attic',
+    )
     .argument('<address>', 'agent `self`: only this host writes there; `shared`: every member')
     .argument('[-]', 'read the content from stdin')
     .option('--file <file>', 'the content is this file')

@@ -3,7 +3,7 @@
  * versions.
  * @module
  */
-import type { Command } from 'commander';
+
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { requestIdOf } from '../../../node/schemas/idempotency-key.ts';
@@ -11,6 +11,7 @@ import type { VersionDocument } from '../../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
+import type { Command } from '../../terminal/examples.ts';
 import { type NameLookup, namesOrIds } from '../../terminal/host-names.ts';
 import { parseInteger } from '../../terminal/input.ts';
 import { fields, table } from '../../terminal/text.ts';
@@ -155,6 +156,7 @@ export function addVersions(program: Command, act: Act): void {
   program
     .command('history')
     .description('the versions of an address, the newest last')
+    .examples('bzzz history ucxl://shared:notes@lab:handbook/page.md')
     .argument('<address>')
     .option('--limit <n>', 'at most so many, up to 1000')
     .option('--before <n>', 'only versions before number n')

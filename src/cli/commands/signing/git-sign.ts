@@ -3,8 +3,9 @@
  * commit or tag.
  * @module
  */
-import type { Command } from 'commander';
+
 import type { Act } from '../../terminal/command.ts';
+import type { Command } from '../../terminal/examples.ts';
 
 export function addGitSign(program: Command, act: Act): void {
   program

@@ -4,7 +4,6 @@
  * @module
  */
 import { writeFile } from 'node:fs/promises';
-import type { Command } from 'commander';
 import { BzzzError } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { checkMeta } from '../../../mpc/api/meta-text.ts';
@@ -15,6 +14,7 @@ import { SIGNATURE_BYTES } from '../../../mpc/suite-sizes.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
+import type { Command } from '../../terminal/examples.ts';
 import { namesOrIds } from '../../terminal/host-names.ts';
 import {
   hexBytes,
@@ -221,7 +221,15 @@ const addMessage = (command: Command): Command =>
     .option('--hex <hex>', 'the message is these bytes');
 
 export function addSigning(program: Command, act: Act): void {
-  const signing = program.command('sign').description('a threshold signature');
+  const signing = program
+    .command('sign')
+    .description('a threshold signature')
+    .examples(
+      'bzzz sign release --message hello',
+      'bzzz sign release --file app.tar.gz --out app.sig',
+      'bzzz sign release --file app.tar.gz --format minisign',
+      'bzzz sign release - --quiet',
+    );
   addMessage(signing.argument('<key>', 'name or id of the key'))
     .option(
       '--format <format>',
@@ -239,7 +247,13 @@ export function addSigning(program: Command, act: Act): void {
     .action(
       act<SignOptions>((context, options, [name = '', dash]) => sign(context, name, dash, options)),
     );
-  const verifying = program.command('verify').description('exit 0 if valid, 1 if not');
+  const verifying = program
+    .command('verify')
+    .description('exit 0 if valid, 1 if not')
+    .examples(
+      'bzzz verify release --file app.tar.gz --signature-file app.sig',
+      'bzzz verify --key release.pub --file app.tar.gz --signature-file app.tar.gz.minisig',
+    );
   addMessage(verifying.argument('[key]', 'name or id of the key'))
     .option('--signature <hex>', 'the signature')
     .option('--signature-file <file>', 'a file with the signature')
