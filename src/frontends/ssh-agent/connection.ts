@@ -4,6 +4,7 @@
  * @module
  */
 import type { Socket } from 'node:net';
+import { BzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock } from '../../base/ports.ts';
 import { Frames, framed } from './frames.ts';
 import type { FrameHandler } from './handler.ts';
@@ -44,7 +45,7 @@ export function serveClient(socket: Socket, clock: Clock, handle: FrameHandler):
   });
   socket.on('close', () => {
     endPatience();
-    gone.abort();
+    gone.abort(new BzzzError('INTERRUPTED', 'the client went away'));
   });
   // `close` follows.
   socket.on('error', () => {});

@@ -66,6 +66,7 @@ const EVALUATE = {
 const sign = operation({
   scope: 'sign',
   budget: AGENT_BUDGETS.sign,
+  isExpensive: true,
   body: z.custom<Extract<Decision, { readonly do: 'sign' }>>(),
   target: (_context, { body }) => ({ key: body.key.keyId as KeyId, name: body.key.name }),
   run: ({ node }, { body: { key, message, timeoutMs }, signal }) =>

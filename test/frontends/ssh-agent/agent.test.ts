@@ -139,6 +139,29 @@ describe('the agent', () => {
     other.socket.destroy();
   });
 
+  it('queues a signature while the event loop lags and another one is running', async () => {
+    let started = 0;
+    sign = () => {
+      started++;
+      return new Promise(() => {});
+    };
+    const [first, second] = [new Client(), new Client()];
+    await second.ask(LIST);
+    first.socket.write(framed(signing(login())));
+    await expect.poll(() => started).toBe(1);
+
+    second.socket.write(framed(signing(fileHash())));
+    const blocker = new Int32Array(new SharedArrayBuffer(4));
+    for (let turn = 0; turn < 10; turn++) {
+      Atomics.wait(blocker, 0, 0, 60);
+      await nextTurn();
+    }
+    expect(started).toBe(1);
+    await expect.poll(() => started, { timeout: 10_000 }).toBe(2);
+    first.socket.destroy();
+    second.socket.destroy();
+  });
+
   it('marks a cached signature in the audit log', async () => {
     const client = new Client();
     for (const cached of [false, true]) {
