@@ -1,16 +1,15 @@
 /**
- * Decides when a request begins that has this host, and mostly others too, work for it. A host that
- * has more of them than it can do would otherwise work on all at once, and finish none before its
- * client gives up.
+ * Load shedding. While the event loop lags, expensive requests run one at a time. Without this, an
+ * overloaded host would work on all requests at once and finish none before its client times out.
  *
- * | event loop | requests in work | the request                                  |
- * | ---------- | ---------------- | -------------------------------------------- |
- * | quick      | any number       | begins                                       |
- * | slow       | none             | begins                                       |
- * | slow       | `PARALLEL`       | waits in line, and is refused after a while  |
+ * | event loop | running requests | a new request                      |
+ * | ---------- | ---------------- | ---------------------------------- |
+ * | fast       | any number       | starts                             |
+ * | lagging    | none             | starts                             |
+ * | lagging    | one or more      | is queued, and fails after 20 s    |
  *
- * The newest in line comes first, because the client of the oldest is the next to give up. What a
- * client asked that is gone never begins.
+ * The queue is LIFO, because the client of the oldest request is the next to time out. A request
+ * whose client has disconnected never starts.
  * @module
  */
 import { BzzzError } from '../base/errors.ts';
@@ -19,26 +18,24 @@ import type { Clock } from '../base/ports.ts';
 
 export interface TurnsDeps {
   readonly clock: Clock;
-  /** Resolves in the next turn of the event loop. */
+  /** Resolves in the next iteration of the event loop. */
   readonly nextTurn: () => Promise<void>;
 }
 
-/** Requests in work while the event loop is slow. */
+/** The concurrency limit while the event loop lags. */
 export const PARALLEL = 1;
-/** The event loop is slow if it takes longer for `TURNS`. */
+/** The event loop lags if `PROBE_TURNS` iterations take longer than this. */
 const SLOW_MS = 100;
-/** So many turns after a request was read, it is known whether its client is still there. */
+/** After this many iterations, a disconnect that followed the request has been noticed. */
 const TURNS = 3;
-/** A request that takes longer, mostly because it waits for people or hosts, no longer counts. */
+/** A request that runs longer stops counting, since it is probably waiting for people or peers. */
 const WORK_MS = 5_000;
-/** The longest wait in line. */
 export const LONGEST_MS = 20_000;
 const LOOK_EVERY_MS = 20;
 
-/** See the head of this file. */
 export class Turns {
   readonly #deps: TurnsDeps;
-  /** What begins each request in line, the oldest first. */
+  /** The functions that start the queued requests, oldest first. */
   readonly #line = new Set<() => void>();
   #inWork = 0;
   #isCalling = false;
@@ -47,7 +44,10 @@ export class Turns {
     this.#deps = deps;
   }
 
-  /** Runs `work` in its turn. @throws INTERRUPTED if the client left before; BUSY. */
+  /**
+   * Runs `work` once it is admitted.
+   * @throws the signal's reason if it aborts first; BUSY.
+   */
   async run<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     const isSlow = await this.#isSlow();
     signal.throwIfAborted();
@@ -74,7 +74,7 @@ export class Turns {
     return clock.now() - began > SLOW_MS;
   }
 
-  /** Resolves when the request is in work. */
+  /** Resolves when the request has been admitted and counted as running. */
   async #wait(signal: AbortSignal): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const begin = (): void => {
@@ -95,7 +95,7 @@ export class Turns {
     }
   }
 
-  /** Calls in one request after the other until none is in line. */
+  /** Starts queued requests one after another until the queue is empty. */
   async #call(): Promise<void> {
     this.#isCalling = true;
     while (this.#line.size > 0) {

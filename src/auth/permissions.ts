@@ -1,5 +1,5 @@
 /**
- * Reads what a token is to allow, as people type it: `read`, `sign:release`,
+ * Parses the permissions of a token as an operator types them: `read`, `sign:release`,
  * `write:ucxl://shared:notes@lab:any/**`.
  * @module
  */
@@ -8,15 +8,21 @@ import { BzzzError } from '../base/errors.ts';
 import type { Permission } from './scope.ts';
 
 export interface PermissionDeps {
-  /** @throws NOT_FOUND for a key that this host does not know. */
+  /**
+   * Resolves a key name.
+   * @throws NOT_FOUND if this host does not know the key.
+   */
   readonly keyCalled: (name: string) => KeyId;
-  /** The canonical form of an address or a pattern. @throws INVALID_ADDRESS. */
+  /**
+   * Returns the canonical form of an address or address pattern.
+   * @throws INVALID_ADDRESS.
+   */
   readonly patternOf: (text: string) => string;
 }
 
 const EXPECTED = 'read, sign, sign:KEY, write, write:ADDRESS, approve or operate';
 
-/** @throws BAD_USAGE, and what `deps` throw. */
+/** @throws BAD_USAGE for an unknown scope, and the errors of `deps`. */
 export const readPermissions = (
   texts: readonly string[],
   deps: PermissionDeps,

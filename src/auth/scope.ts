@@ -1,16 +1,17 @@
 /**
- * What a client of the control API may do. Node cannot tell which user is behind a unix socket, so
- * there the socket decides; over HTTP the client's token does. Pure.
+ * Authorization for the API. Each operation requires a scope, and each caller has a grant. Node
+ * cannot get the peer credentials of a unix socket, so a local caller's grant depends on the socket
+ * that it connected to. A network caller's grant comes from its bearer token. Pure.
  *
- * | scope | covers |
+ * | scope | allows |
  * | --- | --- |
- * | `open` | whether this node runs and is ready |
- * | `read` | everything that can be seen, but for settings and the audit log |
- * | `sign` | signatures with one key, or with all |
- * | `write` | new versions at addresses |
- * | `approve` | the operator's yes or no to signatures |
- * | `operate` | all that can be undone, with `read` |
- * | `owner` | what reveals a share, hands a key on or cannot be undone; no token has it |
+ * | `open` | liveness and readiness probes |
+ * | `read` | reading everything except settings and the audit log |
+ * | `sign` | signing with one key, or with all keys |
+ * | `write` | writing records at some or all addresses |
+ * | `approve` | approving and denying signatures |
+ * | `operate` | every reversible change; includes `read` |
+ * | `owner` | revealing a share, transferring a key, irreversible changes; no token has it |
  * @module
  */
 import type { KeyId } from '../base/brands.ts';
@@ -20,18 +21,17 @@ import { matchesPattern } from '../ucxl/pattern.ts';
 
 export type Scope = 'open' | 'read' | 'sign' | 'write' | 'approve' | 'operate' | 'owner';
 
-/** One thing that a token allows. */
 export type Permission =
   | { readonly scope: 'read' | 'approve' | 'operate' }
-  /** Null stands for every key. */
+  /** A null key means every key. */
   | { readonly scope: 'sign'; readonly key: KeyId | null; readonly name: string }
-  /** An address or pattern in canonical form; null stands for every address. */
+  /** An address or pattern in canonical form. Null means every address. */
   | { readonly scope: 'write'; readonly address: string | null };
 
-/** What the holder of a token may do. */
+/** The rights of a valid token. `token` is its name. */
 export interface TokenGrant {
   readonly token: string;
-  /** For the audit log. */
+  /** The caller's name in the audit log. */
   readonly actor: string;
   /** Whose rate limits and allowances apply. @default the actor */
   readonly sender?: string;
@@ -43,23 +43,23 @@ export interface TokenGrant {
 }
 
 /**
- * `owner` may do everything, `group` everything but what only the owner may, `anyone` what is open.
+ * A caller's rights. `owner` has every scope, `group` (the daemon's unix group) has all but
+ * `owner`, and `anyone` (an unauthenticated client) has only `open`.
  */
 export type Grant = 'owner' | 'group' | 'anyone' | TokenGrant;
 
-/** Who acts, for the audit log. */
+/** The caller's name in the audit log. */
 export const actorOf = (granted: Grant): string =>
   typeof granted === 'string' ? granted : granted.actor;
 
-/** Whether a token allows something of that scope at all. */
+/** Whether a token has the scope for at least one key or address. */
 export const allows = ({ may }: TokenGrant, needed: Scope): boolean =>
   needed === 'open' ||
   may.some(({ scope }) => scope === needed || (scope === 'operate' && needed === 'read'));
 
 /**
- * @param what the refused request, such as `POST /v1/leave`.
- * @throws UNAUTHORISED if a client to which `granted` is granted asks for more; NO_TOKEN without a
- * token.
+ * @param what names the request in the error, such as `POST /v1/leave`.
+ * @throws UNAUTHORISED if the grant lacks the scope; NO_TOKEN for an unauthenticated client.
  */
 export function checkScope(needed: Scope, granted: Grant, what: string): void {
   if (needed === 'open' || granted === 'owner') return;
@@ -74,8 +74,8 @@ export function checkScope(needed: Scope, granted: Grant, what: string): void {
 }
 
 /**
- * For routes on which the state of the node decides whether a request needs the owner.
- * @throws UNAUTHORISED for every other client.
+ * Requires the owner, for operations whose scope depends on the node's state.
+ * @throws UNAUTHORISED for every other caller.
  */
 export function checkOwner(granted: Grant, what: string, why: string): void {
   if (granted !== 'owner') throw onlyOwner(granted, what, why);
@@ -95,13 +95,13 @@ function onlyOwner(granted: Grant, what: string, why?: string): BzzzError {
   });
 }
 
-/** What a request for a signature or a write is about. */
+/** The key of a signature, or the address of a write. */
 export type Target =
   | { readonly key: KeyId; readonly name: string }
-  /** Series in canonical form. */
+  /** The address in canonical form, without a version. */
   | { readonly address: string };
 
-/** @throws UNAUTHORISED for another key or address than the token names. */
+/** @throws UNAUTHORISED if the caller's token does not cover the key or address. */
 export function checkTarget(granted: Grant, target: Target): void {
   if (typeof granted === 'string') return;
   checkCovered(granted, target);
@@ -127,7 +127,7 @@ function covers(permission: Permission, target: Target): boolean {
   return address === null || matchesPattern(parse(address), parseSeries(target.address));
 }
 
-/** As in `--may`. */
+/** Formats a permission in the syntax of `--may`. */
 export function permissionText(permission: Permission): string {
   if (permission.scope === 'sign') {
     return permission.key === null ? 'sign' : `sign:${permission.name}`;

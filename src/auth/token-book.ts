@@ -1,11 +1,11 @@
 /**
- * The tokens that this host made. Each opens this host alone: one that opened all of them would let
- * one host approve for the others. Secrets are not stored, only their hashes, and backups have none
- * of it.
+ * Stores the bearer tokens that this host has issued. A token is valid on this host only: with
+ * cluster-wide tokens, one host could approve on behalf of the others. Only the hash of each secret
+ * is stored, and backups do not include tokens.
  *
  * | key | value |
  * | --- | --- |
- * | `<id>` | hash of the secret, name, what it allows, when it was made, used last and ends |
+ * | `<id>` | hash of the secret, name, permissions, and times of creation, last use and expiry |
  * @module
  */
 import { timingSafeEqual } from 'node:crypto';
@@ -21,7 +21,7 @@ import { parseBearer, type TokenText } from '../base/token-text.ts';
 import type { Permission, TokenGrant } from './scope.ts';
 
 export interface TokenBookDeps {
-  /** A namespace that nothing else uses. */
+  /** A namespace for this store alone. */
   readonly kv: KeyValue;
   readonly clock: Clock;
   readonly random: Random;
@@ -34,22 +34,22 @@ export interface TokenWish {
   readonly ttlMs: number;
 }
 
-/** What is known of a token. The secret is not. */
+/** A token's metadata, without its secret. */
 export interface TokenFacts extends Omit<TokenWish, 'ttlMs'> {
   readonly id: string;
-  /** Times are wall clock, in ms. */
+  /** Times are wall-clock times in ms. */
   readonly createdMs: number;
   readonly expiresMs: number;
-  /** Null before the first use. Kept to the minute. */
+  /** Null before the first use. It is saved once a minute. */
   readonly usedMs: number | null;
 }
 
 interface Kept {
   facts: TokenFacts;
   readonly hash: Uint8Array;
-  /** Ends what runs with it. */
+  /** Aborts the requests that use the token. */
   end: AbortController;
-  /** Whether the time of the last use is not on the disk yet. */
+  /** Whether the time of last use has not been saved yet. */
   isUsed: boolean;
 }
 
@@ -78,10 +78,9 @@ const SECRET_BYTES = 32;
 const MIN_TTL_MS = 1_000;
 /** Interval at which last uses are saved, and at which a step of the wall clock is noticed. */
 const SWEEP_MS = 60_000;
-/** Compared with the secrets of tokens that are not there, so that the answer takes as long. */
+/** Unknown tokens are compared with this hash, so that they take as long to check as known ones. */
 const NOBODY = sha256(new Uint8Array());
 
-/** Makes, checks and revokes tokens. */
 export class TokenBook {
   readonly #deps: TokenBookDeps;
   readonly #kept: Map<string, Kept>;
@@ -95,7 +94,7 @@ export class TokenBook {
     this.#expire();
   }
 
-  /** @throws DISK_FAILED; BAD_MESSAGE for a damaged row. */
+  /** @throws DISK_FAILED; BAD_MESSAGE if a stored token is corrupt. */
   static async open(deps: TokenBookDeps): Promise<TokenBook> {
     const kept = new Map<string, Kept>();
     for await (const [id, bytes] of deps.kv.entries()) {
@@ -106,9 +105,9 @@ export class TokenBook {
   }
 
   /**
-   * @returns the secret, which cannot be read again.
-   * @throws BAD_USAGE for a time that is too short or long; CONFLICT for a name that is taken, or
-   * when there are too many.
+   * @returns the id and the secret, which cannot be retrieved later.
+   * @throws BAD_USAGE if the TTL is out of range; CONFLICT if the name is taken or the store is
+   * full.
    */
   async create({ name, may, ttlMs }: TokenWish): Promise<Pick<TokenText, 'id' | 'secret'>> {
     const { random, clock } = this.#deps;
@@ -128,7 +127,7 @@ export class TokenBook {
       end: new AbortController(),
       isUsed: false,
     };
-    // First, so that two requests at a time cannot take one name.
+    // Reserve the name before any await, so that two concurrent requests cannot both take it.
     this.#kept.set(id, made);
     try {
       await this.#clear(name);
@@ -141,7 +140,7 @@ export class TokenBook {
     return { id, secret };
   }
 
-  /** Those that are valid, in the order of their end. */
+  /** Returns the valid tokens, ordered by expiry. */
   list(): readonly TokenFacts[] {
     return [...this.#kept.values()]
       .map(({ facts }) => facts)
@@ -150,9 +149,8 @@ export class TokenBook {
   }
 
   /**
-   * Ends a token and the requests that run with it.
-   * @param what its id or name. @throws NOT_FOUND; DISK_FAILED, then it is valid no more until the
-   * next start.
+   * Revokes a token and aborts the requests that use it.
+   * @throws NOT_FOUND; DISK_FAILED, in which case the token is invalid only until the next restart.
    */
   async revoke(what: string): Promise<TokenFacts> {
     const found = this.list().find(({ id, name }) => id === what || name === what);
@@ -169,9 +167,9 @@ export class TokenBook {
   }
 
   /**
-   * What the holder of a bearer may do; undefined if it is not valid.
-   * @param queuedBy ids of the tokens that queued the request. One that this host knows limits the
-   * grant further, even if it has expired. The others are ignored.
+   * Returns the rights of a bearer token, or undefined if it is invalid.
+   * @param queuedBy ids of the tokens that queued the request in a shared outbox. The first that
+   * this host knows restricts the grant further, even if it has expired. The others are ignored.
    */
   check(bearer: string, queuedBy: readonly string[] = []): TokenGrant | undefined {
     const given = parseBearer(bearer);
@@ -179,7 +177,7 @@ export class TokenBook {
     const hash = sha256(utf8Bytes(given?.secret ?? ''));
     const isRight = timingSafeEqual(hash, kept?.hash ?? NOBODY);
     if (kept === undefined || !isRight || this.#isOver(kept.facts)) return undefined;
-    // It was over for a while, by a clock that was wrong.
+    // The token appeared expired for a while, because the wall clock was wrong.
     if (kept.end.signal.aborted) kept.end = new AbortController();
     kept.facts = { ...kept.facts, usedMs: Math.floor(this.#deps.clock.wallMs()) };
     kept.isUsed = true;
@@ -194,7 +192,7 @@ export class TokenBook {
     };
   }
 
-  /** Writes down what was used, if the disk takes it, and ends what runs with tokens. */
+  /** Saves the times of last use if possible, and aborts all requests that use a token. */
   async stop(): Promise<void> {
     this.#sweep();
     this.#expiry?.();
@@ -216,8 +214,8 @@ export class TokenBook {
   }
 
   /**
-   * Expired tokens stay on the disk until somebody takes their name or place, because the clock may
-   * be wrong for a while.
+   * Deletes expired tokens whose name or slot is needed. Others stay on disk, because the wall
+   * clock may be temporarily wrong.
    */
   async #clear(name: string): Promise<void> {
     const over = [...this.#kept.values()].filter(({ facts }) => this.#isOver(facts));
@@ -237,7 +235,7 @@ export class TokenBook {
     end.abort(new BzzzError('NO_TOKEN', `the token ${facts.name} has ended`));
   }
 
-  /** Ends the requests of expired tokens, and sets a timer for the next token to expire. */
+  /** Aborts the requests of expired tokens, and sets a timer for the next expiry. */
   #expire(): void {
     const { clock } = this.#deps;
     const nowMs = clock.wallMs();
@@ -258,7 +256,7 @@ export class TokenBook {
     });
   }
 
-  /** A full disk loses them, and stops nothing else. */
+  /** Saves the times of last use. A failed write, as on a full disk, is only logged. */
   async #writeUses(): Promise<void> {
     const used = [...this.#kept.values()].filter(({ isUsed }) => isUsed);
     for (const kept of used) kept.isUsed = false;

@@ -1,4 +1,4 @@
-/** The control socket at its borders: who may reach it, and what hostile clients cannot do. */
+/** The control socket: file permissions, stale sockets, misbehaving clients and shutdown. */
 import { spawn, spawnSync } from 'node:child_process';
 import { chmod, lstat, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -19,7 +19,7 @@ afterEach(async () => {
   await Promise.all(open.splice(0).map((h) => h.stop()));
 });
 
-/** The same parts, after a pause behind the first. */
+/** Passes a stream through, pausing after the first chunk. */
 async function* slowly(parts: AsyncIterable<Uint8Array>, ms: number): AsyncGenerator<Uint8Array> {
   let pause = ms;
   for await (const part of parts) {
@@ -50,7 +50,7 @@ describe('the socket file', () => {
     }
   });
 
-  it('needs a directory that nobody else may enter', async () => {
+  it('is refused in a directory that other users can enter', async () => {
     const h = await start();
     await h.server.stop();
     await chmod(h.dir, 0o755);
@@ -68,7 +68,7 @@ describe('the socket file', () => {
     const h = await start();
     const script = `require('node:net').connect(${JSON.stringify(h.path)})
       .on('connect', () => process.exit(0)).on('error', (e) => { console.log(e.code); process.exit(9); })`;
-    // cwd: the other user may not be allowed into this one.
+    // The other user may have no access to the current directory.
     const asNobody = { uid: 65_534, gid: 65_534, encoding: 'utf8', cwd: '/' } as const;
     const probe = spawnSync('/usr/bin/env', ['true'], asNobody);
     if (probe.status !== 0) {
@@ -85,7 +85,7 @@ describe('the socket file', () => {
     expect((await lstat(h.dir)).mode & 0o077).toBe(0);
   });
 
-  it('that a killed daemon left behind is reclaimed', async () => {
+  it('is replaced if a killed daemon left it behind', async () => {
     const h = await start();
     await h.server.stop();
     const child = spawn(
@@ -106,7 +106,7 @@ describe('the socket file', () => {
     expect((await h.get('/livez')).status).toBe(200);
   });
 
-  it('of a living daemon is left alone', async () => {
+  it('is not replaced if a running daemon listens on it', async () => {
     const h = await start();
     const error = await refusal(h.make().start());
     expect(error).toMatchObject({ code: 'CONFLICT', exit: 8 });
@@ -114,7 +114,7 @@ describe('the socket file', () => {
     expect((await h.get('/livez')).status).toBe(200);
   });
 
-  it('that is a symbolic link, also to a stale socket, or a file is refused and kept', async () => {
+  it('is refused, and the path left untouched, if it is a symbolic link or a regular file', async () => {
     const h = await start();
     await h.server.stop();
     const target = join(h.dir, 'target');
@@ -130,7 +130,7 @@ describe('the socket file', () => {
     expect((await lstat(h.path)).size).toBe(8);
   });
 
-  it('with a path over 107 bytes is PATH_TOO_LONG; with 107 it works', async () => {
+  it('works with a path of 107 bytes, and fails with PATH_TOO_LONG above that', async () => {
     const dir = await mkdtemp(join(tmpdir(), 'b-'));
     const h = await start();
     const at = (bytes: number): string => join(dir, 'x'.repeat(bytes - dir.length - 1));
@@ -142,7 +142,7 @@ describe('the socket file', () => {
     await rm(dir, { recursive: true });
   });
 
-  it('is gone after a clean stop, and its directory is made when missing', async () => {
+  it('gets its directory created if missing, and is removed on a clean stop', async () => {
     const h = await start();
     const path = join(h.dir, 'deep', 'c.sock');
     const other = h.make({ socketPath: path });
@@ -154,8 +154,8 @@ describe('the socket file', () => {
   });
 });
 
-describe('hostile clients, while others are served', () => {
-  it('a client that dribbles its headers is closed', async () => {
+describe('misbehaving clients do not affect others', () => {
+  it('disconnects a client that sends its headers too slowly', async () => {
     const h = await start({ headerMs: 300, bodyMs: 600 });
     const slow = await h.raw();
     const closed = untilClosed(slow);
@@ -168,7 +168,7 @@ describe('hostile clients, while others are served', () => {
     expect(h.logged.some(({ message }) => /not HTTP/.test(message))).toBe(true);
   });
 
-  it('a client that dribbles its body is closed, and nothing was called', async () => {
+  it('disconnects a client that sends its body too slowly, without running the operation', async () => {
     const h = await start({ headerMs: 200, bodyMs: 400 });
     const slow = await h.raw();
     const closed = untilClosed(slow);
@@ -183,7 +183,7 @@ describe('hostile clients, while others are served', () => {
     expect((await h.get('/livez')).status).toBe(200);
   });
 
-  it('a client is not blamed for the time that the daemon takes with its content', async () => {
+  it('does not time a client out while the daemon is slow to read its upload', async () => {
     const h = await start({ headerMs: 200, bodyMs: 400 });
     const { put } = h.node;
     h.node.set('put', (address, source, require) =>
@@ -195,14 +195,14 @@ describe('hostile clients, while others are served', () => {
     expect(h.node.calls[0]?.[2]).toHaveLength(content.length);
   });
 
-  it('a client that connects and says nothing is closed', async () => {
+  it('disconnects a client that sends nothing', async () => {
     const h = await start({ headerMs: 200, bodyMs: 300 });
     const mute = await h.raw();
     await untilClosed(mute);
     expect((await h.get('/livez')).status).toBe(200);
   });
 
-  it('a body that declares too much is 413 before it is sent', async () => {
+  it('responds 413 to an oversized Content-Length before the body is sent', async () => {
     const h = await start();
     const socket = await h.raw();
     const closed = untilClosed(socket);
@@ -213,7 +213,7 @@ describe('hostile clients, while others are served', () => {
     expect(await closed).toMatch(/^HTTP\/1\.1 413[\s\S]*"code":"TOO_LARGE"/);
   });
 
-  it('a chunked body without end is 413 and closed, without being kept', async () => {
+  it('responds 413 to an endless chunked body and disconnects, without buffering it', async () => {
     const h = await start();
     const socket = await h.raw();
     let sent = 0;
@@ -257,7 +257,7 @@ describe('hostile clients, while others are served', () => {
         'POST /v1/keys HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\nContent-Type: application/json\r\n\r\nzz\r\n',
       ),
     ],
-  ])('%s: closed and logged, others served', async (_name, bytes) => {
+  ])('%s: disconnects and logs the client, and still serves others', async (_name, bytes) => {
     const h = await start();
     const socket = await h.raw();
     const closed = untilClosed(socket);
@@ -268,7 +268,7 @@ describe('hostile clients, while others are served', () => {
     expect(h.node.calls).toEqual([]);
   });
 
-  it('more connections than allowed get BUSY, and those inside go on', async () => {
+  it('responds BUSY above the connection limit, and still serves existing connections', async () => {
     const h = await start({ maxConnections: 2 });
     const inside = [await h.raw(), await h.raw()];
     expect((await h.get('/livez')).json.error.code).toBe('BUSY');
@@ -279,7 +279,7 @@ describe('hostile clients, while others are served', () => {
     expect(h.logged.some(({ message }) => /too many are connected/.test(message))).toBe(true);
   });
 
-  it('200 clients that break off in the middle leave the server as it was', async () => {
+  it('keeps working after 200 clients disconnect mid-request', async () => {
     const h = await start();
     await Promise.all(
       Array.from({ length: 200 }, async (_, i) => {
@@ -296,8 +296,8 @@ describe('hostile clients, while others are served', () => {
   });
 });
 
-describe('stop', () => {
-  it('ends although a call hangs and a stream is open', async () => {
+describe('stopping the server', () => {
+  it('completes despite a hanging request and an open stream', async () => {
     const h = await start();
     h.node.set('status', () => new Promise(() => {}));
     const hanging = h.get('/v1/status').catch((e: Error) => e);
@@ -308,7 +308,7 @@ describe('stop', () => {
     expect(await hanging).toBeInstanceOf(Error);
   });
 
-  it('lets a running call end', async () => {
+  it('lets a running request finish', async () => {
     const h = await start({ graceMs: 5_000 });
     const release = Promise.withResolvers<void>();
     const entered = Promise.withResolvers<void>();

@@ -1,4 +1,4 @@
-/** Which events a client gets that asked for some. */
+/** Filtering of events by kind, session, state and role. */
 import { expect, it } from 'vitest';
 import { type EventQuery, eventFilter } from '../../src/api/operations/event-filter.ts';
 
@@ -17,7 +17,7 @@ it.each<[EventQuery, readonly object[]]>([
   [{ state: 'waiting' }, [approval]],
   [{ state: 'completed' }, [completed]],
   [{ role: 'delegate' }, [completed, peer]],
-  // This host's own events.
+  // Events that name no peer are matched against this host's role.
   [{ role: 'persistent' }, [approval]],
   [{ kind: 'session.', session: 'cd', state: 'completed', role: 'delegate' }, [completed]],
   [{ session: 'cd', state: 'waiting' }, []],

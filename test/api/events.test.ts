@@ -1,4 +1,4 @@
-/** Server-sent events: in order, none twice, none lost without a word. */
+/** Server-sent events arrive in order and without duplicates, and every loss is reported. */
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
@@ -20,7 +20,7 @@ beforeEach(async () => {
 });
 afterEach(() => h.stop());
 
-/** A raw subscription. */
+/** Subscribes over a raw socket. */
 async function subscribe(
   headers = '',
   query = '',
@@ -41,7 +41,7 @@ async function subscribe(
   await started;
   return {
     text: () => text,
-    // Chunk sizes stand between the events; they carry no field.
+    // Strip the size lines of the chunked encoding.
     events: () => new SseParser().push(text.replaceAll(/\r\n[0-9a-f]*\r?\n?/g, '')),
     destroy: () => socket.destroy(),
   };
@@ -54,7 +54,7 @@ const ns = (events: readonly { data: unknown }[]): unknown[] =>
   });
 
 describe('GET /v1/events', () => {
-  it('sends what happens, with id, kind and data', async () => {
+  it('sends each event with its id, kind and data', async () => {
     const s = await subscribe();
     h.node.events.emit('peer.connected', { n: 1 });
     await expect.poll(() => s.events().length).toBe(1);
@@ -70,14 +70,14 @@ describe('GET /v1/events', () => {
     s.destroy();
   });
 
-  it('sends comments when nothing happens', async () => {
+  it('sends heartbeats while idle', async () => {
     const s = await subscribe();
     await expect.poll(() => s.text().split(': alive').length).toBeGreaterThan(2);
     expect(s.events()).toEqual([]);
     s.destroy();
   });
 
-  it('resumes after the last event seen: no gap, none twice', async () => {
+  it('resumes after the last event without gaps or duplicates', async () => {
     const first = await subscribe();
     for (let n = 1; n <= 20; n++) h.node.events.emit('x', { n });
     await expect.poll(() => first.events().length).toBe(20);
@@ -91,7 +91,7 @@ describe('GET /v1/events', () => {
     second.destroy();
   });
 
-  it('some events only: resumes without a gap, though the history lost those around them', async () => {
+  it('resumes a filtered stream without a gap after the history has dropped unrelated events', async () => {
     const only = '?session=ab&state=completed';
     const first = await subscribe('', only);
     const emit = (n: number) => {
@@ -102,7 +102,7 @@ describe('GET /v1/events', () => {
     emit(1);
     await expect.poll(() => ns(first.events())).toEqual([1]);
     for (let n = 0; n <= LIMITS.eventHistory; n++) h.node.events.emit('x', { n });
-    // The next heartbeat says how far the client has come.
+    // The next heartbeat carries the id of the latest event.
     const ids = () => [...first.text().matchAll(/^id: (\S+)$/gm)].map(([, id = '']) => id);
     const newest = LIMITS.eventHistory + 4;
     await expect.poll(() => ids().at(-1)?.split('.')[1]).toBe(String(newest));
@@ -114,7 +114,7 @@ describe('GET /v1/events', () => {
     second.destroy();
   });
 
-  it('says how many were lost when the history no longer has them', async () => {
+  it('reports how many events were lost when the history no longer has them', async () => {
     const first = await subscribe();
     h.node.events.emit('x', { n: 1 });
     await expect.poll(() => first.events().length).toBe(1);
@@ -132,7 +132,7 @@ describe('GET /v1/events', () => {
     expect(missed + events.filter((e) => e.event === 'x').length).toBe(more - 1);
   });
 
-  it('after a restart of the daemon gives all of the new run, whatever the old number was', async () => {
+  it('sends all events of the new run after a daemon restart, regardless of the old id', async () => {
     const s = await subscribe('Last-Event-ID: 0123456789ab.500\r\n');
     h.node.events.emit('x', { n: 1 });
     await expect.poll(() => ns(s.events())).toEqual([1]);
@@ -142,7 +142,7 @@ describe('GET /v1/events', () => {
     later.destroy();
   });
 
-  it('a client that does not read holds up nobody and is told what it missed', async () => {
+  it('does not block on a client that stops reading, and reports what it missed', async () => {
     const slow = await h.raw();
     slow.pause();
     slow.write('GET /v1/events HTTP/1.1\r\nHost: x\r\n\r\n');
@@ -163,7 +163,7 @@ describe('GET /v1/events', () => {
     slow.destroy();
   });
 
-  it('gives its queue back when the client goes away', async () => {
+  it('releases the queue when the client disconnects', async () => {
     const released: unknown[] = [];
     const { events } = h.node;
     const original = events.release.bind(events);
@@ -177,7 +177,7 @@ describe('GET /v1/events', () => {
   });
 });
 
-describe('the client', () => {
+describe('ControlClient.events', () => {
   const client = (signal?: AbortSignal): ControlClient =>
     new ControlClient({
       socketPath: h.path,
@@ -192,7 +192,7 @@ describe('the client', () => {
     expect(ns(seen)).toEqual([1, 2, 3]);
   });
 
-  it('goes on over a lost connection: no gap, none twice', async () => {
+  it('reconnects without gaps or duplicates', async () => {
     const abort = new AbortController();
     const seen: ControlEvent[] = [];
     const reading = (async () => {
@@ -204,8 +204,7 @@ describe('the client', () => {
     await expect.poll(() => seen.length).toBe(5);
     await h.server.stop();
     h.server = h.make();
-    // The same process keeps its events, but a new server is a new run to its clients, and resumes
-    // with everything it remembers.
+    // The event log survives, but the new server has a new run id, so it replays the whole history.
     const before = seen.length;
     h.node.events.emit('x', { n: 6 });
     await h.server.start();
@@ -215,14 +214,14 @@ describe('the client', () => {
     expect(await reading).toMatchObject({ code: 'INTERRUPTED' });
   });
 
-  it('says at once that no daemon is there', async () => {
+  it('fails at once if no daemon is running', async () => {
     await h.server.stop();
     const events = client().events({ follow: true });
     await expect(events.next()).rejects.toMatchObject({ code: 'DAEMON_UNREACHABLE', exit: 3 });
   });
 });
 
-/** Reads the frames of one subscription after the other, each resumed after the last id. */
+/** A model client that subscribes repeatedly, each time resuming after its last id. */
 class Client {
   readonly ids: number[] = [];
   missed = 0;
@@ -259,15 +258,15 @@ class Client {
   }
 }
 
-describe('parts', () => {
-  it('ids are read back, and nothing else is', () => {
+describe('event framing', () => {
+  it('parses valid event ids and rejects others', () => {
     expect(parseEventId('00ff.12')).toEqual({ run: '00ff', id: 12 });
     for (const bad of [undefined, '', '12', 'a.b', '-1.1', 'a.1.1', `a.${'9'.repeat(16)}`]) {
       expect(parseEventId(bad)).toBeUndefined();
     }
   });
 
-  it('a gap is said once, whether the queue or the history lost the events', () => {
+  it('reports a gap once, whether the queue or the history dropped the events', () => {
     const log = new EventLog(systemClock);
     const queue = log.subscribe();
     for (let n = 0; n < LIMITS.subscriberQueue + 7; n++) log.emit('x', {});
@@ -280,7 +279,7 @@ describe('parts', () => {
     expect(text).toContain('{"missed":7}');
   });
 
-  it('a client that comes back with its last id: none twice, none missing, or told how many', () => {
+  it('gives a resuming client each event once, or reports how many it lost', () => {
     const step = fc.oneof(
       fc.record({ emit: fc.integer({ min: 0, max: 3_000 }) }),
       fc.record({ read: fc.integer({ min: 0, max: 3_000 }) }),
@@ -307,7 +306,7 @@ describe('parts', () => {
     );
   });
 
-  it('loses nothing that the history still has, however many came meanwhile', () => {
+  it('loses no event that is still in the history, however many were missed', () => {
     const log = new EventLog(systemClock);
     const client = new Client(log);
     log.emit('x', {});
@@ -319,7 +318,7 @@ describe('parts', () => {
     expect(client.ids).toEqual(Array.from({ length: LIMITS.eventHistory }, (_, i) => i + 1));
   });
 
-  it('the parser takes chunks cut anywhere', () => {
+  it('parses a stream that is split at any position', () => {
     const text = 'id: a.1\nevent: x\ndata: {"a":1}\n\n: hi\n\ndata: b\ndata: c\n\n';
     for (let cut = 0; cut <= text.length; cut++) {
       const parser = new SseParser();

@@ -1,6 +1,5 @@
 /**
- * A node that only the control socket sees: documents of every kind, and a record of what was
- * asked.
+ * A fake daemon for API and command-line tests. It returns canned responses and records its calls.
  */
 
 import type { NodeContext } from '../../src/api/core/context.ts';
@@ -334,7 +333,7 @@ export interface FakeNode extends AddressServices, FakeParty {
   shutdown(): void;
   readonly calls: [name: string, ...args: unknown[]][];
   status(): Promise<StatusDocument>;
-  /** Replaces one answer. */
+  /** Replaces one method or part. */
   set<K extends keyof FakeNode>(name: K, fn: FakeNode[K]): void;
   reasons: string[];
 }

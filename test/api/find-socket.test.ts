@@ -1,4 +1,7 @@
-/** Which socket the command line takes: never that of another node than the settings name. */
+/**
+ * How the command line finds the control socket. It never picks another node than the settings
+ * name.
+ */
 import { chmod, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +17,7 @@ const GROUP = '/run/bzzz/control.sock';
 const settings = (env: NodeJS.ProcessEnv, flags: [SettingKey, string][] = []) =>
   loadConfig({ env: { HOME: '/home/ann', ...env }, flags: new Map(flags), terminal: false });
 
-describe('the places', () => {
+describe('the candidate sockets', () => {
   it.each<[string, NodeJS.ProcessEnv, boolean, string[]]>([
     ['of a user without a node', {}, false, [OWN, SYSTEM, GROUP]],
     ['of a user with a node', {}, true, [OWN]],
@@ -33,12 +36,12 @@ describe('the places', () => {
     expect(places.map(({ path }) => path)).toEqual(paths);
   });
 
-  it('of the installed node, named by its data directory', async () => {
+  it('for the system data directory are those of the installed service', async () => {
     const places = socketPlaces(await settings({}, [['dataDir', '/var/lib/bzzz']]), true);
     expect(new Set(places.map(({ path }) => path))).toEqual(new Set([SYSTEM, GROUP]));
   });
 
-  it('with --socket is that one', async () => {
+  it('with --socket are only that socket', async () => {
     const places = socketPlaces(
       await settings({ BZZZ_GROUP_SOCKET: '/g' }, [['controlSocket', '/s']]),
       false,
@@ -47,14 +50,14 @@ describe('the places', () => {
   });
 });
 
-describe('the socket', () => {
+describe('findSocket', () => {
   let dir: string;
   beforeEach(async () => {
     dir = await mkdtemp(join(tmpdir(), 'bzzz-find-'));
   });
   afterEach(() => rm(dir, { recursive: true, force: true }));
 
-  it('is the first that is there, else the first place', async () => {
+  it('returns the first socket that exists, or else the first candidate', async () => {
     const group = join(dir, 'group.sock');
     const effective = await settings({ BZZZ_DATA_DIR: dir, BZZZ_GROUP_SOCKET: group });
     const own = { path: join(dir, 'control.sock'), access: 'owner' };
@@ -65,7 +68,7 @@ describe('the socket', () => {
     expect(await findSocket(effective)).toEqual(own);
   });
 
-  it('that is closed to the user names the group to join', async () => {
+  it('names the group to join if the user has no access', async () => {
     const run = join(dir, 'run');
     await mkdir(run);
     await chmod(run, 0o750);

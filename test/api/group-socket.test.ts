@@ -1,5 +1,5 @@
 /**
- * The socket of the daemon's group at its borders, with real users and groups where root runs it.
+ * Permissions and limits of the group's control socket. Run as root, it uses real users and groups.
  */
 import { execFile, spawn } from 'node:child_process';
 import { chmod, lstat, mkdir, mkdtemp, rm, stat, symlink } from 'node:fs/promises';
@@ -17,7 +17,7 @@ const open: Harness[] = [];
 
 beforeEach(async () => {
   place = await mkdtemp(join(tmpdir(), 'bzzz-grp-'));
-  // Other users get as far as the directory of the socket.
+  // Let other users reach the socket's directory.
   await chmod(place, 0o711);
   path = join(place, 'run', 'bzzz', 'control.sock');
 });
@@ -47,12 +47,12 @@ const refusal = async (groupSocketPath = path): Promise<BzzzError> =>
 const modeOf = async (file: string): Promise<string> =>
   ((await stat(file)).mode & 0o777).toString(8);
 
-/** What a process of another user prints when it asks for the status: the HTTP status, or an error. */
+/** Requests the status as another user. Returns the HTTP status or the error code. */
 async function askAs(uid: number, gid: number, socketPath: string): Promise<string> {
   const script = `require('node:http').get(${JSON.stringify({ socketPath, path: '/v1/status' })},
     (answer) => { console.log(answer.statusCode); process.exit(); })
     .on('error', (e) => console.log(e.code));`;
-  // cwd: the other user may not be allowed into this one.
+  // The other user may have no access to the current directory.
   const options = { uid, gid, encoding: 'utf8', cwd: '/' } as const;
   const { stdout } = await promisify(execFile)(process.execPath, ['-e', script], options);
   return stdout.trim();
@@ -72,7 +72,7 @@ it.each([0o000, 0o022, 0o077, 0o777])(
   },
 );
 
-it('is for members of the group, and the socket of the owner is not', async ({ skip }) => {
+it("admits members of the group, unlike the owner's socket", async ({ skip }) => {
   const h = await start();
   await chmod(join(place, 'run'), 0o755);
   const gid = process.getgid?.() ?? 0;
@@ -99,7 +99,7 @@ it.each([
   expect(await modeOf(dirname(path))).toBe(mode);
 });
 
-it('of a killed daemon is reclaimed, of a living one not', async () => {
+it('is replaced if stale, but not if a daemon listens on it', async () => {
   await mkdir(dirname(path), { recursive: true });
   await chmod(dirname(path), 0o750);
   const script = `require('node:net').createServer().listen(${JSON.stringify(path)}, () => console.log())`;
@@ -116,7 +116,7 @@ it('of a killed daemon is reclaimed, of a living one not', async () => {
   await expect(lstat(path)).rejects.toMatchObject({ code: 'ENOENT' });
 });
 
-it('is refused in the place of a symbolic link, and with a path over 107 bytes', async () => {
+it('is refused at a symbolic link, and at a path over 107 bytes', async () => {
   await mkdir(dirname(path), { recursive: true });
   await chmod(dirname(path), 0o750);
   await symlink(join(place, 'target'), path);
@@ -133,7 +133,7 @@ it('is refused in the place of a symbolic link, and with a path over 107 bytes',
   });
 });
 
-it('closes clients that are slow with their headers', async () => {
+it('disconnects clients that send their headers too slowly', async () => {
   const h = await start(path, { headerMs: 200 });
   const { connect } = await import('node:net');
   const closed = (text: string): Promise<string> =>

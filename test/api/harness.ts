@@ -1,4 +1,4 @@
-/** A control server on a socket of its own, and raw ways to talk to it. */
+/** Runs the HTTP front end on a temporary unix socket, in front of a fake node. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { request } from 'node:http';
 import { connect, type Socket } from 'node:net';
@@ -15,7 +15,7 @@ export interface Answer {
   readonly status: number;
   readonly headers: NodeJS.Dict<string | string[]>;
   readonly text: string;
-  // Documents are compared with literals, so the type of each would say nothing more.
+  // Tests compare bodies with literals, so precise types would add nothing.
   readonly json: Record<string, never> & { error: Record<string, unknown> };
 }
 
@@ -23,7 +23,7 @@ export class Harness {
   readonly dir: string;
   readonly node: FakeNode;
   readonly logged: { level: string; message: string; fields: object }[] = [];
-  /** What the audit log was told. */
+  /** The audit events written so far. */
   readonly acts: AuditEvent[] = [];
   server: Service;
   #options: Partial<ControlOptions>;
@@ -41,7 +41,7 @@ export class Harness {
     return harness;
   }
 
-  /** With a socket for the group as well. */
+  /** Starts a server that also has a group socket. */
   static async withGroup(options: Partial<ControlOptions> = {}): Promise<Harness> {
     const harness = new Harness(await mkdtemp(join(tmpdir(), 'bzzz-ctl-')), options);
     harness.server = harness.make({ groupSocketPath: harness.groupPath });
@@ -77,7 +77,7 @@ export class Harness {
     return join(this.dir, 'control.sock');
   }
 
-  /** For the option `groupSocketPath`. Its directory is made at the start. */
+  /** A path for `groupSocketPath`. The server creates its directory. */
   get groupPath(): string {
     return join(this.dir, 'run', 'group.sock');
   }
@@ -134,7 +134,7 @@ export class Harness {
     return this.call('GET', path);
   }
 
-  /** A bare connection. */
+  /** Opens a raw connection. */
   raw(): Promise<Socket> {
     return new Promise((done, fail) => {
       const socket = connect(this.path);
@@ -148,7 +148,7 @@ export class Harness {
   }
 }
 
-/** All that a socket sends until it closes. */
+/** Collects everything that a socket receives until it closes. */
 export function untilClosed(socket: Socket): Promise<string> {
   return new Promise((done) => {
     let text = '';

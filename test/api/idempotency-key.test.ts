@@ -1,4 +1,4 @@
-/** The header by which clients repeat a write. */
+/** The `Idempotency-Key` header, with which clients retry a write. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { requestIdOf, requestOf } from '../../src/node/schemas/idempotency-key.ts';
 import type { WriteRequest } from '../../src/node/schemas/services.ts';
@@ -7,18 +7,18 @@ import { Harness } from './harness.ts';
 const HEX = '0123456789abcdef0123456789abcdef';
 const UUID = '8e03978e-40d5-43e8-bc93-6894a57f9324';
 
-describe('a key', () => {
-  it('of 16 bytes in hex stands for itself, any other text for its hash', () => {
+describe('an idempotency key', () => {
+  it('is used as it is if it has 32 hex digits, and hashed otherwise', () => {
     expect(requestOf(HEX, undefined)).toBe(HEX);
     expect(requestOf(`"${HEX}"`, undefined)).toBe(HEX);
-    // Hosts of all versions have to agree, so the hash is fixed here.
+    // Hosts of all versions must derive the same id, so the hash is pinned.
     expect(requestOf(`"${UUID}"`, undefined)).toBe('548fb3cb0f51bbebc9b44ac147dca5b0');
     expect(requestOf(UUID, undefined)).toBe(requestIdOf(UUID, ''));
     expect(requestOf('"a \\"b\\" \\\\"', undefined)).toBe(requestIdOf('a "b" \\', ''));
     expect(requestOf('a', undefined)).not.toBe(requestOf('b', undefined));
   });
 
-  it('is the field `request`, and may stand beside it if they agree', () => {
+  it('may be given in the header, in the field `request`, or in both if they agree', () => {
     expect(requestOf(undefined, HEX)).toBe(HEX);
     expect(requestOf(undefined, undefined)).toBeUndefined();
     expect(requestOf(HEX, HEX)).toBe(HEX);
@@ -38,7 +38,7 @@ describe('a key', () => {
   });
 });
 
-describe('routes that write at addresses', () => {
+describe('the routes that write records', () => {
   let h: Harness;
   const asked: (string | undefined)[] = [];
   beforeAll(async () => {
@@ -56,7 +56,7 @@ describe('routes that write at addresses', () => {
 
   const AT = '?address=ucxl%3A%2F%2Fself%3Ab%40c%3Ad%2Fx';
 
-  it('take it, and refuse another one beside it', async () => {
+  it('accept the header, and refuse a conflicting `request`', async () => {
     const headers = { 'Idempotency-Key': `"${UUID}"` };
     const json = { address: 'ucxl://self:b@c:d/x', bytes: '00' };
     const calls = [
@@ -78,7 +78,7 @@ describe('routes that write at addresses', () => {
     expect(asked).toHaveLength(calls.length);
   });
 
-  it('say so in /openapi.json', async () => {
+  it('document the header in /openapi.json', async () => {
     const { paths } = (await h.get('/openapi.json')).json as unknown as {
       paths: Record<string, Record<string, { parameters?: { name: string }[] }>>;
     };

@@ -25,7 +25,7 @@ async function post(client: 'owner' | 'group', action: string): Promise<number> 
   return (await h.call('POST', `/v1/keys/old/${action}`, undefined, {}, socket)).status;
 }
 
-/** The status of the key, and this host's answer to its retirement. */
+/** The key's status, and this host's decision on its retirement. */
 function state(): readonly unknown[] {
   const { status, changes } = cluster.node(0).party.key('old');
   return [status, changes?.[0]?.answer];
@@ -48,7 +48,7 @@ it('only the owner can undo `key retire`', async () => {
 it('`key stop` does not turn another stop into one that the group can lift', async () => {
   const { party } = cluster.node(0);
   const { changes } = await party.retireKey({ key: 'old' });
-  // Without the consent, only the reason for the stop protects the key.
+  // With the approval withdrawn, only the recorded stop reason protects the key.
   await party.sessions.deny(changes?.[0]?.sessionId ?? '', 'not yet');
   expect(await post('group', 'stop')).toBe(200);
   expect(await post('group', 'start')).toBe(403);

@@ -1,4 +1,4 @@
-/** Lists as long as they get, with as much in each row as there may be. */
+/** The largest possible list responses fit within the command line's size limit. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { LIMITS } from '../../src/base/limits.ts';
@@ -20,7 +20,7 @@ const listed = async (...args: string[]) => {
   return JSON.parse(ran.stdout) as unknown[];
 };
 
-it('key ls: all keys, each with 16 parties and 64 requesters', async () => {
+it('key ls handles the maximum number of keys, each with 16 parties and 64 requesters', async () => {
   const parties = Array.from({ length: LIMITS.parties }, (_, i) => ({
     peerId: PEER_A as PeerId,
     index: i + 1,
@@ -33,7 +33,7 @@ it('key ls: all keys, each with 16 parties and 64 requesters', async () => {
   expect(await listed('key', 'ls')).toHaveLength(LIMITS.keys);
 });
 
-it('session ls: all that are remembered, of 16 parties that said ten things each', async () => {
+it('session ls handles a full history, with 16 parties and ten events from each', async () => {
   const event = { author: PEER_A as PeerId, kind: 'note', time: '2026-01-01T00:00:00.000Z' };
   const events = Array.from({ length: 10 * LIMITS.parties }, () => event);
   const sessions = Array.from({ length: LIMITS.sessionHistory }, () => ({ ...SESSION, events }));

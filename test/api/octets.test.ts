@@ -1,4 +1,4 @@
-/** Octets from the control socket: how long a reader waits for them. */
+/** Timeouts of binary downloads in the command line's client. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -37,8 +37,8 @@ async function read(client: ControlClient): Promise<number> {
   return parts;
 }
 
-describe('octets', () => {
-  it('may take longer than the time-out, as long as some come', async () => {
+describe('a download', () => {
+  it('may outlast the timeout as long as data keeps arriving', async () => {
     const client = await serve(async (response) => {
       for (let i = 0; i < PARTS; i++) {
         response.write('x');
@@ -51,7 +51,7 @@ describe('octets', () => {
     expect(performance.now() - begun).toBeGreaterThan(LIMIT_MS);
   });
 
-  it.each(['600h', '2000h'])('may be waited for as long as %s', async (text) => {
+  it.each(['600h', '2000h'])('accepts a timeout of %s', async (text) => {
     const timeoutMs = parseDuration(text) ?? 0;
     const client = await serve(async (response) => {
       await sleep(PART_MS);
@@ -60,7 +60,7 @@ describe('octets', () => {
     expect(await client.call('GET', '/v1/status', { timeoutMs })).toEqual({});
   });
 
-  it('end with TIMEOUT when nothing comes any more', async () => {
+  it('fails with TIMEOUT when the data stops', async () => {
     const client = await serve(async (response) => void response.write('x'));
     await expect(read(client)).rejects.toMatchObject({ code: 'TIMEOUT' });
   });

@@ -1,4 +1,7 @@
-/** What generators need from the OpenAPI document. test/cluster/access.test.ts runs one. */
+/**
+ * Properties of the OpenAPI document that code generators need. test/cluster/access.test.ts runs a
+ * real generator.
+ */
 import { expect, it } from 'vitest';
 import { ROUTES } from '../../src/api/routes.ts';
 import { openApiDocument } from '../../src/frontends/http/openapi.ts';
@@ -7,7 +10,7 @@ import type { OpenApi } from '../support/openapi.ts';
 const api = openApiDocument(ROUTES, '1.0.0') as OpenApi;
 const operations = Object.values(api.paths).flatMap((methods) => Object.values(methods));
 
-it('gives every operation its own id, which is an identifier', () => {
+it('gives every operation a unique id that is a valid identifier', () => {
   const ids = operations.map(({ operationId }) => operationId);
   expect(new Set(ids).size).toBe(operations.length);
   expect(ids.filter((id) => !/^(?:get|post|delete)[A-Z][A-Za-z]*$/.test(id))).toEqual([]);

@@ -1,4 +1,4 @@
-/** The operations of UCXL and their errors, as exactly as programs read them. */
+/** The exact responses and errors of the UCXL operations. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { PEER_A, PEER_B, VERSION } from './fake-services.ts';
@@ -19,7 +19,7 @@ async function call(method: string, path: string, body?: unknown): Promise<Answe
   return h.call(method, path, body, { 'x-request-id': 'r-1' });
 }
 
-/** The whole answer, with the time replaced, which is checked for its form. */
+/** The whole response body, with a well-formed timestamp replaced by `now`. */
 const exactly = ({ text }: Answer): unknown =>
   JSON.parse(text.replace(/"timestamp":"\d{4}-\d\d-\d\dT[\d:.]+Z"/, '"timestamp":"now"'));
 
@@ -50,7 +50,7 @@ const PUT = {
 };
 const FOUND = { address: AT, version: 3, pin: 'bafkreia', time: TIME, writer: PEER_A };
 
-describe('an operation answers', () => {
+describe('the response of an operation', () => {
   const reads = (name: string, fields: object = {}) =>
     ['GET', `/v1/records/${name}${query({ address: AT, ...fields })}`] as const;
   const body = { address: AT, bytes: '00' };
@@ -98,7 +98,7 @@ describe('an operation answers', () => {
     expect(exactly(await call(method, path, sent))).toEqual(answer);
   });
 
-  it('SUBSCRIBE: with a stream of versions', async () => {
+  it('SUBSCRIBE streams versions', async () => {
     const socket = await h.raw();
     const path = `/v1/records/watch${query({ address: AT })}`;
     socket.write(`GET ${path} HTTP/1.1\r\nhost: bzzz\r\n\r\n`);
@@ -114,7 +114,7 @@ describe('an operation answers', () => {
   });
 });
 
-describe('an error', () => {
+describe('error responses', () => {
   const range = new BzzzError('TEMPORAL_OUT_OF_RANGE', 'no version ~~9', {
     why: 'there are versions 1 to 3',
     hint: 'look',
@@ -135,29 +135,32 @@ describe('an error', () => {
       { first: 1, last: 3 },
     ],
     ['POST', '/v1/records/post', { address: AT, bytes: '' }, conflict, undefined],
-  ] as const)('of %s %s', async (method, path, body, error, details) => {
-    const name = method === 'GET' ? 'navigate' : 'put';
-    const original = h.node[name];
-    h.node.set(name, async () => {
-      throw error;
-    });
-    const answer = await call(method, path, body);
-    h.node.set(name, original);
-    expect(exactly(answer)).toEqual({
-      error: {
-        code: `UCXL-${error.http}-${error.code}`,
-        message: error.message,
-        ...(details === undefined ? {} : { details }),
-        source: 'ucxl',
-        path: path.split('?')[0],
-        request_id: 'r-1',
-        timestamp: 'now',
-        ...(details === undefined ? { cause: 'the disk' } : {}),
-        why: error.why,
-        try: error.hint,
-      },
-    });
-  });
+  ] as const)(
+    '%s %s reports its error in the UCXI envelope',
+    async (method, path, body, error, details) => {
+      const name = method === 'GET' ? 'navigate' : 'put';
+      const original = h.node[name];
+      h.node.set(name, async () => {
+        throw error;
+      });
+      const answer = await call(method, path, body);
+      h.node.set(name, original);
+      expect(exactly(answer)).toEqual({
+        error: {
+          code: `UCXL-${error.http}-${error.code}`,
+          message: error.message,
+          ...(details === undefined ? {} : { details }),
+          source: 'ucxl',
+          path: path.split('?')[0],
+          request_id: 'r-1',
+          timestamp: 'now',
+          ...(details === undefined ? { cause: 'the disk' } : {}),
+          why: error.why,
+          try: error.hint,
+        },
+      });
+    },
+  );
 
   const navigate = (fields: object): string =>
     `/v1/records/navigate${query({ address: AT, ...fields })}`;
@@ -170,14 +173,14 @@ describe('an error', () => {
     [navigate({ base: 1, address: 'x' }), 'INVALID_ADDRESS', 'the address has "x"'],
     [`/v1/records/query${query({ address: AT, type: 'x' })}`, 'BAD_REQUEST', 'derived-from, inf'],
     [`/v1/records/query${query({ address: AT, depth: -1 })}`, 'BAD_REQUEST', 'query depth'],
-  ])('%s is refused before anything is done', async (path, code, message) => {
+  ])('%s is refused without reaching the node', async (path, code, message) => {
     const { status, json } = await call('GET', path);
     expect([status, json.error.code]).toEqual([400, `UCXL-400-${code}`]);
     expect(json.error.message).toContain(message);
     expect(h.node.calls).toEqual([]);
   });
 
-  it('POST is for first versions, PUT for all', async () => {
+  it('POST writes only a first version, while PUT writes any', async () => {
     const body = { address: AT, bytes: '00', ifVersion: 2 };
     expect((await call('POST', '/v1/records/post', body)).json.error).toMatchObject({
       code: 'UCXL-400-BAD_REQUEST',
@@ -194,7 +197,7 @@ describe('an error', () => {
     h.node.set('put', put);
   });
 
-  it('a walk begins at the version or the pin that is named', async () => {
+  it('NAVIGATE starts at the given version number or pin', async () => {
     const pin = `bafkrei${'a'.repeat(52)}`;
     await call('GET', navigate({ base: 3, direction: 'forward' }));
     await call('GET', navigate({ base: pin, direction: 'back', steps: 5 }));

@@ -1,4 +1,4 @@
-/** Every route of the control API, its documents and its errors. */
+/** Every HTTP route, with its responses, scopes and errors. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { ROUTES } from '../../src/api/routes.ts';
 import { BzzzError, ERRORS, type ErrorCode } from '../../src/base/errors.ts';
@@ -30,7 +30,7 @@ beforeEach(() => {
 const KEYS = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
 const ADDRESS = encodeURIComponent('ucxl://a:b@c:d/x');
 
-/** One good request for each route of the table. */
+/** One valid request for each JSON route. */
 const GOOD: Record<string, [path: string, body?: unknown]> = {
   'GET /v1/status': ['/v1/status'],
   'POST /v1/setup/init': ['/v1/setup/init', { cluster: 'lab' }],
@@ -139,13 +139,13 @@ const GOOD: Record<string, [path: string, body?: unknown]> = {
   'POST /v1/records/put': ['/v1/records/put', { address: 'ucxl://a:b@c:d/x', bytes: '00' }],
 };
 
-describe('the table of routes', () => {
-  it('has a good request here for every row', () => {
+describe('the route table', () => {
+  it('has a valid test request for every route', () => {
     expect(Object.keys(GOOD).sort()).toEqual(ROUTES.map((r) => `${r.method} ${r.path}`).sort());
   });
 
   for (const route of ROUTES) {
-    it(`${route.method} ${route.path} answers a document of its schema`, async () => {
+    it(`${route.method} ${route.path} returns a response that matches its schema`, async () => {
       const [path, body] = GOOD[`${route.method} ${route.path}`] ?? [''];
       const answer = await h.call(route.method, path, body);
       expect(answer.status, answer.text).toBe(route.status);
@@ -157,7 +157,7 @@ describe('the table of routes', () => {
     });
   }
 
-  it('is what /openapi.json describes', async () => {
+  it('matches /openapi.json', async () => {
     const { json } = await h.get('/openapi.json');
     const { openapi, paths } = json as unknown as {
       openapi: string;
@@ -178,7 +178,7 @@ describe('the table of routes', () => {
   });
 });
 
-/** What reveals a share, hands a key on or cannot be undone. */
+/** The routes that reveal a share, transfer a key or cannot be undone. */
 const FOR_THE_OWNER = [
   'DELETE /v1/tokens/:id',
   'GET /v1/audit/part',
@@ -206,11 +206,11 @@ const FOR_THE_OWNER = [
   'POST /v1/tokens',
 ];
 
-describe('members of the group', () => {
+describe("members of the daemon's group", () => {
   const ask = (method: string, path: string, body?: unknown): Promise<Answer> =>
     h.call(method, path, body, {}, h.groupPath);
 
-  it('may do all but what is for the owner, and are told what to type there', async () => {
+  it("may call every route except the owner's, and those suggest sudo", async () => {
     const refused: string[] = [];
     for (const [route, [path, body]] of Object.entries(GOOD)) {
       h.node.calls.length = 0;
@@ -227,13 +227,13 @@ describe('members of the group', () => {
     expect(refused.sort()).toEqual(FOR_THE_OWNER);
   });
 
-  it('read all that has no row in the table', async () => {
+  it('may read the routes that format their own responses', async () => {
     for (const path of ['/readyz', '/metrics', '/openapi.json', '/v1/events?follow=0']) {
       expect((await ask('GET', path)).status, path).toBe(200);
     }
   });
 
-  it.each(['approve', 'deny'])('%s signatures, not changes of a key', async (verb) => {
+  it.each(['approve', 'deny'])('may %s signatures, but not key changes', async (verb) => {
     const body = verb === 'deny' ? { reason: 'no' } : undefined;
     const path = `/v1/sessions/efef/${verb}`;
     expect((await ask('POST', path, body)).status).toBe(200);
@@ -265,8 +265,8 @@ describe('members of the group', () => {
   });
 });
 
-describe('what reaches the node', () => {
-  it('the message of a signature, from hex, base64, text and octets', async () => {
+describe('translating requests for the node', () => {
+  it('decodes the message to sign from hex, base64, UTF-8 and binary', async () => {
     const bytes = Uint8Array.from({ length: 256 }, (_, i) => i);
     const b = Buffer.from(bytes);
     await h.call('POST', '/v1/sign', { key: 'release', message: b.toString('hex') });
@@ -287,7 +287,7 @@ describe('what reaches the node', () => {
     ]);
   });
 
-  it('a backend by any of its names, and the share that is given', async () => {
+  it('accepts every name of a backend, and the traffic percentage', async () => {
     await h.call('POST', '/v1/backends/dht', { backend: 'dht', percent: 30 });
     await h.call('POST', '/v1/backends/dht', { backend: 'local' });
     await h.call('POST', '/v1/backends/rollback', {});
@@ -304,7 +304,7 @@ describe('what reaches the node', () => {
     expect((await h.call('POST', '/v1/backends/dhd', { backend: 'real' })).status).toBe(404);
   });
 
-  it('figures as Prometheus reads them, unless they are switched off', async () => {
+  it('serves Prometheus metrics unless they are disabled', async () => {
     const answer = await h.get('/metrics');
     expect([answer.status, answer.text]).toEqual([200, 'bzzz_info{version="0.1.0"} 1\n']);
     expect(answer.headers['content-type']).toBe('text/plain; version=0.0.4; charset=utf-8');
@@ -314,19 +314,19 @@ describe('what reaches the node', () => {
     expect((await h.get('/metrics')).json.error.code).toBe('NOT_FOUND');
   });
 
-  it('only what a key request gives', async () => {
+  it('adds no fields to a request to create a key', async () => {
     await h.call('POST', '/v1/keys', { ...KEYS, composition: { persistent: 3 } });
     expect(h.node.calls).toEqual([['createKey', { ...KEYS, composition: { persistent: 3 } }]]);
   });
 
-  it('an invitation with its defaults', async () => {
+  it('fills in the defaults of an invitation', async () => {
     await h.call('POST', '/v1/invitations', {});
     expect(h.node.calls).toEqual([
       ['invite', { role: 'persistent', noVoter: false, ttlMs: 3_600_000, hosts: 1 }],
     ]);
   });
 
-  it('members by id, name, prefix and as tables print them', async () => {
+  it('resolves members by id, name, id prefix and abbreviated id', async () => {
     const spellings = [PEER_B, 'shelf', PEER_B.slice(0, 12), '12D3KooW..wTsMz9n', '12D3KooW..Mz9n'];
     for (const peer of spellings) {
       for (const verb of ['promote', 'demote', 'remove']) {
@@ -343,13 +343,13 @@ describe('what reaches the node', () => {
     expect(h.node.calls).toEqual(spellings.flatMap(() => once));
   });
 
-  it('a transfer to nobody in particular', async () => {
+  it('transfers leadership without a named successor', async () => {
     const answer = await h.call('POST', '/v1/leader/transfer', {});
     expect(answer.json).toEqual({ peerId: PEER_B, term: 8 });
     expect(h.node.calls).toEqual([['transferLeadership', undefined]]);
   });
 
-  it('a recovery that is confirmed by the name of the cluster', async () => {
+  it("runs a recovery that is confirmed with the cluster's name", async () => {
     const body = { voters: ['shelf', PEER_A], confirm: 'lab' };
     const answer = await h.call('POST', '/v1/roster/recover', body);
     const voters = [PEER_B, PEER_A];
@@ -357,7 +357,7 @@ describe('what reaches the node', () => {
     expect(h.node.calls).toEqual([['recoverRoster', voters]]);
   });
 
-  it('a job with the id that its caller chose, or none', async () => {
+  it('submits a job with or without a caller-chosen id', async () => {
     const job = { kind: 'repair', subject: 'release laptop', id: 'mine' };
     expect((await h.call('POST', '/v1/jobs', job)).status).toBe(201);
     await h.call('POST', '/v1/jobs', { kind: 'index', subject: 'é'.repeat(512) });
@@ -367,12 +367,12 @@ describe('what reaches the node', () => {
     ]);
   });
 
-  it('a shutdown, after the answer', async () => {
+  it('shuts down after responding', async () => {
     expect((await h.call('POST', '/v1/shutdown')).status).toBe(202);
     await expect.poll(() => h.node.calls).toEqual([['shutdown']]);
   });
 
-  it('a message above 1 MiB in octets only, and then in parts', async () => {
+  it('accepts a message above 1 MiB only as binary, and streams it', async () => {
     const most = new Uint8Array(LIMITS.signMessageBytes);
     expect((await h.call('POST', '/v1/sign?key=release', most)).status).toBe(200);
     const more = new Uint8Array(LIMITS.signMessageBytes + 1);
@@ -399,7 +399,7 @@ describe('what reaches the node', () => {
     expect(h.node.calls).toHaveLength(0);
   });
 
-  it('the abort of a client that goes away while its call runs', async () => {
+  it('aborts a running call when the client disconnects', async () => {
     const seen = Promise.withResolvers<AbortSignal>();
     const original = h.node.sign;
     h.node.set('sign', (_request, signal) => {
@@ -422,7 +422,7 @@ describe('what reaches the node', () => {
     h.node.set('sign', original);
   });
 
-  it('a client that is gone when its call is read, for whom nothing is begun', async () => {
+  it('does not start a call whose client has already disconnected', async () => {
     h.acts.length = 0;
     const socket = await h.raw();
     const body = JSON.stringify({ key: 'release', message: '00' });
@@ -435,7 +435,7 @@ describe('what reaches the node', () => {
     expect(h.node.calls).toEqual([]);
   });
 
-  it('a call that has been answered is not aborted afterwards', async () => {
+  it('does not abort a call after it has responded', async () => {
     let signal: AbortSignal | undefined;
     const original = h.node.sign;
     h.node.set('sign', async (_request, given) => {
@@ -450,7 +450,7 @@ describe('what reaches the node', () => {
 });
 
 describe('errors', () => {
-  it('have exactly the documented form', async () => {
+  it('have exactly the documented format', async () => {
     const answer = await h.call('GET', '/v1/keys/nope', undefined, { 'x-request-id': 'r-1' });
     expect(answer.status).toBe(404);
     expect(answer.json).toEqual({
@@ -467,7 +467,7 @@ describe('errors', () => {
     });
   });
 
-  it('carry details, why, cause and the status of the catalogue, for every code', async () => {
+  it("carry details, why, cause and the catalogue's HTTP status for every code", async () => {
     const original = h.node.status;
     for (const code of Object.keys(ERRORS) as ErrorCode[]) {
       h.node.set('status', async () => {
@@ -487,7 +487,7 @@ describe('errors', () => {
     h.node.set('status', original);
   });
 
-  it('of a programming mistake are INTERNAL, without a stack, and logged', async () => {
+  it('caused by a bug are INTERNAL, logged, and sent without a stack trace', async () => {
     const original = h.node.status;
     h.node.set('status', async () => {
       throw new TypeError('undefined is not a function');
@@ -550,7 +550,7 @@ describe('errors', () => {
     expect(h.node.calls).toEqual([]);
   });
 
-  it('of a body that is no JSON, of another type, or of none', async () => {
+  it('are returned for invalid JSON, a wrong content type and a missing body', async () => {
     const type = (value: string) => ({ 'content-type': value });
     const broken = await h.call('POST', '/v1/keys', Buffer.from('{'), type('application/json'));
     expect(broken.status).toBe(400);
@@ -563,7 +563,7 @@ describe('errors', () => {
     expect(octets.status).toBe(415);
   });
 
-  it('__proto__ in a document reaches no prototype', async () => {
+  it('__proto__ in a body pollutes no prototype', async () => {
     const text = '{"name":"release","suite":"ed25519","threshold":2,"__proto__":{"x":1}}';
     const json = { 'content-type': 'application/json' };
     const answer = await h.call('POST', '/v1/keys', Buffer.from(text), json);
@@ -573,7 +573,7 @@ describe('errors', () => {
 });
 
 describe('records', () => {
-  it('results stand in the UCXI envelope', async () => {
+  it('results are wrapped in the UCXI envelope', async () => {
     const { json } = await h.get(`/v1/records/resolve?address=${ADDRESS}`);
     expect(json).toEqual({
       response: {
@@ -594,7 +594,7 @@ describe('records', () => {
     expect(h.node.calls).toEqual([['put', 'ucxl://x', Uint8Array.of(7), 'one']]);
   });
 
-  it.each(['get', 'content'])('%s takes the first valid copy where it is asked to', async (way) => {
+  it.each(['get', 'content'])('%s passes on the option `fast`', async (way) => {
     for (const fast of ['', '&fast', '&fast=1', '&fast=maybe']) {
       const { status } = await h.get(`/v1/records/${way}?address=${ADDRESS}${fast}`);
       expect(status).toBe(fast === '&fast=maybe' ? 400 : 200);
@@ -606,7 +606,7 @@ describe('records', () => {
     ]);
   });
 
-  it('bytes come back in hex', async () => {
+  it('content is returned in hex', async () => {
     const { json } = await h.get(`/v1/records/get?address=${ADDRESS}`);
     expect(json).toMatchObject({ response: { data: { bytes: '00ff0a' } } });
   });
@@ -615,7 +615,7 @@ describe('records', () => {
     ['nonsense', 400, 'UCXL-400-INVALID_ADDRESS'],
     ['ucxl://a:b@c:d/none', 404, 'UCXL-404-NOT_FOUND'],
     ['x'.repeat(1_025), 400, 'UCXL-400-BAD_REQUEST'],
-  ])('errors carry the protocol and the status', async (address, status, code) => {
+  ])('error codes include the UCXL prefix and the HTTP status', async (address, status, code) => {
     const answer = await h.get(`/v1/records/resolve?address=${encodeURIComponent(address)}`);
     expect(answer.status).toBe(status);
     expect(answer.json.error).toMatchObject({ code, source: 'ucxl', path: '/v1/records/resolve' });
@@ -623,7 +623,7 @@ describe('records', () => {
 });
 
 describe('probes', () => {
-  it('/readyz is 503 with the reasons until there are none', async () => {
+  it('/readyz returns 503 with reasons until the node is ready', async () => {
     expect(await h.get('/readyz')).toMatchObject({
       status: 200,
       json: { ready: true, reasons: [] },
@@ -640,7 +640,7 @@ describe('probes', () => {
   });
 });
 
-it('documents are those of the services, field by field', async () => {
+it("returns the node's results unchanged", async () => {
   expect((await h.get('/v1/keys/release')).json).toEqual(KEY);
   expect((await h.get('/v1/sessions/efef')).json).toEqual(SESSION);
   expect((await h.get('/v1/sessions/gatherings')).json).toEqual([GATHERING]);
@@ -652,7 +652,7 @@ it('documents are those of the services, field by field', async () => {
   expect((await h.get('/v1/peers')).json).toEqual(h.node.peers());
 });
 
-it('no leader is 503, with the reason', async () => {
+it('returns 503 with the reason if there is no leader', async () => {
   const original = h.node.leader;
   h.node.set('leader', () => {
     const details = { have: 1, need: 2 };

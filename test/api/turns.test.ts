@@ -1,4 +1,4 @@
-/** When requests begin on a host that has more to do than it can. */
+/** Load shedding: when requests start on an overloaded host. */
 import { setImmediate } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { LONGEST_MS, PARALLEL, Turns } from '../../src/api/turns.ts';
@@ -8,10 +8,10 @@ const QUICK_MS = 1;
 const SLOW_MS = 50;
 
 let clock: TestClock;
-/** How long a turn of the event loop takes. */
+/** The duration of one iteration of the event loop. */
 let turnMs: number;
 let turns: Turns;
-/** Requests that have begun, in order, and what ends each. */
+/** The requests that have started, in order, each with the function that finishes it. */
 let begun: Map<number, () => void>;
 
 beforeEach(() => {
@@ -23,7 +23,7 @@ beforeEach(() => {
 
 interface Asked {
   readonly leave: () => void;
-  /** The code of its error; undefined when it was answered. */
+  /** Resolves to the error code, or to undefined on success. */
   readonly end: Promise<unknown>;
 }
 
@@ -47,7 +47,7 @@ async function askMany(count: number): Promise<Asked[]> {
   return all;
 }
 
-/** Lets some time pass in steps, as the line looks for room now and then. */
+/** Advances the clock in steps, because the queue polls for capacity. */
 async function pass(ms = 100): Promise<void> {
   for (let passed = 0; passed < ms; passed += 20) {
     clock.advance(20);
@@ -56,17 +56,17 @@ async function pass(ms = 100): Promise<void> {
 }
 
 const names = (): number[] => [...begun.keys()];
-/** The requests that begin at once while the event loop is slow. */
+/** The requests that start at once while the event loop lags. */
 const FIRST = Array.from({ length: PARALLEL }, (_, name) => name);
 
 describe('requests', () => {
-  it('all begin at once while the event loop is quick', async () => {
+  it('all start at once while the event loop is fast', async () => {
     turnMs = QUICK_MS;
     await askMany(50);
     expect(begun.size).toBe(50);
   });
 
-  it('wait while it is slow and enough are in work, and the newest begins first', async () => {
+  it('queue while the event loop lags, and start newest first', async () => {
     await askMany(PARALLEL + 3);
     expect(names()).toEqual(FIRST);
     begun.get(0)?.();
@@ -74,14 +74,14 @@ describe('requests', () => {
     expect(names()).toEqual([...FIRST, PARALLEL + 2]);
   });
 
-  it('begin when it is quick again', async () => {
+  it('start when the lag ends', async () => {
     await askMany(PARALLEL + 3);
     turnMs = QUICK_MS;
     await pass();
     expect(begun.size).toBe(PARALLEL + 3);
   });
 
-  it('never begin when their client is gone', async () => {
+  it('never start if their client has disconnected', async () => {
     const early = ask(-1);
     early.leave();
     expect(await early.end).toBe('gone');
@@ -93,7 +93,7 @@ describe('requests', () => {
     expect(names()).toEqual(FIRST);
   });
 
-  it('are refused with BUSY when newer ones have taken their turn for too long', async () => {
+  it('fail with BUSY if newer ones keep them queued for too long', async () => {
     const oldest = (await askMany(PARALLEL + 1)).at(-1);
     for (let newer = 1; clock.now() <= LONGEST_MS; newer++) {
       ask(PARALLEL + newer);
@@ -105,7 +105,7 @@ describe('requests', () => {
     expect(await oldest?.end).toBe('BUSY');
   });
 
-  it('that wait for people or hosts do not keep others from beginning', async () => {
+  it('that run for a long time stop blocking others', async () => {
     await askMany(PARALLEL + 1);
     expect(begun.size).toBe(PARALLEL);
     await pass(LONGEST_MS);

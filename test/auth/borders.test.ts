@@ -1,3 +1,4 @@
+/** Authentication and authorization of every route over the network. */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -16,11 +17,11 @@ const EVERYTHING: readonly Permission[] = [
   { scope: 'sign', key: null, name: '' },
   { scope: 'write', address: null },
 ];
-/** Without what the scope needs. `operate` contains `read`. */
+/** Every permission except those that grant `scope`. `operate` includes `read`. */
 const allBut = (scope: Scope): readonly Permission[] =>
   EVERYTHING.filter((one) => one.scope !== scope && !(scope === 'read' && one.scope === 'operate'));
 
-/** Every route with its scope, also those that are in no table. */
+/** Every route with its scope. */
 const ALL: readonly (readonly [route: string, scope: Scope])[] = [
   ...ROUTES.map(({ name, operation }) => [name, operation.scope] as const),
   ...['/v1/events', '/v1/records/watch', '/v1/records/content', '/metrics', '/openapi.json'].map(
@@ -28,7 +29,7 @@ const ALL: readonly (readonly [route: string, scope: Scope])[] = [
   ),
   ['GET /readyz', 'open'],
 ];
-/** A path that the route takes. */
+/** The method and a concrete path for a route. */
 const lineOf = (route: string): readonly string[] =>
   route.replaceAll(/:\w+/g, 'release').split(' ');
 
@@ -47,10 +48,10 @@ beforeAll(async () => {
 });
 afterAll(() => h.stop());
 
-describe('over the network every route refuses', () => {
+describe('over the network, every route refuses', () => {
   const closed = ALL.filter(([, scope]) => scope !== 'open');
 
-  it.each(closed)('%s without a token, or with one that is not valid', async (route) => {
+  it.each(closed)('%s without a token or with an invalid one', async (route) => {
     const [id = '', secret = ''] = full.split('.');
     const wrong = `${id}.${secret.replace(/^./, (first) => (first === 'A' ? 'B' : 'A'))}`;
     const given = [undefined, wrong, `${id}.${secret.slice(1)}`, revoked, expired, 'x'];
@@ -60,13 +61,13 @@ describe('over the network every route refuses', () => {
     }
   });
 
-  it.each(closed)('%s with a token that allows all but that: %s', async (route, scope) => {
+  it.each(closed)('%s with a token that lacks only the scope %s', async (route, scope) => {
     const bearer = await h.token(`but ${route}`.replaceAll(/\W+/g, '-'), allBut(scope));
     const { status, code } = await h.call(lineOf(route), bearer);
     expect([status, code?.replace(/^UCXL-403-/, '')]).toEqual([403, 'UNAUTHORISED']);
   });
 
-  it.each(ALL)('%s for another host, and for pages of other hosts', async (route) => {
+  it.each(ALL)('%s with a foreign Host or Origin header', async (route) => {
     const headers: readonly Record<string, string>[] = [
       { host: 'evil.example' },
       { host: `127.0.0.1.evil.example:${h.port}` },
@@ -82,7 +83,7 @@ describe('over the network every route refuses', () => {
 });
 
 describe('a token', () => {
-  it('opens what it names', async () => {
+  it('gives access to the routes of its scope', async () => {
     const bearer = await h.token('reader', [{ scope: 'read' }]);
     for (const path of ['/v1/status', '/v1/keys', '/v1/events?follow=1', '/metrics']) {
       expect((await h.call(['GET', path], bearer)).status).toBe(200);
@@ -112,7 +113,7 @@ describe('a token', () => {
     expect((await put('ucxl://shared:films@lab:handbook/a.md')).status).toBe(403);
   });
 
-  it('learns which write used a request id before only if it may read', async () => {
+  it('sees the earlier write behind a reused request id only if it may read', async () => {
     const earlier = {
       at: 'ucxl://shared:plans@lab:merger/target',
       version: 7,
@@ -148,7 +149,7 @@ describe('a token', () => {
     }
   });
 
-  it('stands in the audit log under its name', async () => {
+  it('appears in the audit log by its name', async () => {
     h.acts.length = 0;
     const bearer = await h.token('ci', [{ scope: 'operate' }]);
     await h.call(['POST', '/v1/keys/release/stop'], bearer);
@@ -156,7 +157,7 @@ describe('a token', () => {
     expect(h.acts.map(({ actor, action }) => [actor, action])).toEqual([['token ci', 'key.stop']]);
   });
 
-  it('ends what runs with it when it is revoked', async () => {
+  it('has its running requests aborted when it is revoked', async () => {
     const bearer = await h.token('watcher', [{ scope: 'read' }]);
     const { port } = h;
     const closed = new Promise<void>((done, fail) => {
@@ -172,8 +173,8 @@ describe('a token', () => {
   });
 });
 
-describe('strangers', () => {
-  it('learn whether the host is ready, and not why', async () => {
+describe('unauthenticated clients', () => {
+  it('learn whether the host is ready, but not the reasons', async () => {
     h.node.reasons.push('the disk is full');
     const { status, text } = await h.call(['GET', '/readyz?verbose'], undefined);
     expect([status, JSON.parse(text)]).toEqual([503, { ready: false }]);
@@ -181,7 +182,7 @@ describe('strangers', () => {
     expect((await h.call(['GET', '/livez'], undefined)).status).toBe(200);
   });
 
-  it('get no route but those, not even a missing one', async () => {
+  it('get 401 even for routes that do not exist', async () => {
     expect((await h.call(['GET', '/v1/nothing'], undefined)).status).toBe(401);
     expect((await h.call(['GET', '/v1/nothing'], full)).status).toBe(404);
   });
@@ -198,7 +199,7 @@ describe('strangers', () => {
     expect(open.sort()).toEqual(listed.sort());
   });
 
-  it('see the key that tokens name', async () => {
+  it('are shown the public key that tokens pin', async () => {
     const { pin } = h.access.identity();
     const seen = await new Promise<DetailedPeerCertificate>((done) => {
       const { port } = h;

@@ -1,4 +1,4 @@
-/** Many parallel requests from one address, with the limits that a daemon really has. */
+/** Bursts of parallel requests from one address, with the production limits. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -11,7 +11,7 @@ import { NetworkHarness } from './harness.ts';
 
 const READ = [{ scope: 'read' }] as const;
 const STATUS = ['GET', '/v1/status'];
-/** Three connections, and then none for as long as the test runs. */
+/** Allows three connections, and no more for the rest of the test. */
 const STRICT = { ...STRANGERS, burst: 3, perSecond: 1e-6 };
 const times = <T>(count: number, make: () => Promise<T>): Promise<T[]> =>
   Promise.all(Array.from({ length: count }, make));
@@ -24,7 +24,7 @@ describe('a burst with a valid token from an unknown address', () => {
   it.each([
     [300, true],
     [500, false],
-  ])('of %i connections is answered (TLS: %s)', async (count, tls) => {
+  ])('of %i connections is served (TLS: %s)', async (count, tls) => {
     h = await NetworkHarness.start(STRANGERS);
     const bearer = await h.token('burst', READ);
     const replies = await times(count, () => h.call(STATUS, bearer, { tls }));
@@ -44,7 +44,7 @@ describe('a burst with a valid token from an unknown address', () => {
   });
 });
 
-describe('above the rate for clients without a token', () => {
+describe('above the rate limit for unauthenticated clients', () => {
   afterEach(() => h.stop());
 
   it('plain requests get BUSY, unless they have a valid token', async () => {
@@ -71,7 +71,7 @@ describe('above the rate for clients without a token', () => {
   });
 });
 
-it('a control socket at its connection limit answers BUSY, and recovers', async () => {
+it('a control socket at its connection limit responds BUSY, and recovers', async () => {
   const control = await Harness.withGroup({ maxConnections: 1, headerMs: 60_000 });
   for (const path of [control.path, control.groupPath]) {
     const holder = connect(path);

@@ -1,3 +1,4 @@
+/** The self-generated TLS certificate, as Node's X.509 parser sees it. */
 import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import {
@@ -12,8 +13,8 @@ const NOW = Date.UTC(2026, 11, 24);
 const made = (names: readonly string[], serial = new Uint8Array(16)): X509Certificate =>
   new X509Certificate(hostCertificate({ key: privateKey, names, serial, nowMs: NOW }));
 
-describe('the certificate of a host', () => {
-  it('is issued by its own authority, and for servers only', () => {
+describe("a host's certificate", () => {
+  it("is issued by the host's own CA, for server authentication only", () => {
     const certificate = made(['attic']);
     const authority = new X509Certificate(authorityCertificate(privateKey));
     expect([certificate.checkIssued(authority), certificate.verify(publicKey)]).toEqual([
@@ -28,14 +29,14 @@ describe('the certificate of a host', () => {
     expect(pinOf(privateKey)).toBe(pinOf(publicKey));
   });
 
-  it('has every name and address by which the host is called', () => {
+  it("lists all of the host's names and addresses", () => {
     const names = ['attic', 'attic.home.arpa', '10.0.0.5', '::1', 'fd00::a:0:0:1', '2001:db8::'];
     const certificate = made(names);
     for (const name of names.slice(0, 2)) expect(certificate.checkHost(name)).toBe(name);
     for (const ip of names.slice(2)) expect(certificate.checkIP(ip)).toBe(ip);
   });
 
-  it('has a positive serial number, and room for many names', () => {
+  it('has a positive serial number, and can hold many names', () => {
     const serial = new Uint8Array(16).fill(0xff);
     const many = Array.from({ length: 200 }, (_, i) => `host-${i}.home.arpa`);
     const certificate = made(many, serial);

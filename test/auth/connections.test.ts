@@ -1,4 +1,4 @@
-/** The bounds of the listener's connection pools. */
+/** Limits and eviction in the listener's connection pools. */
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { beforeEach, expect, it } from 'vitest';
@@ -48,7 +48,7 @@ function pass(ms: number): void {
   for (let passed = 0; passed < ms; passed += 25) clock.advance(25);
 }
 
-it('starts waiting handshakes at the rate for strangers, and drops the rest in the end', () => {
+it('starts queued handshakes at the rate limit, and eventually drops the rest', () => {
   connections = new Connections(1_024, { strangers, clock });
   const sockets = openMany(200, '10.0.0.1');
   expect(served).toBe(20);
@@ -58,7 +58,7 @@ it('starts waiting handshakes at the rate for strangers, and drops the rest in t
   expect([served, sockets.filter(({ destroyed }) => destroyed).length]).toEqual([70, 130]);
 });
 
-it('evicts new connections of strangers before those of a known address', () => {
+it('evicts new connections from unknown addresses before those from an authenticated one', () => {
   strangers.welcome('10.0.0.7', clock.now());
   const known = open('10.0.0.7');
   const flood = openMany(10 * POOL, '10.0.0.1');
@@ -74,7 +74,7 @@ it('evicts a flood without TLS before the waiting handshakes of another address'
   expect(connections.sockets).toHaveLength(128);
 });
 
-it('limits the connections of each token and of all tokens, and evicts none of them', () => {
+it('limits connections per token and in total, and evicts no authenticated one', () => {
   strangers.welcome('10.0.0.7', clock.now());
   const show = (token: string): boolean =>
     connections.authenticated(open('10.0.0.7'), grantOf(token));

@@ -42,7 +42,7 @@ function get(socket: Socket, path: string, token?: string): Promise<string> {
   });
 }
 
-/** Opens as many connections as the listener has room for, and leaves them idle. */
+/** Fills the listener with idle connections. */
 async function flood(token?: string): Promise<void> {
   for (let opened = 0; opened < CAPACITY; opened += 32) {
     await Promise.all(Array.from({ length: 32 }, () => get(open(SHARED), '/livez', token)));
@@ -50,7 +50,7 @@ async function flood(token?: string): Promise<void> {
 }
 
 it.each([OTHER, SHARED])(
-  'serves a token from %s while clients without one fill it from a known address',
+  'serves a token from %s while unauthenticated clients on a known address fill the listener',
   async (from) => {
     await flood();
     expect((await h.call(['GET', '/v1/status'], bearer, { from })).status).toBe(200);

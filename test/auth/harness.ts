@@ -1,4 +1,4 @@
-/** A control server that programs reach over HTTP, with real tokens. */
+/** Runs the HTTP front end on a loopback port, with real tokens and a fake node. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { type IncomingHttpHeaders, type RequestOptions, request } from 'node:http';
 import { request as requestTls } from 'node:https';
@@ -17,7 +17,7 @@ import { fakeApi } from '../api/fake-api.ts';
 import { type FakeNode, fakeNode } from '../api/fake-services.ts';
 import { memoryKeyValue, quietLogger } from '../support/world.ts';
 
-/** So that the tests of one process are no flood. */
+/** Limits high enough that the tests never hit them. */
 const MANY: StrangerLimits = {
   burst: 1e6,
   perSecond: 1e6,
@@ -38,7 +38,7 @@ export class NetworkHarness {
   readonly acts: AuditEvent[] = [];
   /** The setting `audit.reads`. */
   auditsReads = false;
-  /** Messages of the log. */
+  /** The warnings logged so far. */
   readonly warnings: string[];
   readonly dir: string;
   readonly book: TokenBook;
@@ -112,17 +112,17 @@ export class NetworkHarness {
     return Number(this.access.listener.endpoints[0]?.split(':').at(-1));
   }
 
-  /** For plain HTTP. */
+  /** The plain HTTP URL. */
   get url(): string {
     return `http://127.0.0.1:${this.port}`;
   }
 
-  /** A bearer. */
+  /** Creates a token, and returns its bearer string. */
   async token(name: string, may: readonly Permission[], ttlMs = 3_600_000): Promise<string> {
     return bearerOf(await this.book.create({ name, may, ttlMs }));
   }
 
-  /** @param more `tls: false` for plain HTTP. */
+  /** @param more set `tls: false` for plain HTTP. */
   call(
     [method = 'GET', path = '/']: readonly string[],
     bearer: string | undefined,
@@ -150,7 +150,7 @@ export class NetworkHarness {
         response.setEncoding('utf8');
         response.on('data', (chunk) => {
           text += chunk;
-          // Streams have no end of their own.
+          // Event streams never end by themselves.
           if (response.headers['content-type'] === 'text/event-stream') response.destroy();
         });
         response.on('close', () => {

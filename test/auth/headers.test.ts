@@ -22,7 +22,7 @@ beforeAll(async () => {
 });
 afterAll(() => h.stop());
 
-/** Sends a request exactly as given. @returns the whole response. */
+/** Sends a raw request, and returns the raw response. */
 function send(lines: readonly string[], tls = false): Promise<string> {
   const place = { host: '127.0.0.1', port: h.port };
   const socket = tls ? connectTls({ ...place, rejectUnauthorized: false }) : connect(place);
@@ -67,7 +67,7 @@ describe('Authorization', () => {
     expect(response).toMatch(/^HTTP\/1.1 400 .*must not contain line breaks/s);
   });
 
-  it('is asked for by every 401', async () => {
+  it('is requested by every 401, in WWW-Authenticate', async () => {
     const challenge = async (bearer?: string) =>
       (await h.call(STATUS, bearer)).headers['www-authenticate'];
     expect(await challenge()).toBe('Bearer realm="bzzz"');
@@ -77,7 +77,7 @@ describe('Authorization', () => {
   });
 });
 
-describe('Origin, where a proxy has replaced Host', () => {
+describe('Origin, behind a proxy that replaces Host', () => {
   const OWN = 'Origin: http://attic.home.arpa:8080';
   const OTHER = 'Origin: https://other.example';
 
@@ -115,7 +115,7 @@ describe('methods', () => {
     expect([status, headers['access-control-allow-origin']]).toEqual([403, undefined]);
   });
 
-  it('HEAD gives the length of a content, and releases its source', async () => {
+  it("HEAD returns the content's length, and releases its stream", async () => {
     const { read } = h.node;
     onTestFinished(() => h.node.set('read', read));
     let isReleased = false;
@@ -134,7 +134,7 @@ describe('methods', () => {
 });
 
 it.each(['application/json; charset=utf-8', 'Application/JSON;charset="UTF-8"'])(
-  'a body of type %s is JSON',
+  'a body of type %s is parsed as JSON',
   async (type) => {
     const { status } = await h.call(['POST', '/v1/invitations'], whole, {
       body: {},

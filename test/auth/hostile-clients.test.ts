@@ -1,4 +1,4 @@
-/** What clients without a token, or with one that has ended, can do to a host that listens. */
+/** The listener's defences against unauthenticated clients and revoked tokens. */
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => h.stop());
 
-/** A connection from an address without a token, that sends this first, and then nothing. */
+/** Connects from an unauthenticated address, sends `first`, and then stays silent. */
 function knock(first: Buffer | string): Socket {
   const socket = connect({ host: '127.0.0.1', port: h.port, localAddress: '127.0.0.9' });
   socket.on('error', () => undefined);
@@ -25,7 +25,7 @@ function knock(first: Buffer | string): Socket {
 const closed = (socket: Socket): Promise<unknown> =>
   new Promise((done) => socket.once('close', done));
 
-/** Everything that comes until the connection ends. */
+/** Collects everything received until the connection closes. */
 function heardOn(socket: Socket): Promise<string> {
   const parts: string[] = [];
   socket.on('data', (chunk) => void parts.push(String(chunk)));
@@ -54,7 +54,7 @@ describe('a client without a token', () => {
     ['before its first byte', ''],
     ['in the middle of the handshake', TLS_BEGIN],
   ])(
-    'that stops %s is disconnected',
+    'is disconnected if it stalls %s',
     async (_when, first) => {
       const strict = await NetworkHarness.start(undefined, { setupMs: 200 });
       const socket = connect(strict.port, '127.0.0.1').on('error', () => undefined);
@@ -69,7 +69,7 @@ describe('a client without a token', () => {
   it.each([
     ['say nothing', '', 150],
     ['begin a handshake', TLS_BEGIN, 300],
-  ])('keeps nobody out with many connections that %s', async (_what, first, count) => {
+  ])('cannot lock others out with many connections that %s', async (_what, first, count) => {
     const bearer = await h.token(`busy-${count}`, READ);
     const crowd: Socket[] = [];
     while (crowd.length < count) {
@@ -82,7 +82,7 @@ describe('a client without a token', () => {
     for (const socket of crowd) socket.destroy();
   });
 
-  it('has to connect again after 16 requests, if its address is not known', async () => {
+  it('must reconnect after 16 requests if its address has not authenticated', async () => {
     const strange = await NetworkHarness.start();
     const { port } = strange;
     const socket = connect(port, '127.0.0.1');
@@ -92,14 +92,14 @@ describe('a client without a token', () => {
     await strange.stop();
   });
 
-  it('writes no warnings into the log', async () => {
+  it('causes no warnings in the log', async () => {
     const nonsense = knock('GET / HTTP/9.9\r\n\r\n');
     await closed(nonsense);
     expect(h.warnings).toEqual([]);
   });
 });
 
-describe('a token that is revoked while the body is on its way', () => {
+describe('a token that is revoked during an upload', () => {
   it.each([
     ['POST /v1/roster/demote', 'application/json', '{"peer":"b"}', 'demoteMember'],
     [
@@ -108,7 +108,7 @@ describe('a token that is revoked while the body is on its way', () => {
       'some text',
       'put',
     ],
-  ])('allows no %s', async (line, type, body, call) => {
+  ])('cannot complete %s', async (line, type, body, call) => {
     const name = `late-${call}`;
     const bearer = await h.token(name, [{ scope: 'operate' }, { scope: 'write', address: null }]);
     const sent = [`Content-Type: ${type}`, `Content-Length: ${body.length}`, 'Connection: close'];
@@ -122,7 +122,7 @@ describe('a token that is revoked while the body is on its way', () => {
   });
 });
 
-it('a download is cut off when its token ends', async () => {
+it('a download is cut off when its token is revoked', async () => {
   const bearer = await h.token('downloader', READ);
   const { read } = h.node;
   const revoked = Promise.withResolvers<unknown>();
@@ -141,7 +141,7 @@ it('a download is cut off when its token ends', async () => {
   h.node.set('read', read);
 });
 
-it('a stream that was asked for by HEAD is over with its answer', async () => {
+it('a HEAD request for an event stream releases the subscription', async () => {
   const bearer = await h.token('header', READ);
   const release = vi.spyOn(h.node.events, 'release');
   expect((await h.call(['HEAD', '/v1/events'], bearer)).status).toBe(200);
@@ -149,14 +149,14 @@ it('a stream that was asked for by HEAD is over with its answer', async () => {
   release.mockRestore();
 });
 
-it('a signature is made with the key that was checked, whatever its name means by then', async () => {
+it("signing uses the key id that was authorized, and not the key's name", async () => {
   const { keyId } = h.node.party.key('release');
   const bearer = await h.token('signer', [{ scope: 'sign', key: keyId as never, name: 'release' }]);
   await h.call(['POST', '/v1/sign'], bearer, { body: { key: 'release', message: 'abcd' } });
   expect(h.node.calls.at(-1)).toMatchObject(['sign', { key: keyId }]);
 });
 
-it('a request that runs when the host stops gets its answer', async () => {
+it('a request that is running at shutdown still gets its response', async () => {
   const other = await NetworkHarness.start();
   const bearer = await other.token('reader', READ);
   const { status } = other.node;

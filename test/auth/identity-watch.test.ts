@@ -1,3 +1,4 @@
+/** Reloading of an operator-supplied TLS certificate. */
 import { execFileSync } from 'node:child_process';
 import { chmod, copyFile, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,7 +10,7 @@ import { quietLogger, testClock } from '../support/world.ts';
 let dir = '';
 const path = (name: string) => join(dir, name);
 
-/** A certificate as an operator brings it, valid for so many days from now. */
+/** Creates a certificate with openssl that is valid for `days` from now. */
 function certificate(name: string, days: number, key = `${name}.key`, made = true) {
   const keyArgs = made ? ['-newkey', 'ed25519', '-nodes', '-keyout'] : ['-key'];
   const subject = ['-subj', `/CN=${name}`, '-addext', `subjectAltName=DNS:${name}`];
@@ -27,7 +28,7 @@ beforeAll(async () => {
 afterAll(() => rm(dir, { recursive: true, force: true }));
 
 describe("an operator's certificate", () => {
-  it('is read again when it was renewed, and stays while the new one does not fit', async () => {
+  it('is reloaded after renewal, and kept while the new files do not match', async () => {
     await symlink(path('first.key'), path('link.key'));
     await copyFile(path('first.pem'), path('live.pem'));
     const clock = testClock(Date.now());

@@ -1,3 +1,4 @@
+/** The HTTP listener retries a busy port, and reissues its certificate. */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
@@ -38,8 +39,8 @@ async function validFrom(port: number): Promise<string> {
   return from;
 }
 
-describe('the port of programs', () => {
-  it('is taken as soon as another program leaves it', async () => {
+describe('the HTTP listener', () => {
+  it('binds its port as soon as another program releases it', async () => {
     const other = createServer().listen(0, '127.0.0.1');
     await once(other, 'listening');
     const { port } = other.address() as AddressInfo;
@@ -53,7 +54,7 @@ describe('the port of programs', () => {
     expect(late.endpoints).toEqual([`127.0.0.1:${port}`]);
   });
 
-  it('has a new certificate when the clock was set, and before the old one ends', async () => {
+  it('reissues its certificate after a clock step, and before the old one expires', async () => {
     const open = listen(0);
     await open.start((socket) => socket.destroy());
     const port = Number(open.endpoints[0]?.split(':')[1]);

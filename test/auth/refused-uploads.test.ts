@@ -9,7 +9,7 @@ import { BzzzError } from '../../src/base/errors.ts';
 import { untilClosed } from '../api/harness.ts';
 import { NetworkHarness } from './harness.ts';
 
-/** More than the buffers of both sockets hold. */
+/** Larger than the buffers of both sockets together. */
 const BODY = Buffer.alloc(16 * 1_048_576);
 const PUT = '/v1/records/put?address=ucxl://a:b@c:d/';
 const VERIFY = '/v1/keys/release/verify';
@@ -27,7 +27,7 @@ beforeAll(async () => {
     if (!address.endsWith('/full') || source instanceof Uint8Array) {
       return put(address, source, options);
     }
-    // Stops in the middle, without closing the iterator.
+    // Stop reading midway, without closing the iterator.
     await source[Symbol.asyncIterator]().next();
     throw new BzzzError('CONFLICT', 'full');
   });
@@ -53,7 +53,10 @@ const head = (path: string, token: string, ...more: readonly string[]): string =
     '\r\n',
   ].join('\r\n');
 
-/** Writes all parts before it reads, as Python's http.client does. @throws if a write fails. */
+/**
+ * Writes everything before reading, as Python's http.client does.
+ * @throws if a write fails.
+ */
 async function upload(socket: Socket, parts: readonly (string | Buffer)[]): Promise<string> {
   socket.on('error', () => undefined);
   for (const part of parts) {
@@ -105,7 +108,7 @@ it('a slow client sees the status too', async () => {
   expect(await upload(socket, [BODY])).toMatch(/^HTTP\/1.1 401 /);
 });
 
-it('a request behind a refused upload is not run', async () => {
+it('a request pipelined after a refused upload is not run', async () => {
   h.node.calls.length = 0;
   const next = `${head(`${PUT}next`, 'writer', 'Content-Length: 1')}x`;
   const both = Buffer.concat([BODY, Buffer.from(next)]);

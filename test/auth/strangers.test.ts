@@ -1,3 +1,4 @@
+/** The rate limit for connections from addresses that have not authenticated. */
 import { describe, expect, it } from 'vitest';
 import { Strangers } from '../../src/auth/listener/strangers.ts';
 
@@ -6,19 +7,19 @@ const admitted = (one: Strangers, from: string, count: number, atMs: number): nu
   Array.from({ length: count }, () => one.admits(from, atMs)).filter(Boolean).length;
 
 describe('connections without a valid token', () => {
-  it('are bounded for each address, and grow again', () => {
+  it('are limited per address, and the limit refills', () => {
     const strangers = new Strangers(LIMITS);
     expect(admitted(strangers, '10.0.0.1', 10, 0)).toBe(3);
     expect(admitted(strangers, '10.0.0.1', 10, 2_000)).toBe(2);
   });
 
-  it('are bounded for all addresses together', () => {
+  it('are limited across all addresses', () => {
     const strangers = new Strangers(LIMITS);
     const all = ['a', 'b', 'c', 'd'].map((from) => admitted(strangers, from, 10, 0));
     expect(all).toEqual([3, 2, 0, 0]);
   });
 
-  it('cannot keep out an address from which a valid token came', () => {
+  it('cannot lock out an address that has sent a valid token', () => {
     const strangers = new Strangers(LIMITS);
     strangers.welcome('10.0.0.7', 0);
     admitted(strangers, 'a', 100, 5_000);

@@ -1,3 +1,4 @@
+/** Storage, expiry and limits of bearer tokens. */
 import { describe, expect, it } from 'vitest';
 import { TokenBook } from '../../src/auth/token-book.ts';
 import { bearerOf, parseToken } from '../../src/base/token-text.ts';
@@ -13,7 +14,7 @@ async function open(rows = new Map<string, Uint8Array>(), clock = testClock()) {
 }
 
 describe('tokens', () => {
-  it('are there after a restart, without their secrets', async () => {
+  it('survive a restart, and their secrets are not stored', async () => {
     const { book, rows } = await open();
     const made = await book.create({ name: 'ci', may: READ, ttlMs: DAY });
     expect([...rows.values()].some((row) => Buffer.from(row).includes(made.secret))).toBe(false);
@@ -22,7 +23,7 @@ describe('tokens', () => {
     expect(again.book.list()).toMatchObject([{ id: made.id, name: 'ci' }]);
   });
 
-  it('end in time, also for what runs with them', async () => {
+  it('expire, which aborts their running requests', async () => {
     const { book, clock, rows } = await open();
     const made = await book.create({ name: 'ci', may: READ, ttlMs: DAY });
     const granted = book.check(bearerOf(made));
@@ -35,7 +36,7 @@ describe('tokens', () => {
     expect(rows.size).toBe(1);
   });
 
-  it('end their requests at the moment of expiry, also after a restart', async () => {
+  it('abort their requests at the moment of expiry, even after a restart', async () => {
     const { book, clock, rows } = await open();
     const short = await book.create({ name: 'short', may: READ, ttlMs: 1_500 });
     const long = await book.create({ name: 'long', may: READ, ttlMs: 2_500 });
@@ -51,7 +52,7 @@ describe('tokens', () => {
     expect(endedAfter(1_000)).toEqual([true, true, true, true]);
   });
 
-  it('are valid again after the clock was ahead for a while', async () => {
+  it('become valid again when a clock that was ahead is corrected', async () => {
     const { book, clock, rows } = await open();
     const made = await book.create({ name: 'ci', may: READ, ttlMs: DAY });
     clock.skew(400 * DAY);
@@ -62,7 +63,7 @@ describe('tokens', () => {
     expect((await open(rows, clock)).book.list()).toMatchObject([{ name: 'ci' }]);
   });
 
-  it('stop although the disk is full', async () => {
+  it('do not prevent shutdown when the disk is full', async () => {
     const kv = memoryKeyValue();
     const deps = { kv, clock: testClock(), random: testRandom('tokens'), log: quietLogger };
     const book = await TokenBook.open(deps);
@@ -74,7 +75,7 @@ describe('tokens', () => {
     expect(granted?.ended.aborted).toBe(true);
   });
 
-  it('show when they were used last, also after a restart', async () => {
+  it('keep their time of last use across a restart', async () => {
     const { book, clock, rows } = await open();
     const made = await book.create({ name: 'ci', may: READ, ttlMs: DAY });
     expect(book.list()[0]?.usedMs).toBeNull();
@@ -84,7 +85,7 @@ describe('tokens', () => {
     expect((await open(rows)).book.list()[0]?.usedMs).toBe(clock.wallMs());
   });
 
-  it('have names of their own, and bounds', async () => {
+  it('have unique names, and limits on TTL and number', async () => {
     const { book } = await open();
     await book.create({ name: 'ci', may: READ, ttlMs: DAY });
     await expect(book.create({ name: 'ci', may: READ, ttlMs: DAY })).rejects.toThrow(/named ci/);
@@ -95,8 +96,8 @@ describe('tokens', () => {
   });
 });
 
-describe('the text of a token', () => {
-  it('is refused without being repeated', () => {
+describe('a malformed token', () => {
+  it('is refused without being quoted in the error', () => {
     const text = `bzzz-token1.0123456789abcdef.${'s'.repeat(42)}`;
     expect(() => parseToken(text)).toThrow(expect.objectContaining({ code: 'BAD_REQUEST' }));
     expect(() => parseToken(text)).not.toThrow(/sss/);

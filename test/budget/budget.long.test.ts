@@ -1,7 +1,7 @@
 /**
- * Floods a real node with N and then 10 N valid requests for every row of the budget tables. The
- * same bounds must hold both times. Throughout, mallory answers every request with a hostile
- * response. `BUDGET_N=100` floods harder.
+ * Floods a real node with N and then 10 N valid requests for every topic, route and ssh-agent
+ * request. The same resource bounds must hold both times. Meanwhile the member mallory replies to
+ * every request with a hostile response. Set `BUDGET_N=100` for a larger flood.
  */
 import { once } from 'node:events';
 import { readdirSync, statSync } from 'node:fs';
@@ -34,12 +34,12 @@ import { http, World } from './world.ts';
 
 const N = Number(process.env.BUDGET_N ?? 12);
 const MIB = 1_048_576;
-/** For all requests of a row together. Heap and processor time are those of all three nodes. */
+/** Bounds for one whole flood. Heap and CPU time are measured over all three nodes. */
 const BOUNDS = {
   heapBytes: 8 * MIB,
   diskBytes: MIB / 2,
   logLines: LOG_LINES.warn + LOG_LINES.info,
-  /** Of one action: sessions of an earlier row may expire during this one. */
+  /** Counted per action, because sessions from an earlier flood may expire during this one. */
   auditRows: AUDIT_ROWS.other + AUDIT_ROWS.reserved,
   /** The election timeout. */
   turnMs: 1_000,
@@ -61,9 +61,12 @@ const collectGarbage = runInNewContext('gc') as () => void;
 
 let world: World;
 let next = 1;
-/** After the last row. A collection is the slowest step, so each row has only one. */
+/**
+ * The heap size after the previous flood. Garbage collection is slow, so it is measured once per
+ * flood.
+ */
 let heap = 0;
-/** Hostile responses that the code of the other hosts asked for, by topic. */
+/** The number of hostile responses that the honest hosts received, by topic. */
 const responses = new Map<Topic, number>();
 
 beforeAll(async () => {
@@ -97,7 +100,7 @@ function diskBytes(dir = world.target.dir): number {
   return sizes.reduce((sum, size) => sum + size, 0);
 }
 
-/** @param prepare generates the requests with these numbers, and returns what sends them. */
+/** @param prepare generates the numbered requests, and returns a function that sends them. */
 async function flood(
   prepare: (numbers: readonly number[]) => () => Promise<void>,
   { storedBytes = 0, auditRows = 0, heapBytes = 0 }: Costs,
@@ -108,7 +111,7 @@ async function flood(
   target.acts.length = 0;
   const before = { heap, disk: diskBytes() };
   let sent = 0;
-  // In a function of its own, so that the requests are garbage when the heap is measured.
+  // A separate function, so that the requests are garbage when the heap is measured.
   const run = async (count: number): Promise<void> => {
     const send = prepare(many(count, () => next++));
     world.resetLongestTurn();
@@ -124,7 +127,7 @@ async function flood(
     for (const [kind, acts] of Map.groupBy(target.acts, (act) => `${act.action} ${act.outcome}`)) {
       expect(acts.length, `audit rows ${kind} ${after}`).toBeLessThanOrEqual(rows);
     }
-    // While the store compacts, it has the same data twice.
+    // During compaction the store holds the same data twice.
     await expect
       .poll(() => diskBytes() - before.disk, { message: `disk ${after}`, timeout: 20_000 })
       .toBeLessThan(BOUNDS.diskBytes + sent * storedBytes);
@@ -155,7 +158,7 @@ async function flood(
   }
 }
 
-/** Runs during the larger flood. */
+/** Signs and writes as a legitimate client, during the larger flood. */
 async function workHonestly(): Promise<void> {
   const n = next++;
   const address = `ucxl://shared:notes@lab:honest/page-${n}`;
@@ -178,7 +181,7 @@ describe('a client with a token', () => {
       const token = bearerOf(await tokens.create({ name: `t${next++}`, may, ttlMs: 3_600_000 }));
       const call = async (n: number): Promise<void> => {
         const { query = {}, body, param = hex(n) } = row.request(n);
-        // The daemon does not read requests that the token may not make, so check them here.
+        // The daemon does not validate unauthorized requests, so check the generator here.
         (operation.query ?? NO_QUERY).parse(query);
         operation.body?.parse(body);
         const path = `${pattern.replace(/:\w+/, param)}?${new URLSearchParams(query)}`;
@@ -220,7 +223,7 @@ describe('a client of the ssh-agent', () => {
   });
 });
 
-/** Sends notes or gossip, which nobody acknowledges, and waits until a host has admitted them. */
+/** Sends one-way or gossip messages, and waits until the receivers have admitted them. */
 async function sendUnacknowledged(topic: Topic, count: number, send: () => Promise<unknown>) {
   const { admit } = PeerDispatcher.prototype;
   const admitted = new Map<PeerDispatcher, number>();
@@ -242,7 +245,8 @@ async function sendUnacknowledged(topic: Topic, count: number, send: () => Promi
 }
 
 describe('a member', () => {
-  // These outlast their row: the announcements outrank mallory's real ones, and the jobs run on.
+  // These run last because their effects persist: the announcements supersede mallory's real ones,
+  // and the jobs keep running.
   const last: readonly Topic[] = ['announce', 'announce/sync', 'jobs/submit'];
   const first = (Object.keys(TOPIC_BUDGETS) as Topic[]).filter((topic) => !last.includes(topic));
 
@@ -254,7 +258,7 @@ describe('a member', () => {
     if (row.via === 'request') checkResponse(topic, row.response(next++, world));
     const request = (body: Uint8Array) =>
       direct.request(to, topic, body, 60_000).catch((thrown: unknown) => {
-        // The handler may refuse the request, but must have found it valid.
+        // The handler may refuse the request, but not as malformed.
         const { code, message } = toBzzzError(thrown);
         expect(code, message).not.toMatch(/BAD_MESSAGE|INTERNAL|NOT_SUPPORTED|UNREACHABLE|TIMEOUT/);
       });

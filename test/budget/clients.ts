@@ -1,4 +1,7 @@
-/** For each control route and ssh-agent request, valid requests that differ for every `n`. */
+/**
+ * Request generators for each HTTP route and ssh-agent request. Each `n` gives a different valid
+ * request.
+ */
 import type { Operations } from '../../src/api/routes.ts';
 import type { AgentRequestType } from '../../src/base/budgets.ts';
 import { SshWriter } from '../../src/mpc/formats/ssh-wire.ts';
@@ -7,20 +10,20 @@ import { type Costs, hash, hex, page } from './row.ts';
 interface Call {
   readonly query?: Readonly<Record<string, string>>;
   readonly body?: object;
-  /** Fills the parameter of the path. @default a name or id that does not exist */
+  /** The path parameter. @default a name or id that does not exist */
   readonly param?: string;
 }
 
 export interface RouteRow extends Costs {
   readonly request: (n: number) => Call;
   /**
-   * Sends with a token that may only read, because the route would change the cluster, as it
-   * should. Otherwise the token has every permission that a token can have.
+   * Uses a read-only token, because a successful call would disrupt the cluster. Otherwise the
+   * token has every possible permission.
    */
   readonly isReader?: true;
 }
 
-/** Only the path and the request id differ. */
+/** Requests that differ only in the path parameter and the request id. */
 const plain: RouteRow = { request: () => ({}) };
 const ofKey: RouteRow = { request: () => ({ param: 'release' }) };
 const query = (make: (n: number) => Record<string, string>): RouteRow => ({
@@ -159,7 +162,7 @@ export const ROUTE_ROWS: Readonly<Record<keyof Operations, RouteRow> & Record<st
   'DELETE /v1/tokens/:id': plain,
 };
 
-/** Frames without their length. The numbers are those of RFC 9987, section 6.1. */
+/** Frame payloads. The message numbers are from RFC 9987, section 6.1. */
 export const AGENT_ROWS: Readonly<Record<AgentRequestType, (n: number) => Uint8Array>> = {
   list: () => Uint8Array.of(11),
   sign: (n) => new SshWriter().u8(13).string(hash(n)).string(hash(-n)).u32(0).bytes(),

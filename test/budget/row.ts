@@ -1,13 +1,13 @@
-/** What the generators of all rows share. */
+/** Helpers for the request generators of the flood tests. */
 import { sha256, toHex, utf8Bytes } from '../../src/base/bytes.ts';
 
-/** What a row may cost beyond the fixed bounds, and why. Omit what does not apply. */
+/** The resources that a flood may use beyond the fixed bounds. */
 export interface Costs {
-  /** Bytes that each request may leave on the disk, because a storage quota applies to them. */
+  /** Bytes that each request may leave on disk. A storage quota bounds their total. */
   readonly storedBytes?: number;
-  /** Audit rows of each request: for signatures, and for successful calls of a client. */
+  /** Audit events per request, for signatures and successful client calls. */
   readonly auditRows?: number;
-  /** Memory that all requests of one sender may hold together, beyond the common bound. */
+  /** Additional memory that all requests of one sender may hold together. */
   readonly heapBytes?: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * For each topic, valid requests that differ for every `n`, and hostile responses: well-formed,
- * within the size limit, and false. Mallory sends both.
+ * Generators for each peer topic. Each `n` gives a different valid request, and a hostile response
+ * that is well-formed and within the size limit but false. The member mallory sends both.
  */
 
 import { signCheckpoint } from '../../src/audit/checkpoint.ts';
@@ -36,7 +36,7 @@ type Generator = (n: number, world: World) => Uint8Array;
 
 export type TopicRow = Costs & { readonly request: Generator } & (
     | { readonly via: 'request'; readonly response: Generator }
-    /** Messages without a response. `send` waits for the handler all the same. */
+    /** Messages without a response. `send` still waits for the handler. */
     | { readonly via: 'send' | 'note' | 'gossip' }
   );
 
@@ -85,7 +85,7 @@ function proposal(n: number, world: World, purpose: string) {
   return signProposal({ ...fields, requestId: requestIdOf(fields) }, world.mallory.signer);
 }
 
-/** One in twenty is accepted and then abandoned. The rules of the key refuse the others. */
+/** One proposal in twenty is accepted and then abandoned. The key's rules refuse the others. */
 function proposeFrame(n: number, world: World): Uint8Array {
   const { sid, envelope } = proposal(n, world, n % 20 === 0 ? '' : `purpose ${n}`);
   const { signer } = world.mallory;
@@ -96,7 +96,7 @@ function proposeFrame(n: number, world: World): Uint8Array {
   return mpc.propose({ proposal: envelope, token, message: hash(n) });
 }
 
-/** A change of a key that nobody knows, which makes the receiver ask for certificates. */
+/** A change to an unknown key, which makes the receiver request certificates. */
 function unknownChange(n: number): Uint8Array {
   const body = encode({ v: 1, keyId: hex(n), number: 1, before: hash(n), terms: null });
   return encodeChanges([{ body, consents: [], denials: [] }]);
@@ -214,7 +214,7 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
           result: null,
         },
       }),
-    // Each write of the job table stores a new snapshot; the table has a fixed number of places.
+    // Each write of the job table stores a new snapshot. The table's size is bounded.
     { storedBytes: 32_768 },
   ),
   'jobs/begin': ask(
@@ -273,7 +273,7 @@ export const TOPIC_ROWS: Readonly<Record<Topic, TopicRow>> = {
     (n) => encode({ v: 1, checked: n, whole: 0 }),
   ),
   'mpc/propose': ask(proposeFrame, (n) => mpc.proposeResponse(refusal(n)), {
-    // The session history has a fixed number of places.
+    // The session history is bounded.
     storedBytes: 4_096,
   }),
   'mpc/pieces': ask(

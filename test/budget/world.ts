@@ -31,7 +31,7 @@ import { keyUnwrapper } from '../../src/ucxl/encrypted/keys.ts';
 import { until } from '../net/support.ts';
 import { type TestClock, testClock } from '../support/world.ts';
 
-/** The clock advances this much in each tick, however long the machine took to get there. */
+/** The virtual clock advances this much per tick, regardless of real time. */
 const TICK_MS = 5;
 const MANY = { burst: 1e6, perSecond: 1e6, allBurst: 1e6, allPerSecond: 1e6, knownMs: 60_000 };
 
@@ -40,14 +40,17 @@ export interface Host {
   readonly peerId: PeerId;
   readonly signer: Signer;
   readonly dir: string;
-  /** Of its HTTP listener. */
+  /** The port of its HTTP listener. */
   readonly port: number;
-  /** What was written to its log and its audit log. */
+  /** Its log lines. `acts` holds its audit events. */
   readonly lines: string[];
   readonly acts: AuditEvent[];
   /** Starts new windows of the log and audit allowances. */
   readonly resetAllowances: () => void;
-  /** Calls the control API as the owner. @throws for an error. */
+  /**
+   * Calls the API as the owner.
+   * @throws on an error response.
+   */
   readonly call: <T>(method: string, path: string, body?: unknown) => Promise<T>;
   readonly stop: () => Promise<void>;
 }
@@ -57,7 +60,7 @@ export interface Reply {
   readonly text: string;
 }
 
-/** One HTTP call. A stream of events is closed as soon as it has begun. */
+/** Makes one HTTP request. An event stream is closed as soon as it starts. */
 export const http = (options: RequestOptions, body?: unknown): Promise<Reply> =>
   new Promise((resolve, reject) => {
     const headers = { ...options.headers, 'content-type': 'application/json' };
@@ -165,9 +168,9 @@ async function startHost(dir: string, name: string, clock: TestClock): Promise<H
 export class World {
   readonly clock = testClock(Date.now());
   readonly keepAlive = new Agent({ keepAlive: true });
-  /** Replaces mallory's responses, where it returns one. */
+  /** Overrides mallory's response, unless it returns undefined. */
   respond: (topic: Topic, request: Uint8Array) => Uint8Array | undefined = () => undefined;
-  /** The most processor time between two turns of the event loop. Independent of other load. */
+  /** The longest event-loop iteration, in CPU time so that other load does not affect it. */
   longestTurnMs = 0;
   target!: Host;
   honest!: Host;
@@ -203,11 +206,11 @@ export class World {
     const key = { name: 'release', suite: 'ed25519', threshold: 2, participants };
     await this.target.call('POST', '/v1/keys', key);
     await until('the key', () => hosts.every(({ node }) => node.party.keys().length === 1));
-    // Until then, mallory's responses could hold up writes.
+    // Before that, mallory's responses could delay writes.
     await until('the target has caught up', () => !this.target.node.records.versions.isStale);
   }
 
-  /** Forgets the work of the test itself since the last tick. */
+  /** Discards the CPU time that the test itself has used since the last tick. */
   resetLongestTurn(): void {
     this.longestTurnMs = 0;
     this.#cpu = process.threadCpuUsage();
@@ -232,7 +235,7 @@ export class World {
     return host;
   }
 
-  /** Puts `respond` in front of every handler that is registered while `start` runs. */
+  /** Intercepts every handler that is registered during `start` with `respond`. */
   async #intercepted(start: () => Promise<Host>): Promise<Host> {
     const { handle } = DirectService.prototype;
     const world = this;

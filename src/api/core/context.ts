@@ -52,7 +52,7 @@ export interface NodeContext extends DaemonParts {
 
 export type DaemonContext = SetupContext | NodeContext;
 
-/** @param opener decrypts content that was encrypted for this host. */
+/** @param opener unwraps the keys of content that was encrypted for this host. */
 export function createNodeContext(
   daemon: DaemonParts,
   node: Node,

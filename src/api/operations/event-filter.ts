@@ -1,5 +1,5 @@
 /**
- * Which events a client asked for, by the query parameters of `GET /v1/events`. Pure.
+ * Filters and redacts the node's events for one subscriber. Pure.
  * @module
  */
 import { z } from 'zod';
@@ -8,7 +8,10 @@ import { text } from '../../base/api-schemas.ts';
 import { ROLES, type Role } from '../../roster/types.ts';
 import type { NodeEvent } from '../../system/log/events.ts';
 
-/** Leaves out what lets a client do more than its token says: the token of a key that gathers. */
+/**
+ * Removes the join token from an enrollment event (`session.gathering`) unless the client has the
+ * scope `operate`. The token would let it do more than its own permissions allow.
+ */
 export function eventFor(granted: Grant, event: NodeEvent): NodeEvent {
   const isTrusted = typeof granted === 'string' || allows(granted, 'operate');
   if (isTrusted || event.kind !== 'session.gathering') return event;
@@ -16,20 +19,20 @@ export function eventFor(granted: Grant, event: NodeEvent): NodeEvent {
   return { ...event, data };
 }
 
-/** An event has to fit all that are given. */
+/** An event must match every filter that is given. */
 export const eventQuery = z.object({
-  /** Beginning of the kind, such as `session.`. */
+  /** A prefix of the event kind, such as `session.`. */
   kind: text(64).optional(),
-  /** Session id, or a beginning of it. */
+  /** A session id or a prefix of one. */
   session: text(64).optional(),
-  /** `completed`, `waiting`, ...: the last word of the kind, or the field `state` of the event. */
+  /** Matches the event's field `state` or the last word of its kind, such as `completed`. */
   state: text(32).optional(),
-  /** Role of the host that the event comes from or is about. */
+  /** The role of the host that the event comes from or is about. */
   role: z.enum(ROLES).optional(),
 });
 export type EventQuery = z.output<typeof eventQuery>;
 
-/** @param roleOf gives the role of a member; of this host without an id. */
+/** @param roleOf returns the role of a member, or of this host if the id is undefined. */
 export function eventFilter(
   { kind = '', session = '', state, role }: EventQuery,
   roleOf: (peerId: string | undefined) => Role | undefined,

@@ -1,5 +1,6 @@
 /**
- * How programs know this host, and where they reach it.
+ * The information that a client needs to reach and authenticate this host over the network: its
+ * addresses, public key pin and CA certificate.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
@@ -7,13 +8,13 @@ import type { NetworkAccess } from './network-access.ts';
 
 export interface AccessPoint {
   readonly pin: string;
-  /** Certificate in PEM. */
+  /** The CA certificate, in PEM. */
   readonly authority: string;
-  /** At least one. */
+  /** `host:port` addresses. There is at least one. */
   readonly endpoints: readonly string[];
 }
 
-/** @throws CONFLICT while programs cannot reach this host. */
+/** @throws CONFLICT if the HTTP listener is off, has failed, or has no address yet. */
 export function accessPointOf(access: NetworkAccess | undefined): AccessPoint {
   if (access === undefined) {
     throw closed('BZZZ_HTTP_LISTEN is off, so nobody could use the token', {

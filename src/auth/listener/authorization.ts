@@ -1,19 +1,19 @@
 /**
- * Reads the header `Authorization` (RFC 6750, section 2.1). It may contain a whole token, as it
- * appears in a token file, or only the part `<id>.<secret>`. Pure.
+ * Parses the `Authorization` header (RFC 6750, section 2.1). The credentials are either a full
+ * token, as it appears in a token file, or only its part `<id>.<secret>`. Pure.
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
 import { bearerOf, parseBearer } from '../../base/token-text.ts';
 
 const PREFIX = 'bzzz-token1.';
-/** A byte order mark of UTF-8. Node decodes headers as Latin-1. */
+/** The UTF-8 byte order mark, as it appears after Node has decoded the header as Latin-1. */
 const BYTE_ORDER_MARK = /^\xef\xbb\xbf/;
 const HINT = 'send `Authorization: Bearer TOKEN` with the line that `bzzz token create` printed';
 
 /**
  * @returns `<id>.<secret>`.
- * @throws NO_TOKEN that names what is wrong with the header, and repeats nothing of it.
+ * @throws NO_TOKEN that explains what is wrong with the header without quoting it.
  */
 export function bearerIn(authorization: string): string {
   const [scheme = '', credentials = '', ...more] = authorization.trim().split(/\s+/);
@@ -22,7 +22,7 @@ export function bearerIn(authorization: string): string {
   if (text === '') throw malformed('there is no token after "Bearer"');
   if (more.length > 0) throw malformed('it has several tokens, or white space within the token');
   if (/^["']/.test(text)) throw malformed('the token is in quotes');
-  // The pin and the addresses of a whole token only matter to the client.
+  // Only the client needs the pin and the addresses in a full token.
   const isWhole = text.startsWith(PREFIX);
   const parsed = parseBearer(isWhole ? text.split('.').slice(1, 3).join('.') : text);
   if (parsed !== undefined) return bearerOf(parsed);

@@ -1,7 +1,7 @@
 /**
- * Decides what the client behind a request may do: on the unix sockets by the socket, over the
- * network by its token. Over the network it also checks that the request was meant for this host,
- * and bounds what one token has going on at a time.
+ * Authenticates HTTP requests and returns the caller's rights (its grant). On a unix socket, the
+ * socket's file permissions decide. Over the network, a bearer token does; there the `Host` and
+ * `Origin` headers are checked too, and each token has a concurrency limit.
  * @module
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -18,22 +18,25 @@ import type { Strangers } from './strangers.ts';
 
 export type Entry = 'owner' | 'group' | 'network';
 
-/** What a daemon has that listens on the network. */
+/** The parts that exist only if the daemon listens on the network. */
 export interface NetworkCallers {
   readonly names: HostNames;
   readonly strangers: Strangers;
   readonly listener: Pick<HttpListener, 'connections'>;
-  /** What the holder of a bearer may do; undefined if it is not valid. */
+  /** Returns the rights of a bearer token, or undefined if it is invalid. */
   readonly check: (bearer: string, queuedBy: readonly string[]) => Promise<TokenGrant | undefined>;
 }
 
-/** By which a program on the host asks for less than its socket gives, such as `read,approve`. */
+/** A local client can drop privileges with this header, for example to `read,approve`. */
 const LESS = 'x-bzzz-may';
 const PLAIN = ['read', 'approve', 'operate'] as const;
 
 type PlainScope = (typeof PLAIN)[number];
 
-/** The rights of a request on a unix socket. @param scopes undefined if it is not restricted. */
+/**
+ * The rights of a request on a unix socket.
+ * @param scopes undefined if it dropped no privileges.
+ */
 function lowered(entry: 'owner' | 'group', scopes: readonly PlainScope[] | undefined): Grant {
   if (scopes === undefined) return entry;
   const may = scopes.map((scope) => ({ scope }));
@@ -43,10 +46,10 @@ const NEVER = new AbortController().signal;
 
 const NOTHING_TO_END = (): void => {};
 
-/** Knows by which entry each connection came. */
+/** Tracks the listener on which each connection arrived. */
 export class Callers {
   readonly #entries = new WeakMap<Socket, Entry>();
-  /** The scopes that are left to connections that have restricted themselves. */
+  /** The remaining scopes of connections that have dropped privileges. */
   readonly #restricted = new WeakMap<Socket, readonly PlainScope[]>();
   readonly #clock: Clock;
   readonly #network: NetworkCallers | undefined;
@@ -61,8 +64,8 @@ export class Callers {
   }
 
   /**
-   * To be called before the HTTP server gets the connection. The first call counts.
-   * @returns whether this was the first.
+   * Records the origin of a connection. Call it before the HTTP server gets the connection.
+   * @returns false if the connection was already registered. The first origin stays.
    */
   came(connection: Socket, by: Entry): boolean {
     const isFirst = !this.#entries.has(connection);
@@ -70,7 +73,7 @@ export class Callers {
     return isFirst;
   }
 
-  /** Has the first request on a connection to a unix socket answered with BUSY. */
+  /** Makes the first request on a unix socket connection fail with BUSY. */
   turnAway(connection: Socket): void {
     this.#surplus.add(connection);
   }
@@ -87,15 +90,14 @@ export class Callers {
     this.#restricted.set(socket, left);
   }
 
-  /** Whether a connection came over the network, where strangers are. */
   isFromAfar(connection: object): boolean {
     return this.#entries.get(connection as Socket) === 'network';
   }
 
   /**
-   * What the client may do; `anyone` without a token.
-   * @throws UNAUTHORISED if the request was not meant for this host; NO_TOKEN if its token is not
-   * valid; BUSY if its connection exceeds a limit.
+   * Returns the caller's rights, which are `anyone` if a network request has no token.
+   * @throws UNAUTHORISED if `Host` or `Origin` is wrong; NO_TOKEN if the token is invalid; BUSY if
+   * the connection exceeds a limit.
    */
   async grantOf(incoming: IncomingMessage, outgoing: ServerResponse): Promise<Grant> {
     try {
@@ -107,8 +109,9 @@ export class Callers {
   }
 
   /**
-   * Counts a request until the returned function is called. It may have to wait for its turn.
-   * @throws BUSY if the token has too many.
+   * Takes one of the token's concurrency slots, waiting if necessary.
+   * @returns the function that releases the slot.
+   * @throws BUSY if the token has too many requests running.
    */
   async begin(granted: Grant, kind: RequestKind): Promise<() => void> {
     return typeof granted === 'string' ? NOTHING_TO_END : this.#slots.take(granted.token, kind);
@@ -130,7 +133,7 @@ export class Callers {
     try {
       granted = await tokenOf(incoming, network);
     } finally {
-      // Also for a wrong token. Above the rate limit, BUSY replaces its error.
+      // An invalid token counts as no token. Above the rate limit, BUSY replaces its error.
       if (granted === undefined) connections.anonymous(socket);
     }
     if (granted === undefined) return 'anyone';

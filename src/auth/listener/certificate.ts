@@ -1,10 +1,11 @@
 /**
- * Makes certificates for this host's control API: X.509 v3 by RFC 5280, with a key on P-256,
- * because browsers refuse Ed25519.
+ * Generates the TLS certificates of the HTTP listener (X.509 v3, RFC 5280). The key is on P-256,
+ * because browsers reject Ed25519.
  *
- * The host is an authority of its own, with one key for both. Clients of bzzz compare that key.
- * Others, such as Prometheus, are told to trust the authority's certificate, which says the same
- * whenever it is made. So the one with the host's names can follow those names.
+ * Each host is its own certificate authority (CA), and uses one key for the CA and the leaf
+ * certificate. bzzz clients pin that key. Other clients, such as Prometheus, trust the CA
+ * certificate, whose contents never change. So the leaf can be reissued whenever the host's names
+ * change.
  * @module
  */
 import { createPublicKey, type KeyObject, sign } from 'node:crypto';
@@ -15,21 +16,21 @@ import { base64Lines } from '../../mpc/formats/files/armour.ts';
 
 export interface CertificateWish {
   readonly key: KeyObject;
-  /** Names and addresses of the host. */
+  /** The host's DNS names and IP addresses. */
   readonly names: readonly string[];
   readonly serial: Uint8Array;
   readonly nowMs: number;
 }
 
 const DAY_MS = 86_400_000;
-/** Behind the clocks of clients that are slow. */
+/** The certificate is backdated for clients whose clocks are behind. */
 const BEFORE_MS = DAY_MS;
-/** Apple's systems refuse certificates that are valid for longer. */
+/** Apple's systems reject certificates with a longer validity. */
 const VALID_MS = 820 * DAY_MS;
-/** Of the authority. What it says must not depend on when it was made. */
+/** The validity of the CA certificate. It is fixed so that the contents never change. */
 const ALWAYS = { fromMs: Date.UTC(2026, 0, 1), toMs: Date.UTC(2049, 0, 1) } as const;
 
-/** Tags of the fields that have a number only. */
+/** Context-specific ASN.1 tags. */
 const FIELD = {
   version: contextConstructed(0),
   extensions: contextConstructed(3),
@@ -48,13 +49,13 @@ const OID = {
   subjectKeyId: '2.5.29.14',
   authorityKeyId: '2.5.29.35',
 } as const;
-/** Bits of the key usage. */
+/** Encoded bit strings of the key usage extension. */
 const SIGNS = { data: [0x07, 0x80], certificates: [0x02, 0x04] } as const;
 
 const sequence = (...parts: readonly Uint8Array[]): Uint8Array => der(TAG.sequence, ...parts);
 const text = (tag: number, value: string): Uint8Array => der(tag, Buffer.from(value, 'utf8'));
 
-/** As `yymmddhhmmssZ`, which ends in 2049. */
+/** Encodes a UTCTime, `yymmddhhmmssZ`, which can represent years up to 2049. */
 const time = (ms: number): Uint8Array =>
   text(
     TAG.utcTime,
@@ -69,10 +70,10 @@ function extension(id: string, value: Uint8Array, isCritical = false): Uint8Arra
   return sequence(derOid(id), ...critical, der(TAG.octetString, value));
 }
 
-/** The 16 bytes of an IPv6 address, or the 4 of an IPv4 one. */
+/** Returns the 4 bytes of an IPv4 address or the 16 of an IPv6 address. */
 function addressBytes(ip: string): Uint8Array {
   if (isIPv4(ip)) return Uint8Array.from(ip.split('.').map(Number));
-  // `URL` writes an address without dots in it, and with at most one `::`.
+  // `URL` normalizes the address: no dotted part, and at most one `::`.
   const [head = '', tail] = new URL(`http://[${ip}]`).hostname.slice(1, -1).split('::');
   const words = (part: string): string[] => (part === '' ? [] : part.split(':'));
   const [before, after] = [words(head), words(tail ?? '')];
@@ -96,15 +97,15 @@ interface Certificate {
 const nameOf = (common: string): Uint8Array =>
   sequence(der(TAG.set, sequence(derOid(OID.commonName), text(TAG.utf8String, common))));
 
-/** Of the authority, which every host has for itself. */
+/** The common name of the host's CA. */
 const issuerOf = (key: KeyObject): string => `bzzz ${toHex(keyIdOf(key)).slice(0, 16)}`;
 
 const keyIdOf = (key: KeyObject): Uint8Array => sha256(publicKeyInfo(key)).subarray(0, 20);
 
-/** @returns the certificate in PEM. */
+/** Signs a certificate and returns it in PEM. */
 function sealed({ key, subject, serial, fromMs, toMs, extensions }: Certificate): string {
   const algorithm = sequence(derOid(OID.ecdsaWithSha256));
-  // A positive number, without a zero byte at its begin.
+  // The serial number must be positive, and DER forbids a leading zero byte.
   const positive = Uint8Array.of(((serial[0] ?? 0) & 0x3f) | 0x40, ...serial.subarray(1));
   const body = sequence(
     der(FIELD.version, der(TAG.integer, Uint8Array.of(2))),
@@ -124,7 +125,7 @@ const keyIds = (key: KeyObject): readonly Uint8Array[] => [
   extension(OID.authorityKeyId, sequence(der(FIELD.keyId, keyIdOf(key)))),
 ];
 
-/** Of the host, for clients that look at names. */
+/** The leaf certificate, for clients that verify host names. */
 export const hostCertificate = ({ key, names, serial, nowMs }: CertificateWish): string =>
   sealed({
     key,
@@ -141,7 +142,7 @@ export const hostCertificate = ({ key, names, serial, nowMs }: CertificateWish):
     ],
   });
 
-/** Of the authority, for clients that are told whom to trust. */
+/** The self-signed CA certificate, for clients that need a trust anchor. */
 export const authorityCertificate = (key: KeyObject): string =>
   sealed({
     key,
@@ -158,6 +159,6 @@ export const authorityCertificate = (key: KeyObject): string =>
 const publicKeyInfo = (key: KeyObject): Uint8Array =>
   (key.type === 'public' ? key : createPublicKey(key)).export({ type: 'spki', format: 'der' });
 
-/** What a client compares: the SHA-256 of a public key, in base64. */
+/** The public key pin: the SHA-256 of the SubjectPublicKeyInfo, in base64. */
 export const pinOf = (key: KeyObject): string =>
   Buffer.from(sha256(publicKeyInfo(key))).toString('base64');

@@ -26,7 +26,7 @@ interface Connection {
   readonly ends: string;
   readonly from: string;
   readonly beganMs: number;
-  /** Whether it exceeded the rate of its address, and is only served with a valid token. */
+  /** Whether it exceeded its address's rate limit, and is served only with a valid token. */
   needsToken: boolean;
   hasAsked: boolean;
   /** The token that protects it from eviction, until that token is revoked or expires. */
@@ -34,9 +34,9 @@ interface Connection {
 }
 
 const ANONYMOUS = 256;
-/** The number of tokens that can have their maximum of connections at the same time. */
+/** The number of tokens that can be at their connection limit at the same time. */
 const BUSY_TOKENS = 4;
-/** A token's further connections are closed after one response, so that idle ones leave room. */
+/** Keep-alive connections per token. Further ones are closed after one response. */
 const KEPT_ALIVE = 256;
 /** The longest wait for a TLS handshake. */
 const WAIT_MS = 10_000;
@@ -44,7 +44,7 @@ const WAIT_MS = 10_000;
 const BATCH = 32;
 const BATCH_EVERY_MS = 25;
 
-/** Identifies a connection also by the TLS socket on top of it. */
+/** The TCP 4-tuple, which is the same for a socket and the TLS socket on top of it. */
 const endsOf = (socket: Socket): string =>
   `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress} ${socket.localPort}`;
 
@@ -53,12 +53,12 @@ const poolOf = ({ grant, hasAsked }: Connection): Pool => {
   return hasAsked ? 'anonymous' : 'new';
 };
 
-/** One for each listener. */
+/** The open connections of one listener. */
 export class Connections {
   readonly #poolSize: number;
   readonly #strangers: Pick<Strangers, 'admits' | 'knows'>;
   readonly #clock: Clock;
-  /** By their ends, the oldest first. */
+  /** Keyed by 4-tuple, oldest first. */
   readonly #open = new Map<string, Connection>();
   /** The functions that start the handshakes of waiting connections. */
   readonly #waiting = new Map<Connection, () => void>();
@@ -78,7 +78,10 @@ export class Connections {
     return [...this.#open.values()].map(({ socket }) => socket);
   }
 
-  /** Adds a new connection. @param serve called when it may proceed, which may be never. */
+  /**
+   * Adds a new connection.
+   * @param serve called when it may proceed, unless it is closed first.
+   */
   add(socket: Socket, isTls: boolean, serve: () => void): void {
     const from = socket.remoteAddress ?? '';
     const beganMs = this.#clock.now();
@@ -167,7 +170,7 @@ export class Connections {
       this.#strangers.knows(from, beganMs) ? from : '',
     );
     const [largest = []] = [...groups.values()].sort((a, b) => b.length - a.length);
-    // Connections above the rate go first, with or without TLS: a flood consists of those.
+    // Evict connections above the rate limit first, because a flood consists of those.
     const victim = largest.find((one) => one.needsToken || this.#waiting.has(one)) ?? largest[0];
     if (victim === undefined) return;
     this.#open.delete(victim.ends);
@@ -183,7 +186,9 @@ export class Connections {
     });
   }
 
-  /** The newest come first, because the clients of the oldest are the next to give up. */
+  /**
+   * Starts the newest handshakes first, because the clients of the oldest are about to time out.
+   */
   #startBatch(): void {
     const nowMs = this.#clock.now();
     let started = 0;

@@ -1,7 +1,7 @@
 /**
- * Sorts new connections to a port by their first byte, so that one port serves peers and programs:
- * libp2p's multistream-select begins with 0x13, a TLS record with 0x16, an HTTP request with a
- * capital letter.
+ * Protocol sniffing, so that one port can serve both peers and API clients. The first byte of a
+ * connection decides: libp2p's multistream-select starts with 0x13, a TLS record with 0x16, and an
+ * HTTP request with a capital letter.
  * @module
  */
 import type { Socket } from 'node:net';
@@ -17,9 +17,11 @@ const speechOf = (first: number): Speech | undefined => {
 
 const FIRST_BYTE_MS = 5_000;
 
-/** One for each port. */
+/** Sniffs the connections of one port. */
 export class FirstBytes {
-  /** Connections that have sent nothing yet. The oldest is evicted first: clients speak at once. */
+  /**
+   * Connections that have sent nothing yet. Real clients send at once, so the oldest is evicted.
+   */
   readonly #silent = new Set<Socket>();
   readonly #limit = connectionPoolSize();
   readonly #limitMs: number;
@@ -34,7 +36,9 @@ export class FirstBytes {
     for (const socket of this.#silent) socket.destroy();
   }
 
-  /** @param take gets the connection with all its bytes; others are closed. */
+  /**
+   * Calls `onProtocol` without consuming any bytes. Closes the socket if the protocol is unknown.
+   */
   sort(socket: Socket, take: (speech: Speech) => void): void {
     const [oldest] = this.#silent;
     if (oldest !== undefined && this.#silent.size >= this.#limit) {

@@ -1,16 +1,17 @@
 /**
- * The names and addresses by which clients may call this host. A request for any other one comes
- * from a web page that had its own name lead here, so it is refused.
+ * Protection against DNS rebinding and cross-origin requests. The `Host` header must be one of this
+ * host's names or addresses, and a request from a browser must come from a page that this host
+ * served.
  * @module
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { hostname, networkInterfaces } from 'node:os';
 import { BzzzError } from '../../base/errors.ts';
 
-/** How long a list holds. Addresses come and go. */
+/** How long the list of names is cached. Interface addresses can change at any time. */
 const FRESH_MS = 2_000;
 
-/** Names that people give to a host in a home network. */
+/** The names that a host commonly has on a local network. */
 const localNames = (): readonly string[] => {
   const full = hostname().toLowerCase();
   const [short = full] = full.split('.');
@@ -19,18 +20,21 @@ const localNames = (): readonly string[] => {
 
 const addresses = (): readonly string[] =>
   Object.values(networkInterfaces()).flatMap((all = []) =>
-    // A zone names an interface of this host, which means nothing to others.
+    // Drop the IPv6 zone, which has no meaning on other hosts.
     all.map(({ address }) => address.split('%')[0] ?? address),
   );
 
-/** The host's names now. */
+/** The host's current names and addresses. */
 export class HostNames {
   readonly #given: () => readonly string[];
   readonly #now: () => number;
   #list: readonly string[] = [];
   #atMs = Number.NEGATIVE_INFINITY;
 
-  /** @param given further names. @param now monotonic, in ms. */
+  /**
+   * @param configured returns additional names.
+   * @param now monotonic time in ms.
+   */
   constructor(given: () => readonly string[], now: () => number) {
     this.#given = given;
     this.#now = now;
@@ -45,7 +49,7 @@ export class HostNames {
   }
 }
 
-/** `name:port` or a name alone, without the port and in lower case; undefined if it is neither. */
+/** Returns the lower-case name from `name` or `name:port`, or undefined if it is malformed. */
 function nameOf(host: string): string | undefined {
   const url = /[/?#@\\\s]/.test(host) ? null : URL.parse(`http://${host}`);
   return url?.hostname.replace(/^\[|\]$/g, '');
@@ -60,8 +64,9 @@ export interface CallHead {
 const PROXY_HEADERS = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host'];
 
 /**
- * @throws UNAUTHORISED for another host, and for a request by a page of another origin. The port in
- * `Host` is free, because tunnels and containers change it.
+ * Checks the `Host` and `Origin` headers. The port in `Host` is ignored, because tunnels and
+ * containers change it.
+ * @throws UNAUTHORISED if the request is for another host or comes from another origin.
  */
 export function checkCalled(head: CallHead, names: readonly string[]): void {
   const { host = '', origin } = head.headers;
@@ -96,7 +101,7 @@ function isOwnPage({ httpVersion, headers }: CallHead, names: readonly string[])
   return isProxied && name !== undefined && names.some((own) => isCalled(own, name));
 }
 
-/** A certificate may have `*.home.arpa` for all names with one more part. */
+/** Matches a name against one of ours, which may be a wildcard such as `*.home.arpa`. */
 function isCalled(own: string, name: string): boolean {
   if (own.startsWith('*.')) return name.slice(name.indexOf('.')) === own.slice(1);
   return nameOf(own.includes(':') ? `[${own}]` : own) === name;

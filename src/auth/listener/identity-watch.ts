@@ -1,6 +1,6 @@
 /**
- * Keeps the TLS identity that is in force. An operator's certificate is renewed while the daemon
- * runs, so its files are read again and again.
+ * Holds the current TLS key and certificate. If the operator supplied them, the files are polled so
+ * that a renewed certificate takes effect without a restart.
  * @module
  */
 import { errorText } from '../../base/errors.ts';
@@ -14,27 +14,30 @@ export interface IdentityDeps {
 
 const READ_MS = 60_000;
 const DAY_MS = 86_400_000;
-/** Of the time that a certificate is valid. Those who renew it have long done so by then. */
+/**
+ * The expiry warning starts when this fraction of the validity is left, but at most 14 days ahead.
+ * Automatic renewal happens long before that.
+ */
 const LAST_PART = 1 / 6;
 const LAST_MS = 14 * DAY_MS;
 
-/** One host's identity, as long as the process lives. */
+/** Lives as long as the process, and is never stopped. */
 export class IdentityWatch {
   readonly #files: TlsFiles;
   readonly #deps: IdentityDeps;
   #current: TlsIdentity;
-  /** Why the newest files are not in use. */
+  /** Why the latest files could not be loaded. */
   #trouble: string | undefined;
 
   private constructor(files: TlsFiles, current: TlsIdentity, deps: IdentityDeps) {
     this.#files = files;
     this.#current = current;
     this.#deps = deps;
-    // What this host made itself changes by nobody else.
+    // A self-generated identity never changes, so it needs no polling.
     if (current.valid !== undefined) this.#readLater();
   }
 
-  /** @throws as `loadTlsIdentity`. */
+  /** @throws the errors of `loadTlsIdentity`. */
   static async open(files: TlsFiles, deps: IdentityDeps): Promise<IdentityWatch> {
     return new IdentityWatch(files, await loadTlsIdentity(files), deps);
   }
@@ -43,7 +46,7 @@ export class IdentityWatch {
     return this.#current;
   }
 
-  /** What the operator should know. */
+  /** Warnings for `bzzz status`: unreadable files, or a certificate that is about to expire. */
   get warnings(): readonly string[] {
     const out = this.#trouble === undefined ? [] : [this.#trouble];
     const { valid } = this.#current;

@@ -16,7 +16,7 @@ export interface LingerLimits {
 
 /** The times are nginx's defaults. The size is eight times the largest valid body. */
 const LINGER: LingerLimits = { totalMs: 30_000, idleMs: 5_000, bytes: 1_024 * 1_048_576 };
-/** Checks within `idleMs`. */
+/** The number of checks per `idleMs`. */
 const CHECKS = 20;
 /** A body of up to this size is cheaper to discard than a new connection is to open. */
 const SMALL_BODY_BYTES = 65_536;
@@ -27,7 +27,7 @@ const discarded = new WeakSet<IncomingMessage>();
 /** Whether a connection has had its last response. Further requests on it must be ignored. */
 export const isLingering = (socket: object): boolean => lingering.has(socket);
 
-/** Whether a part of the body was thrown away, so that a reader must not take it for complete. */
+/** Whether part of the body was discarded, so that a reader must not treat it as complete. */
 export const isDiscarded = (incoming: IncomingMessage): boolean => discarded.has(incoming);
 
 /**
@@ -42,7 +42,7 @@ export function linger(socket: Socket, limits = LINGER): void {
   let last = first;
   let checks = 0;
   let idleChecks = 0;
-  // Checks are counted instead of time: while this process is blocked, it receives nothing.
+  // Count checks instead of measuring time: a blocked process receives nothing.
   const timer = setInterval(() => {
     idleChecks = socket.bytesRead === last ? idleChecks + 1 : 0;
     last = socket.bytesRead;
@@ -60,7 +60,7 @@ export function lingerIfUnread(
   limits = LINGER,
 ): void {
   const { socket } = incoming;
-  // Ahead of Node's own listener, which calls `destroySoon` if this is the last response.
+  // This must run before Node's own listener, which calls `destroySoon` after the last response.
   outgoing.prependOnceListener('finish', () => {
     if (incoming.complete) return;
     discarded.add(incoming);
@@ -75,7 +75,7 @@ export function lingerIfUnread(
   });
 }
 
-/** Makes a response the last on its connection if a large body is unread. Call it before the head. */
+/** Turns keep-alive off if a large body is still unread. Call it before the headers are sent. */
 export function closeIfUnread(incoming: IncomingMessage, outgoing: ServerResponse): void {
   const { 'content-length': length = 0, 'transfer-encoding': coding } = incoming.headers;
   const mayBeLarge = coding !== undefined || Number(length) > SMALL_BODY_BYTES;

@@ -1,6 +1,7 @@
 /**
- * Brings connections from the network to the HTTP server of the control API: on a port of its own,
- * or on that of the peers. Who may do what is decided for each request.
+ * Accepts network connections for the HTTP API, terminates TLS, and passes them to the HTTP server.
+ * It either listens on its own port or shares the libp2p port. Authentication happens later, for
+ * each request.
  * @module
  */
 import { createServer, type Server, type Socket } from 'node:net';
@@ -18,7 +19,7 @@ import type { TlsIdentity } from './tls-identity.ts';
 
 export interface ListenerOptions {
   readonly place: HttpListenAddress;
-  /** Whether peers listen on the same port, and bring the connections of programs. */
+  /** Whether libp2p owns the port, and hands API connections to `acceptShared`. */
   readonly isShared: boolean;
   /** Time limit for the first byte, and for the TLS handshake. @default 15,000 */
   readonly setupMs?: number | undefined;
@@ -33,28 +34,27 @@ export interface ListenerDeps {
 }
 
 /**
- * Time limit for each step before the first request. It is generous, because a client with one
- * thread that opens hundreds of connections takes seconds to get back to each.
+ * The timeout for each step before the first request. It is generous, because a single-threaded
+ * client that opens hundreds of connections takes seconds to serve each.
  */
 export const SETUP_MS = 15_000;
-/** An address may come late, and a program leave the port. */
+/** Listening is retried, because the address may appear or the port become free. */
 const LISTEN_AGAIN_MS = 5_000;
-/** After the first programs connect, the certificate may lack new names for so long. */
+/** The minimum interval between checks of whether the certificate must be reissued. */
 const RENEW_MS = 60_000;
-/** Long before a certificate made here ends. */
+/** A self-generated certificate is reissued at this age, long before it expires. */
 const OLD_MS = 365 * 86_400_000;
 const NO_TLS =
   'HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n' +
   'this port speaks https to other hosts\n';
 
-/** For what a certificate was made, and when by the wall clock. */
+/** The inputs from which the current certificate was issued. */
 interface Made {
   readonly identity: TlsIdentity;
   readonly names: string;
   readonly wallMs: number;
 }
 
-/** Listens from `start` to `stop`. */
 export class HttpListener {
   readonly connections: Connections;
   readonly #options: ListenerOptions;
@@ -80,18 +80,18 @@ export class HttpListener {
     this.#tls = createTlsServer({ handshakeTimeout: setupMs }, (socket) => this.#give(socket));
     this.#tls.on('tlsClientError', (error: Error, socket) => {
       deps.log.debug({ error: error.message }, 'a program gave up the TLS handshake');
-      // After a handshake that is late, Node leaves that to the server.
+      // Node leaves the socket open after a handshake timeout.
       socket.destroy();
     });
     this.#renew();
   }
 
-  /** Why nobody can connect, if so. */
+  /** Why listening has failed, if it has. */
   get trouble(): string | undefined {
     return this.#trouble;
   }
 
-  /** For which programs use to reach it, without names: `host:port`. */
+  /** The `host:port` addresses at which clients can connect. */
   get endpoints(): readonly string[] {
     const { place } = this.#options;
     const address = this.#server.address();
@@ -101,8 +101,9 @@ export class HttpListener {
   }
 
   /**
-   * @param accept gets each connection, decrypted.
-   * While the port is taken or the address missing, the node does without, with a warning.
+   * Starts listening. If the port is taken or the address is missing, it logs a warning and
+   * retries.
+   * @param accept receives each connection, after TLS termination.
    */
   async start(accept: (connection: Socket) => void): Promise<void> {
     this.#accept = accept;
@@ -131,7 +132,7 @@ export class HttpListener {
     }
   }
 
-  /** Takes no more connections, and closes those that are still open after `graceMs`. */
+  /** Stops accepting connections, and closes those that are still open after `graceMs`. */
   async stop(graceMs: number): Promise<void> {
     this.#accept = undefined;
     this.#listenAgain?.();
@@ -147,7 +148,7 @@ export class HttpListener {
     clearTimeout(late);
   }
 
-  /** A connection on the port of the peers that speaks as programs do. */
+  /** Takes over a TLS or HTTP connection that arrived on the libp2p port. */
   bring(socket: Socket, speech: Exclude<Speech, 'peer'>): void {
     const { host } = this.#options.place;
     const isMeant = host === '' || isSameAddress(socket.localAddress ?? '', host);
@@ -161,7 +162,7 @@ export class HttpListener {
   }
 
   #take(socket: Socket, speech: Speech): void {
-    // Without a listener, a connection that breaks off would end the process.
+    // Without an error listener, a connection reset would crash the process.
     socket.on('error', () => socket.destroy());
     if (speech === 'peer') socket.destroy();
     else this.connections.add(socket, speech === 'tls', () => this.#serve(socket, speech));
@@ -182,7 +183,7 @@ export class HttpListener {
     return this.#options.place.isPlain || isLoopback(socket.remoteAddress ?? '');
   }
 
-  /** Makes a certificate for what the host is called now, or takes the operator's newest. */
+  /** Reissues the certificate for the host's current names, or installs the operator's latest. */
   #renew(): void {
     const { clock } = this.#deps;
     const now = clock.now();
@@ -198,7 +199,7 @@ export class HttpListener {
   }
 }
 
-/** The clock may have been wrong when it was made, as after a start without battery. */
+/** The wall clock may have been wrong at the time of issue, as on a host without an RTC battery. */
 const isGood = (made: Made, wanted: Made): boolean =>
   made.identity === wanted.identity &&
   made.names === wanted.names &&
@@ -216,10 +217,10 @@ const isSameAddress = (local: string, wanted: string): boolean =>
   shortest(local.replace(/^::ffff:/i, '')) === shortest(wanted) ||
   (wanted === 'localhost' && isLoopback(local));
 
-/** IPv6 addresses have many forms. */
+/** Normalizes an address. IPv6 addresses have several spellings. */
 const shortest = (address: string): string | undefined =>
   address.includes(':') ? URL.parse(`http://[${address}]`)?.hostname : address;
 
-/** Addresses that mean this host to others too, as far as anybody can tell. */
+/** Whether a name is an IP address that other hosts could use: not loopback or link-local. */
 const isReachable = (name: string): boolean =>
   /^[0-9.]+$|:/.test(name) && !isLoopback(name) && !/^fe80:/i.test(name);

@@ -1,6 +1,6 @@
 /**
- * What a daemon has that lets programs in over the network: names, TLS key and listener. It is made
- * before the node, whose port it may share.
+ * Assembles the parts that serve API clients over the network: host names, TLS identity, connection
+ * rate limit and listener. They are created before the node, whose port they may share.
  * @module
  */
 import type { Clock, Logger } from '../../base/ports.ts';
@@ -19,9 +19,9 @@ export interface NetworkAccess {
   readonly strangers: Strangers;
   readonly listener: HttpListener;
   readonly identity: () => TlsIdentity;
-  /** What the operator should know. */
+  /** Warnings for `bzzz status`. */
   readonly warnings: () => readonly string[];
-  /** Takes the connections of programs from the port of the peers, where they share it. */
+  /** Takes over API connections from the libp2p port. Undefined unless the port is shared. */
   readonly visitors: HttpListener['bring'] | undefined;
   readonly check: (bearer: string, queuedBy: readonly string[]) => Promise<TokenGrant | undefined>;
 }
@@ -29,15 +29,15 @@ export interface NetworkAccess {
 export interface NetworkAccessDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  /** What the holder of a bearer may do. */
+  /** Returns the rights of a bearer token, or undefined if it is invalid. */
   readonly check: NetworkAccess['check'];
   readonly limits?: StrangerLimits;
   readonly setupMs?: number | undefined;
 }
 
 /**
- * Undefined while `BZZZ_HTTP_LISTEN` is off.
- * @throws as `loadTlsIdentity`.
+ * Returns undefined if `BZZZ_HTTP_LISTEN` is off.
+ * @throws the errors of `loadTlsIdentity`.
  */
 export async function openNetworkAccess(
   config: Pick<

@@ -10,21 +10,20 @@ const LIMITS = {
   request: { running: 64, waiting: 1_024 },
   stream: { running: 16, waiting: 0 },
 } as const;
-/** Shorter than the time after which the client library tries another host. */
+/** The longest wait in the queue. It is shorter than the client library's failover timeout. */
 export const QUEUE_MS = 3_000;
 
 export type RequestKind = keyof typeof LIMITS;
 
 interface Slots {
   running: number;
-  /** The functions that start the waiting requests, the oldest first. */
+  /** The functions that start the waiting requests, oldest first. */
   readonly waiting: Set<() => void>;
 }
 
-/** One for each server. */
 export class RequestSlots {
   readonly #clock: Clock;
-  /** By kind and token. */
+  /** Keyed by request kind and token. */
   readonly #slots = new Map<string, Slots>();
 
   constructor(clock: Clock) {

@@ -1,19 +1,19 @@
 /**
- * Decides which new connections over the network are worth a TLS handshake. Addresses from which no
- * valid token came lately share what is left over, so that they cannot take the time of those that
- * have one. Pure: the caller gives the time.
+ * Token-bucket rate limit for new network connections, which bounds the time spent on TLS
+ * handshakes. An IP address that recently sent a valid token is exempt. Every other address has its
+ * own bucket, and all of them also share a global one. Pure: the caller supplies the time.
  * @module
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
 
 export interface StrangerLimits {
-  /** New connections of one address at once, and then each second. */
+  /** The bucket of each unauthenticated address. */
   readonly burst: number;
   readonly perSecond: number;
-  /** The same for all strangers together. */
+  /** The bucket that all unauthenticated addresses share. */
   readonly allBurst: number;
   readonly allPerSecond: number;
-  /** How long an address counts as known after its last valid token, in ms. */
+  /** How long an address stays exempt after its last valid token, in ms. */
   readonly knownMs: number;
 }
 
@@ -25,10 +25,10 @@ export const STRANGERS: StrangerLimits = {
   knownMs: 60_000,
 };
 
-/** Addresses that are remembered. One that was forgotten begins anew. */
+/** The number of addresses tracked. An evicted address starts again with a full bucket. */
 const ADDRESSES = 4_096;
 
-/** What is left of a limit, and when that was. */
+/** The tokens in a bucket at a point in time. */
 interface Left {
   readonly count: number;
   readonly atMs: number;
@@ -37,7 +37,6 @@ interface Left {
 const refilled = ({ count, atMs }: Left, nowMs: number, burst: number, perSecond: number): number =>
   Math.min(burst, count + ((nowMs - atMs) / 1_000) * perSecond);
 
-/** Counts connections by the address that they come from. */
 export class Strangers {
   readonly #limits: StrangerLimits;
   readonly #known = new BoundedMap<string, number>(ADDRESSES);
@@ -49,18 +48,18 @@ export class Strangers {
     this.#all = { count: limits.allBurst, atMs: 0 };
   }
 
-  /** A valid token came from there. */
+  /** Records that a valid token came from the address. */
   welcome(address: string, nowMs: number): void {
     this.#known.set(address, nowMs);
   }
 
-  /** Whether its address counted as known when a connection began, or does since. */
+  /** Whether the address was exempt when a connection started, or has become exempt since. */
   knows(address: string, beganMs: number): boolean {
     const seenMs = this.#known.get(address);
     return seenMs !== undefined && beganMs - seenMs <= this.#limits.knownMs;
   }
 
-  /** Whether a new connection from there may go on. It then counts. */
+  /** Returns whether a new connection may proceed, and charges the buckets if so. */
   admits(address: string, nowMs: number): boolean {
     if (this.knows(address, nowMs)) return true;
     const { burst, perSecond, allBurst, allPerSecond } = this.#limits;

@@ -1,7 +1,7 @@
 /**
- * The key by which clients know this host on the network, and the certificate around it. The key is
- * made once, in the file `http.key`; the certificate follows the host's names. An operator may give
- * both instead.
+ * Loads the TLS key and certificate of the HTTP listener. By default the key is generated once and
+ * stored in the file `http.key`, and certificates are issued for the host's current names. An
+ * operator can supply a key and certificate instead.
  * @module
  */
 import {
@@ -17,31 +17,31 @@ import { readPrivateFile, writePrivateFile } from '../../storage/datadir.ts';
 import { authorityCertificate, hostCertificate, pinOf } from './certificate.ts';
 
 export interface TlsFiles {
-  /** In the data directory. Made if it is missing. */
+  /** The path of the generated key, in the data directory. The file is created if it is missing. */
   readonly ownKey: string;
-  /** Of the operator, in PEM. Both or none. */
+  /** The paths of the operator's PEM files. Either both are set or neither. */
   readonly certificate?: string | undefined;
   readonly key?: string | undefined;
 }
 
 export interface TlsIdentity {
-  /** By which clients know the host. */
+  /** The public key pin that bzzz clients check. */
   readonly pin: string;
-  /** PEM. */
+  /** The private key, in PEM. */
   readonly key: string;
-  /** Names that an operator's certificate has; undefined for one that is made here. */
+  /** The names in the operator's certificate; undefined for a self-generated one. */
   readonly names: readonly string[] | undefined;
-  /** By which programs trust the host that do not compare keys. PEM. */
+  /** The trust anchor for clients that do not pin the key, in PEM. */
   readonly authority: string;
-  /** When an operator's certificate is valid, by the wall clock; undefined for one made here. */
+  /** The validity of the operator's certificate; undefined for a self-generated one. */
   readonly valid: { readonly fromMs: number; readonly toMs: number } | undefined;
-  /** PEM, for a host with these names. */
+  /** Returns the certificate to present for these names, in PEM. */
   certificate(names: readonly string[], nowMs: number): string;
 }
 
 const FILE_BYTES = 65_536;
 
-/** @throws BAD_CONFIG for files that do not fit; LOOSE_PERMISSIONS, DISK_FAILED. */
+/** @throws BAD_CONFIG if the files are invalid or do not match; LOOSE_PERMISSIONS, DISK_FAILED. */
 export async function loadTlsIdentity(files: TlsFiles): Promise<TlsIdentity> {
   const { certificate, key } = files;
   if (certificate !== undefined && key !== undefined) return givenIdentity(certificate, key);
@@ -77,7 +77,7 @@ function readKey(pem: Buffer, path: string): KeyObject {
   try {
     return createPrivateKey(pem);
   } catch {
-    // No cause: the parser's message may quote the key.
+    // The parser's error is not attached, because its message may quote the key.
     throw new BzzzError('BAD_CONFIG', `${path} has no private key in PEM`, {
       hint: 'it begins with -----BEGIN PRIVATE KEY----- and has no passphrase',
     });
@@ -85,7 +85,7 @@ function readKey(pem: Buffer, path: string): KeyObject {
 }
 
 async function givenIdentity(certificatePath: string, keyPath: string): Promise<TlsIdentity> {
-  // Programs that renew certificates leave links to the newest files.
+  // Renewal tools such as certbot keep symbolic links to the latest files.
   const file = await realpath(keyPath).catch(() => keyPath);
   const stored = await readPrivateFile(file, FILE_BYTES);
   if (stored === undefined) {
@@ -109,7 +109,7 @@ async function givenIdentity(certificatePath: string, keyPath: string): Promise<
   };
 }
 
-/** The first certificate of the file is the host's own; others lead to its authority. */
+/** The first certificate in the file is the leaf, and the rest are its chain. */
 async function readCertificate(path: string) {
   try {
     const chain = await readFile(path, 'utf8');

@@ -1,6 +1,6 @@
 /**
- * Reads the bodies of requests, whole or as a stream, and streams answers. No client may be able to
- * fill the daemon's memory.
+ * Reads request bodies, buffered or streamed, and streams response bodies. Size limits and
+ * backpressure keep a client from filling the daemon's memory.
  * @module
  */
 import type { IncomingMessage } from 'node:http';
@@ -9,14 +9,14 @@ import { ChunkReader } from '../../base/chunk-reader.ts';
 import { BzzzError, contentTooLarge } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 
-/** Response header with the media type of a content. The type of the answer is always octets. */
+/** Carries the media type of stored content. `Content-Type` is always application/octet-stream. */
 export const TYPE_HEADER = 'bzzz-media-type';
 
 const beforeReading = new WeakMap<IncomingMessage, () => void>();
 
 /**
- * For requests with `Expect: 100-continue`. Calls `invite` when the body is about to be read, so
- * that a request that is refused earlier is never uploaded.
+ * Supports `Expect: 100-continue`. Calls `sendContinue` just before the body is read, so that a
+ * request that is refused earlier is never uploaded.
  */
 export function onFirstRead(incoming: IncomingMessage, invite: () => void): void {
   beforeReading.set(incoming, invite);
@@ -30,9 +30,9 @@ function beginReading(incoming: IncomingMessage): void {
 }
 
 /**
- * Reads a whole body.
- * @throws TOO_LARGE as soon as the declared or the received length exceeds `maxBytes`; INTERRUPTED
- *   if the client disconnects.
+ * Reads a body into memory.
+ * @throws TOO_LARGE as soon as the declared or received length exceeds `maxBytes`; INTERRUPTED if
+ * the client disconnects.
  */
 export async function readBody(incoming: IncomingMessage, maxBytes: number): Promise<Uint8Array> {
   const declared = Number(incoming.headers['content-length'] ?? 0);
@@ -71,8 +71,8 @@ const tooLarge = (maxBytes: number): BzzzError =>
   new BzzzError('TOO_LARGE', `the body is larger than ${maxBytes} bytes`);
 
 /**
- * Reads a message to sign: whole up to 1 MiB, otherwise as a stream of up to 128 MiB.
- * @throws TOO_LARGE, INTERRUPTED; both also while the stream is read.
+ * Reads a message to sign. It is buffered up to 1 MiB, and streamed up to 128 MiB.
+ * @throws TOO_LARGE, INTERRUPTED. Reading the stream can throw them too.
  */
 export async function messageBody(
   incoming: IncomingMessage,
@@ -91,8 +91,8 @@ const messageTooLarge = (): BzzzError =>
   });
 
 /**
- * Reads a body of up to `maxBytes` as a stream. A slow reader slows the client down.
- * @throws TOO_LARGE, INTERRUPTED; both while the stream is read.
+ * Streams a body of up to `maxBytes`, with backpressure.
+ * @throws TOO_LARGE, INTERRUPTED while the stream is read.
  */
 export async function* bodyParts(
   incoming: IncomingMessage,
@@ -104,7 +104,7 @@ export async function* bodyParts(
   beginReading(incoming);
   let length = 0;
   try {
-    // If the reader stops early, the socket must stay open for the answer.
+    // If the reader stops early, the socket must stay open for the response.
     for await (const part of incoming.iterator({ destroyOnReturn: false })) {
       length += part.length;
       if (length > maxBytes) throw tooLong();
@@ -118,9 +118,9 @@ export async function* bodyParts(
 }
 
 /**
- * Makes a response body that reads the source only as fast as the client reads the body. Resolves
- * after the first part, so that content that cannot be read gives an error response.
- * @throws what the source throws before its first part.
+ * Creates a response body with backpressure. It resolves only after the first chunk has been read,
+ * so that unreadable content still gets an error response.
+ * @throws the source's error, if it fails before its first chunk.
  */
 export async function bodyOfParts(
   source: AsyncIterable<Uint8Array>,

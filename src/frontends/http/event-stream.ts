@@ -1,13 +1,12 @@
 /**
- * `GET /v1/events`: the node's events as server-sent events
- * (https://html.spec.whatwg.org/multipage/server-sent-events.html).
+ * Formats the node's events as a resumable stream of server-sent events, for `GET /v1/events`.
  *
- * An event's id is `<run>.<number>`. Numbers begin at 1 in each run of the daemon, so a client that
- * resumes after a restart needs the run to know which events are new. The history is bounded, and
- * so is the queue of a slow client: a `lagged` event reports how many events were lost.
+ * An event's id is `<run>.<number>`. Numbers start at 1 in each run of the daemon, so the run id
+ * tells a resuming client's events apart from those after a restart. Both the history and each
+ * client's queue are bounded, and a `lagged` event reports how many events were lost.
  *
- * A client that asked for some events only resumes as others do. Heartbeats tell it the number of
- * the newest event, so that it resumes there and not at an old one that the history has lost.
+ * Heartbeats carry the id of the latest event, even if the client's filter hid it. A filtering
+ * client therefore resumes from there, and not from an old event that has left the history.
  * @module
  */
 import type { QueueItem } from '../../base/queue.ts';
@@ -20,19 +19,22 @@ export interface ResumePoint {
   readonly id: number;
 }
 
-/** Parses an event id. @returns undefined for other text; the client then gets new events only. */
+/**
+ * Parses an event id.
+ * @returns undefined if it is malformed. The client then gets only new events.
+ */
 export function parseEventId(text: string | undefined): ResumePoint | undefined {
   const match = /^([0-9a-z]{1,16})\.(\d{1,15})$/.exec(text ?? '');
   return match === null ? undefined : { run: match[1] ?? '', id: Number(match[2]) };
 }
 
-/** Undefined for an event that the client did not ask for. */
+/** Returns the event as the client may see it, or undefined if the client's filter excludes it. */
 export type Look = (event: NodeEvent) => NodeEvent | undefined;
 
-/** Formats events, and adds a `lagged` event where numbers are missing. Pure. */
+/** Formats events, and inserts a `lagged` event where the numbering has a gap. Pure. */
 export class EventFramer {
   readonly #run: string;
-  /** Number of the next event if none is lost; undefined until the first event. */
+  /** The number of the next event if none is lost. Undefined until the first event. */
   #expected: number | undefined;
 
   constructor(run: string, resume: ResumePoint | undefined) {
@@ -42,13 +44,12 @@ export class EventFramer {
   }
 
   /**
-   * @param look what the client gets to see of an event, if anything. It is told of lost ones
-   * in any case.
-   * @returns no frame, one, or two.
+   * @param select filters and redacts events. Lost events are reported regardless of the filter.
+   * @returns zero, one or two frames.
    */
   next(item: QueueItem<NodeEvent>, look: Look = (event) => event): string {
     if (item.kind === 'lagged') {
-      // If the expected number is known, the next event shows the gap, and is reported then.
+      // If the expected number is known, the gap is reported with the next event.
       return this.#expected === undefined ? this.#lagged(item.missed) : '';
     }
     const { id } = item.value;
@@ -59,7 +60,7 @@ export class EventFramer {
     return missed > 0 ? this.#lagged(missed) + event : event;
   }
 
-  /** Shows the client that the connection works, and how far it has come. */
+  /** A keep-alive frame that carries the id from which to resume. */
   heartbeat(): string {
     const last = this.#expected === undefined ? 0 : this.#expected - 1;
     return sseHeartbeat(last === 0 ? undefined : `${this.#run}.${last}`);
@@ -81,7 +82,7 @@ export interface EventStreamOptions {
   readonly look?: Look;
 }
 
-/** The body of the response. A slow client fills nothing but its own bounded queue. */
+/** Creates the response body. A slow client fills only its own bounded queue. */
 export function eventStream(
   events: EventLog,
   options: EventStreamOptions,

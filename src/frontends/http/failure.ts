@@ -1,28 +1,28 @@
 /**
- * The JSON documents around errors, and around results of the routes that speak UCXI. Pure.
+ * Formats error responses, and the result envelope of UCXI, the protocol that the routes for
+ * records use. Pure.
  * @module
  */
 
 import { challengeFor } from '../../auth/listener/authorization.ts';
 import type { BzzzError } from '../../base/errors.ts';
 
-/** Where and when a request failed. */
 export interface FailureContext {
   readonly path: string;
   readonly requestId: string;
-  /** Wall clock in ms. */
+  /** Wall-clock time in ms. */
   readonly wallMs: number;
-  /** Whether the route speaks UCXI, as those of records do. */
+  /** Whether the route uses the UCXI envelope. */
   readonly ucxi: boolean;
 }
 
-/** `UCXL-404-NOT_FOUND` for the routes of records, `NOT_FOUND` elsewhere. */
+/** Returns `UCXL-404-NOT_FOUND` on UCXI routes and `NOT_FOUND` elsewhere. */
 const codeOf = (error: BzzzError, ucxi: boolean): string =>
   ucxi ? `UCXL-${error.http}-${error.code}` : error.code;
 
 /**
- * The document of an error. It contains only the message of the error's cause. Stacks and details
- * of other libraries' errors go to the log only.
+ * The body of an error response. Of the error's cause it includes only the message. Stack traces
+ * and the details of library errors go to the log only.
  */
 export function failureDocument(error: BzzzError, at: FailureContext): { error: object } {
   const { try: hint, details } = error.toShape();
@@ -44,8 +44,8 @@ export function failureDocument(error: BzzzError, at: FailureContext): { error: 
 }
 
 /**
- * The headers that the status of an error calls for (RFC 9110, sections 11.6.1 and 10.2.3).
- * @param authorization that header of the request.
+ * The headers that an error's status requires (RFC 9110, sections 11.6.1 and 10.2.3).
+ * @param authorization the request's `Authorization` header.
  */
 export function failureHeaders(
   { http, code, details }: BzzzError,

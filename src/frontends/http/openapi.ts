@@ -1,6 +1,7 @@
 /**
- * Builds /openapi.json from the table of routes. OpenAPI 3.1 uses JSON Schema draft 2020-12, as zod
- * does. Pure.
+ * Builds /openapi.json (OpenAPI 3.1). JSON routes are generated from their zod schemas, which
+ * convert directly because both use JSON Schema draft 2020-12. Routes with other response formats
+ * are described by hand. Pure.
  * @module
  */
 import { z } from 'zod';
@@ -13,13 +14,13 @@ import { TYPE_HEADER } from './body.ts';
 
 function schemaOf(schema: z.ZodType, io: 'input' | 'output'): object {
   const { $schema: _, ...rest } = z.toJSONSchema(schema, { io, unrepresentable: 'any' });
-  // Many generators cannot read `items: false` in tuples. `maxItems` says the same.
+  // Many code generators cannot read `items: false` in tuples, and `maxItems` says the same.
   return JSON.parse(JSON.stringify(rest), (_key, value) =>
     value?.items === false ? { ...value, items: tupleItems(value.prefixItems) } : value,
   );
 }
 
-/** The schema that all members of a tuple fit. */
+/** A schema that matches every element of a tuple. */
 function tupleItems(members: readonly object[]): object {
   const [only = {}, ...others] = new Map(members.map((one) => [JSON.stringify(one), one])).values();
   return others.length === 0 ? only : { anyOf: [only, ...others] };
@@ -27,12 +28,12 @@ function tupleItems(members: readonly object[]): object {
 
 const content = (schema: object): object => ({ 'application/json': { schema } });
 
-/** `/v1/keys/:name` as OpenAPI writes it: `/v1/keys/{name}`. */
+/** Converts `/v1/keys/:name` to `/v1/keys/{name}`. */
 const templateOf = (path: string): string => path.replaceAll(/:(\w+)/g, '{$1}');
 
 /**
- * Generators name their functions after it, so it must stay the same for a released route:
- * `postKeysByNameRefresh` for `POST /v1/keys/:name/refresh`.
+ * Converts `POST /v1/keys/:name/refresh` to `postKeysByNameRefresh`. Code generators name their
+ * functions after this id, so it must not change for a released route.
  */
 const operationIdOf = ({ method, path }: Route): string =>
   method.toLowerCase() +
@@ -52,7 +53,7 @@ const SECURITY_SCHEMES = {
 };
 const WITH_TOKEN = { token: [] };
 
-/** The fields that say who may call an operation. An empty requirement makes the token optional. */
+/** The security fields of an operation. An empty requirement makes the token optional. */
 const accessOf = (scope: Scope): object => ({
   'x-scope': scope,
   security: scope === 'open' ? [{}, WITH_TOKEN] : [WITH_TOKEN],
@@ -221,7 +222,6 @@ const prometheus = {
   },
 };
 
-/** The OpenAPI document, with the routes that `createApp` adds. */
 export function openApiDocument(routes: readonly Route[], version: string): object {
   const paths: Record<string, Record<string, object>> = {
     '/v1/events': { get: stream },

@@ -1,6 +1,6 @@
 /**
- * The files of the page, from the folder of the program. They have no secrets: whoever reaches the
- * listener may load them, and then needs a token.
+ * Serves the static files of the web UI. They contain no secrets, so loading them needs no token.
+ * The API calls that the page then makes do.
  * @module
  */
 import { readFile } from 'node:fs/promises';
@@ -13,18 +13,17 @@ interface PageFile {
   readonly type: string;
 }
 
-/** Paths of the page. */
 export const PAGE_PATHS = ['/', '/page.js', '/style.css'] as const;
 type PagePath = (typeof PAGE_PATHS)[number];
 
-/** By the path of a request. */
+/** Keyed by request path. */
 const FILES: ReadonlyMap<string, PageFile> = new Map<PagePath, PageFile>([
   ['/', { name: 'index.html', type: 'text/html; charset=utf-8' }],
   ['/page.js', { name: 'page.js', type: 'text/javascript; charset=utf-8' }],
   ['/style.css', { name: 'style.css', type: 'text/css; charset=utf-8' }],
 ]);
 
-/** Nothing from elsewhere is loaded, run or asked, and no other page shows this one in a frame. */
+/** The Content Security Policy: same-origin resources only, and no framing by other pages. */
 const POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; " +
   "base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
@@ -34,7 +33,7 @@ export interface PageAnswer {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** The program is one file in `dist`; its sources have the page's beside them once it was built. */
+/** Where the built page is, relative to the bundle in `dist` and to this source file. */
 const folders: readonly URL[] = [
   new URL('page/', import.meta.url),
   new URL('../../../dist/page/', import.meta.url),
@@ -47,12 +46,12 @@ interface Content {
   readonly compressed: Uint8Array;
 }
 
-/** Read and compressed once, because strangers may ask for them too. */
+/** Each file is read and compressed once, because unauthenticated clients can request it. */
 const contents = new Map<string, Promise<Content>>();
 
 /**
- * @param accepted the `accept-encoding` of the request.
- * @throws NOT_FOUND for another path, and where the program was not built.
+ * @param acceptEncoding the request's `Accept-Encoding` header.
+ * @throws NOT_FOUND for an unknown path, or if the page has not been built.
  */
 export async function pageFile(path: string, accepted = ''): Promise<PageAnswer> {
   const file = FILES.get(path);

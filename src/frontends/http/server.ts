@@ -1,6 +1,7 @@
 /**
- * Serves the control API over HTTP/1.1 on the owner's socket, on that of the group, and on the
- * network, where the latter two are set. One HTTP server has the connections of all.
+ * The HTTP/1.1 server of the API. One server handles connections from the owner's unix socket and,
+ * if they are configured, the group's socket and the network listener. This file covers the
+ * connection level: limits, timeouts and malformed HTTP.
  * @module
  */
 import { randomUUID } from 'node:crypto';
@@ -30,20 +31,20 @@ import { watchBody } from './slow-clients.ts';
 
 export interface ControlOptions {
   readonly socketPath: string;
-  /** The socket of the daemon's group. Without it there is none. */
+  /** The socket for the daemon's unix group, if there is to be one. */
   readonly groupSocketPath?: string | undefined;
   readonly version: string;
-  /** Time limit for the request line and headers. @default 5,000 */
+  /** Timeout for the request line and headers. @default 5,000 */
   readonly headerMs?: number;
-  /** Time limit for each 64 KiB of a body. @default 15,000 */
+  /** Timeout for each 64 KiB of a body. @default 15,000 */
   readonly bodyMs?: number;
-  /** Interval of comments on an idle event stream. @default 15,000 */
+  /** Interval of keep-alive comments on an idle event stream. @default 15,000 */
   readonly heartbeatMs?: number;
-  /** Further connections to a socket are answered with BUSY. @default 256 */
+  /** Connections per unix socket. Further ones get a BUSY response. @default 256 */
   readonly maxConnections?: number;
   /** Limits for discarding the body of a refused request. */
   readonly linger?: LingerLimits;
-  /** Time for running requests to end after `stop`. @default 1,000 */
+  /** How long `stop` waits for running requests. @default 1,000 */
   readonly graceMs?: number;
 }
 
@@ -51,7 +52,7 @@ export interface ControlDependencies {
   readonly api: Api;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Without it the API is on the sockets only. */
+  /** Without this, the API is served on the unix sockets only. */
   readonly network?: NetworkEntry | undefined;
 }
 
@@ -61,7 +62,7 @@ interface NetworkEntry extends NetworkCallers {
 
 const MAX_HEADER_BYTES = 16_384;
 const MAX_CONNECTIONS = 256;
-/** The error that Node itself reports for late headers. */
+/** Imitates the error that Node reports for a header timeout. */
 const TOO_SLOW = Object.assign(new Error('the request did not come'), {
   code: 'ERR_HTTP_REQUEST_TIMEOUT',
 });
@@ -88,9 +89,9 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
   });
   const knocks = network && new Knocks(network.strangers, () => deps.clock.now());
   const refuse = (error: NodeJS.ErrnoException, socket: Socket): void =>
-    // Strangers could fill the log.
+    // Only debug level for network clients, which could otherwise fill the log.
     refuseConnection(deps, callers.isFromAfar(socket) ? 'debug' : 'warn', error, socket);
-  /** Connections whose first request was repaired. A second one could not be. */
+  /** Connections whose first request had a stray CR removed. Only the first can be repaired. */
   const singleUse = new WeakSet<Socket>();
   const serve = (incoming: IncomingMessage, outgoing: ServerResponse, expects = false): void => {
     const { socket } = incoming;
@@ -116,7 +117,7 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
     {
       headersTimeout: headerMs,
       requestTimeout: 0,
-      // With Node's default of 30 s, late headers would be noticed far too late.
+      // With Node's default of 30 s, header timeouts would be noticed far too late.
       connectionsCheckingInterval: Math.max(50, Math.floor(headerMs / 5)),
       maxHeaderSize: MAX_HEADER_BYTES,
     },
@@ -133,7 +134,7 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
   const limitOwner = limitConnections(server, most, callers, deps.log);
   const limitGroup = limitConnections(group, most, callers, deps.log);
   server.on('connection', (socket) => {
-    // All other connections were noted before the server got them.
+    // Group and network connections are already registered, so any other is the owner's.
     if (callers.came(socket, 'owner')) limitOwner(socket);
   });
   const { socketPath, groupSocketPath } = options;
@@ -161,8 +162,8 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
 }
 
 /**
- * Limits the connections to a unix socket. Those above `most` are answered with BUSY. Only if they
- * pile up as well are further ones dropped.
+ * Limits the connections to a unix socket. Those above `limit` get a BUSY response. If even those
+ * pile up, further ones are dropped.
  * @returns the function to call with each new connection.
  */
 function limitConnections(
@@ -190,7 +191,9 @@ function limitConnections(
   };
 }
 
-/** Shows the first bytes of a connection without consuming them. Closes it if none come in time. */
+/**
+ * Passes a connection's first bytes to `inspect` without consuming them, or closes it on timeout.
+ */
 function peek(socket: Socket, limitMs: number, look: (bytes: Buffer) => void): void {
   const close = (): void => void socket.destroy();
   const late = setTimeout(close, limitMs);
@@ -207,14 +210,14 @@ function peek(socket: Socket, limitMs: number, look: (bytes: Buffer) => void): v
   read();
 }
 
-/** Closes a connection whose request is slow, too large in its headers, or not HTTP. */
+/** Closes a connection whose request is too slow, has oversized headers, or is not HTTP. */
 function refuseConnection(
   { log, clock }: Pick<ControlDependencies, 'log' | 'clock'>,
   level: 'warn' | 'debug',
   error: NodeJS.ErrnoException,
   socket: Socket,
 ): void {
-  // The parser reports its error again for each piece that is discarded.
+  // The parser reports its error again for each discarded chunk.
   if (isLingering(socket)) return;
   log[level](
     { code: error.code ?? error.name },
@@ -258,7 +261,7 @@ async function open(entry: Entry, place: SocketPlace, log: Logger): Promise<void
   log.info({ path: place.path }, 'control socket open');
 }
 
-/** Lets running requests end for `graceMs`, then closes their connections. */
+/** Waits up to `graceMs` for running requests, then closes their connections. */
 async function close(server: Server, group: Entry, graceMs: number): Promise<void> {
   const open = [server, group].filter((entry) => entry.listening);
   const closed = open.map((entry) => new Promise<void>((done) => entry.close(() => done())));

@@ -1,21 +1,21 @@
 /**
- * Disconnects clients that stop sending in the middle of a request's body. A client that waits
- * because the daemon reads slowly, for instance from a slow disk, must not be disconnected. Node's
- * own time limit cannot tell the two apart.
+ * Protection against slow uploads (slowloris). Disconnects a client that stalls in the middle of a
+ * request body, but not one that is held back because the daemon reads slowly. Node's own request
+ * timeout cannot tell the two apart.
  * @module
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isLingering } from '../../auth/listener/lingering-close.ts';
 
-/** Bytes that restart the time limit, so that a byte now and then does not. */
+/** The progress that resets the timeout. An occasional byte is not enough. */
 const PROGRESS_BYTES = 65_536;
-/** Checks within the time limit. */
+/** The number of checks per timeout. */
 const CHECKS = 20;
 
 /**
  * Watches a request until its body is complete.
- * @param limitMs time limit for each 64 KiB.
- * @param disconnect called when the client exceeds it.
+ * @param limitMs the timeout for each 64 KiB.
+ * @param disconnect called on timeout.
  */
 export function watchBody(
   incoming: IncomingMessage,
@@ -26,13 +26,13 @@ export function watchBody(
   const { socket } = incoming;
   let mark = socket.bytesRead;
   let waits = 0;
-  // Checks are counted instead of time: while this process is blocked, it receives nothing.
+  // Count checks instead of measuring time: a blocked process receives nothing.
   const timer = setInterval(() => {
     if (incoming.complete || socket.destroyed || isLingering(socket)) {
       clearInterval(timer);
       return;
     }
-    // After the answer was sent, nobody reads the rest of the body.
+    // Once the response is sent, unread data no longer means that the daemon is behind.
     const isDaemonSlow = incoming.readableLength > 0 && !outgoing.writableFinished;
     if (isDaemonSlow) return;
     if (socket.bytesRead - mark >= PROGRESS_BYTES) {

@@ -1,19 +1,19 @@
 /**
- * The body of an answer that is a stream of server-sent events
- * (https://html.spec.whatwg.org/multipage/server-sent-events.html). Items are taken and formatted
- * only when the connection can take them, so a slow client fills nothing but its own source.
+ * A response body of server-sent events
+ * (https://html.spec.whatwg.org/multipage/server-sent-events.html), with heartbeats and
+ * backpressure. An item is read from the source only when the connection can take it.
  * @module
  */
 
 export interface SseSource<T> {
   readonly items: AsyncIterator<T>;
-  /** Formats an item; `''` if the client did not ask for it. */
+  /** Formats an item. Returns `''` to skip it. */
   readonly frame: (item: T) => string;
-  /** Shows the client that the connection works, and how far it has come. */
+  /** Returns a keep-alive frame that carries the id from which to resume. */
   readonly heartbeat: () => string;
-  /** Whether the stream ends here, though there may be more items later. */
+  /** Whether to end the stream now, although the source may have more items later. */
   readonly isOver?: () => boolean;
-  /** Called when nobody reads any more. */
+  /** Called when the stream ends or the client stops reading. */
   readonly end: () => void;
 }
 
@@ -24,28 +24,28 @@ export const SSE_HEADERS = {
   'x-accel-buffering': 'no',
 } as const;
 
-/** A comment, which clients ignore. */
+/** An SSE comment, which clients ignore. */
 const ALIVE = ': alive\n\n';
 
-/** One event. `data` becomes a single line, whatever text is in it. */
+/** Formats one event. JSON encoding keeps `data` on a single line. */
 export const sseFrame = (id: string | undefined, event: string, data: unknown): string =>
   `${id === undefined ? '' : `id: ${id}\n`}event: ${event}\ndata: ${JSON.stringify(data)}\n\n`;
 
-/** @param id what the client sends to resume. */
+/** @param id the `Last-Event-ID` with which the client should resume. */
 export const sseHeartbeat = (id: string | undefined): string =>
   id === undefined ? ALIVE : `id: ${id}\n${ALIVE}`;
 
-/** @param heartbeatMs a heartbeat comes when there was no event for so long. */
+/** @param heartbeatMs the idle time after which a heartbeat is sent. */
 export function sseBody<T>(source: SseSource<T>, heartbeatMs: number): ReadableStream<Uint8Array> {
   const { items, frame, heartbeat, isOver, end } = source;
   let waiting: Promise<IteratorResult<T>> | undefined;
   const bytes = new TextEncoder();
   return new ReadableStream<Uint8Array>(
     {
-      // Who is cut off before the first event resumes from here.
+      // The first heartbeat gives a resume point to a client that is cut off before any event.
       start: (controller) => controller.enqueue(bytes.encode(`retry: 500\n\n${heartbeat()}`)),
       async pull(controller) {
-        // Events that the client did not ask for must not hold the heartbeat up.
+        // Skipped items must not postpone the heartbeat.
         const due = performance.now() + heartbeatMs;
         for (;;) {
           if (isOver?.() === true) {

@@ -1,7 +1,7 @@
 /**
- * The SSH agent of the daemon: a socket beside each control socket, by which ssh, ssh-keygen and
- * git sign with keys of the cluster. Whoever may open the control socket may open it too. The
- * daemon runs without it where it cannot be made.
+ * The ssh-agent front end, through which ssh, ssh-keygen and git sign with the cluster's keys. It
+ * listens on a unix socket next to each control socket, with the same permissions. If a socket
+ * cannot be created, the daemon logs a warning and runs without it.
  * @module
  */
 import { createServer, type Server, type Socket } from 'node:net';
@@ -20,14 +20,14 @@ export interface AgentDependencies extends HandlerDeps {
   readonly clock: Clock;
 }
 
-/** Where the agent's socket is: `agent.sock` for `control.sock`, else `NAME-agent.sock`. */
+/** The agent's socket is `agent.sock` for `control.sock`, and `NAME-agent.sock` for `NAME.sock`. */
 export function agentPath(controlSocket: string): string {
   const end = extname(controlSocket);
   const name = basename(controlSocket, end);
   return join(dirname(controlSocket), `${name === 'control' ? '' : `${name}-`}agent${end}`);
 }
 
-/** Creates the agent. @param controls the control sockets that it stands beside. */
+/** @param controls the control sockets, next to each of which the agent listens. */
 export function createAgent(controls: readonly SocketPlace[], deps: AgentDependencies): Service {
   const { log } = deps;
   const open = new Set<Socket>();

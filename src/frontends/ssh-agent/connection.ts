@@ -1,6 +1,6 @@
 /**
- * Serves one client of the agent: reads its frames, answers one after the other, and withdraws what
- * it asked for when it goes away.
+ * Serves one ssh-agent connection. Requests are handled one at a time and in order, and the running
+ * one is cancelled if the client disconnects.
  * @module
  */
 import type { Socket } from 'node:net';
@@ -9,15 +9,15 @@ import type { Cancel, Clock } from '../../base/ports.ts';
 import { Frames, framed } from './frames.ts';
 import type { FrameHandler } from './handler.ts';
 
-/** Time for the rest of a frame that has begun. */
+/** The timeout for the rest of a partly received frame. */
 const REST_MS = 5_000;
 
-/** Serves the connection until its client closes it, or breaks the protocol. */
+/** Serves the connection until the client closes it or violates the protocol. */
 export function serveClient(socket: Socket, clock: Clock, handle: FrameHandler): void {
   const frames = new Frames();
   const gone = new AbortController();
   let isBusy = false;
-  /** Runs while a frame has begun and not ended. */
+  /** Runs while a frame is incomplete. */
   let patience: Cancel | undefined;
   const endPatience = (): void => {
     patience?.();
@@ -30,7 +30,7 @@ export function serveClient(socket: Socket, clock: Clock, handle: FrameHandler):
       endPatience();
       const body = await handle(frame, gone.signal);
       if (socket.destroyed) return;
-      // Who does not read the answers gets no more of them.
+      // Backpressure: a client that does not read its responses gets no more.
       if (!socket.write(framed(body))) await drained(socket);
     }
     isBusy = false;
@@ -47,11 +47,11 @@ export function serveClient(socket: Socket, clock: Clock, handle: FrameHandler):
     endPatience();
     gone.abort(new BzzzError('INTERRUPTED', 'the client went away'));
   });
-  // `close` follows.
+  // A `close` event follows every error.
   socket.on('error', () => {});
 }
 
-/** Resolves when the client has read what was written, or has gone. */
+/** Resolves when the write buffer has drained or the socket has closed. */
 const drained = (socket: Socket): Promise<void> =>
   new Promise((done) => {
     socket.once('drain', done);

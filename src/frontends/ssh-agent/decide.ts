@@ -1,14 +1,15 @@
 /**
- * Decides what the agent does with a request. Pure.
+ * The ssh-agent's policy: which keys it lists and which messages it signs. Pure.
  *
  * | connection | lists | signs |
  * | --- | --- | --- |
- * | new | all keys that it offers | what an SSH reader accepts and the key serves |
- * | bound to an SSH session | keys for logins | logins |
+ * | unbound | all offered keys | logins, certificates and file signatures, as the key allows |
+ * | bound to an SSH session | login keys | logins |
  *
- * `ssh` binds a connection before it lists keys, and when it forwards one to another host. Without
- * the second row, root on that host could make itself a certificate for ten years. And a server
- * counts each key that it does not know as a failed login, and stops at the sixth.
+ * `ssh` binds a connection (session-bind@openssh.com) before it lists keys, and when it forwards
+ * the agent to another host. If a bound connection could sign anything, root on that host could
+ * issue itself a certificate. It lists only login keys because a server counts each unknown key as
+ * a failed login, and disconnects at the sixth.
  * @module
  */
 import { equalBytes } from '../../base/bytes.ts';
@@ -19,12 +20,12 @@ import type { ParsedMessage } from '../../mpc/formats/types.ts';
 import { type OfferedKey, SSH_FORMS, type SshForm } from './offered.ts';
 import { type AgentRequest, FAILURE, signAnswer } from './protocol.ts';
 
-/** sshd hangs up after 120 s. */
+/** sshd disconnects after 120 s. */
 const LOGIN_MS = 110_000;
-/** For an operator to approve a certificate or a signature of a file. */
+/** Leaves time for an operator to approve a certificate or a file signature. */
 const OTHER_MS = 600_000;
 
-/** What was to be signed, and by which key, as far as they are known. */
+/** A sign request. The key and the parsed message are absent if the key is not offered. */
 export interface Asked {
   readonly message: Uint8Array;
   readonly key?: OfferedKey;
@@ -37,15 +38,15 @@ export type Decision =
   | ({ readonly do: 'sign'; readonly timeoutMs: number } & Required<Asked>)
   | {
       readonly do: 'refuse';
-      /** For people; undefined where no client expects anything else. */
+      /** The reason to publish. Undefined for requests that clients expect to fail. */
       readonly reason: string | undefined;
-      /** Absent if it was no signature. */
+      /** Absent unless it was a sign request. */
       readonly asked?: Asked;
     };
 
 const isLogin = ({ forms }: OfferedKey): boolean => forms.includes('ssh-login');
 
-/** @param keys those that the agent offers. */
+/** @param keys the keys that the agent offers. */
 export function decide(
   request: AgentRequest,
   isBound: boolean,
@@ -92,13 +93,13 @@ function whyNot(form: SshForm, isBound: boolean, key: OfferedKey): string | unde
   return key.forms.includes(form) ? undefined : `key ${key.name} has no rule that allows ${form}`;
 }
 
-/** Well-formed, and invalid for every key of a cluster. */
+/** Well-formed, but invalid for every cluster key. */
 const INVALID_SIGNATURE = signAnswer(new Uint8Array(64));
 
 /** What a client has sent on its connection so far. */
 export interface ClientState {
   hasListed: boolean;
-  /** From the latest session-bind; undefined on a connection that is not bound. */
+  /** The server's host key fingerprint from the latest session-bind. Undefined while unbound. */
   server: string | undefined;
 }
 

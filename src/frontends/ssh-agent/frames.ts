@@ -1,19 +1,19 @@
 /**
- * Cuts what a client of the agent sends into frames: a length of four bytes, then so many bytes.
- * Pure. A client has to wait for each answer, so what it may send ahead is bounded by one frame.
+ * Length-prefixed framing of the ssh-agent protocol: a 4-byte big-endian length, then the payload.
+ * A client must wait for each response, so at most one frame's worth of input is buffered. Pure.
  * @module
  */
 
-/** As in OpenSSH's own agent and clients. */
+/** The same limit as in OpenSSH's agent and clients. */
 export const FRAME_BYTES = 262_144;
 const HEAD_BYTES = 4;
 
-/** What one connection has sent and nobody has read yet. */
+/** Buffers the input of one connection and splits it into frames. */
 export class Frames {
   #held = Buffer.alloc(0);
   #size = 0;
 
-  /** Whether the client keeps to no frames, or sends too much ahead: nothing more can be read. */
+  /** Whether the client sent an invalid length or too much data ahead. Nothing more can be read. */
   get isBroken(): boolean {
     if (this.#size > HEAD_BYTES + FRAME_BYTES) return true;
     if (this.#size < HEAD_BYTES) return false;
@@ -21,12 +21,14 @@ export class Frames {
     return length === 0 || length > FRAME_BYTES;
   }
 
-  /** Whether no frame has begun. */
+  /** Whether no partial frame is buffered. */
   get isEmpty(): boolean {
     return this.#size === 0;
   }
 
-  /** Room doubles, so that a frame that comes byte by byte is not copied for each of them. */
+  /**
+   * The buffer doubles in size, so a frame that arrives byte by byte is not copied for each byte.
+   */
   push(chunk: Uint8Array): void {
     const size = this.#size + chunk.length;
     if (size > this.#held.length) {
@@ -38,20 +40,20 @@ export class Frames {
     this.#size = size;
   }
 
-  /** The next whole frame, without its length. */
+  /** Returns the payload of the next complete frame. */
   next(): Uint8Array | undefined {
     if (this.isBroken || this.#size < HEAD_BYTES) return undefined;
     const end = HEAD_BYTES + this.#held.readUInt32BE(0);
     if (this.#size < end) return undefined;
     const frame = new Uint8Array(this.#held.subarray(HEAD_BYTES, end));
-    // What is left is copied into a buffer of its own size: idle connections hold nothing.
+    // Copy the rest into a buffer of its exact size, so that idle connections hold no memory.
     this.#held = Buffer.from(this.#held.subarray(end, this.#size));
     this.#size = this.#held.length;
     return frame;
   }
 }
 
-/** @param body type and content of an answer. */
+/** Prefixes a message with its length. */
 export function framed(body: Uint8Array): Uint8Array {
   const head = Buffer.alloc(HEAD_BYTES);
   head.writeUInt32BE(body.length);

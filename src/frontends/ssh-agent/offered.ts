@@ -1,18 +1,19 @@
 /**
- * Which keys the agent offers, for what, and in which order. Pure. `bzzz agent` uses it too.
+ * Selects and orders the keys that the ssh-agent offers. The command `bzzz agent` uses it too.
+ * Pure.
  * @module
  */
 import type { KeyView } from '../../mpc/api/responses.ts';
 import type { KeyInfo } from '../../mpc/types.ts';
 
-/** The forms of messages that SSH signs. */
+/** The message formats that SSH signs: logins, certificates and `ssh-keygen -Y` signatures. */
 export const SSH_FORMS = ['ssh-login', 'ssh-cert', 'ssh-sig'] as const;
 export type SshForm = (typeof SSH_FORMS)[number];
 
-/** OpenSSH's clients refuse longer lists. */
+/** OpenSSH's clients reject longer lists. */
 const MOST = 2_048;
 
-/** A key without rules is offered if its purpose says that it is for SSH. */
+/** A key without `allow` rules is offered only if it has this purpose. */
 const PURPOSE = 'ssh';
 
 export interface OfferedKey {
@@ -25,15 +26,15 @@ export interface OfferedKey {
 
 const UNUSABLE: ReadonlySet<KeyView['status']> = new Set(['pending', 'stopped', 'retired']);
 
-/** What a key serves in SSH; nothing for most keys. */
+/** The SSH formats that a key may sign. For most keys there are none. */
 function formsOf({ allow, purpose }: KeyView): readonly SshForm[] {
   if (allow === undefined) return purpose === PURPOSE ? SSH_FORMS : [];
-  // A rule is written as `ssh-cert:principal=deploy,max=8h`, and `ssh` stands for all three forms.
+  // A rule looks like `ssh-cert:principal=deploy,max=8h`. The rule `ssh` allows all three formats.
   const allowed = new Set(allow.map((rule) => rule.split(':', 1)[0]));
   return SSH_FORMS.filter((form) => allowed.has(form) || allowed.has('ssh'));
 }
 
-/** Whether the agent offers a key while that is in use, so that most need no document. */
+/** A cheap pre-filter, which avoids building a full view of keys that are never offered. */
 export const mayBeOffered = (
   { suite, requesters, allow, purpose }: KeyInfo,
   self: string,
@@ -58,7 +59,7 @@ const ORDER = [
   'no-login',
 ] as const;
 
-/** The values of one limit, for each rule that allows logins. */
+/** Returns, for each rule that allows logins, the values of one of its limits. */
 function loginLimits({ allow = ['ssh'] }: KeyView, limit: string): readonly string[][] {
   return allow
     .filter((rule) => /^ssh(?:-login)?(?::|$)/.test(rule))

@@ -1,13 +1,13 @@
 /**
- * The messages of the SSH agent protocol (RFC 9987) that bzzz knows, and the extension by which
- * OpenSSH says what a connection is for (PROTOCOL.agent of OpenSSH, section 1). Pure.
+ * Encodes and decodes the supported messages of the SSH agent protocol (RFC 9987), and OpenSSH's
+ * session-bind extension (PROTOCOL.agent, section 1). Pure.
  * @module
  */
 import type { AgentRequestType } from '../../base/budgets.ts';
 import { sshFingerprint, sshKeyBlob } from '../../mpc/formats/ssh-key.ts';
 import { SshReader, SshWriter } from '../../mpc/formats/ssh-wire.ts';
 
-/** RFC 9987, section 6.1. */
+/** Message numbers (RFC 9987, section 6.1). */
 const TYPE = {
   failure: 5,
   success: 6,
@@ -18,7 +18,7 @@ const TYPE = {
   extension: 27,
 } as const;
 
-/** What somebody wanted who sent one of these types, in words for the log. */
+/** The unsupported requests that would change the agent, with descriptions for the refusal. */
 const CHANGES: ReadonlyMap<number, string> = new Map([
   [17, 'to add a key'],
   [18, 'to remove a key'],
@@ -34,33 +34,32 @@ const CHANGES: ReadonlyMap<number, string> = new Map([
 const BIND = 'session-bind@openssh.com';
 const KEY_TYPE = 'ssh-ed25519';
 
-/** What a client asks for. */
 export type AgentRequest =
   | { readonly ask: 'list' }
-  /** @property key the public key as SSH writes it. */
+  /** `key` is the public key in SSH wire format. */
   | { readonly ask: 'sign'; readonly key: Uint8Array; readonly data: Uint8Array }
   /**
-   * From now on the connection serves an SSH session, directly or forwarded.
-   * @property server the fingerprint of the server's host key.
+   * Binds the connection to an SSH session, direct or forwarded. `server` is the fingerprint of the
+   * server's host key.
    */
   | { readonly ask: 'bind'; readonly server: string }
-  /** @property what is undefined for what no client expects to work. */
+  /** `description` is undefined for unknown and malformed requests. */
   | { readonly ask: 'other'; readonly what: string | undefined };
 
-/** The row of the budget table for a frame, from its first byte alone. */
+/** Classifies a frame by its first byte, so that its budget applies before it is decoded. */
 export function requestType(frame: Uint8Array): AgentRequestType {
   const types = ['list', 'sign', 'extension'] as const;
   return types.find((type) => TYPE[type] === frame[0]) ?? 'other';
 }
 
-/** Reads a frame. Whatever makes no sense is `other`, which is answered with a failure. */
+/** Decodes a frame. Unknown and malformed requests have the type `other`. */
 export function readRequest(frame: Uint8Array): AgentRequest {
   const reader = new SshReader(frame);
   const type = reader.u8();
   if (type === TYPE.list) return { ask: 'list' };
   if (type === TYPE.sign) {
     const [key, data, _flags] = [reader.string(), reader.string(), reader.u32()];
-    // The flags choose among the hashes of RSA.
+    // The flags only select a hash for RSA keys.
     if (reader.complete) return { ask: 'sign', key, data: new Uint8Array(data) };
   }
   // The server's signature is not verified: a bind only restricts the connection and reorders keys.
@@ -73,7 +72,7 @@ export function readRequest(frame: Uint8Array): AgentRequest {
 export const FAILURE: Uint8Array = Uint8Array.of(TYPE.failure);
 export const SUCCESS: Uint8Array = Uint8Array.of(TYPE.success);
 
-/** Answers `list`. @param keys each with the comment that `ssh-add -l` shows. */
+/** SSH_AGENT_IDENTITIES_ANSWER. Each key's name is the comment that `ssh-add -l` shows. */
 export function listAnswer(
   keys: readonly { readonly publicKey: Uint8Array; readonly name: string }[],
 ): Uint8Array {
@@ -82,7 +81,10 @@ export function listAnswer(
   return writer.bytes();
 }
 
-/** Answers `sign`. @param signature 64 bytes of Ed25519 (RFC 8709, section 6). */
+/**
+ * SSH_AGENT_SIGN_RESPONSE.
+ * @param signature a 64-byte Ed25519 signature (RFC 8709, section 6).
+ */
 export function signAnswer(signature: Uint8Array): Uint8Array {
   const blob = new SshWriter().string(KEY_TYPE).string(signature).bytes();
   return new SshWriter().u8(TYPE.signed).string(blob).bytes();

@@ -1,6 +1,6 @@
 /**
- * Finds the daemon's socket for the command line: the owner's if this user may open it, else that
- * of the group.
+ * Finds the daemon's control socket for the command line. It prefers the owner's socket, and falls
+ * back to the group's socket if this user may not open that.
  * @module
  */
 import { constants, readFileSync, statSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { type EffectiveConfig, isGiven } from '../../config/config.ts';
 import { dataDirPaths, exists } from '../../storage/datadir.ts';
 import type { SocketPlace } from './socket.ts';
 
-/** Where the service of the package has what belongs to it. */
+/** The paths of the packaged system service. */
 export const SYSTEM = {
   dataDir: '/var/lib/bzzz',
   config: '/etc/bzzz/config.yaml',
@@ -20,10 +20,10 @@ export const SYSTEM = {
 } as const;
 
 /**
- * Lists the sockets of the node that the settings are about, in the order in which to try them.
- * Settings that name a node never lead to another one, and neither does a node in the user's own
- * data directory: a command such as `leave` must not reach the wrong daemon. Pure.
- * @param isOwnNode whether the data directory has a node.
+ * Lists the candidate sockets in the order in which to try them. If the settings name a node, or
+ * the user's data directory has one, no other node's socket is listed: a command such as `leave`
+ * must not reach the wrong daemon. Pure.
+ * @param isOwnNode whether the data directory contains a node.
  */
 export function socketPlaces(
   effective: EffectiveConfig,
@@ -41,8 +41,9 @@ export function socketPlaces(
 }
 
 /**
- * @returns the first socket that this user may open; else one that is there and closed to the user;
- * else the place where an installed node would have one, or the first place.
+ * Returns the first socket that this user may open. If there is none, it returns the one that gives
+ * the most helpful error: a group socket that denies access, the installed service's socket, or the
+ * first candidate.
  */
 export async function findSocket(effective: EffectiveConfig): Promise<SocketPlace> {
   const places = socketPlaces(effective, await hasIdentity(effective.config.dataDir));
@@ -57,20 +58,22 @@ export async function findSocket(effective: EffectiveConfig): Promise<SocketPlac
   return closed ?? (isInstalled ? places.at(-1) : undefined) ?? places[0];
 }
 
-/** The data directory of the daemon to be reached; unknown if `--socket` alone names it. */
+/**
+ * The data directory of the target daemon. It is unknown if only `--socket` identifies the daemon.
+ */
 export const dataDirOfSocket = (effective: EffectiveConfig): string | undefined =>
   effective.origins.get('controlSocket')?.layer === 'flag' && !isGiven(effective, 'dataDir')
     ? undefined
     : effective.config.dataDir;
 
-/** Whether the settings say which node they are about. */
+/** Whether the settings explicitly select a node. */
 export const isNodeNamed = (effective: EffectiveConfig): boolean =>
   isGiven(effective, 'dataDir') || isGiven(effective, 'controlSocket');
 
-/** Whether the package with its service is installed on this host. */
+/** Whether the systemd service is installed on this host. */
 export const hasService = (): Promise<boolean> => isThere(SYSTEM.unit);
 
-/** Whether a data directory has a node, as far as this user can tell. */
+/** Whether a data directory contains a node. Returns false if this user cannot read it. */
 export const hasIdentity = (dataDir: string): Promise<boolean> =>
   isThere(dataDirPaths(dataDir).identityKey);
 
@@ -88,7 +91,7 @@ export function noAccess({ path, access: by }: SocketPlace, cause: unknown): Bzz
   });
 }
 
-/** The name of the group that a directory belongs to. */
+/** Returns the name of a directory's group. */
 function groupOf(dir: string): string {
   try {
     const { gid } = statSync(dir);
@@ -96,7 +99,7 @@ function groupOf(dir: string): string {
     const row = rows.map((text) => text.split(':')).find(([, , id]) => id === String(gid));
     return row?.[0] ?? 'bzzz';
   } catch {
-    // Groups may come from elsewhere; the packaged installation has this one.
+    // Groups may not be in /etc/group. Assume the one that the package creates.
     return 'bzzz';
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Opens the unix sockets of the control API. It replaces the socket of a daemon that has ended,
- * never that of a running one, and refuses a directory that strangers can enter.
+ * Listens on the daemon's unix sockets. A stale socket is replaced, but that of a running daemon
+ * never is. A directory that other users can enter is refused.
  * @module
  */
 import type { Stats } from 'node:fs';
@@ -13,25 +13,26 @@ import { makeDirs } from '../../client/node/make-dirs.ts';
 import { checkPrivateDir, exists } from '../../storage/datadir.ts';
 import { LISTEN_BACKLOG } from '../../system/open-files.ts';
 
-/** If neither a connection nor an error comes within this time, the daemon counts as running. */
+/** If a probe neither connects nor fails within this time, the daemon is assumed to be running. */
 const PROBE_MS = 1_000;
 
-/** Where a socket is, and who may connect to it. */
+/** A socket's path, and who may connect to it. */
 export interface SocketPlace {
   readonly path: string;
   readonly access: 'owner' | 'group';
 }
 
-/** @property dir what the directory has to keep strangers out, whatever the umask is. */
+/** Directory mode, socket mode and setting name for each kind of socket. */
 const ACCESS = {
   owner: { dir: '700', mode: 0o600, setting: 'BZZZ_CONTROL_SOCKET' },
   group: { dir: '750', mode: 0o660, setting: 'BZZZ_GROUP_SOCKET' },
 } as const;
 
 /**
- * Listens on a socket, and creates its directory if needed. Until the socket has its mode, that of
- * the directory keeps others out.
- * @throws as {@link checkSocketPath}; CONFLICT also if a running daemon has it; DISK_FAILED.
+ * Listens on a socket, and creates its directory if needed. The directory's mode keeps other users
+ * out until the socket's own mode is set.
+ * @throws the errors of {@link checkSocketPath}; CONFLICT if another daemon listens there;
+ * DISK_FAILED.
  */
 export async function listenAt(server: Server, place: SocketPlace): Promise<void> {
   const { path, access } = place;
@@ -49,8 +50,8 @@ export async function listenAt(server: Server, place: SocketPlace): Promise<void
 }
 
 /**
- * Makes the path free to listen on. To be called after the database is open: its lock keeps two
- * daemons with the same data directory from replacing a stale socket at the same time.
+ * Removes a stale socket. Call it after the database is open: the database lock keeps two daemons
+ * with the same data directory from replacing the socket at the same time.
  */
 async function claimSocketPath(place: SocketPlace): Promise<void> {
   const { path, access } = place;
@@ -69,7 +70,7 @@ async function claimSocketPath(place: SocketPlace): Promise<void> {
   await unlink(path);
 }
 
-/** Creates a directory and those above it with this mode, whatever the umask is. */
+/** Creates a directory and any missing parents with this mode, regardless of the umask. */
 async function makeDir(dir: string, mode: number): Promise<void> {
   const first = await makeDirs(dir, mode);
   if (first === undefined) return;
@@ -77,10 +78,10 @@ async function makeDir(dir: string, mode: number): Promise<void> {
 }
 
 /**
- * Checks whether a daemon can listen at a place, and changes nothing.
- * @returns whether a socket is there, of a daemon that runs or has ended.
+ * Checks that a daemon could listen at a path, without changing anything.
+ * @returns whether a socket exists there, stale or not.
  * @throws PATH_TOO_LONG; LOOSE_PERMISSIONS for the directory; CONFLICT if the path is a symbolic
- *   link or another file.
+ * link or another kind of file.
  */
 export async function checkSocketPath(place: SocketPlace): Promise<boolean> {
   const { path, access } = place;
@@ -116,7 +117,7 @@ async function whatIsThere(path: string): Promise<Stats | undefined> {
   }
 }
 
-/** Whether a process listens on the socket. The kernel refuses connections if its process ended. */
+/** Whether a process listens on the socket. The kernel refuses connections to a stale one. */
 function isAlive(path: string): Promise<boolean> {
   return new Promise((done) => {
     const socket = connect(path);

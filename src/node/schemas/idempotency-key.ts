@@ -1,15 +1,17 @@
 /**
- * The keys by which clients repeat a write without making it twice. A version names its key as 16
- * bytes, so that every host knows it. Without a library, because every command loads this.
+ * Idempotency keys, which let a client retry a write without creating two versions. A version
+ * stores its key as a 16-byte request id, so a retry works on any host. Every command loads this
+ * file, so it imports no library.
  *
- * The header `Idempotency-Key` is that of draft-ietf-httpapi-idempotency-key-header: a String as in
- * RFC 9651, section 3.3.3. Bare text is taken as well, because many clients leave the quotes away.
+ * The `Idempotency-Key` header follows draft-ietf-httpapi-idempotency-key-header: its value is a
+ * String (RFC 9651, section 3.3.3). Unquoted text is accepted too, because many clients omit the
+ * quotes.
  * @module
  */
 import { createHash } from 'node:crypto';
 import { BzzzError } from '../../base/errors.ts';
 
-/** The name as `node:http` has it. */
+/** In lower case, as `node:http` reports it. */
 export const IDEMPOTENCY_HEADER = 'idempotency-key';
 
 const TAG = 'ucxl/version/request\0';
@@ -18,8 +20,10 @@ const MAX_TEXT = 255;
 const HINT = 'use a new random text for each write, such as a UUID, and the same to repeat it';
 
 /**
- * The 16 bytes, in hex, that stand for a key of up to 255 bytes: the key itself if it is those,
- * else a hash of it. @param what names the key in errors. @throws BAD_REQUEST.
+ * Converts a key of up to 255 bytes to a request id of 32 hex digits. A key that already has that
+ * form is kept, and any other is hashed.
+ * @param what names the key in errors.
+ * @throws BAD_REQUEST if the key is empty or too long.
  */
 export function requestIdOf(key: string, what: string): string {
   const bytes = Buffer.byteLength(key);
@@ -35,10 +39,10 @@ export function requestIdOf(key: string, what: string): string {
 }
 
 /**
- * The request of a call that writes.
- * @param header the value of `Idempotency-Key`.
- * @param field that of `request`, which means the same.
- * @throws BAD_REQUEST if the header is malformed, or both are given and differ.
+ * Returns the request id of a write, which a client can give in two ways.
+ * @param header the value of the `Idempotency-Key` header.
+ * @param field the value of the field `request`.
+ * @throws BAD_REQUEST if the header is malformed, or if both are given and differ.
  */
 export function requestOf(
   header: string | undefined,

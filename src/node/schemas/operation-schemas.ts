@@ -1,5 +1,6 @@
 /**
- * Schemas of what the operations ANNOUNCE, NAVIGATE and QUERY answer. See schemas.ts.
+ * API schemas for the UCXL operations NAVIGATE (step through versions), ANNOUNCE (advertise
+ * content) and QUERY (follow links between decision records). A pin is a content hash.
  * @module
  */
 import { z } from 'zod';
@@ -7,7 +8,7 @@ import { count, peerId, type ViewOf } from '../../base/api-schemas.ts';
 import { LINK_TYPES } from '../../ucxl/decisions/names.ts';
 import { address, put, version } from './schemas.ts';
 
-/** Where a walk along the versions of an address ended. */
+/** The version at which a navigation ended. */
 export const navigated = z.strictObject({
   address: z.string().meta({ description: 'of this version, for other operations' }),
   version: count,
@@ -19,7 +20,7 @@ export const navigated = z.strictObject({
 export type NavigatedDocument = ViewOf<typeof navigated>;
 
 export const announceRequest = z.strictObject({ address });
-/** This host has the content now, and others find it here. */
+/** This host now stores the content and is advertised as a provider. */
 export const announced = put.omit({ version: true, merged: true });
 export type AnnouncedDocument = ViewOf<typeof announced>;
 
@@ -32,7 +33,7 @@ export type AnnouncersDocument = ViewOf<typeof announcers>;
 
 export const linkType = z.enum(LINK_TYPES);
 
-/** Addresses that are linked with one, the nearest first. */
+/** The addresses that are linked to the starting address, nearest first. */
 export const linked = z.strictObject({
   found: z.array(
     z.strictObject({

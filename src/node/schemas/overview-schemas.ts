@@ -1,5 +1,6 @@
 /**
- * The document behind the page and `bzzz top`.
+ * The API schema of the cluster overview, which the web UI and `bzzz top` display. In its JSON, a
+ * `question` is a pending approval and `asker` is the requester.
  * @module
  */
 import { z } from 'zod';
@@ -46,7 +47,7 @@ const question = z.strictObject({
   purpose: z.string(),
   since: time,
   until: time,
-  /** Of a signature. */
+  /** The message to be signed. Null for a key change. */
   message: z
     .strictObject({
       hash: hex,
@@ -56,7 +57,7 @@ const question = z.strictObject({
     })
     .nullable(),
   meta: z.string().optional().meta({ description: "the requester's note, which is unverified" }),
-  /** Of a change of a key, which only its owner answers, on the host. */
+  /** For a key change, the command that approves it. Only the owner may, on the host. */
   command: z.string().nullable(),
   details: details.optional().meta({ description: 'of a key change: every difference' }),
   needs: count.nullable().meta({ description: 'how many operators must still say yes' }),

@@ -1,6 +1,7 @@
 /**
- * Schemas of the JSON documents about the node, the cluster and records. They check requests, give
- * answers their types, and make up /openapi.json. Schemas of documents about keys are in mpc/api.
+ * API schemas for the node, the cluster, records and backends. They validate requests, provide the
+ * types of responses, and generate /openapi.json. The schemas for keys and sessions are in mpc/api.
+ * A pin is a content hash, and an epoch is the roster's version number.
  * @module
  */
 import { z } from 'zod';
@@ -25,7 +26,7 @@ import { ROLES } from '../../roster/types.ts';
 const role = z.enum(ROLES);
 const ack = z.enum(['local', 'one', 'quorum']);
 
-/** A UCXL address before it is parsed. */
+/** An unparsed UCXL address. */
 export const address = text(LIMITS.addressBytes);
 
 const backend = z.enum(BACKENDS);
@@ -34,7 +35,7 @@ const backupStatus = z.strictObject({
   /** When this host's last confirmed backup was made; null if there is none. */
   createdAt: time.nullable(),
   missing: z.array(z.string()).meta({ description: 'keys whose share here is in no backup' }),
-  /** Members, this one included, whose shares have been newer than their backup for an hour. */
+  /** Members, including this one, whose backup has been older than their shares for an hour. */
   outdated: z.array(peerId).meta({ description: 'members with a backup older than its shares' }),
 });
 export type BackupStatus = ViewOf<typeof backupStatus>;
@@ -55,24 +56,23 @@ export const status = z.strictObject({
   leader: z.strictObject({ peerId, term: count }).nullable(),
   /** The highest term this node has seen; 0 before the first election. */
   term: count,
-  /** How many voters the roster has. */
   voters: count,
   /** Connected members other than this node. */
   peers: count,
   keys: count,
   uptimeMs: z.number(),
-  /** Lines that could not be written to the log since the start. */
+  /** Log lines that could not be written since the daemon started. */
   logLinesLost: count,
-  /** Used part of this host's record store, 0 to 1. From 0.8 on there is a warning. */
+  /** The used fraction of this host's record store. A warning appears from 0.8. */
   recordStoreUsed: z.number(),
   backup: backupStatus,
   components: z.array(healthStatus),
-  /** Conditions that an operator should know about, one sentence each; see warnings.ts. */
+  /** Conditions that need an operator's attention, one sentence each. */
   warnings: z.array(z.string()),
 });
 export type StatusDocument = ViewOf<typeof status>;
 
-/** The status of a daemon whose host belongs to no cluster yet. */
+/** The status of a daemon whose host has not joined a cluster yet. */
 export const statusBefore = status.extend({
   peerId: z.null(),
   cluster: z.null(),
@@ -82,9 +82,9 @@ export type StatusBeforeDocument = ViewOf<typeof statusBefore>;
 
 const reach = z.enum(REACHES);
 
-/** What `bzzz doctor` found; docs/doctor.md lists the ids. */
+/** The findings of `bzzz doctor`. docs/doctor.md lists their ids. */
 export const diagnosis = z.strictObject({
-  /** The most important first. */
+  /** Most important first. */
   findings: z.array(
     z.strictObject({
       id: z.string(),
@@ -93,7 +93,7 @@ export const diagnosis = z.strictObject({
       remedy: z.string(),
     }),
   ),
-  /** How each other member is reached, and reaches this node, by a fresh dial. */
+  /** Reachability of each other member by a fresh dial: `there` is outbound, `back` inbound. */
   ways: z.array(
     z.strictObject({
       peerId,
@@ -118,7 +118,7 @@ export const founded = z.strictObject({
   cluster: z.string(),
   clusterId: hex,
   dataDir: z.string(),
-  /** false if the host had founded this cluster before. */
+  /** false if the host had already founded this cluster. */
   created: z.boolean(),
 });
 export type FoundedDocument = ViewOf<typeof founded>;
@@ -132,8 +132,8 @@ export const accepted = z.strictObject({
   expiresAt: time,
   dataDir: z.string(),
   /**
-   * What the node was before: a member does not use the invitation, a guest begins anew with it.
-   * null if there was no node.
+   * The state of the running node, or null if there was none. A `member` ignores the invitation. A
+   * `guest`, which has not been admitted, restarts with it.
    */
   running: z.enum(['member', 'guest']).nullable(),
 });
@@ -149,17 +149,16 @@ export const leader = z.strictObject({
   votes: z.array(peerId),
   /** Epoch of the roster whose voters elected it. */
   epoch: count,
-  /** Whether this node is the leader. */
   self: z.boolean(),
 });
 export type LeaderDocument = ViewOf<typeof leader>;
 
-/** A term whose leader this node has seen. */
+/** An election term whose leader this node has seen. */
 export const term = z.strictObject({
   term: count,
   leader: peerId,
   since: time,
-  /** null while it lasts. */
+  /** null for the current term. */
   until: time.nullable(),
   /** Why the election was held: `start`, `timeout`, `closed`, `transfer`, ... */
   trigger: z.string(),
@@ -189,7 +188,7 @@ export const peer = z.strictObject({
   term: count.nullable(),
   /** Number of epochs that its roster is behind the newest known one; null if it announced none. */
   lag: count.nullable(),
-  /** Suites and protocols that it announces; empty for one that has not since this node's start. */
+  /** The suites and protocols that it announces. Empty if it has not since this node started. */
   capabilities: z.array(z.string()),
   sources: z.array(z.enum(['mdns', 'dht', 'bootstrap', 'announce', 'token'])),
   violations,
@@ -216,7 +215,7 @@ export const roster = z.strictObject({
 });
 export type RosterDocument = ViewOf<typeof roster>;
 
-/** A member by peer id, name, or unambiguous prefix of its id. */
+/** `peer` is a peer id, a name, or an unambiguous prefix of an id. */
 export const memberRequest = z.strictObject({ peer: reference });
 /** The roster's epoch after the change. */
 export const changed = z.strictObject({ epoch: count });
@@ -231,7 +230,7 @@ export const recoverRequest = z.strictObject({
 export const recovery = z.strictObject({
   /** `waiting` while the operators of the hosts in `waitingFor` have not run the same command. */
   state: z.enum(['done', 'waiting']),
-  /** Epoch of the roster entry that makes `voters` the voters. */
+  /** The epoch of the roster entry that installs the new voters. */
   epoch: count,
   voters: z.array(peerId),
   waitingFor: z.array(peerId),
@@ -242,7 +241,7 @@ export const inviteRequest = z.strictObject({
   role: role.default('persistent'),
   noVoter: z.boolean().default(false),
   ttlMs: z.int().min(1).max(LIMITS.invitationTtlMs).default(3_600_000),
-  /** How many hosts may join with the string. */
+  /** The number of hosts that may join with this invitation. */
   hosts: z.int().min(1).max(LIMITS.invitationHosts).default(1),
 });
 export type InviteRequest = ViewOf<typeof inviteRequest>;
@@ -265,7 +264,7 @@ export type InvitationDocument = ViewOf<typeof invitation>;
 export const revoked = z.strictObject({ revoked: z.string() });
 export type RevokedDocument = ViewOf<typeof revoked>;
 
-/** The passphrase is never kept, logged or answered. */
+/** The passphrase is never stored, logged or returned. */
 export const backupRequest = z.strictObject({ passphrase: text(4_096) });
 export const backup = z.strictObject({
   peerId,
@@ -275,7 +274,7 @@ export const backup = z.strictObject({
   backup: z.string().meta({ description: 'base64 of the encrypted file' }),
 });
 export type BackupDocument = ViewOf<typeof backup>;
-/** Confirms a backup by its `createdAt`, which the file contains as well. */
+/** Identifies the backup to confirm by its creation time, which the file also contains. */
 export const keptRequest = z.strictObject({ createdAt: z.iso.datetime() });
 export const kept = z.strictObject({ createdAt: time });
 
@@ -309,11 +308,11 @@ const linkedVersion = version.extend({
   parents: z.array(hex).optional().meta({ description: 'ids of the versions that it replaced' }),
 });
 
-/** One number of an address, with the others that have it too. */
+/** A version, with the concurrent versions (siblings) that have the same number. */
 export const historyEntry = linkedVersion.extend({ siblings: z.array(linkedVersion) });
 export type HistoryDocument = ViewOf<typeof historyEntry>;
 
-/** Newest versions of the addresses that match a pattern. */
+/** The latest version of each address that matches a pattern. */
 export const discovered = z.strictObject({
   found: z.array(
     z.strictObject({
@@ -351,7 +350,7 @@ export type ResolveDocument = ViewOf<typeof resolved>;
 export const record = resolved.extend({ bytes: hex });
 export type RecordDocument = ViewOf<typeof record>;
 
-/** By which a client repeats a write without making two versions. */
+/** An idempotency key, with which a client can retry a write without creating two versions. */
 export const writeRequest = z.string().regex(/^[0-9a-f]{32}$/, 'expected 16 bytes in hex');
 
 /** Type, subtype and parameters (RFC 9110, section 8.3.1). */
@@ -359,7 +358,7 @@ export const mediaType = z
   .string()
   .max(128)
   .regex(/^[\w!#$&^.+-]+\/[\w!#$&^.+-]+(?: *; *[ -~]+)?$/, 'a media type, such as text/plain');
-/** Who can read what is put; `some`: it is encrypted for them. */
+/** Who can read the content. `some` means that it is encrypted for selected members. */
 export const readers = z.enum(['some', 'all']);
 
 export const putRequest = z.strictObject({
@@ -389,26 +388,26 @@ export type PutDocument = ViewOf<typeof put>;
 
 export const acknowledgement = ack;
 
-/** Large content that this host may remove: it stored it, or only former members did. */
+/** Large content that this host may remove, because it stored it or only former members did. */
 export const content = z.strictObject({
   pin: z.string(),
   size: count,
-  /** null if unknown. For content of version 0.1 the time of the update to a later version. */
+  /** null if unknown. For content stored by version 0.1, this is the time of the upgrade. */
   storedAt: time.nullable(),
-  /** Members that had it when this host last asked them, and this host. */
+  /** This host, and the members that had a replica when it last checked. */
   holders: z.array(peerId),
   storedBy: z.array(peerId).meta({ description: 'as far as that is known' }),
 });
 export type ContentResponse = ViewOf<typeof content>;
 
-/** A version without content was made. */
+/** The result of a deletion, which writes a tombstone version. */
 export const versionRemoved = put.omit({ pin: true, merged: true });
 export type VersionRemovedDocument = ViewOf<typeof versionRemoved>;
 
 /** `content` is a pin, or an address that contains one. */
 export const removeRequest = z.strictObject({ content: address });
 
-/** The result of a removal: members by what they did. */
+/** The result of removing content, with the members grouped by outcome. */
 export const contentRemoved = z.strictObject({
   pin: z.string(),
   gone: z.array(peerId).meta({ description: 'members that let it go' }),
@@ -425,11 +424,11 @@ const percent = z.int().min(0).max(100);
 export const backendState = z.strictObject({
   component: z.string(),
   backend,
-  /** The backend that answers now: `mock` when isolated, and while `hybrid` has fallen back. */
+  /** The backend in use. It is `mock` while isolated, and while `hybrid` has fallen back. */
   active: z.enum(['mock', 'real']),
   percent,
   isolated: z.boolean(),
-  /** Number of changes since the start. */
+  /** The number of changes since the daemon started. */
   generation: count,
   /** Earlier choices; `rollback` returns to the last one. */
   previous: z.array(z.strictObject({ backend, percent })),
@@ -444,13 +443,13 @@ export const backendRequest = z.strictObject({
     .enum([...BACKENDS, 'local', 'dht'])
     .transform((word) => SYNONYMS[word] ?? word)
     .pipe(backend),
-  /** 100 when absent. */
+  /** Defaults to 100. */
   percent: percent.optional(),
 });
 /** Without `component` it applies to the component that was changed last. */
 export const rollbackRequest = z.strictObject({ component: reference.optional() });
 
-/** The answer of `/readyz`. Clients without a token get only `ready`. */
+/** The response of `/readyz`. Unauthenticated clients get only `ready`. */
 export const readiness = z.strictObject({
   ready: z.boolean(),
   reasons: z.array(z.string()).optional(),
@@ -458,7 +457,7 @@ export const readiness = z.strictObject({
 });
 export type ReadinessDocument = ViewOf<typeof readiness>;
 
-/** The answer to every request that fails. */
+/** The body of every error response. */
 export const failure = z.strictObject({
   error: z.strictObject({
     code: z.string(),

@@ -1,12 +1,13 @@
 /**
- * Schemas of the documents about content that only some members can read.
+ * API schemas for decrypting content that is encrypted for selected members (`sealed` in route
+ * names). The client sends the content's header, and gets the content key back.
  * @module
  */
 import { z } from 'zod';
 import { hex, type ViewOf } from '../../base/api-schemas.ts';
 import { address } from './schemas.ts';
 
-/** Twice the bytes of a list of readers, and what stands around it. */
+/** The largest header in hex digits: the list of readers plus its framing. */
 const PREAMBLE_DIGITS = 2 * 65_600;
 
 export const unsealRequest = z.strictObject({

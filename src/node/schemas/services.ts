@@ -20,37 +20,37 @@ import type {
 } from './schemas.ts';
 
 export interface ReadRequest {
-  /** Whether the first valid copy is enough for records that can be replaced. @default false */
+  /** Returns the first valid replica of a mutable record, without a quorum read. @default false */
   readonly fast?: boolean;
 }
 
 /** Brings this host into a cluster. */
 export interface SetupServices {
-  /** @throws BAD_USAGE without a name; BAD_CONFIG, ALREADY_INITIALISED. */
+  /** @throws BAD_USAGE without a cluster name; BAD_CONFIG, ALREADY_INITIALISED. */
   init(request: InitRequest): Promise<FoundedDocument>;
   /** @throws INVALID_INVITATION, BAD_CONFIG, ALREADY_INITIALISED. */
   join(invitation: string): Promise<AcceptedDocument>;
 }
 
-/** How a version is written. */
+/** The options of a write or a deletion. */
 export interface WriteRequest {
-  /** The write fails unless this is the newest version. */
+  /** Compare-and-swap: the write fails unless this is the latest version. */
   readonly ifVersion?: number;
-  /** A version that the client knows, which this host gets first if it lacks it. */
+  /** A version that the client has seen. If this host lacks it, it fetches it before writing. */
   readonly seen?: number;
-  /** 16 bytes in hex, by which the write can be repeated. */
+  /** The idempotency key: 16 bytes in hex. */
   readonly request?: string;
   readonly require?: 'local' | 'one' | 'quorum';
-  /** Whether the answer comes as soon as this host has it. */
+  /** Responds as soon as this host has stored the write. */
   readonly optimistic?: true;
-  /** `some`: the content is encrypted for them. */
+  /** `some` means that the content is encrypted for selected members. */
   readonly readers?: 'some' | 'all';
 }
 
-/** Content with its media type, where that is known. It can be read once. */
+/** Content with its media type, if known. It can be read once. */
 export interface ContentStream extends AsyncIterable<Uint8Array> {
   readonly type?: string;
-  /** Its length in bytes. */
+  /** The length in bytes. */
   readonly size?: number;
 }
 
@@ -63,26 +63,29 @@ export interface PutRequest extends WriteRequest {
 
 interface HistoryPage {
   readonly limit: number;
-  /** Only versions with lower numbers. */
+  /** Returns only versions with lower numbers. */
   readonly before?: number;
 }
 
 interface DiscoverPage {
-  /** The `next` of the page before. */
+  /** The `next` value of the previous page. */
   readonly after?: string;
-  /** Whether removed ones count. */
+  /** Whether to include deleted addresses. */
   readonly removed: boolean;
 }
 
-/** Implemented by `Watch`. */
+/** A stream of new versions. */
 export interface WatchServices extends AsyncIterable<WatchedVersion> {
-  /** Where a client goes on that has got all so far. */
+  /** The position from which to resume after the versions delivered so far. */
   readonly cursor: string;
 }
 
-/** The calls about addresses. */
+/** Reads and writes records by UCXL address. A pin is a content hash. */
 export interface AddressServices {
-  /** An address that this host may write, in canonical form. @throws INVALID_ADDRESS. */
+  /**
+   * Returns the canonical, versionless form of a writable address.
+   * @throws INVALID_ADDRESS.
+   */
   seriesOf(address: string): string;
   resolve(address: string): Promise<ResolveDocument>;
   get(
@@ -92,48 +95,58 @@ export interface AddressServices {
   /** Streams content of any size. */
   read(address: string, signal: AbortSignal, how?: ReadRequest): Promise<ContentStream>;
   /**
-   * The key of content that was encrypted for this host.
-   * @param preamble its first bytes; see ucxl/sealed.
-   * @throws NOT_A_READER; BAD_MESSAGE, also if it was written for another address.
+   * Returns the content key of content that was encrypted for this host.
+   * @param preamble the header of the encrypted content.
+   * @throws NOT_A_READER; BAD_MESSAGE if the header is invalid or was written for another address.
    */
   unseal(address: string, preamble: Uint8Array): Promise<Uint8Array>;
-  /** Makes the next version of an address. @throws BAD_REQUEST also for a faulty decision. */
+  /**
+   * Writes the next version.
+   * @throws BAD_REQUEST, for example for an invalid decision record.
+   */
   put(
     address: string,
     bytes: Uint8Array | AsyncIterable<Uint8Array>,
     options: PutRequest,
   ): Promise<PutDocument>;
-  /** Makes a version without content. @throws NOT_FOUND, GONE, CONFLICT. */
+  /**
+   * Writes a tombstone version.
+   * @throws NOT_FOUND, GONE, CONFLICT.
+   */
   removeVersion(address: string, options: WriteRequest): Promise<VersionRemovedDocument>;
-  /** The newest versions of an address, oldest first. @throws NOT_FOUND. */
+  /**
+   * Returns the latest versions of an address, oldest first.
+   * @throws NOT_FOUND.
+   */
   history(address: string, page: HistoryPage): Promise<readonly HistoryDocument[]>;
   /**
-   * The newest versions of all addresses that match a pattern, as this host knows them.
+   * Returns the latest locally known version of each address that matches a pattern.
    * @throws INVALID_ADDRESS.
    */
   discover(pattern: string, page: DiscoverPage): Promise<DiscoverDocument>;
   /**
-   * New versions of all addresses that match a pattern, until `signal` aborts.
-   * @param from the cursor of the last one that the client got.
+   * Streams new versions of the addresses that match a pattern, until `signal` aborts.
+   * @param from the cursor of the last version that the client received.
    * @throws INVALID_ADDRESS, BAD_REQUEST.
    */
   watch(pattern: string, signal: AbortSignal, from?: string): WatchServices;
   /**
-   * Walks along the versions of an address.
-   * @param steps how many versions to go on; back if negative.
-   * @throws NOT_FOUND; TEMPORAL_OUT_OF_RANGE with the numbers that exist.
+   * Steps through the versions of an address.
+   * @param steps the number of versions to advance, or to go back if negative.
+   * @throws NOT_FOUND; TEMPORAL_OUT_OF_RANGE with the range of existing versions.
    */
   navigate(from: string, steps: number): Promise<NavigatedDocument>;
-  /** Takes the content at an address to this host, and tells others that it is here. */
+  /** Fetches the content at an address, and advertises this host as a provider. */
   announce(address: string): Promise<AnnouncedDocument>;
-  /** Members that announced the content at an address. @throws as `resolve`. */
+  /** Returns the members that have announced the content at an address. */
   announcers(address: string): Promise<AnnouncersDocument>;
   /**
-   * Follows the links of decisions from an address.
-   * @throws INVALID_ADDRESS; NOT_FOUND where nothing stands and nobody links to; CONFLICT.
+   * Follows the links between decision records, starting at an address.
+   * @throws INVALID_ADDRESS; NOT_FOUND if the address has neither a record nor incoming links;
+   * CONFLICT.
    */
   query(address: string, query: LinkQuery): Promise<LinkedDocument>;
-  /** Large content that this host may remove, the largest first. */
+  /** Lists the large content that this host may remove, largest first. */
   contents(): readonly ContentResponse[];
   /**
    * Removes large content that this host stored.

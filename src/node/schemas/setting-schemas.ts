@@ -1,5 +1,5 @@
 /**
- * Schemas of the JSON documents about settings. See schemas.ts.
+ * API schemas for reading and changing settings, and for comparing them across hosts.
  * @module
  */
 import { z } from 'zod';

@@ -1,5 +1,6 @@
 /**
- * JSON requests and documents of the control API about tokens.
+ * API schemas for bearer tokens and the listener's TLS certificate. `may` lists a token's
+ * permissions.
  * @module
  */
 import { z } from 'zod';

@@ -1,5 +1,5 @@
 /**
- * A fixed-window limit on the log lines or audit rows that one sender can cause. Entries above the
+ * A fixed-window limit on the log lines or audit events that one sender can cause. Entries above the
  * limit are counted by kind. When the window ends, the last one of each kind is written with that
  * count.
  * @module
@@ -8,15 +8,21 @@ import type { Cancel, Clock } from '../../base/ports.ts';
 
 export interface AllowanceOptions {
   readonly windowMs: number;
-  /** Entries of one sender in a window. */
+  /** The number of entries that one sender may cause per window. */
   readonly entries: number;
   /** Entries of each kind that pass even above `entries`, so that a flood hides no other kind. */
   readonly reserved: number;
-  /** Senders with their own window. Further ones share one, because strangers can invent ids. */
+  /**
+   * The number of senders with their own window. The rest share one, because non-members can invent
+   * ids.
+   */
   readonly senders: number;
 }
 
-/** Writes a suppressed entry. @param count the suppressed entries of its kind, itself included. */
+/**
+ * Writes a suppressed entry.
+ * @param count the number suppressed of its kind, including this one.
+ */
 type Report = (count: number, isShared: boolean) => void;
 
 interface Kind {

@@ -1,6 +1,7 @@
 /**
- * Measures a message without decoding it: one pass, no allocation. Malformed input gets some size
- * here and is rejected by its decoder.
+ * Measures a message's size in bytes and items (list entries) without decoding it, in one pass and
+ * without allocating. Size limits can thus be enforced before a parser runs. Malformed input gets
+ * an arbitrary size, and its decoder rejects it later.
  * @module
  */
 import type { Size } from '../../base/budgets.ts';
@@ -46,7 +47,9 @@ export function measureJson(body: Uint8Array): Size {
 /** The size of a message that has no items. */
 export const measureBytes = (bytes: number): Size => ({ bytes, items: 0 });
 
-/** Measures a peer's message. Items are not counted where the limit says that it is not CBOR. */
+/**
+ * Measures a peer's message. A limit with as many items as bytes marks a message that is not CBOR.
+ */
 export const measureMessage = (body: Uint8Array, limit: Size): Size =>
   limit.items >= limit.bytes || body.length > limit.bytes
     ? measureBytes(body.length)

@@ -1,6 +1,6 @@
 /**
- * Rate limiting and fair scheduling for the senders of requests. The dispatchers of peer messages,
- * control routes and the ssh-agent each have one meter.
+ * Token-bucket rate limiting and fair scheduling, per sender. A request costs one token, plus more
+ * for its size. Peer messages and API requests each have their own meter.
  * @module
  */
 import { type Budget, BYTES_PER_TOKEN, ITEMS_PER_TOKEN, type Size } from '../../base/budgets.ts';
@@ -8,12 +8,12 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { TokenBuckets } from '../../base/token-buckets.ts';
 
-/** Pairs of sender and row with a bucket: enough for every member on every topic. */
+/** The number of buckets kept, which is enough for every member on every topic. */
 const BUCKETS = 16_384;
-/** Requests of one sender that start in one turn of the event loop. */
+/** How many requests of one sender may start in one iteration of the event loop. */
 export const REQUESTS_PER_TURN = 8;
 
-/** One sender's use of one row of a budget table. */
+/** Identifies a bucket: one sender's use of one topic or operation. */
 export interface Account {
   readonly sender: string;
   readonly name: string;
@@ -31,7 +31,7 @@ const tokensFor = ({ bytes, items }: Size): number =>
 export class Meter {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #buckets = new TokenBuckets(BUCKETS);
-  /** Senders that started a request in this turn of the event loop. */
+  /** The queues of senders that started a request in this iteration of the event loop. */
   readonly #lines = new Map<string, Line>();
 
   constructor(clock: Pick<Clock, 'now'>) {
@@ -39,8 +39,8 @@ export class Meter {
   }
 
   /**
-   * Charges a request if the sender can afford it.
-   * @returns 0 if it was charged, else the ms until it could be.
+   * Charges a request if the bucket has enough tokens.
+   * @returns 0 if it was charged, otherwise the ms to wait before retrying.
    */
   charge({ sender, name, budget }: Account, size: Size): number {
     const tokens = 1 + tokensFor(size);
@@ -70,7 +70,8 @@ export class Meter {
   }
 
   /**
-   * Yields to the event loop between the requests of one sender, in order of arrival.
+   * Fair scheduling: yields to the event loop between batches of one sender's requests, in FIFO
+   * order.
    * @returns undefined if the request may start at once.
    */
   turn(sender: string): Promise<void> | undefined {
@@ -101,7 +102,7 @@ export class Meter {
   }
 }
 
-/** The refusal of a request that exceeds its rate. */
+/** The BUSY error for a request that exceeds its rate limit. */
 export const overRate = ({ sender, name, budget }: Account, waitMs: number): BzzzError =>
   new BzzzError('BUSY', `${sender} exceeds the rate limit for ${name}`, {
     why: `the limit is ${Math.round(1_000 / budget.rate.everyMs)} small requests per second`,

@@ -1,6 +1,6 @@
 /**
- * Applies the budget table to the messages of members. Direct streams and gossip pass every message
- * through here before a handler decodes it.
+ * Enforces each topic's budget (size and rate limits) on messages from other members. Direct
+ * streams and gossip pass every message through here before a handler decodes it.
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';
@@ -23,8 +23,8 @@ export class PeerDispatcher {
   }
 
   /**
-   * Charges a message, runs its handler in the sender's turn, and charges the response.
-   * @throws BUSY above the rate; BAD_MESSAGE above the size limit; what `handle` throws.
+   * Charges a request, schedules its handler, and charges the response.
+   * @throws BUSY above the rate limit; BAD_MESSAGE above the size limit; the errors of `handle`.
    */
   async dispatch(
     from: PeerId,
@@ -43,15 +43,15 @@ export class PeerDispatcher {
   }
 
   /**
-   * Charges a note or a gossip message.
-   * @returns false above the rate.
+   * Charges a one-way or gossip message.
+   * @returns false above the rate limit.
    * @throws BAD_MESSAGE above the size limit.
    */
   admit(from: PeerId, topic: string, body: Uint8Array): boolean {
     return this.#charge(accountOf(from, topic), body) === 0;
   }
 
-  /** Runs the handler of an admitted message in the sender's turn and context. */
+  /** Runs the handler of an admitted message, with fair scheduling and on behalf of its sender. */
   async schedule<T>(from: PeerId, handle: () => T | Promise<T>): Promise<T> {
     const turn = this.#meter.turn(from);
     if (turn !== undefined) await turn;
@@ -73,7 +73,10 @@ export class PeerDispatcher {
   }
 }
 
-/** Guards the registration of a handler against casts. @throws INTERNAL without a budget. */
+/**
+ * A runtime check for code that casts a string to a topic.
+ * @throws INTERNAL if it has no budget.
+ */
 export function checkTopic(topic: string): void {
   if (!isTopic(topic)) throw new BzzzError('INTERNAL', `the topic ${topic} has no budget`);
 }

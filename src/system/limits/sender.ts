@@ -1,11 +1,11 @@
 /**
- * The authenticated sender of the request that is being handled. The context follows promises and
- * timers, so the logger and the audit recorder can charge the sender without help from call sites.
+ * Tracks the authenticated sender of the current request in an AsyncLocalStorage. The logger and
+ * the audit recorder use it to apply per-sender limits without help from their callers.
  * @module
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 
-/** The user of the daemon, on the owner's control socket. */
+/** The daemon's own user, connected to the owner's control socket. */
 export const OWNER = 'owner';
 
 const context = new AsyncLocalStorage<{ sender: string | undefined }>();
@@ -14,9 +14,9 @@ const context = new AsyncLocalStorage<{ sender: string | undefined }>();
 export const currentSender = (): string | undefined => context.getStore()?.sender;
 
 /**
- * Runs `work` on behalf of `sender`, until it returns or its promise settles. Timers and loops that
- * it happened to start are the daemon's own work after that: they neither inherit the owner's
- * exemption, nor share an allowance that a peer can use up.
+ * Runs `work` on behalf of `sender`, until it returns or its promise settles. After that, any
+ * timers and loops that it started count as the daemon's own work. They thus neither inherit the
+ * owner's exemption nor share an allowance that a peer can use up.
  */
 export function runAs<T>(sender: string, work: () => T): T {
   const store: { sender: string | undefined } = { sender };

@@ -1,4 +1,4 @@
-/** The agent on sockets of its own, before a node that answers as told. */
+/** The ssh-agent on a real socket, in front of a fake node. */
 
 import { chmod, mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
@@ -33,7 +33,7 @@ let sign: Sign;
 let acts: AuditEvent[];
 let warnings: { readonly message: string; readonly fields: object }[];
 let events: EventLog;
-/** Timers of the agent, which only fire when told to. */
+/** The agent's timers, which the tests fire by hand. */
 let timers: Set<() => void>;
 
 function make(control = join(dir, 'control.sock')): Service {
@@ -79,7 +79,7 @@ class Client {
     this.closed = new Promise((done) => this.socket.once('close', () => done()));
   }
 
-  /** The next answer; rejects if the connection closes first. */
+  /** Returns the next response. Rejects if the connection closes first. */
   async next(): Promise<Uint8Array> {
     for (;;) {
       const frame = this.#frames.next();
@@ -126,7 +126,7 @@ describe('the agent', () => {
     expect(await client.ask(signing(plainLogin()))).toEqual(FAILURE);
   });
 
-  it('lists keys and signs, for one client after the other', async () => {
+  it('lists keys and signs for several clients', async () => {
     const [one, other] = [new Client(), new Client()];
     expect(await one.ask(LIST)).toEqual(LISTED);
     expect((await other.ask(signing(login())))[0]).toBe(14);
@@ -172,7 +172,7 @@ describe('the agent', () => {
     client.socket.destroy();
   });
 
-  it('yields to the event loop between the requests that a client sends ahead', async () => {
+  it('yields to the event loop between pipelined requests', async () => {
     const client = new Client();
     const flood = Array.from({ length: 200 }, () => framed(signing(utf8Bytes('not for ssh'))));
     client.socket.write(Buffer.concat(flood));
@@ -186,7 +186,7 @@ describe('the agent', () => {
     client.socket.destroy();
   });
 
-  it('answers in order what a client sends ahead', async () => {
+  it('responds to pipelined requests in order', async () => {
     const client = new Client();
     client.socket.write(Buffer.concat([LIST, Uint8Array.of(19), bind(true), LIST].map(framed)));
     const answers = [await client.next(), await client.next(), await client.next()];
@@ -195,7 +195,7 @@ describe('the agent', () => {
     client.socket.destroy();
   });
 
-  it('binds only the connection that was bound', async () => {
+  it('applies a session-bind to its own connection only', async () => {
     const [bound, free] = [new Client(), new Client()];
     expect(await bound.ask(bind(true))).toEqual(SUCCESS);
     expect(await bound.ask(signing(fileHash()))).toEqual(FAILURE);
@@ -205,7 +205,7 @@ describe('the agent', () => {
     free.socket.destroy();
   });
 
-  it('tells in an event why ssh was refused', async () => {
+  it('publishes the reason for a refusal as an event', async () => {
     sign = async () => {
       throw new BzzzError('REFUSED_BY_POLICY', 'too many holders refused', { why: 'not today' });
     };
@@ -220,7 +220,7 @@ describe('the agent', () => {
     client.socket.destroy();
   });
 
-  it('withdraws the request of a client that goes away', async () => {
+  it('aborts the request of a client that disconnects', async () => {
     const asked = Promise.withResolvers<AbortSignal>();
     sign = (_, signal) => {
       asked.resolve(signal);
@@ -235,7 +235,7 @@ describe('the agent', () => {
     await gone;
   });
 
-  it('closes at once on a client that keeps to no frames', async () => {
+  it('disconnects at once on invalid framing', async () => {
     for (const bytes of ['GET / HTTP/1.1\r\n\r\n', '\0\0\0\0', '\xff\xff\xff\xff']) {
       const client = new Client();
       client.socket.write(Buffer.from(bytes, 'latin1'));
@@ -243,7 +243,7 @@ describe('the agent', () => {
     }
   });
 
-  it('closes on a client that does not end its frame, however often it sends a byte', async () => {
+  it('disconnects a client that never completes its frame, even if bytes trickle in', async () => {
     const client = new Client();
     const seen = new Set<() => void>();
     for (const byte of [0, 0, 0, 9, 13]) {
@@ -257,7 +257,7 @@ describe('the agent', () => {
     await client.closed;
   });
 
-  it('closes on a client that floods it while it waits for a signature', async () => {
+  it('disconnects a client that floods it while a signature is pending', async () => {
     sign = () => new Promise(() => {});
     const client = new Client();
     client.socket.write(framed(signing(login())));
@@ -266,17 +266,17 @@ describe('the agent', () => {
     clearInterval(flood);
   });
 
-  it('holds no answers for a client that does not read them', async () => {
+  it('does not buffer responses for a client that does not read them', async () => {
     const client = new Client();
     client.socket.pause();
     const asks = Buffer.concat(Array.from({ length: 2_000 }, () => framed(LIST)));
     const flood = setInterval(() => client.socket.write(asks), 1);
-    // What the client sent ahead is too much long before all answers are written.
+    // The input limit is reached long before all responses are written.
     await new Promise((done) => client.socket.once('error', done));
     clearInterval(flood);
   });
 
-  it('turns away the 257th client, and still serves the others', async () => {
+  it('refuses the 257th connection, and still serves the others', async () => {
     const clients = Array.from({ length: 256 }, () => new Client());
     expect(await Promise.all(clients.map((one) => one.ask(LIST)))).toHaveLength(256);
     await new Client().closed;
@@ -286,8 +286,8 @@ describe('the agent', () => {
   });
 });
 
-describe('its socket', () => {
-  it('is for the owner only, and gone when the agent has stopped', async () => {
+describe("the agent's socket", () => {
+  it('has mode 0600, and is removed when the agent stops', async () => {
     const path = join(dir, 'agent.sock');
     expect((await stat(path)).mode & 0o777).toBe(0o600);
     const client = new Client();
@@ -297,7 +297,7 @@ describe('its socket', () => {
     await expect(stat(path)).rejects.toThrow('ENOENT');
   });
 
-  it('stands beside the control socket, under a name of its own', () => {
+  it('is named after the control socket, in the same directory', () => {
     expect(agentPath('/run/bzzz/control.sock')).toBe('/run/bzzz/agent.sock');
     expect(agentPath('/run/user/7/bzzz.sock')).toBe('/run/user/7/bzzz-agent.sock');
     expect(agentPath('/srv/bzzz')).toBe('/srv/bzzz-agent');
@@ -314,7 +314,7 @@ describe('its socket', () => {
       },
       /no socket/,
     ],
-  ])('is left out, with a warning, where %s', async (_, place, reason) => {
+  ])('is skipped with a warning if %s', async (_, place, reason) => {
     const second = make(await place());
     await second.start();
     expect(warnings).toMatchObject([{ fields: { error: expect.stringMatching(reason) } }]);
@@ -324,12 +324,12 @@ describe('its socket', () => {
     client.socket.destroy();
   });
 
-  it('replaces the one that a killed daemon left behind', async () => {
+  it('replaces a stale socket', async () => {
     await agent.stop();
     const path = join(dir, 'agent.sock');
     const left = createServer().listen(join(dir, 'other'));
     await new Promise((done) => left.once('listening', done));
-    // Closing removes the name that it had, not this one.
+    // Closing the server unlinks only its original path.
     await import('node:fs/promises').then((fs) => fs.rename(join(dir, 'other'), path));
     await new Promise((done) => left.close(done));
     await chmod(path, 0o600);

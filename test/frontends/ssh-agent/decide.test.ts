@@ -1,4 +1,4 @@
-/** What the agent offers and signs, on which connection. */
+/** The ssh-agent's policy, its wire format, and the order of its keys. */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { type Decision, decide } from '../../../src/frontends/ssh-agent/decide.ts';
@@ -31,24 +31,24 @@ const reasonOf = (decision: Decision): string | undefined =>
   decision.do === 'refuse' ? decision.reason : decision.do;
 
 describe('the agent', () => {
-  it('lists all keys, and after a bind only those for logins', () => {
+  it('lists all keys, and only login keys after a session-bind', () => {
     expect(asked(LIST, false, [all, ca])).toEqual({ do: 'list', keys: [all, ca] });
     expect(asked(LIST, true, [all, ca])).toEqual({ do: 'list', keys: [all] });
   });
 
-  it('gives an operator as long as sshd waits, and ten minutes for what is no login', () => {
+  it('allows 110 s for a login and ten minutes for other signatures', () => {
     expect(asked(signing(login()))).toMatchObject({ do: 'sign', timeoutMs: 110_000 });
     expect(asked(signing(fileHash()))).toMatchObject({ do: 'sign', timeoutMs: 600_000 });
   });
 
-  it('signs logins only on a connection that serves an SSH session', () => {
+  it('signs only logins on a bound connection', () => {
     expect(asked(bind(true))).toEqual({ do: 'bind' });
     expect(asked(bind(false))).toEqual({ do: 'bind' });
     expect(asked(signing(login()), true)).toMatchObject({ do: 'sign' });
     expect(reasonOf(asked(signing(fileHash()), true))).toMatch(/logins only/);
   });
 
-  it('signs nothing that SSH does not sign, such as the random bytes of `ssh-add -T`', () => {
+  it('refuses data that is not in an SSH format, such as the random bytes of `ssh-add -T`', () => {
     for (const data of [new Uint8Array(0), new Uint8Array(1_024).fill(9), login().subarray(1)]) {
       expect(reasonOf(asked(signing(data)))).toMatch(/nothing that SSH signs/);
     }
@@ -78,11 +78,11 @@ describe('the agent', () => {
     }
   });
 
-  it('signs only what the key serves', () => {
+  it('signs only the formats that the key allows', () => {
     expect(reasonOf(asked(signing(login()), false, [ca]))).toMatch(/ca has no rule .* ssh-login/);
   });
 
-  it('knows the key by all of its bytes', () => {
+  it('requires an exact match of the public key blob', () => {
     const other = new Uint8Array(32).fill(6);
     const longer = Buffer.concat([blob(), Uint8Array.of(0)]);
     for (const key of [blob(other), longer, KEY, new Uint8Array(0)]) {
@@ -90,7 +90,7 @@ describe('the agent', () => {
     }
   });
 
-  it('fails for all other messages, and says what somebody wanted', () => {
+  it('refuses all other requests, and describes them', () => {
     expect(reasonOf(asked(Uint8Array.of(19)))).toMatch(/to remove all keys/);
     expect(reasonOf(asked(Uint8Array.of(17, 0, 0)))).toMatch(/to add a key/);
     expect(reasonOf(asked(Uint8Array.of(22, 0, 0, 0, 0)))).toMatch(/to lock/);
@@ -99,7 +99,7 @@ describe('the agent', () => {
     }
   });
 
-  it('fails for every message that is cut, and throws for none', () => {
+  it('refuses every truncated message without throwing', () => {
     const whole = signing(login());
     for (let end = 1; end < whole.length; end++) {
       expect(asked(whole.subarray(0, end)).do).toBe('refuse');
@@ -108,8 +108,8 @@ describe('the agent', () => {
   });
 });
 
-describe('answers', () => {
-  it('are the bytes of RFC 9987', () => {
+describe('responses', () => {
+  it('are encoded as in RFC 9987', () => {
     const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
     const key = `0000000b7373682d65643235353139${'00000020'}${'07'.repeat(32)}`;
     expect(hex(listAnswer([{ publicKey: KEY, name: 'ab' }]))).toBe(
@@ -134,7 +134,7 @@ describe('offered keys', () => {
     expect(formsOf({ allow: ['jws'] })).toBeUndefined();
   });
 
-  it('are found without the documents of all others', () => {
+  it('can be pre-filtered without building their views', () => {
     const key = { suite: 'ed25519', requesters: [PEER_A], purpose: 'ssh' } as unknown as KeyInfo;
     expect(mayBeOffered(key, PEER_A)).toBe(true);
     expect(mayBeOffered({ ...key, purpose: 'x', allow: [] }, PEER_A)).toBe(true);
@@ -143,7 +143,7 @@ describe('offered keys', () => {
     expect(mayBeOffered(key, PEER_B)).toBe(false);
   });
 
-  it('are in use, of the right kind, and this host may ask for them', () => {
+  it('are active Ed25519 keys for which this host is a requester', () => {
     expect(formsOf({ status: 'public' })).toEqual(SSH_FORMS);
     for (const status of ['pending', 'stopped', 'retired'])
       expect(formsOf({ status })).toBe(undefined);
@@ -173,24 +173,24 @@ describe('the order of keys', () => {
     key('f-any', ['ssh-cert:principal=deploy', 'ssh-login']),
   ];
 
-  it('has the keys first that are most likely to log in', () => {
+  it('starts with the keys that are most likely to log in', () => {
     const expected = ['f-any', 'e-user', 'd-approve', 'c-lost', 'b-host', 'a-git'];
     expect(names(keys)).toEqual(expected);
     expect(names(keys.toReversed())).toEqual(expected);
   });
 
-  it('begins with the keys for the server that the client has named', () => {
+  it('starts with the keys for the server that the client is bound to', () => {
     expect(readRequest(bind(false))).toEqual({ ask: 'bind', server });
     expect(names(keys, server).slice(0, 2)).toEqual(['b-host', 'f-any']);
   });
 
-  it('has older keys before newer ones', () => {
+  it('puts older keys before newer ones', () => {
     const created = [null, '2026-02-01T00:00:00.000Z', '2026-01-01T00:00:00.000Z'];
     const equal = created.map((createdAt, i) => key(`k${i}`, ['ssh'], { createdAt }));
     expect(names(equal)).toEqual(['k2', 'k1', 'k0']);
   });
 
-  it('keeps the login key when the list is cut to what clients accept', () => {
+  it("keeps the login key when the list is truncated to the clients' limit", () => {
     const many = Array.from({ length: 2_100 }, (_, i) => key(`a${i}`, ['ssh-sig']));
     expect(names([...many, key('z', ['ssh-login'])])[0]).toBe('z');
   });

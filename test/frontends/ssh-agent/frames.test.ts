@@ -1,11 +1,11 @@
-/** Frames of the agent's clients, cut anywhere. */
+/** Length-prefixed framing of the ssh-agent protocol. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { FRAME_BYTES, Frames, framed } from '../../../src/frontends/ssh-agent/frames.ts';
 
 const SEED = 27;
 
-/** Everything that comes out when the bytes come in these pieces. */
+/** Splits the bytes at `cuts`, feeds the chunks to the decoder, and returns the frames. */
 function read(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
   const frames = new Frames();
   const out: Uint8Array[] = [];
@@ -21,7 +21,7 @@ function read(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
 }
 
 describe('frames', () => {
-  it('come out as they went in, wherever they are cut', () => {
+  it('round-trip however the stream is split', () => {
     const bodies = fc.array(fc.uint8Array({ minLength: 1, maxLength: 300 }), { maxLength: 6 });
     fc.assert(
       fc.property(bodies, fc.array(fc.nat(2_000), { maxLength: 40 }), (sent, cuts) => {
@@ -31,7 +31,7 @@ describe('frames', () => {
     );
   });
 
-  it('never throw for bytes that are none', () => {
+  it('never throw on arbitrary bytes', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 100 }), { maxLength: 20 }), (chunks) => {
         const frames = new Frames();
@@ -49,7 +49,7 @@ describe('frames', () => {
     ['no length', [0, 0, 0, 0]],
     ['one byte more than a frame may have', [0, 4, 0, 1]],
     ['HTTP', [...Buffer.from('GET / HTTP/1.1\r\n')]],
-  ])('are broken as soon as the length is there: %s', (_, bytes) => {
+  ])('are rejected as soon as the length is read: %s', (_, bytes) => {
     const frames = new Frames();
     frames.push(Uint8Array.from(bytes.slice(0, 3)));
     expect(frames.isBroken).toBe(false);
@@ -58,7 +58,7 @@ describe('frames', () => {
     expect(frames.next()).toBeUndefined();
   });
 
-  it('may be as long as in OpenSSH, and no client sends more ahead than one', () => {
+  it("may have OpenSSH's maximum length, and at most one may be buffered", () => {
     const longest = framed(new Uint8Array(FRAME_BYTES));
     const frames = new Frames();
     frames.push(longest);

@@ -1,4 +1,4 @@
-/** Messages to the agent, and the bytes that ssh has signed, as OpenSSH makes them. */
+/** Builds ssh-agent requests and the payloads to sign, in OpenSSH's formats. */
 import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 
 export const KEY = new Uint8Array(32).fill(7);
@@ -49,7 +49,10 @@ export const plainLogin = (): Uint8Array =>
     .string(blob())
     .bytes();
 
-/** A user certificate for `deploy`, up to its signature. @param key the strings of the public key. */
+/**
+ * The signed part of a user certificate for `deploy`.
+ * @param key the fields of the public key.
+ */
 export function certificate(type: string, ...key: readonly Uint8Array[]): Uint8Array {
   const writer = new SshWriter().string(type).string(new Uint8Array(32).fill(4));
   for (const part of key) writer.string(part);
@@ -67,7 +70,7 @@ export function certificate(type: string, ...key: readonly Uint8Array[]): Uint8A
     .bytes();
 }
 
-/** What `ssh-keygen -Y sign` has signed. */
+/** The payload that `ssh-keygen -Y sign` signs. */
 export const fileHash = (namespace = 'git'): Uint8Array =>
   new SshWriter()
     .raw('SSHSIG')

@@ -1,4 +1,4 @@
-/** The dispatcher enforces every row of the topic table, whatever the handler does. */
+/** The dispatcher enforces the budget of every peer topic, regardless of the handler. */
 import { describe, expect, it } from 'vitest';
 import type { PeerId } from '../../../src/base/brands.ts';
 import { BYTES_PER_TOKEN, type Size, TOPIC_BUDGETS } from '../../../src/base/budgets.ts';
@@ -45,7 +45,7 @@ describe.each(Object.entries(TOPIC_BUDGETS))('the topic %s', (topic, budget) => 
     checkResponse(topic, new Uint8Array(budget.response.bytes));
   });
 
-  it('refuses a sender above the rate, and nobody else', async () => {
+  it('refuses only the sender that exceeds the rate', async () => {
     const { clock, dispatcher } = world();
     const { burst, everyMs } = budget.rate;
     const body = new Uint8Array(Math.min(budget.request.bytes, 3 * BYTES_PER_TOKEN));
@@ -62,7 +62,7 @@ describe.each(Object.entries(TOPIC_BUDGETS))('the topic %s', (topic, budget) => 
 });
 
 describe('the dispatcher', () => {
-  it('charges large responses to the member that asks for them', async () => {
+  it('charges large responses to the requester', async () => {
     const { dispatcher } = world();
     const response = new Uint8Array(31 * BYTES_PER_TOKEN);
     const ask = () =>
@@ -102,13 +102,13 @@ describe('the dispatcher', () => {
     });
     expect(messages.length).toBeGreaterThan(80);
     for (const { topic, kind, body } of messages) {
-      // The reply to a pulse is a note of its own.
+      // The reply to a `pulse` is itself a one-way message.
       if (kind === 'response' && topic !== 'pulse') checkResponse(topic, body);
       else expect(dispatcher.admit(BEN, topic, body), topic).toBe(true);
     }
   });
 
-  it('registers no topic without a budget', () => {
+  it('refuses to register a topic that has no budget', () => {
     expect(() => checkTopic('mpc/unheard-of')).toThrow('has no budget');
     expect(() => checkTopic('constructor')).toThrow('has no budget');
   });

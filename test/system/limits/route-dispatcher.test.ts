@@ -1,4 +1,4 @@
-/** The control API enforces every row of the route table. */
+/** The API enforces the budget of every route. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { RateLimiter } from '../../../src/api/rate-limiter.ts';
 import { ROUTES } from '../../../src/api/routes.ts';
@@ -10,7 +10,7 @@ import { Harness } from '../../api/harness.ts';
 import { NetworkHarness } from '../../auth/harness.ts';
 import { testClock } from '../../support/world.ts';
 
-describe('the dispatcher of routes', () => {
+describe('the rate limiter', () => {
   const budgetOf = (name: string) =>
     ALL_ROUTES.find((route) => route.name === name)?.operation.budget ?? expect.fail(name);
 
@@ -63,7 +63,7 @@ describe('the dispatcher of routes', () => {
   });
 });
 
-it('the control API refuses a body with too many items before it parses it', async () => {
+it('a body with too many items is refused before it is parsed', async () => {
   const harness = await NetworkHarness.start();
   try {
     const bearer = await harness.token('ci', [{ scope: 'operate' }]);
@@ -77,7 +77,7 @@ it('the control API refuses a body with too many items before it parses it', asy
   }
 });
 
-it('the web UI is a sender of its own, though it acts as the owner', async () => {
+it('the web UI has its own rate limits, although it acts as the owner', async () => {
   const harness = await Harness.start();
   onTestFinished(() => harness.stop());
   const status = await harness.node.status();
@@ -95,7 +95,7 @@ it('the web UI is a sender of its own, though it acts as the owner', async () =>
 });
 
 it.each([true, false])(
-  'the audit row of a signature tells if it was cached: %s',
+  'the audit event of a signature records whether it was cached: %s',
   async (cached) => {
     const harness = await Harness.start();
     onTestFinished(() => harness.stop());
