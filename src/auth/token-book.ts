@@ -16,16 +16,14 @@ import { decode, encode, field } from '../base/codec.ts';
 import { durationText } from '../base/duration-text.ts';
 import { BzzzError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Cancel, Clock, KeyValue, Logger, Random } from '../base/ports.ts';
+import type { Cancel, Env, KeyValue } from '../base/ports.ts';
+import { every, Timer } from '../base/task.ts';
 import { parseBearer, type TokenText } from '../base/token-text.ts';
 import type { Permission, TokenGrant } from './scope.ts';
 
-export interface TokenBookDeps {
+export interface TokenBookDeps extends Env {
   /** A namespace for this store alone. */
   readonly kv: KeyValue;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Logger;
 }
 
 export interface TokenWish {
@@ -84,13 +82,17 @@ const NOBODY = sha256(new Uint8Array());
 export class TokenBook {
   readonly #deps: TokenBookDeps;
   readonly #kept: Map<string, Kept>;
-  #sweep: Cancel;
-  #expiry: Cancel | undefined;
+  readonly #stopSweep: Cancel;
+  readonly #expiry: Timer;
 
   private constructor(deps: TokenBookDeps, kept: Map<string, Kept>) {
     this.#deps = deps;
     this.#kept = kept;
-    this.#sweep = this.#sweepLater();
+    this.#expiry = new Timer(deps.clock);
+    this.#stopSweep = every(deps.clock, SWEEP_MS, () => {
+      this.#expire();
+      void this.#writeUses();
+    });
     this.#expire();
   }
 
@@ -194,8 +196,8 @@ export class TokenBook {
 
   /** Saves the times of last use if possible, and aborts all requests that use a token. */
   async stop(): Promise<void> {
-    this.#sweep();
-    this.#expiry?.();
+    this.#stopSweep();
+    this.#expiry.clear();
     await this.#writeUses();
     for (const { end } of this.#kept.values()) end.abort(new BzzzError('DRAINING', 'the end'));
   }
@@ -244,16 +246,8 @@ export class TokenBook {
       if (nowMs >= kept.facts.expiresMs) this.#end(kept);
       else nextMs = Math.min(nextMs, kept.facts.expiresMs);
     }
-    this.#expiry?.();
-    if (Number.isFinite(nextMs)) this.#expiry = clock.after(nextMs - nowMs, () => this.#expire());
-  }
-
-  #sweepLater(): Cancel {
-    return this.#deps.clock.after(SWEEP_MS, () => {
-      this.#sweep = this.#sweepLater();
-      this.#expire();
-      void this.#writeUses();
-    });
+    this.#expiry.clear();
+    if (Number.isFinite(nextMs)) this.#expiry.set(nextMs - nowMs, () => this.#expire());
   }
 
   /** Saves the times of last use. A failed write, as on a full disk, is only logged. */

@@ -4,7 +4,7 @@
  * @module
  */
 import { z } from 'zod';
-import { accessPointOf } from '../../auth/listener/access-point.ts';
+import { accessPointOf } from '../../auth/listener/network-access.ts';
 import { readPermissions } from '../../auth/permissions.ts';
 import { permissionText } from '../../auth/scope.ts';
 import type { TokenBook, TokenFacts } from '../../auth/token-book.ts';

@@ -4,13 +4,11 @@
  * @module
  */
 import { errorText } from '../../base/errors.ts';
-import type { Clock, Logger } from '../../base/ports.ts';
+import type { Env } from '../../base/ports.ts';
+import { every } from '../../base/task.ts';
 import { loadTlsIdentity, type TlsFiles, type TlsIdentity } from './tls-identity.ts';
 
-export interface IdentityDeps {
-  readonly clock: Clock;
-  readonly log: Logger;
-}
+type IdentityDeps = Pick<Env, 'clock' | 'log'>;
 
 const READ_MS = 60_000;
 const DAY_MS = 86_400_000;
@@ -34,7 +32,7 @@ export class IdentityWatch {
     this.#current = current;
     this.#deps = deps;
     // A self-generated identity never changes, so it needs no polling.
-    if (current.valid !== undefined) this.#readLater();
+    if (current.valid !== undefined) every(deps.clock, READ_MS, () => void this.#read());
   }
 
   /** @throws the errors of `loadTlsIdentity`. */
@@ -56,13 +54,6 @@ export class IdentityWatch {
     const verb = left > 0 ? 'ends' : 'ended';
     const day = new Date(valid.toMs).toISOString().slice(0, 10);
     return [...out, `the certificate of BZZZ_HTTP_CERT ${verb} on ${day}: renew the file`];
-  }
-
-  #readLater(): void {
-    this.#deps.clock.after(READ_MS, () => {
-      this.#readLater();
-      void this.#read();
-    });
   }
 
   async #read(): Promise<void> {

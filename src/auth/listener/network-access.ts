@@ -3,6 +3,7 @@
  * rate limit and listener. They are created before the node, whose port they may share.
  * @module
  */
+import { BzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import type { Config } from '../../config/config.ts';
 import { parseHttpListen, sharesPort } from '../../config/http-listen.ts';
@@ -67,15 +68,43 @@ export async function openNetworkAccess(
     { place, isShared, setupMs },
     { identity, names, strangers, clock, log },
   );
-  const visitors: NetworkAccess['visitors'] = (connection, speech) =>
-    listener.bring(connection, speech);
   return {
     names,
     strangers,
     listener,
     check,
     identity,
-    visitors: isShared ? visitors : undefined,
+    visitors: isShared ? listener.bring.bind(listener) : undefined,
     warnings: () => [listener.trouble ?? [], watch.warnings].flat(),
   };
 }
+
+/** What a client needs to reach and authenticate this host. */
+export interface AccessPoint {
+  readonly pin: string;
+  /** The CA certificate, in PEM. */
+  readonly authority: string;
+  /** `host:port` addresses. There is at least one. */
+  readonly endpoints: readonly string[];
+}
+
+/** @throws CONFLICT if the HTTP listener is off, has failed, or has no address yet. */
+export function accessPointOf(access: NetworkAccess | undefined): AccessPoint {
+  if (access === undefined) {
+    throw closed('BZZZ_HTTP_LISTEN is off, so nobody could use the token', {
+      hint: '`bzzz config set http.listen :8750 --after-restart`, then start the daemon again',
+    });
+  }
+  const { trouble, endpoints } = access.listener;
+  if (trouble !== undefined) {
+    throw closed(trouble, { hint: 'the daemon tries it again by itself; `bzzz status` says more' });
+  }
+  if (endpoints.length === 0) {
+    throw closed('it has no address in a network yet', { hint: '`ip addr` lists its addresses' });
+  }
+  const { pin, authority } = access.identity();
+  return { pin, authority, endpoints };
+}
+
+const closed = (why: string, { hint }: { readonly hint: string }): BzzzError =>
+  new BzzzError('CONFLICT', 'this host does not listen for programs', { why, hint });

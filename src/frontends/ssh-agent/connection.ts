@@ -5,7 +5,8 @@
  */
 import type { Socket } from 'node:net';
 import { BzzzError } from '../../base/errors.ts';
-import type { Cancel, Clock } from '../../base/ports.ts';
+import type { Clock } from '../../base/ports.ts';
+import { Timer } from '../../base/task.ts';
 import { Frames, framed } from './frames.ts';
 import type { FrameHandler } from './handler.ts';
 
@@ -18,16 +19,12 @@ export function serveClient(socket: Socket, clock: Clock, handle: FrameHandler):
   const gone = new AbortController();
   let isBusy = false;
   /** Runs while a frame is incomplete. */
-  let patience: Cancel | undefined;
-  const endPatience = (): void => {
-    patience?.();
-    patience = undefined;
-  };
+  const frameTimeout = new Timer(clock);
 
   const work = async (): Promise<void> => {
     isBusy = true;
     for (let frame = frames.next(); frame !== undefined; frame = frames.next()) {
-      endPatience();
+      frameTimeout.clear();
       const body = await handle(frame, gone.signal);
       if (socket.destroyed) return;
       // Backpressure: a client that does not read its responses gets no more.
@@ -35,7 +32,9 @@ export function serveClient(socket: Socket, clock: Clock, handle: FrameHandler):
     }
     isBusy = false;
     if (frames.isBroken) socket.destroy();
-    else if (!frames.isEmpty) patience ??= clock.after(REST_MS, () => socket.destroy());
+    else if (!frames.isEmpty && !frameTimeout.isPending) {
+      frameTimeout.set(REST_MS, () => socket.destroy());
+    }
   };
 
   socket.on('data', (chunk) => {
@@ -44,7 +43,7 @@ export function serveClient(socket: Socket, clock: Clock, handle: FrameHandler):
     else if (!isBusy) void work();
   });
   socket.on('close', () => {
-    endPatience();
+    frameTimeout.clear();
     gone.abort(new BzzzError('INTERRUPTED', 'the client went away'));
   });
   // A `close` event follows every error.
