@@ -15,7 +15,7 @@ import { type DaemonContext, requireNode } from './core/context.ts';
 import { NO_QUERY, validate } from './core/input.ts';
 import type { Call, Operation } from './core/operation.ts';
 import { type MeteredRequest, RateLimiter } from './rate-limiter.ts';
-import { Turns } from './turns.ts';
+import { LoadShedder } from './turns.ts';
 
 /** A request body in one of three forms. `value` is structured data that is not validated yet. */
 export interface RequestBody {
@@ -67,12 +67,12 @@ interface Progress {
 export class Api {
   readonly #deps: ApiDeps;
   readonly #limiter: RateLimiter;
-  readonly #shedder: Turns;
+  readonly #shedder: LoadShedder;
 
   constructor(deps: ApiDeps) {
     this.#deps = deps;
     this.#limiter = new RateLimiter(deps.clock);
-    this.#shedder = new Turns({ clock: deps.clock, nextTurn: () => setImmediate() });
+    this.#shedder = new LoadShedder({ clock: deps.clock, nextTurn: () => setImmediate() });
   }
 
   /**

@@ -8,7 +8,7 @@ import { BzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
 import { measureBytes } from '../system/limits/measure.ts';
-import { type Account, Meter, overRate } from '../system/limits/meter.ts';
+import { type Account, Meter, rateLimitError } from '../system/limits/meter.ts';
 import { OWNER } from '../system/limits/sender.ts';
 
 /** The part of a request that the rate limiter needs. */
@@ -55,12 +55,12 @@ export class RateLimiter {
       else await this.#chargeAndWait(charged, throttle.bytes, signal);
     }
     request.onTransferred?.((bytes) => this.#meter.chargeMore(account, measureBytes(bytes)));
-    await this.#meter.turn(sender);
+    await this.#meter.schedule(sender);
   }
 
   #chargeOrRefuse(account: Account): void {
     const waitMs = this.#meter.charge(account, measureBytes(0));
-    if (waitMs > 0) throw overRate(account, waitMs);
+    if (waitMs > 0) throw rateLimitError(account, waitMs);
   }
 
   async #chargeAndWait(account: Account, bytes: number, signal: AbortSignal): Promise<void> {

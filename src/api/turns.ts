@@ -16,31 +16,31 @@ import { BzzzError } from '../base/errors.ts';
 import { pause } from '../base/pause.ts';
 import type { Clock } from '../base/ports.ts';
 
-export interface TurnsDeps {
+export interface LoadShedderDeps {
   readonly clock: Clock;
   /** Resolves in the next iteration of the event loop. */
   readonly nextTurn: () => Promise<void>;
 }
 
 /** The concurrency limit while the event loop lags. */
-export const PARALLEL = 1;
+export const LAG_CONCURRENCY = 1;
 /** The event loop lags if `PROBE_TURNS` iterations take longer than this. */
-const SLOW_MS = 100;
+const LAG_MS = 100;
 /** After this many iterations, a disconnect that followed the request has been noticed. */
-const TURNS = 3;
+const PROBE_TURNS = 3;
 /** A request that runs longer stops counting, since it is probably waiting for people or peers. */
-const WORK_MS = 5_000;
-export const LONGEST_MS = 20_000;
-const LOOK_EVERY_MS = 20;
+const MAX_COUNTED_MS = 5_000;
+export const QUEUE_TIMEOUT_MS = 20_000;
+const POLL_MS = 20;
 
-export class Turns {
-  readonly #deps: TurnsDeps;
+export class LoadShedder {
+  readonly #deps: LoadShedderDeps;
   /** The functions that start the queued requests, oldest first. */
-  readonly #line = new Set<() => void>();
-  #inWork = 0;
-  #isCalling = false;
+  readonly #queue = new Set<() => void>();
+  #running = 0;
+  #isDraining = false;
 
-  constructor(deps: TurnsDeps) {
+  constructor(deps: LoadShedderDeps) {
     this.#deps = deps;
   }
 
@@ -49,65 +49,67 @@ export class Turns {
    * @throws the signal's reason if it aborts first; BUSY.
    */
   async run<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    const isSlow = await this.#isSlow();
+    const isLagging = await this.#isLagging();
     signal.throwIfAborted();
-    if (isSlow && this.#inWork >= PARALLEL) await this.#wait(signal);
-    else this.#inWork++;
-    let isOver = false;
+    if (isLagging && this.#running >= LAG_CONCURRENCY) await this.#wait(signal);
+    else this.#running++;
+    let hasEnded = false;
     const end = (): void => {
-      if (!isOver) this.#inWork--;
-      isOver = true;
+      if (!hasEnded) this.#running--;
+      hasEnded = true;
     };
-    const forget = this.#deps.clock.after(WORK_MS, end);
+    const cancelTimer = this.#deps.clock.after(MAX_COUNTED_MS, end);
     try {
       return await work();
     } finally {
-      forget();
+      cancelTimer();
       end();
     }
   }
 
-  async #isSlow(): Promise<boolean> {
+  async #isLagging(): Promise<boolean> {
     const { clock, nextTurn } = this.#deps;
-    const began = clock.now();
-    for (let turn = 0; turn < TURNS; turn++) await nextTurn();
-    return clock.now() - began > SLOW_MS;
+    const startedAt = clock.now();
+    for (let turn = 0; turn < PROBE_TURNS; turn++) await nextTurn();
+    return clock.now() - startedAt > LAG_MS;
   }
 
   /** Resolves when the request has been admitted and counted as running. */
   async #wait(signal: AbortSignal): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    const begin = (): void => {
-      this.#inWork++;
+    const start = (): void => {
+      this.#running++;
       resolve();
     };
-    const gone = (): void => reject(signal.reason);
-    const giveUp = this.#deps.clock.after(LONGEST_MS, () => reject(busy(this.#line.size)));
-    signal.addEventListener('abort', gone, { once: true });
-    this.#line.add(begin);
-    if (!this.#isCalling) void this.#call();
+    const onAbort = (): void => reject(signal.reason);
+    const cancelTimeout = this.#deps.clock.after(QUEUE_TIMEOUT_MS, () =>
+      reject(busy(this.#queue.size)),
+    );
+    signal.addEventListener('abort', onAbort, { once: true });
+    this.#queue.add(start);
+    if (!this.#isDraining) void this.#drain();
     try {
       await promise;
     } finally {
-      this.#line.delete(begin);
-      giveUp();
-      signal.removeEventListener('abort', gone);
+      this.#queue.delete(start);
+      cancelTimeout();
+      signal.removeEventListener('abort', onAbort);
     }
   }
 
   /** Starts queued requests one after another until the queue is empty. */
-  async #call(): Promise<void> {
-    this.#isCalling = true;
-    while (this.#line.size > 0) {
-      const isFull = (await this.#isSlow()) && this.#inWork >= PARALLEL;
-      const newest = [...this.#line].at(-1);
-      if (isFull) await pause(this.#deps.clock, LOOK_EVERY_MS);
+  async #drain(): Promise<void> {
+    this.#isDraining = true;
+    while (this.#queue.size > 0) {
+      const isFull = (await this.#isLagging()) && this.#running >= LAG_CONCURRENCY;
+      const newest = [...this.#queue].at(-1);
+      if (isFull) await pause(this.#deps.clock, POLL_MS);
       else if (newest !== undefined) {
-        this.#line.delete(newest);
+        this.#queue.delete(newest);
         newest();
       }
     }
-    this.#isCalling = false;
+    this.#isDraining = false;
   }
 }
 

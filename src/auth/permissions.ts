@@ -12,30 +12,33 @@ export interface PermissionDeps {
    * Resolves a key name.
    * @throws NOT_FOUND if this host does not know the key.
    */
-  readonly keyCalled: (name: string) => KeyId;
+  readonly resolveKey: (name: string) => KeyId;
   /**
    * Returns the canonical form of an address or address pattern.
    * @throws INVALID_ADDRESS.
    */
-  readonly patternOf: (text: string) => string;
+  readonly canonicalPattern: (text: string) => string;
 }
 
 const EXPECTED = 'read, sign, sign:KEY, write, write:ADDRESS, approve or operate';
 
 /** @throws BAD_USAGE for an unknown scope, and the errors of `deps`. */
-export const readPermissions = (
+export const parsePermissions = (
   texts: readonly string[],
   deps: PermissionDeps,
-): readonly Permission[] => texts.map((text) => readPermission(text.trim(), deps));
+): readonly Permission[] => texts.map((text) => parsePermission(text.trim(), deps));
 
-function readPermission(text: string, { keyCalled, patternOf }: PermissionDeps): Permission {
+function parsePermission(
+  text: string,
+  { resolveKey, canonicalPattern }: PermissionDeps,
+): Permission {
   const [, scope = '', of] = /^([a-z]+)(?::(.+))?$/s.exec(text) ?? [];
   if (scope === 'sign') {
     return of === undefined
       ? { scope, key: null, name: '' }
-      : { scope, key: keyCalled(of), name: of };
+      : { scope, key: resolveKey(of), name: of };
   }
-  if (scope === 'write') return { scope, address: of === undefined ? null : patternOf(of) };
+  if (scope === 'write') return { scope, address: of === undefined ? null : canonicalPattern(of) };
   const isPlain = scope === 'read' || scope === 'approve' || scope === 'operate';
   if (isPlain && of === undefined) return { scope };
   throw new BzzzError('BAD_USAGE', `a token cannot be for ${text === '' ? 'nothing' : text}`, {

@@ -49,8 +49,7 @@ export interface TokenGrant {
 export type Grant = 'owner' | 'group' | 'anyone' | TokenGrant;
 
 /** The caller's name in the audit log. */
-export const actorOf = (granted: Grant): string =>
-  typeof granted === 'string' ? granted : granted.actor;
+export const actorOf = (grant: Grant): string => (typeof grant === 'string' ? grant : grant.actor);
 
 /** Whether a token has the scope for at least one key or address. */
 export const allows = ({ may }: TokenGrant, needed: Scope): boolean =>
@@ -61,13 +60,13 @@ export const allows = ({ may }: TokenGrant, needed: Scope): boolean =>
  * @param what names the request in the error, such as `POST /v1/leave`.
  * @throws UNAUTHORISED if the grant lacks the scope; NO_TOKEN for an unauthenticated client.
  */
-export function checkScope(needed: Scope, granted: Grant, what: string): void {
-  if (needed === 'open' || granted === 'owner') return;
-  if (granted === 'anyone') throw noToken(what);
-  if (needed === 'owner') throw onlyOwner(granted, what);
-  if (granted === 'group' || allows(granted, needed)) return;
-  throw new BzzzError('UNAUTHORISED', `the token ${granted.token} does not allow ${what}`, {
-    why: `it may ${granted.may.map(permissionText).join(', ')}`,
+export function checkScope(needed: Scope, grant: Grant, what: string): void {
+  if (needed === 'open' || grant === 'owner') return;
+  if (grant === 'anyone') throw noToken(what);
+  if (needed === 'owner') throw onlyOwner(grant, what);
+  if (grant === 'group' || allows(grant, needed)) return;
+  throw new BzzzError('UNAUTHORISED', `the token ${grant.token} does not allow ${what}`, {
+    why: `it may ${grant.may.map(permissionText).join(', ')}`,
     hint: `on the host: \`bzzz token create --may ${needed}\``,
     details: { scope: needed },
   });
@@ -77,8 +76,8 @@ export function checkScope(needed: Scope, granted: Grant, what: string): void {
  * Requires the owner, for operations whose scope depends on the node's state.
  * @throws UNAUTHORISED for every other caller.
  */
-export function checkOwner(granted: Grant, what: string, why: string): void {
-  if (granted !== 'owner') throw onlyOwner(granted, what, why);
+export function checkOwner(grant: Grant, what: string, why: string): void {
+  if (grant !== 'owner') throw onlyOwner(grant, what, why);
 }
 
 const noToken = (what: string): BzzzError =>
@@ -86,8 +85,8 @@ const noToken = (what: string): BzzzError =>
     why: 'the request has no header `Authorization: Bearer ...`',
   });
 
-function onlyOwner(granted: Grant, what: string, why?: string): BzzzError {
-  const isGroup = granted === 'group';
+function onlyOwner(grant: Grant, what: string, why?: string): BzzzError {
+  const isGroup = grant === 'group';
   return new BzzzError('UNAUTHORISED', `${what} is only for the owner of this node`, {
     why: why ?? 'it reveals a share, hands a key on or cannot be undone',
     hint: isGroup ? 'use the command as root: `sudo bzzz ...`' : 'type the command on the host',
@@ -102,17 +101,17 @@ export type Target =
   | { readonly address: string };
 
 /** @throws UNAUTHORISED if the caller's token does not cover the key or address. */
-export function checkTarget(granted: Grant, target: Target): void {
-  if (typeof granted === 'string') return;
-  checkCovered(granted, target);
-  if (granted.queuedBy !== undefined) checkCovered(granted.queuedBy, target);
+export function checkTarget(grant: Grant, target: Target): void {
+  if (typeof grant === 'string') return;
+  checkCovered(grant, target);
+  if (grant.queuedBy !== undefined) checkCovered(grant.queuedBy, target);
 }
 
-function checkCovered(granted: Pick<TokenGrant, 'token' | 'may'>, target: Target): void {
-  if (granted.may.some((one) => covers(one, target))) return;
+function checkCovered(grant: Pick<TokenGrant, 'token' | 'may'>, target: Target): void {
+  if (grant.may.some((one) => covers(one, target))) return;
   const what = 'key' in target ? `sign with ${target.name}` : `write at ${target.address}`;
-  throw new BzzzError('UNAUTHORISED', `the token ${granted.token} may not ${what}`, {
-    why: `it may ${granted.may.map(permissionText).join(', ')}`,
+  throw new BzzzError('UNAUTHORISED', `the token ${grant.token} may not ${what}`, {
+    why: `it may ${grant.may.map(permissionText).join(', ')}`,
     hint: 'on the host: `bzzz token create --may ...`',
     details: { scope: 'key' in target ? 'sign' : 'write' },
   });

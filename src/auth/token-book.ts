@@ -21,19 +21,19 @@ import { every, Timer } from '../base/task.ts';
 import { parseBearer, type TokenText } from '../base/token-text.ts';
 import type { Permission, TokenGrant } from './scope.ts';
 
-export interface TokenBookDeps extends Env {
+export interface TokenStoreDeps extends Env {
   /** A namespace for this store alone. */
   readonly kv: KeyValue;
 }
 
-export interface TokenWish {
+export interface NewToken {
   readonly name: string;
   readonly may: readonly Permission[];
   readonly ttlMs: number;
 }
 
 /** A token's metadata, without its secret. */
-export interface TokenFacts extends Omit<TokenWish, 'ttlMs'> {
+export interface TokenInfo extends Omit<NewToken, 'ttlMs'> {
   readonly id: string;
   /** Times are wall-clock times in ms. */
   readonly createdMs: number;
@@ -42,13 +42,13 @@ export interface TokenFacts extends Omit<TokenWish, 'ttlMs'> {
   readonly usedMs: number | null;
 }
 
-interface Kept {
-  facts: TokenFacts;
+interface TokenEntry {
+  info: TokenInfo;
   readonly hash: Uint8Array;
   /** Aborts the requests that use the token. */
   end: AbortController;
   /** Whether the time of last use has not been saved yet. */
-  isUsed: boolean;
+  isDirty: boolean;
 }
 
 const permission = z.discriminatedUnion('scope', [
@@ -60,7 +60,7 @@ const permission = z.discriminatedUnion('scope', [
   }),
   z.strictObject({ scope: z.literal('write'), address: z.string().nullable() }),
 ]);
-const row = z.strictObject({
+const storedToken = z.strictObject({
   v: z.literal(1),
   hash: field.bytes(32),
   name: z.string(),
@@ -70,40 +70,40 @@ const row = z.strictObject({
   usedMs: field.uint.nullable(),
 });
 
-const ROW_BYTES = 65_536;
+const STORED_BYTES = 65_536;
 const ID_BYTES = 8;
 const SECRET_BYTES = 32;
 const MIN_TTL_MS = 1_000;
 /** Interval at which last uses are saved, and at which a step of the wall clock is noticed. */
 const SWEEP_MS = 60_000;
 /** Unknown tokens are compared with this hash, so that they take as long to check as known ones. */
-const NOBODY = sha256(new Uint8Array());
+const DUMMY_HASH = sha256(new Uint8Array());
 
-export class TokenBook {
-  readonly #deps: TokenBookDeps;
-  readonly #kept: Map<string, Kept>;
+export class TokenStore {
+  readonly #deps: TokenStoreDeps;
+  readonly #entries: Map<string, TokenEntry>;
   readonly #stopSweep: Cancel;
   readonly #expiry: Timer;
 
-  private constructor(deps: TokenBookDeps, kept: Map<string, Kept>) {
+  private constructor(deps: TokenStoreDeps, entry: Map<string, TokenEntry>) {
     this.#deps = deps;
-    this.#kept = kept;
+    this.#entries = entry;
     this.#expiry = new Timer(deps.clock);
     this.#stopSweep = every(deps.clock, SWEEP_MS, () => {
       this.#expire();
-      void this.#writeUses();
+      void this.#saveLastUses();
     });
     this.#expire();
   }
 
   /** @throws DISK_FAILED; BAD_MESSAGE if a stored token is corrupt. */
-  static async open(deps: TokenBookDeps): Promise<TokenBook> {
-    const kept = new Map<string, Kept>();
+  static async open(deps: TokenStoreDeps): Promise<TokenStore> {
+    const entry = new Map<string, TokenEntry>();
     for await (const [id, bytes] of deps.kv.entries()) {
-      const { v: _, hash, ...facts } = decode('token', row, bytes, ROW_BYTES);
-      kept.set(id, { facts: { id, ...facts }, hash, end: new AbortController(), isUsed: false });
+      const { v: _, hash, ...info } = decode('token', storedToken, bytes, STORED_BYTES);
+      entry.set(id, { info: { id, ...info }, hash, end: new AbortController(), isDirty: false });
     }
-    return new TokenBook(deps, kept);
+    return new TokenStore(deps, entry);
   }
 
   /**
@@ -111,31 +111,31 @@ export class TokenBook {
    * @throws BAD_USAGE if the TTL is out of range; CONFLICT if the name is taken or the store is
    * full.
    */
-  async create({ name, may, ttlMs }: TokenWish): Promise<Pick<TokenText, 'id' | 'secret'>> {
+  async create({ name, may, ttlMs }: NewToken): Promise<Pick<TokenText, 'id' | 'secret'>> {
     const { random, clock } = this.#deps;
     if (!(ttlMs >= MIN_TTL_MS && ttlMs <= LIMITS.tokenTtlMs)) {
       throw new BzzzError('BAD_USAGE', `a token cannot live for ${durationText(ttlMs)}`, {
         hint: `give --ttl between 1s and ${durationText(LIMITS.tokenTtlMs)}, such as 30d`,
       });
     }
-    this.#requirePlace(name);
+    this.#checkCapacity(name);
     const id = toHex(random.bytes(ID_BYTES));
     const secret = Buffer.from(random.bytes(SECRET_BYTES)).toString('base64url');
     const createdMs = Math.floor(clock.wallMs());
     const expiresMs = Math.floor(createdMs + ttlMs);
-    const made: Kept = {
-      facts: { id, name, may, createdMs, expiresMs, usedMs: null },
+    const created: TokenEntry = {
+      info: { id, name, may, createdMs, expiresMs, usedMs: null },
       hash: sha256(utf8Bytes(secret)),
       end: new AbortController(),
-      isUsed: false,
+      isDirty: false,
     };
     // Reserve the name before any await, so that two concurrent requests cannot both take it.
-    this.#kept.set(id, made);
+    this.#entries.set(id, created);
     try {
-      await this.#clear(name);
-      await this.#save(made);
+      await this.#pruneExpired(name);
+      await this.#save(created);
     } catch (thrown) {
-      this.#kept.delete(id);
+      this.#entries.delete(id);
       throw thrown;
     }
     this.#expire();
@@ -143,10 +143,10 @@ export class TokenBook {
   }
 
   /** Returns the valid tokens, ordered by expiry. */
-  list(): readonly TokenFacts[] {
-    return [...this.#kept.values()]
-      .map(({ facts }) => facts)
-      .filter((facts) => !this.#isOver(facts))
+  list(): readonly TokenInfo[] {
+    return [...this.#entries.values()]
+      .map(({ info }) => info)
+      .filter((info) => !this.#isExpired(info))
       .sort((a, b) => a.expiresMs - b.expiresMs || compareText(a.id, b.id));
   }
 
@@ -154,18 +154,18 @@ export class TokenBook {
    * Revokes a token and aborts the requests that use it.
    * @throws NOT_FOUND; DISK_FAILED, in which case the token is invalid only until the next restart.
    */
-  async revoke(what: string): Promise<TokenFacts> {
-    const found = this.list().find(({ id, name }) => id === what || name === what);
-    const kept = found && this.#kept.get(found.id);
-    if (kept === undefined) {
-      throw new BzzzError('NOT_FOUND', `this host has no token ${what}`, {
+  async revoke(idOrName: string): Promise<TokenInfo> {
+    const found = this.list().find(({ id, name }) => id === idOrName || name === idOrName);
+    const entry = found && this.#entries.get(found.id);
+    if (entry === undefined) {
+      throw new BzzzError('NOT_FOUND', `this host has no token ${idOrName}`, {
         hint: '`bzzz token ls` lists them; each host has its own',
       });
     }
-    this.#kept.delete(kept.facts.id);
-    this.#end(kept);
-    await this.#deps.kv.del(kept.facts.id, { sync: true });
-    return kept.facts;
+    this.#entries.delete(entry.info.id);
+    this.#end(entry);
+    await this.#deps.kv.del(entry.info.id, { sync: true });
+    return entry.info;
   }
 
   /**
@@ -175,22 +175,22 @@ export class TokenBook {
    */
   check(bearer: string, queuedBy: readonly string[] = []): TokenGrant | undefined {
     const given = parseBearer(bearer);
-    const kept = given && this.#kept.get(given.id);
+    const entry = given && this.#entries.get(given.id);
     const hash = sha256(utf8Bytes(given?.secret ?? ''));
-    const isRight = timingSafeEqual(hash, kept?.hash ?? NOBODY);
-    if (kept === undefined || !isRight || this.#isOver(kept.facts)) return undefined;
+    const matches = timingSafeEqual(hash, entry?.hash ?? DUMMY_HASH);
+    if (entry === undefined || !matches || this.#isExpired(entry.info)) return undefined;
     // The token appeared expired for a while, because the wall clock was wrong.
-    if (kept.end.signal.aborted) kept.end = new AbortController();
-    kept.facts = { ...kept.facts, usedMs: Math.floor(this.#deps.clock.wallMs()) };
-    kept.isUsed = true;
-    const { name, may } = kept.facts;
-    const [author] = queuedBy.flatMap((id) => this.#kept.get(id)?.facts ?? []);
+    if (entry.end.signal.aborted) entry.end = new AbortController();
+    entry.info = { ...entry.info, usedMs: Math.floor(this.#deps.clock.wallMs()) };
+    entry.isDirty = true;
+    const { name, may } = entry.info;
+    const [author] = queuedBy.flatMap((id) => this.#entries.get(id)?.info ?? []);
     return {
       token: name,
       actor: `token ${name}`,
       may,
       queuedBy: author && { token: author.name, may: author.may },
-      ended: kept.end.signal,
+      ended: entry.end.signal,
     };
   }
 
@@ -198,11 +198,11 @@ export class TokenBook {
   async stop(): Promise<void> {
     this.#stopSweep();
     this.#expiry.clear();
-    await this.#writeUses();
-    for (const { end } of this.#kept.values()) end.abort(new BzzzError('DRAINING', 'the end'));
+    await this.#saveLastUses();
+    for (const { end } of this.#entries.values()) end.abort(new BzzzError('DRAINING', 'the end'));
   }
 
-  #requirePlace(name: string): void {
+  #checkCapacity(name: string): void {
     const valid = this.list();
     if (valid.some((token) => token.name === name)) {
       throw new BzzzError('CONFLICT', `there is a token named ${name}`, {
@@ -219,22 +219,22 @@ export class TokenBook {
    * Deletes expired tokens whose name or slot is needed. Others stay on disk, because the wall
    * clock may be temporarily wrong.
    */
-  async #clear(name: string): Promise<void> {
-    const over = [...this.#kept.values()].filter(({ facts }) => this.#isOver(facts));
-    const isFull = this.#kept.size > LIMITS.tokens;
-    const gone = over.filter(({ facts }) => isFull || facts.name === name);
-    for (const { facts } of gone) {
-      await this.#deps.kv.del(facts.id);
-      this.#kept.delete(facts.id);
+  async #pruneExpired(name: string): Promise<void> {
+    const expired = [...this.#entries.values()].filter(({ info }) => this.#isExpired(info));
+    const isFull = this.#entries.size > LIMITS.tokens;
+    const obsolete = expired.filter(({ info }) => isFull || info.name === name);
+    for (const { info } of obsolete) {
+      await this.#deps.kv.del(info.id);
+      this.#entries.delete(info.id);
     }
   }
 
-  #isOver({ expiresMs }: TokenFacts): boolean {
+  #isExpired({ expiresMs }: TokenInfo): boolean {
     return this.#deps.clock.wallMs() >= expiresMs;
   }
 
-  #end({ facts, end }: Kept): void {
-    end.abort(new BzzzError('NO_TOKEN', `the token ${facts.name} has ended`));
+  #end({ info, end }: TokenEntry): void {
+    end.abort(new BzzzError('NO_TOKEN', `the token ${info.name} has ended`));
   }
 
   /** Aborts the requests of expired tokens, and sets a timer for the next expiry. */
@@ -242,25 +242,25 @@ export class TokenBook {
     const { clock } = this.#deps;
     const nowMs = clock.wallMs();
     let nextMs = Number.POSITIVE_INFINITY;
-    for (const kept of this.#kept.values()) {
-      if (nowMs >= kept.facts.expiresMs) this.#end(kept);
-      else nextMs = Math.min(nextMs, kept.facts.expiresMs);
+    for (const entry of this.#entries.values()) {
+      if (nowMs >= entry.info.expiresMs) this.#end(entry);
+      else nextMs = Math.min(nextMs, entry.info.expiresMs);
     }
     this.#expiry.clear();
     if (Number.isFinite(nextMs)) this.#expiry.set(nextMs - nowMs, () => this.#expire());
   }
 
   /** Saves the times of last use. A failed write, as on a full disk, is only logged. */
-  async #writeUses(): Promise<void> {
-    const used = [...this.#kept.values()].filter(({ isUsed }) => isUsed);
-    for (const kept of used) kept.isUsed = false;
-    const writes = await Promise.allSettled(used.map((kept) => this.#save(kept, false)));
+  async #saveLastUses(): Promise<void> {
+    const used = [...this.#entries.values()].filter(({ isDirty }) => isDirty);
+    for (const entry of used) entry.isDirty = false;
+    const writes = await Promise.allSettled(used.map((entry) => this.#save(entry, false)));
     const failed = writes.find((write) => write.status === 'rejected');
     if (failed === undefined) return;
     this.#deps.log.warn({ err: failed.reason }, 'the last use of tokens was not written down');
   }
 
-  #save({ facts: { id, ...facts }, hash }: Kept, sync = true): Promise<void> {
-    return this.#deps.kv.put(id, encode({ v: 1, hash, ...facts }), { sync });
+  #save({ info: { id, ...info }, hash }: TokenEntry, sync = true): Promise<void> {
+    return this.#deps.kv.put(id, encode({ v: 1, hash, ...info }), { sync });
   }
 }

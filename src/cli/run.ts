@@ -142,7 +142,7 @@ export async function run(
   let code = 0;
   let exitNow = false;
   const interrupt = new Interrupt();
-  const signal = (command: Pick<Command, 'name'>): AbortSignal => {
+  const signal = (command: { name(): string }): AbortSignal => {
     const isDaemon = command.name() === 'daemon';
     // `doctor` may have pending calls to a disk or name server that never responds.
     exitNow = isDaemon || command.name() === 'doctor';

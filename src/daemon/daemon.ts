@@ -21,7 +21,7 @@ import { createControlServer } from '../frontends/http/server.ts';
 import { createAgent } from '../frontends/ssh-agent/agent.ts';
 import type { NodeDeps } from '../node/assembly.ts';
 import { ConfigReloader } from '../node/config-reload.ts';
-import type { SocketPlace } from '../node/control-socket/socket.ts';
+import type { SocketAddress } from '../node/control-socket/socket.ts';
 import { Node } from '../node/node.ts';
 import { waitForAddresses } from '../node/setup/late-addresses.ts';
 import type { NodeFiles } from '../storage/cluster.ts';
@@ -186,7 +186,7 @@ async function start(node: Node, effective: EffectiveConfig): Promise<void> {
 }
 
 /** The configured control sockets. */
-const controlSockets = ({ controlSocket, groupSocket }: Config): readonly SocketPlace[] => [
+const controlSockets = ({ controlSocket, groupSocket }: Config): readonly SocketAddress[] => [
   { path: controlSocket, access: 'owner' },
   ...(groupSocket === 'off' ? [] : [{ path: groupSocket, access: 'group' as const }]),
 ];

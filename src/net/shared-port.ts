@@ -7,11 +7,11 @@
 import { Server, type Socket } from 'node:net';
 import type { CreateListenerOptions, Listener, Transport } from '@libp2p/interface';
 import type { tcp } from '@libp2p/tcp';
-import { FirstBytes, type Speech } from '../auth/listener/first-byte.ts';
+import { type Protocol, ProtocolSniffer } from '../auth/listener/first-byte.ts';
 import { BzzzError } from '../base/errors.ts';
 
 /** Receives the connections that are not libp2p. */
-export type HttpHandler = (connection: Socket, protocol: Exclude<Speech, 'peer'>) => void;
+export type HttpHandler = (connection: Socket, protocol: Exclude<Protocol, 'peer'>) => void;
 
 type Factory = ReturnType<typeof tcp>;
 
@@ -56,11 +56,11 @@ function demultiplex(server: Server, onHttp: HttpHandler): ReadonlySet<Socket> {
   const others = new Set<Socket>();
   const peers = server.listeners('connection');
   server.removeAllListeners('connection');
-  const firstBytes = new FirstBytes();
+  const firstBytes = new ProtocolSniffer();
   server.on('connection', (connection: Socket) => {
     others.add(connection);
     connection.once('close', () => others.delete(connection));
-    firstBytes.sort(connection, (protocol) => {
+    firstBytes.sniff(connection, (protocol) => {
       if (protocol === 'peer') others.delete(connection);
       if (protocol !== 'peer') onHttp(connection, protocol);
       // The transport throws if it gets a connection while closing.

@@ -9,7 +9,7 @@ import { type Audit, openAudit } from '../audit/audit.ts';
 import type { Recorder } from '../audit/recorder.ts';
 import { keyDirectory, sessionMetadata } from '../audit/session-metadata.ts';
 import type { NetworkAccess } from '../auth/listener/network-access.ts';
-import { TokenBook } from '../auth/token-book.ts';
+import { TokenStore } from '../auth/token-book.ts';
 import { createSigner } from '../base/envelope.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import type { Clock, Logger, Random } from '../base/ports.ts';
@@ -75,7 +75,7 @@ export interface NodeComponents {
   readonly liveSettings: LiveSettings;
   readonly backups: BackupMaker;
   readonly audit: Audit;
-  readonly tokens: TokenBook;
+  readonly tokens: TokenStore;
   readonly abstention: Abstention | undefined;
 }
 
@@ -171,7 +171,7 @@ export async function assemble<N extends Assembled>(
       store: networkStore,
       kad: plan.kad,
       datastore: plan.datastore,
-      onHttp: deps.access?.visitors,
+      onHttp: deps.access?.acceptShared,
       emit,
       onJoinRefused: (reason) => {
         if (node !== undefined) node.joinRefusal = reason;
@@ -204,7 +204,7 @@ export async function assemble<N extends Assembled>(
     clock,
     log: logOf('sessions'),
   });
-  const tokens = await TokenBook.open({
+  const tokens = await TokenStore.open({
     kv: store.root.sub('tokens'),
     clock,
     random,

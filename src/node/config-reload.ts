@@ -29,7 +29,7 @@ import type { EventLog } from '../system/log/events.ts';
 import type { Resolver } from '../ucxl/resolver.ts';
 import type { Backends } from './records/backends.ts';
 import { cacheOptions, hybridOptions } from './records/options.ts';
-import type { ChangedSettingDocument } from './schemas/setting-schemas.ts';
+import type { SettingChangeResponse } from './schemas/setting-schemas.ts';
 
 /**
  * The settings that this host announces for drift detection. Older releases read only `configHash`,
@@ -98,7 +98,7 @@ export class ConfigReloader {
    * restart and `afterRestart` is not set, or if a flag or variable overrides the file;
    * UNAUTHORISED or DISK_FAILED if the file cannot be written.
    */
-  set(change: SettingChange): Promise<ChangedSettingDocument> {
+  set(change: SettingChange): Promise<SettingChangeResponse> {
     return this.#queue.run(async () => {
       const { key, file, text, wasInFile, before, after } = await planChange(
         change,

@@ -6,7 +6,7 @@
  */
 
 import type { Audit } from '../audit/audit.ts';
-import type { TokenBook } from '../auth/token-book.ts';
+import type { TokenStore } from '../auth/token-book.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import type { Cancel } from '../base/ports.ts';
 import { Timer } from '../base/task.ts';
@@ -57,7 +57,7 @@ export class Node {
   readonly backups: BackupMaker;
   readonly audit: Audit;
   /** The bearer tokens for the control API over HTTP. */
-  readonly tokens: TokenBook;
+  readonly tokens: TokenStore;
   /** Readiness checks of disk, clock and network. */
   readonly readiness: ReadinessMonitor;
   /** Asks members to dial this node, to test its reachability. */

@@ -7,7 +7,7 @@ import type { Logger } from '../base/ports.ts';
 import type { Config } from '../config/config.ts';
 import type { MemberFacts, NodeFacts } from '../net/diagnostics/types.ts';
 import { SYSTEM } from '../node/control-socket/find-socket.ts';
-import type { DiagnosisDocument } from '../node/schemas/schemas.ts';
+import type { DiagnosisResponse } from '../node/schemas/schemas.ts';
 import { diagnose } from './doctor/diagnose.ts';
 import { hostFacts } from './doctor/host-facts.ts';
 
@@ -16,7 +16,7 @@ export async function diagnosisOf(
   config: Config,
   log: Logger,
   node?: () => Promise<NodeFacts>,
-): Promise<DiagnosisDocument> {
+): Promise<DiagnosisResponse> {
   const isService = config.dataDir === SYSTEM.dataDir;
   const [host, nodeFacts] = await Promise.all([
     hostFacts({ config, isService, isRunning: true, log }),
@@ -26,7 +26,7 @@ export async function diagnosisOf(
   return { findings, ways: (nodeFacts?.members ?? []).map(reachabilityOf) };
 }
 
-const reachabilityOf = (member: MemberFacts): DiagnosisDocument['ways'][number] => ({
+const reachabilityOf = (member: MemberFacts): DiagnosisResponse['ways'][number] => ({
   peerId: member.peerId,
   name: member.name,
   connected: member.isConnected,

@@ -9,13 +9,13 @@ import { decodeLeaderCertificate } from '../election/record/certificate.ts';
 import type { Announcement } from '../net/announcement.ts';
 import { isReady } from '../net/peer-status.ts';
 import type { Node } from '../node/node.ts';
-import type { LeaderDocument, PeerDocument, RosterDocument } from '../node/schemas/schemas.ts';
+import type { LeaderResponse, PeerResponse, RosterResponse } from '../node/schemas/schemas.ts';
 
 /**
  * Describes the current leader.
  * @throws NO_LEADER.
  */
-export function leaderOf({ leadership, roster }: Node): LeaderDocument {
+export function leaderOf({ leadership, roster }: Node): LeaderResponse {
   const { election } = leadership;
   const { self, view } = roster;
   const leader = election.leader();
@@ -42,7 +42,7 @@ const capabilitiesOf = (announcement: Announcement | undefined): readonly string
 };
 
 /** Describes all members other than this host. */
-export function peersOf({ network, roster, leadership, deps }: Node): readonly PeerDocument[] {
+export function peersOf({ network, roster, leadership, deps }: Node): readonly PeerResponse[] {
   const { isEnabled } = leadership;
   const peers = network.peers();
   const newest = Math.max(
@@ -77,7 +77,7 @@ export function peersOf({ network, roster, leadership, deps }: Node): readonly P
 }
 
 /** Describes all members as the roster records them. */
-export function rosterOf({ roster: { view }, network }: Node): RosterDocument {
+export function rosterOf({ roster: { view }, network }: Node): RosterResponse {
   return {
     cluster: view.clusterName,
     clusterId: view.clusterId,

@@ -9,7 +9,7 @@ import type { BlockCounterName } from '../dht/blocks/counters.ts';
 import type { HealthStatus } from '../dht/health.ts';
 import type { PartyStats } from '../mpc/service/party.ts';
 import type { Node } from '../node/node.ts';
-import type { BackendDocument } from '../node/schemas/schemas.ts';
+import type { BackendView } from '../node/schemas/schemas.ts';
 import { healthOf } from './health.ts';
 import { type MetricReading, readMetrics } from './metric-definitions.ts';
 import { MetricsText } from './metrics-text.ts';
@@ -17,7 +17,7 @@ import { MetricsText } from './metrics-text.ts';
 /** The values of one scrape. */
 export interface MetricsInput {
   readonly version: string;
-  readonly backends: readonly BackendDocument[];
+  readonly backends: readonly BackendView[];
   readonly metrics: readonly BackendMetrics[];
   readonly health: readonly HealthStatus[];
   /** Event counters of the record store. */
@@ -78,7 +78,7 @@ function backendRequests(metrics: readonly BackendMetrics[], text: MetricsText):
   }
 }
 
-function backendSelections(backends: readonly BackendDocument[], text: MetricsText): void {
+function backendSelections(backends: readonly BackendView[], text: MetricsText): void {
   const chosen = text.gauge('bzzz_backend', '1 for the chosen backend');
   const percent = text.gauge('bzzz_rollout_percent', 'Share that uses it');
   const isolated = text.gauge('bzzz_isolated', 'Served locally, whatever is chosen');

@@ -10,8 +10,8 @@ import { isOverdue } from '../mpc/policy/max-age.ts';
 import { isReady } from '../net/peer-status.ts';
 import { memoizedAvailability } from '../node/key-availability.ts';
 import type { Node } from '../node/node.ts';
-import type { OverviewDocument } from '../node/schemas/overview-schemas.ts';
-import type { LeaderDocument } from '../node/schemas/schemas.ts';
+import type { OverviewResponse } from '../node/schemas/overview-schemas.ts';
+import type { LeaderResponse } from '../node/schemas/schemas.ts';
 import { healthOf } from './health.ts';
 import { leaderOf, peersOf, rosterOf } from './member-views.ts';
 import { type OverviewInput, overviewOf } from './overview/overview.ts';
@@ -22,7 +22,7 @@ import { warningsOf } from './warnings.ts';
 export function overviewProvider(
   node: Node,
   config: () => Config,
-): (find?: string) => Promise<OverviewDocument> {
+): (find?: string) => Promise<OverviewResponse> {
   const { party, roster, network, backends, deps } = node;
   const events = new RecentAuditEvents(
     (query) => node.audit.reader.page(query),
@@ -66,7 +66,7 @@ export function overviewProvider(
   };
 }
 
-function leaderIfAny(node: Node): LeaderDocument | undefined {
+function leaderIfAny(node: Node): LeaderResponse | undefined {
   try {
     return leaderOf(node);
   } catch (thrown) {

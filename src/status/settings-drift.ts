@@ -11,7 +11,7 @@ import {
 } from '../config/shared.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import type { Node } from '../node/node.ts';
-import type { SettingsEverywhereDocument } from '../node/schemas/setting-schemas.ts';
+import type { ClusterSettingsResponse } from '../node/schemas/setting-schemas.ts';
 
 type NodeView = Pick<Node, 'network'>;
 
@@ -32,7 +32,7 @@ export const differingSettings = (node: NodeView): readonly SettingComparison[] 
   compareSettings(hostsOf(node)).filter(({ same }) => !same);
 
 /** Returns the response for `bzzz config diff`. */
-export function clusterSettings(node: NodeView): SettingsEverywhereDocument {
+export function clusterSettings(node: NodeView): ClusterSettingsResponse {
   const hosts = hostsOf(node);
   const unknown = hosts.flatMap(({ peerId, settings }) => (settings === undefined ? peerId : []));
   return { settings: compareSettings(hosts), unknown };

@@ -17,7 +17,7 @@ import { maxAgeWarnings } from '../mpc/policy/max-age.ts';
 import { shortNameOf } from '../net/members/reference.ts';
 import { networkWarnings } from '../net/warnings.ts';
 import type { Node } from '../node/node.ts';
-import type { BackendDocument } from '../node/schemas/schemas.ts';
+import type { BackendView } from '../node/schemas/schemas.ts';
 import type { LogLosses } from '../system/log/buffer.ts';
 import type { VersionStats } from '../ucxl/versions/versions.ts';
 import { riskFacts } from './risk-facts.ts';
@@ -89,7 +89,7 @@ function recoveryWarnings({ roster, leadership }: Node): readonly string[] {
 
 /** Warns about components that use their local backend, which is meant only for testing. */
 export const localWarnings = (
-  backends: readonly Pick<BackendDocument, 'component' | 'backend' | 'isolated' | 'previous'>[],
+  backends: readonly Pick<BackendView, 'component' | 'backend' | 'isolated' | 'previous'>[],
 ): readonly string[] =>
   backends
     .filter(({ backend, isolated }) => isolated || backend === 'mock')

@@ -190,8 +190,8 @@ describe('misbehaving clients do not affect others', () => {
       put(address, source instanceof Uint8Array ? source : slowly(source, 1_500), require),
     );
     const content = new Uint8Array(4 * 1_048_576);
-    const answer = await h.call('POST', '/v1/records/put?address=ucxl://a:b@c:d/x', content);
-    expect(answer.status).toBe(201);
+    const response = await h.call('POST', '/v1/records/put?address=ucxl://a:b@c:d/x', content);
+    expect(response.status).toBe(201);
     expect(h.node.calls[0]?.[2]).toHaveLength(content.length);
   });
 

@@ -17,17 +17,17 @@ import type {
   SignResponse,
 } from '../../src/mpc/api/responses.ts';
 import type { Node } from '../../src/node/node.ts';
-import type { LinkedDocument } from '../../src/node/schemas/operation-schemas.ts';
-import type { OverviewDocument } from '../../src/node/schemas/overview-schemas.ts';
+import type { LinksResponse } from '../../src/node/schemas/operation-schemas.ts';
+import type { OverviewResponse } from '../../src/node/schemas/overview-schemas.ts';
 import type {
-  BackendDocument,
+  BackendView,
   InviteRequest,
   JobRequest,
-  LeaderDocument,
-  PeerDocument,
-  StatusDocument,
-  TermDocument,
-  VersionDocument,
+  LeaderResponse,
+  PeerResponse,
+  StatusResponse,
+  TermView,
+  VersionResponse,
 } from '../../src/node/schemas/schemas.ts';
 import type { AddressServices, SetupServices } from '../../src/node/schemas/services.ts';
 import type { TokenRequest } from '../../src/node/schemas/token-schemas.ts';
@@ -88,7 +88,7 @@ export const SESSION: SessionResponse = {
   events: [{ author: PEER_A, kind: 'proposed', time: TIME }],
 };
 
-export const GATHERING: EnrollmentView = {
+export const ENROLLMENT: EnrollmentView = {
   name: 'late',
   suite: 'ed25519',
   threshold: 2,
@@ -109,7 +109,7 @@ export const JOINED: JoinEnrollmentResponse = {
   have: 2,
 };
 
-export const LEADER: LeaderDocument = {
+export const LEADER: LeaderResponse = {
   peerId: PEER_A,
   term: 7,
   since: TIME,
@@ -118,7 +118,7 @@ export const LEADER: LeaderDocument = {
   self: true,
 };
 
-export const TERMS: readonly TermDocument[] = [
+export const TERMS: readonly TermView[] = [
   { term: 6, leader: PEER_B, since: TIME, until: TIME, trigger: 'start' },
   { term: 7, leader: PEER_A, since: TIME, until: null, trigger: 'closed' },
 ];
@@ -159,7 +159,7 @@ const META = {
   holders: [PEER_A],
 } as const;
 
-export const VERSION: VersionDocument = {
+export const VERSION: VersionResponse = {
   version: 2,
   pin: META.pin,
   time: TIME,
@@ -169,7 +169,7 @@ export const VERSION: VersionDocument = {
   deleted: false,
 };
 
-const LINK: LinkedDocument['found'][number] = {
+const LINK: LinksResponse['found'][number] = {
   address: 'ucxl://a:b@c:d/y',
   depth: 1,
   type: 'depends-on',
@@ -180,7 +180,7 @@ const LINK: LinkedDocument['found'][number] = {
   status: 'accepted',
 };
 
-const PEER: PeerDocument = {
+const PEER: PeerResponse = {
   peerId: PEER_B,
   name: 'shelf',
   addrs: ['/ip4/10.0.0.2/tcp/4750'],
@@ -207,7 +207,7 @@ const HEALTH = {
   latency_ms: 3,
 } as const;
 
-export const BACKEND: BackendDocument = {
+export const BACKEND: BackendView = {
   component: 'dht',
   backend: 'hybrid',
   active: 'real',
@@ -238,7 +238,7 @@ const TOKEN = {
   usedAt: null,
 };
 
-const OVERVIEW: OverviewDocument = {
+const OVERVIEW: OverviewResponse = {
   at: TIME,
   cluster: 'lab',
   self: PEER_A,
@@ -314,8 +314,8 @@ export interface FakeNode extends AddressServices, FakeParty {
   demoteMember(peer: string): Promise<{ epoch: number }>;
   leave(): Promise<{ epoch: number }>;
   recoverRoster(voters: readonly string[]): Promise<ResultOf<'POST /v1/roster/recover'>>;
-  leader(): LeaderDocument;
-  terms(): readonly TermDocument[];
+  leader(): LeaderResponse;
+  terms(): readonly TermView[];
   transferLeadership(to?: string): Promise<ResultOf<'POST /v1/leader/transfer'>>;
   stepDown(): Promise<{ term: number }>;
   jobs(): readonly JobView[];
@@ -332,13 +332,13 @@ export interface FakeNode extends AddressServices, FakeParty {
   metricsText(): Promise<string>;
   shutdown(): void;
   readonly calls: [name: string, ...args: unknown[]][];
-  status(): Promise<StatusDocument>;
+  status(): Promise<StatusResponse>;
   /** Replaces one method or part. */
   set<K extends keyof FakeNode>(name: K, fn: FakeNode[K]): void;
   reasons: string[];
 }
 
-async function whole(source: Source): Promise<Uint8Array> {
+async function readAll(source: Source): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   for await (const part of source instanceof Uint8Array ? streamOf(source) : source)
     parts.push(part);
@@ -483,7 +483,7 @@ export function fakeNode(): FakeNode {
     sign: async (request) => note('sign', [request], SIGNED),
     verify: (key, message, signature) =>
       note('verify', [key, message, signature], signature[0] === 0x11),
-    enrollments: () => [GATHERING],
+    enrollments: () => [ENROLLMENT],
     enroll: async (token) => note('enroll', [token], JOINED),
     sessions: {
       list: () => [SESSION],
@@ -551,7 +551,7 @@ export function fakeNode(): FakeNode {
         next: null,
       }),
     put: async (address, source, options) =>
-      note('put', [address, await whole(source), options.require], {
+      note('put', [address, await readAll(source), options.require], {
         address,
         version: null,
         pin: 'bafkreia',

@@ -8,7 +8,11 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { SettingKey } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
-import { findSocket, noAccess, socketPlaces } from '../../src/node/control-socket/find-socket.ts';
+import {
+  candidateSockets,
+  findSocket,
+  noAccess,
+} from '../../src/node/control-socket/find-socket.ts';
 
 const OWN = '/home/ann/.local/share/bzzz/control.sock';
 const SYSTEM = '/var/lib/bzzz/control.sock';
@@ -32,17 +36,17 @@ describe('the candidate sockets', () => {
       ['/x/control.sock', '/g'],
     ],
   ])('%s', async (_, env, isOwnNode, paths) => {
-    const places = socketPlaces(await settings(env), isOwnNode);
+    const places = candidateSockets(await settings(env), isOwnNode);
     expect(places.map(({ path }) => path)).toEqual(paths);
   });
 
   it('for the system data directory are those of the installed service', async () => {
-    const places = socketPlaces(await settings({}, [['dataDir', '/var/lib/bzzz']]), true);
+    const places = candidateSockets(await settings({}, [['dataDir', '/var/lib/bzzz']]), true);
     expect(new Set(places.map(({ path }) => path))).toEqual(new Set([SYSTEM, GROUP]));
   });
 
   it('with --socket are only that socket', async () => {
-    const places = socketPlaces(
+    const places = candidateSockets(
       await settings({ BZZZ_GROUP_SOCKET: '/g' }, [['controlSocket', '/s']]),
       false,
     );

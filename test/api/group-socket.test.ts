@@ -138,11 +138,11 @@ it('disconnects clients that send their headers too slowly', async () => {
   const { connect } = await import('node:net');
   const closed = (text: string): Promise<string> =>
     new Promise((done) => {
-      let answer = '';
+      let response = '';
       const socket = connect(path, () => socket.write(text));
-      socket.on('data', (chunk) => (answer += chunk));
+      socket.on('data', (chunk) => (response += chunk));
       socket.on('error', () => {});
-      socket.once('close', () => done(answer));
+      socket.once('close', () => done(response));
     });
   const half = 'GET /livez HTTP/1.1\r\nHost: ';
   expect(await closed(half)).toMatch(' 408 ');

@@ -11,7 +11,7 @@ import { systemClock } from '../../src/system/system.ts';
 import { fakeApi } from './fake-api.ts';
 import { type FakeNode, fakeNode } from './fake-services.ts';
 
-export interface Answer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: NodeJS.Dict<string | string[]>;
   readonly text: string;
@@ -24,7 +24,7 @@ export class Harness {
   readonly node: FakeNode;
   readonly logged: { level: string; message: string; fields: object }[] = [];
   /** The audit events written so far. */
-  readonly acts: AuditEvent[] = [];
+  readonly auditEvents: AuditEvent[] = [];
   server: Service;
   #options: Partial<ControlOptions>;
 
@@ -53,7 +53,7 @@ export class Harness {
     return createControlServer(
       { socketPath: this.path, version: '0.1.0', graceMs: 200, ...this.#options, ...options },
       {
-        api: fakeApi(this.node, (act) => void this.acts.push(act)),
+        api: fakeApi(this.node, (act) => void this.auditEvents.push(act)),
         clock: systemClock,
         log: this.#log,
       },
@@ -93,7 +93,7 @@ export class Harness {
     body?: unknown,
     headers: Record<string, string> = {},
     socketPath = this.path,
-  ): Promise<Answer> {
+  ): Promise<HttpResponse> {
     const octets = body instanceof Uint8Array;
     const bytes = body === undefined || octets ? body : JSON.stringify(body);
     return new Promise((done, fail) => {
@@ -130,7 +130,7 @@ export class Harness {
     });
   }
 
-  get(path: string): Promise<Answer> {
+  get(path: string): Promise<HttpResponse> {
     return this.call('GET', path);
   }
 

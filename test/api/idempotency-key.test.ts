@@ -1,6 +1,6 @@
 /** The `Idempotency-Key` header, with which clients retry a write. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { requestIdOf, requestOf } from '../../src/node/schemas/idempotency-key.ts';
+import { requestIdOf, writeRequestId } from '../../src/node/schemas/idempotency-key.ts';
 import type { WriteRequest } from '../../src/node/schemas/services.ts';
 import { Harness } from './harness.ts';
 
@@ -9,20 +9,20 @@ const UUID = '8e03978e-40d5-43e8-bc93-6894a57f9324';
 
 describe('an idempotency key', () => {
   it('is used as it is if it has 32 hex digits, and hashed otherwise', () => {
-    expect(requestOf(HEX, undefined)).toBe(HEX);
-    expect(requestOf(`"${HEX}"`, undefined)).toBe(HEX);
+    expect(writeRequestId(HEX, undefined)).toBe(HEX);
+    expect(writeRequestId(`"${HEX}"`, undefined)).toBe(HEX);
     // Hosts of all versions must derive the same id, so the hash is pinned.
-    expect(requestOf(`"${UUID}"`, undefined)).toBe('548fb3cb0f51bbebc9b44ac147dca5b0');
-    expect(requestOf(UUID, undefined)).toBe(requestIdOf(UUID, ''));
-    expect(requestOf('"a \\"b\\" \\\\"', undefined)).toBe(requestIdOf('a "b" \\', ''));
-    expect(requestOf('a', undefined)).not.toBe(requestOf('b', undefined));
+    expect(writeRequestId(`"${UUID}"`, undefined)).toBe('548fb3cb0f51bbebc9b44ac147dca5b0');
+    expect(writeRequestId(UUID, undefined)).toBe(requestIdOf(UUID, ''));
+    expect(writeRequestId('"a \\"b\\" \\\\"', undefined)).toBe(requestIdOf('a "b" \\', ''));
+    expect(writeRequestId('a', undefined)).not.toBe(writeRequestId('b', undefined));
   });
 
   it('may be given in the header, in the field `request`, or in both if they agree', () => {
-    expect(requestOf(undefined, HEX)).toBe(HEX);
-    expect(requestOf(undefined, undefined)).toBeUndefined();
-    expect(requestOf(HEX, HEX)).toBe(HEX);
-    expect(() => requestOf(UUID, HEX)).toThrow('name two different writes');
+    expect(writeRequestId(undefined, HEX)).toBe(HEX);
+    expect(writeRequestId(undefined, undefined)).toBeUndefined();
+    expect(writeRequestId(HEX, HEX)).toBe(HEX);
+    expect(() => writeRequestId(UUID, HEX)).toThrow('name two different writes');
   });
 
   it.each([
@@ -34,7 +34,7 @@ describe('an idempotency key', () => {
     ['k\u00e9y', 'is malformed'],
     ['k'.repeat(256), 'cannot be used'],
   ])('%j is refused', (header, message) => {
-    expect(() => requestOf(header, undefined)).toThrow(`the Idempotency-Key ${message}`);
+    expect(() => writeRequestId(header, undefined)).toThrow(`the Idempotency-Key ${message}`);
   });
 });
 

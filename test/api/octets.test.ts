@@ -46,9 +46,9 @@ describe('a download', () => {
       }
       response.end();
     });
-    const begun = performance.now();
+    const started = performance.now();
     expect(await read(client)).toBe(PARTS);
-    expect(performance.now() - begun).toBeGreaterThan(LIMIT_MS);
+    expect(performance.now() - started).toBeGreaterThan(LIMIT_MS);
   });
 
   it.each(['600h', '2000h'])('accepts a timeout of %s', async (text) => {

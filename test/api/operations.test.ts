@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { PEER_A, PEER_B, VERSION } from './fake-services.ts';
-import { type Answer, Harness } from './harness.ts';
+import { Harness, type HttpResponse } from './harness.ts';
 
 let h: Harness;
 beforeAll(async () => {
@@ -15,12 +15,12 @@ const AT = 'ucxl://a:b@c:d/x';
 const TIME = '2026-01-01T00:00:00.000Z';
 const query = (fields: object): string => `?${new URLSearchParams({ ...fields })}`;
 
-async function call(method: string, path: string, body?: unknown): Promise<Answer> {
+async function call(method: string, path: string, body?: unknown): Promise<HttpResponse> {
   return h.call(method, path, body, { 'x-request-id': 'r-1' });
 }
 
 /** The whole response body, with a well-formed timestamp replaced by `now`. */
-const exactly = ({ text }: Answer): unknown =>
+const exactly = ({ text }: HttpResponse): unknown =>
   JSON.parse(text.replace(/"timestamp":"\d{4}-\d\d-\d\dT[\d:.]+Z"/, '"timestamp":"now"'));
 
 const ok = (data: unknown, code = 'UCXL-200-OK', message = 'ok') => ({
@@ -94,8 +94,8 @@ describe('the response of an operation', () => {
     ['QUERY', reads('query'), ok({ found: [link], ...page })],
   ];
 
-  it.each(cases)('%s', async (_operation, [method, path, sent], answer) => {
-    expect(exactly(await call(method, path, sent))).toEqual(answer);
+  it.each(cases)('%s', async (_operation, [method, path, sent], response) => {
+    expect(exactly(await call(method, path, sent))).toEqual(response);
   });
 
   it('SUBSCRIBE streams versions', async () => {
@@ -143,9 +143,9 @@ describe('error responses', () => {
       h.node.set(name, async () => {
         throw error;
       });
-      const answer = await call(method, path, body);
+      const response = await call(method, path, body);
       h.node.set(name, original);
-      expect(exactly(answer)).toEqual({
+      expect(exactly(response)).toEqual({
         error: {
           code: `UCXL-${error.http}-${error.code}`,
           message: error.message,

@@ -6,7 +6,7 @@ import { LIMITS } from '../../src/base/limits.ts';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
 import { failure } from '../../src/node/schemas/schemas.ts';
 import {
-  GATHERING,
+  ENROLLMENT,
   JOB,
   KEY,
   LEADER,
@@ -16,7 +16,7 @@ import {
   SIGNED,
   TERMS,
 } from './fake-services.ts';
-import { type Answer, Harness } from './harness.ts';
+import { Harness, type HttpResponse } from './harness.ts';
 
 let h: Harness;
 beforeAll(async () => {
@@ -31,7 +31,7 @@ const KEYS = { name: 'release', suite: 'ed25519', threshold: 2, parties: 3 };
 const ADDRESS = encodeURIComponent('ucxl://a:b@c:d/x');
 
 /** One valid request for each JSON route. */
-const GOOD: Record<string, [path: string, body?: unknown]> = {
+const VALID_REQUESTS: Record<string, [path: string, body?: unknown]> = {
   'GET /v1/status': ['/v1/status'],
   'POST /v1/setup/init': ['/v1/setup/init', { cluster: 'lab' }],
   'POST /v1/setup/join': ['/v1/setup/join', { invitation: 'bzzz1abc' }],
@@ -94,7 +94,7 @@ const GOOD: Record<string, [path: string, body?: unknown]> = {
   'POST /v1/sign': ['/v1/sign', { key: 'release', message: '00ff' }],
   'GET /v1/sessions': ['/v1/sessions'],
   'GET /v1/sessions/gatherings': ['/v1/sessions/gatherings'],
-  'POST /v1/sessions/join': ['/v1/sessions/join', { token: GATHERING.token }],
+  'POST /v1/sessions/join': ['/v1/sessions/join', { token: ENROLLMENT.token }],
   'GET /v1/sessions/:id': ['/v1/sessions/efef'],
   'GET /v1/sessions/:id/message': ['/v1/sessions/efef/message'],
   'GET /v1/sessions/:id/review': ['/v1/sessions/efef/review'],
@@ -141,18 +141,20 @@ const GOOD: Record<string, [path: string, body?: unknown]> = {
 
 describe('the route table', () => {
   it('has a valid test request for every route', () => {
-    expect(Object.keys(GOOD).sort()).toEqual(ROUTES.map((r) => `${r.method} ${r.path}`).sort());
+    expect(Object.keys(VALID_REQUESTS).sort()).toEqual(
+      ROUTES.map((r) => `${r.method} ${r.path}`).sort(),
+    );
   });
 
   for (const route of ROUTES) {
     it(`${route.method} ${route.path} returns a response that matches its schema`, async () => {
-      const [path, body] = GOOD[`${route.method} ${route.path}`] ?? [''];
-      const answer = await h.call(route.method, path, body);
-      expect(answer.status, answer.text).toBe(route.status);
+      const [path, body] = VALID_REQUESTS[`${route.method} ${route.path}`] ?? [''];
+      const response = await h.call(route.method, path, body);
+      expect(response.status, response.text).toBe(route.status);
       const document: unknown =
         route.envelope === 'ucxi'
-          ? (answer.json as unknown as { response: { data: unknown } }).response.data
-          : answer.json;
+          ? (response.json as unknown as { response: { data: unknown } }).response.data
+          : response.json;
       expect(route.operation.response?.safeParse(document)).toMatchObject({ success: true });
     });
   }
@@ -179,7 +181,7 @@ describe('the route table', () => {
 });
 
 /** The routes that reveal a share, transfer a key or cannot be undone. */
-const FOR_THE_OWNER = [
+const OWNER_ONLY = [
   'DELETE /v1/tokens/:id',
   'GET /v1/audit/part',
   'GET /v1/tokens',
@@ -207,12 +209,12 @@ const FOR_THE_OWNER = [
 ];
 
 describe("members of the daemon's group", () => {
-  const ask = (method: string, path: string, body?: unknown): Promise<Answer> =>
+  const ask = (method: string, path: string, body?: unknown): Promise<HttpResponse> =>
     h.call(method, path, body, {}, h.groupPath);
 
   it("may call every route except the owner's, and those suggest sudo", async () => {
     const refused: string[] = [];
-    for (const [route, [path, body]] of Object.entries(GOOD)) {
+    for (const [route, [path, body]] of Object.entries(VALID_REQUESTS)) {
       h.node.calls.length = 0;
       const { status, json } = await ask(route.split(' ')[0] ?? '', path, body);
       if (status < 400) continue;
@@ -224,7 +226,7 @@ describe("members of the daemon's group", () => {
       });
       expect(h.node.calls).toEqual([]);
     }
-    expect(refused.sort()).toEqual(FOR_THE_OWNER);
+    expect(refused.sort()).toEqual(OWNER_ONLY);
   });
 
   it('may read the routes that format their own responses', async () => {
@@ -260,7 +262,7 @@ describe("members of the daemon's group", () => {
       }),
     );
     expect(scopes.filter(([, scope]) => scope === 'owner').sort()).toEqual(
-      FOR_THE_OWNER.map((route) => [route, 'owner']),
+      OWNER_ONLY.map((route) => [route, 'owner']),
     );
   });
 });
@@ -305,9 +307,9 @@ describe('translating requests for the node', () => {
   });
 
   it('serves Prometheus metrics unless they are disabled', async () => {
-    const answer = await h.get('/metrics');
-    expect([answer.status, answer.text]).toEqual([200, 'bzzz_info{version="0.1.0"} 1\n']);
-    expect(answer.headers['content-type']).toBe('text/plain; version=0.0.4; charset=utf-8');
+    const response = await h.get('/metrics');
+    expect([response.status, response.text]).toEqual([200, 'bzzz_info{version="0.1.0"} 1\n']);
+    expect(response.headers['content-type']).toBe('text/plain; version=0.0.4; charset=utf-8');
     h.node.set('metricsText', async () => {
       throw new BzzzError('NOT_FOUND', 'metrics are switched off');
     });
@@ -344,16 +346,16 @@ describe('translating requests for the node', () => {
   });
 
   it('transfers leadership without a named successor', async () => {
-    const answer = await h.call('POST', '/v1/leader/transfer', {});
-    expect(answer.json).toEqual({ peerId: PEER_B, term: 8 });
+    const response = await h.call('POST', '/v1/leader/transfer', {});
+    expect(response.json).toEqual({ peerId: PEER_B, term: 8 });
     expect(h.node.calls).toEqual([['transferLeadership', undefined]]);
   });
 
   it("runs a recovery that is confirmed with the cluster's name", async () => {
     const body = { voters: ['shelf', PEER_A], confirm: 'lab' };
-    const answer = await h.call('POST', '/v1/roster/recover', body);
+    const response = await h.call('POST', '/v1/roster/recover', body);
     const voters = [PEER_B, PEER_A];
-    expect(answer.json).toEqual({ state: 'done', epoch: 3, voters, waitingFor: [] });
+    expect(response.json).toEqual({ state: 'done', epoch: 3, voters, waitingFor: [] });
     expect(h.node.calls).toEqual([['recoverRoster', voters]]);
   });
 
@@ -391,10 +393,10 @@ describe('translating requests for the node', () => {
       { key: 'release', message: Buffer.from(more).toString('hex') },
       { key: 'release', message: Buffer.from(more).toString('base64'), encoding: 'base64' },
     ]) {
-      const answer = await h.call('POST', '/v1/sign?key=release', body);
-      expect(answer.status).toBe(413);
-      expect(answer.json.error).toMatchObject({ code: 'TOO_LARGE' });
-      expect(answer.json.error.try).toMatch(/digest/);
+      const response = await h.call('POST', '/v1/sign?key=release', body);
+      expect(response.status).toBe(413);
+      expect(response.json.error).toMatchObject({ code: 'TOO_LARGE' });
+      expect(response.json.error.try).toMatch(/digest/);
     }
     expect(h.node.calls).toHaveLength(0);
   });
@@ -423,7 +425,7 @@ describe('translating requests for the node', () => {
   });
 
   it('does not start a call whose client has already disconnected', async () => {
-    h.acts.length = 0;
+    h.auditEvents.length = 0;
     const socket = await h.raw();
     const body = JSON.stringify({ key: 'release', message: '00' });
     socket.write(
@@ -431,7 +433,9 @@ describe('translating requests for the node', () => {
         `Content-Length: ${body.length}\r\n\r\n${body}`,
     );
     socket.destroy();
-    await expect.poll(() => h.acts).toMatchObject([{ action: 'key.sign', outcome: 'failed' }]);
+    await expect
+      .poll(() => h.auditEvents)
+      .toMatchObject([{ action: 'key.sign', outcome: 'failed' }]);
     expect(h.node.calls).toEqual([]);
   });
 
@@ -451,9 +455,9 @@ describe('translating requests for the node', () => {
 
 describe('errors', () => {
   it('have exactly the documented format', async () => {
-    const answer = await h.call('GET', '/v1/keys/nope', undefined, { 'x-request-id': 'r-1' });
-    expect(answer.status).toBe(404);
-    expect(answer.json).toEqual({
+    const response = await h.call('GET', '/v1/keys/nope', undefined, { 'x-request-id': 'r-1' });
+    expect(response.status).toBe(404);
+    expect(response.json).toEqual({
       error: {
         code: 'NOT_FOUND',
         message: 'no key nope',
@@ -543,10 +547,10 @@ describe('errors', () => {
     ['PUT', '/v1/status', undefined, 404, /no route PUT/],
     ['GET', '/v1/sign', undefined, 404, /no route/],
   ])('%s %s %o is refused', async (method, path, body, status, message) => {
-    const answer = await h.call(method, path, body);
-    expect(answer.status).toBe(status);
-    expect(failure.safeParse(answer.json).error).toBeUndefined();
-    expect(answer.json.error.message).toMatch(message);
+    const response = await h.call(method, path, body);
+    expect(response.status).toBe(status);
+    expect(failure.safeParse(response.json).error).toBeUndefined();
+    expect(response.json.error.message).toMatch(message);
     expect(h.node.calls).toEqual([]);
   });
 
@@ -566,8 +570,8 @@ describe('errors', () => {
   it('__proto__ in a body pollutes no prototype', async () => {
     const text = '{"name":"release","suite":"ed25519","threshold":2,"__proto__":{"x":1}}';
     const json = { 'content-type': 'application/json' };
-    const answer = await h.call('POST', '/v1/keys', Buffer.from(text), json);
-    expect([201, 400]).toContain(answer.status);
+    const response = await h.call('POST', '/v1/keys', Buffer.from(text), json);
+    expect([201, 400]).toContain(response.status);
     expect(({} as Record<string, unknown>).x).toBeUndefined();
   });
 });
@@ -616,9 +620,13 @@ describe('records', () => {
     ['ucxl://a:b@c:d/none', 404, 'UCXL-404-NOT_FOUND'],
     ['x'.repeat(1_025), 400, 'UCXL-400-BAD_REQUEST'],
   ])('error codes include the UCXL prefix and the HTTP status', async (address, status, code) => {
-    const answer = await h.get(`/v1/records/resolve?address=${encodeURIComponent(address)}`);
-    expect(answer.status).toBe(status);
-    expect(answer.json.error).toMatchObject({ code, source: 'ucxl', path: '/v1/records/resolve' });
+    const response = await h.get(`/v1/records/resolve?address=${encodeURIComponent(address)}`);
+    expect(response.status).toBe(status);
+    expect(response.json.error).toMatchObject({
+      code,
+      source: 'ucxl',
+      path: '/v1/records/resolve',
+    });
   });
 });
 
@@ -629,12 +637,12 @@ describe('probes', () => {
       json: { ready: true, reasons: [] },
     });
     h.node.reasons.push('not a member yet');
-    const answer = await h.get('/readyz?verbose');
-    expect(answer).toMatchObject({
+    const response = await h.get('/readyz?verbose');
+    expect(response).toMatchObject({
       status: 503,
       json: { ready: false, reasons: ['not a member yet'] },
     });
-    expect(answer.json).toHaveProperty('components');
+    expect(response.json).toHaveProperty('components');
     h.node.reasons.length = 0;
     expect(await h.get('/livez')).toMatchObject({ status: 200, json: { live: true } });
   });
@@ -643,7 +651,7 @@ describe('probes', () => {
 it("returns the node's results unchanged", async () => {
   expect((await h.get('/v1/keys/release')).json).toEqual(KEY);
   expect((await h.get('/v1/sessions/efef')).json).toEqual(SESSION);
-  expect((await h.get('/v1/sessions/gatherings')).json).toEqual([GATHERING]);
+  expect((await h.get('/v1/sessions/gatherings')).json).toEqual([ENROLLMENT]);
   expect((await h.call('POST', '/v1/sign', { key: 'k', message: '' })).json).toEqual(SIGNED);
   expect((await h.get('/v1/leader')).json).toEqual(LEADER);
   expect((await h.get('/v1/leader/history')).json).toEqual(TERMS);

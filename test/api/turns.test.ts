@@ -1,7 +1,7 @@
 /** Load shedding: when requests start on an overloaded host. */
 import { setImmediate } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { LONGEST_MS, PARALLEL, Turns } from '../../src/api/turns.ts';
+import { LAG_CONCURRENCY, LoadShedder, QUEUE_TIMEOUT_MS } from '../../src/api/turns.ts';
 import { type TestClock, testClock } from '../support/world.ts';
 
 const QUICK_MS = 1;
@@ -10,15 +10,15 @@ const SLOW_MS = 50;
 let clock: TestClock;
 /** The duration of one iteration of the event loop. */
 let turnMs: number;
-let turns: Turns;
+let shedder: LoadShedder;
 /** The requests that have started, in order, each with the function that finishes it. */
-let begun: Map<number, () => void>;
+let started: Map<number, () => void>;
 
 beforeEach(() => {
   clock = testClock();
   turnMs = SLOW_MS;
-  turns = new Turns({ clock, nextTurn: async () => clock.advance(turnMs) });
-  begun = new Map();
+  shedder = new LoadShedder({ clock, nextTurn: async () => clock.advance(turnMs) });
+  started = new Map();
 });
 
 interface Asked {
@@ -29,8 +29,8 @@ interface Asked {
 
 function ask(name: number): Asked {
   const client = new AbortController();
-  const end = turns
-    .run(client.signal, () => new Promise<void>((done) => void begun.set(name, done)))
+  const end = shedder
+    .run(client.signal, () => new Promise<void>((done) => void started.set(name, done)))
     .then(
       () => undefined,
       (thrown: unknown) => (thrown as { code?: string }).code ?? thrown,
@@ -55,37 +55,37 @@ async function pass(ms = 100): Promise<void> {
   }
 }
 
-const names = (): number[] => [...begun.keys()];
+const names = (): number[] => [...started.keys()];
 /** The requests that start at once while the event loop lags. */
-const FIRST = Array.from({ length: PARALLEL }, (_, name) => name);
+const FIRST = Array.from({ length: LAG_CONCURRENCY }, (_, name) => name);
 
 describe('requests', () => {
   it('all start at once while the event loop is fast', async () => {
     turnMs = QUICK_MS;
     await askMany(50);
-    expect(begun.size).toBe(50);
+    expect(started.size).toBe(50);
   });
 
   it('queue while the event loop lags, and start newest first', async () => {
-    await askMany(PARALLEL + 3);
+    await askMany(LAG_CONCURRENCY + 3);
     expect(names()).toEqual(FIRST);
-    begun.get(0)?.();
+    started.get(0)?.();
     await pass();
-    expect(names()).toEqual([...FIRST, PARALLEL + 2]);
+    expect(names()).toEqual([...FIRST, LAG_CONCURRENCY + 2]);
   });
 
   it('start when the lag ends', async () => {
-    await askMany(PARALLEL + 3);
+    await askMany(LAG_CONCURRENCY + 3);
     turnMs = QUICK_MS;
     await pass();
-    expect(begun.size).toBe(PARALLEL + 3);
+    expect(started.size).toBe(LAG_CONCURRENCY + 3);
   });
 
   it('never start if their client has disconnected', async () => {
     const early = ask(-1);
     early.leave();
     expect(await early.end).toBe('gone');
-    const waiting = (await askMany(PARALLEL + 1)).at(-1);
+    const waiting = (await askMany(LAG_CONCURRENCY + 1)).at(-1);
     waiting?.leave();
     expect(await waiting?.end).toBe('gone');
     turnMs = QUICK_MS;
@@ -94,21 +94,21 @@ describe('requests', () => {
   });
 
   it('fail with BUSY if newer ones keep them queued for too long', async () => {
-    const oldest = (await askMany(PARALLEL + 1)).at(-1);
-    for (let newer = 1; clock.now() <= LONGEST_MS; newer++) {
-      ask(PARALLEL + newer);
+    const oldest = (await askMany(LAG_CONCURRENCY + 1)).at(-1);
+    for (let newer = 1; clock.now() <= QUEUE_TIMEOUT_MS; newer++) {
+      ask(LAG_CONCURRENCY + newer);
       await setImmediate();
-      [...begun.values()][newer - 1]?.();
+      [...started.values()][newer - 1]?.();
       await pass();
     }
-    expect(names()).not.toContain(PARALLEL);
+    expect(names()).not.toContain(LAG_CONCURRENCY);
     expect(await oldest?.end).toBe('BUSY');
   });
 
   it('that run for a long time stop blocking others', async () => {
-    await askMany(PARALLEL + 1);
-    expect(begun.size).toBe(PARALLEL);
-    await pass(LONGEST_MS);
-    expect(begun.size).toBe(PARALLEL + 1);
+    await askMany(LAG_CONCURRENCY + 1);
+    expect(started.size).toBe(LAG_CONCURRENCY);
+    await pass(QUEUE_TIMEOUT_MS);
+    expect(started.size).toBe(LAG_CONCURRENCY + 1);
   });
 });

@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => h.stop());
 beforeEach(() => {
-  h.acts.length = 0;
+  h.auditEvents.length = 0;
 });
 
 it('records the caller, the subject and the outcome', async () => {
@@ -21,14 +21,14 @@ it('records the caller, the subject and the outcome', async () => {
   await h.call('POST', '/v1/keys/release/retire', { wipe: true }, {}, h.groupPath);
   await h.call('POST', '/v1/roster/remove', { peer: PEER_B });
   await h.call('POST', '/v1/backends/dht', { backend: 'local' }, {}, h.groupPath);
-  expect(h.acts).toMatchObject([
+  expect(h.auditEvents).toMatchObject([
     { actor: 'owner', action: 'key.create', key: 'release', outcome: 'ok' },
     { actor: 'group', action: 'key.retire', key: 'release', outcome: 'refused' },
     { actor: 'owner', action: 'roster.remove', peer: PEER_B, outcome: 'ok' },
     { actor: 'group', action: 'backend.set', details: { component: 'dht', backend: 'mock' } },
   ]);
-  expect(h.acts[0]?.details).toEqual({ suite: 'ed25519', threshold: 2, parties: 3 });
-  expect(h.acts[1]?.details).toEqual({ code: 'UNAUTHORISED' });
+  expect(h.auditEvents[0]?.details).toEqual({ suite: 'ed25519', threshold: 2, parties: 3 });
+  expect(h.auditEvents[1]?.details).toEqual({ code: 'UNAUTHORISED' });
 });
 
 it('records the message hash even if signing failed', async () => {
@@ -40,15 +40,17 @@ it('records the message hash even if signing failed', async () => {
   await h.call('POST', '/v1/sign', body);
   h.node.set('sign', sign);
   const messageHash = '2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824';
-  expect(h.acts).toMatchObject([
+  expect(h.auditEvents).toMatchObject([
     { action: 'key.sign', key: 'release', outcome: 'failed', details: { messageHash } },
   ]);
 });
 
 it("records a token's permissions but not its secret", async () => {
   await h.call('POST', '/v1/tokens', { may: ['read'] });
-  expect(h.acts).toMatchObject([{ action: 'token.make', details: { name: 'ci', may: ['read'] } }]);
-  expect(JSON.stringify(h.acts)).not.toContain('bzzz-token1');
+  expect(h.auditEvents).toMatchObject([
+    { action: 'token.make', details: { name: 'ci', may: ['read'] } },
+  ]);
+  expect(JSON.stringify(h.auditEvents)).not.toContain('bzzz-token1');
 });
 
 it("records a setting's name, and its value unless the change was refused", async () => {
@@ -61,7 +63,7 @@ it("records a setting's name, and its value unless the change was refused", asyn
   });
   await set('sesame');
   h.node.set('changeSetting', changeSetting);
-  expect(h.acts.map(({ action, details }) => [action, details])).toEqual([
+  expect(h.auditEvents.map(({ action, details }) => [action, details])).toEqual([
     ['config.set', { setting: 'log.level', value: 'debug' }],
     ['config.unset', { setting: 'log.level' }],
     ['config.set', { setting: 'log.level', code: 'BAD_CONFIG' }],
@@ -72,11 +74,13 @@ it('records a verification only if the signature is invalid', async () => {
   const verify = (signature: string) =>
     h.call('POST', '/v1/keys/release/verify', { message: '00', signature });
   await verify('11');
-  expect(h.acts).toEqual([]);
+  expect(h.auditEvents).toEqual([]);
   await verify('22');
-  expect(h.acts).toMatchObject([{ action: 'key.verify', outcome: 'failed', key: 'release' }]);
+  expect(h.auditEvents).toMatchObject([
+    { action: 'key.verify', outcome: 'failed', key: 'release' },
+  ]);
   await h.call('POST', '/v1/keys/release/verify', { message: 7 });
-  expect(h.acts).toHaveLength(1);
+  expect(h.auditEvents).toHaveLength(1);
 });
 
 it('records no secrets from requests or responses, and no read-only calls', async () => {
@@ -94,8 +98,8 @@ it('records no secrets from requests or responses, and no read-only calls', asyn
   for (const [path, body] of requests) {
     expect((await h.call('POST', path, body)).status, path).toBeLessThan(300);
   }
-  expect(h.acts).toHaveLength(requests.length);
-  expect(JSON.stringify(h.acts)).not.toContain(secret);
+  expect(h.auditEvents).toHaveLength(requests.length);
+  expect(JSON.stringify(h.auditEvents)).not.toContain(secret);
   for (const path of ['/v1/status', '/v1/keys', '/v1/audit', '/livez']) await h.get(path);
-  expect(h.acts).toHaveLength(requests.length);
+  expect(h.auditEvents).toHaveLength(requests.length);
 });

@@ -24,7 +24,7 @@ beforeAll(async () => {
 });
 afterAll(() => h.stop());
 beforeEach(() => {
-  h.acts.length = 0;
+  h.auditEvents.length = 0;
   h.auditsReads = false;
 });
 
@@ -39,8 +39,8 @@ describe('the row for a refused request names its key', () => {
     await h.call(['POST', '/v1/sign'], token(), { body });
     await h.call(['POST', '/v1/sign?key=release'], token(), octets);
     const refusal = { action: 'key.sign', key: 'release', outcome: 'refused' };
-    expect(h.acts).toMatchObject([refusal, refusal]);
-    expect(JSON.stringify(h.acts)).not.toContain('sesame');
+    expect(h.auditEvents).toMatchObject([refusal, refusal]);
+    expect(JSON.stringify(h.auditEvents)).not.toContain('sesame');
   });
 
   it.each([
@@ -50,15 +50,15 @@ describe('the row for a refused request names its key', () => {
     ['/v1/keys/release/stop', {}],
   ])('on %s', async (path, json) => {
     expect((await h.call(['POST', path], reader, { body: json })).code).toBe('UNAUTHORISED');
-    expect(h.acts).toMatchObject([{ key: 'release', outcome: 'refused' }]);
-    expect(JSON.stringify(h.acts)).not.toContain('sesame');
+    expect(h.auditEvents).toMatchObject([{ key: 'release', outcome: 'refused' }]);
+    expect(JSON.stringify(h.auditEvents)).not.toContain('sesame');
   });
 
   it('if another field is invalid', async () => {
     await h.call(['POST', '/v1/sign'], signer, { body: { ...body, encoding: 'morse' } });
     await h.call(['POST', '/v1/sign?colour=red'], signer, { body });
     const failure = { key: 'release', details: { code: 'BAD_REQUEST' } };
-    expect(h.acts).toMatchObject([failure, failure]);
+    expect(h.auditEvents).toMatchObject([failure, failure]);
   });
 
   it('unless the body never arrives, in which case the request is still refused', async () => {
@@ -74,13 +74,15 @@ describe('the row for a refused request names its key', () => {
     const response = await new Promise((done) => socket.once('data', done));
     socket.destroy();
     expect(String(response)).toMatch(/^HTTP\/1.1 403/);
-    expect(h.acts).toMatchObject([{ action: 'key.sign', outcome: 'refused' }]);
+    expect(h.auditEvents).toMatchObject([{ action: 'key.sign', outcome: 'refused' }]);
   });
 });
 
 it('the row for a refused write names its address', async () => {
   await h.call(['DELETE', `/v1/records?address=${ADDRESS}`], reader);
-  expect(h.acts).toMatchObject([{ action: 'record.delete', address: ADDRESS, outcome: 'refused' }]);
+  expect(h.auditEvents).toMatchObject([
+    { action: 'record.delete', address: ADDRESS, outcome: 'refused' },
+  ]);
 });
 
 describe('a read', () => {
@@ -94,14 +96,14 @@ describe('a read', () => {
     async (route, action) => {
       const path = pathOf(route);
       await h.call(['GET', path], reader);
-      expect(h.acts).toEqual([]);
+      expect(h.auditEvents).toEqual([]);
 
       h.auditsReads = true;
       expect((await h.call(['GET', path], reader)).status).toBe(200);
       expect((await h.call(['GET', path], signer)).code).toMatch(/UNAUTHORISED/);
       expect((await h.call(['GET', path], undefined)).status).toBe(401);
       const subject = path.includes('?') ? { address: ADDRESS } : {};
-      expect(h.acts).toMatchObject([
+      expect(h.auditEvents).toMatchObject([
         { actor: expect.stringContaining('reader'), action, outcome: 'ok', ...subject },
         { actor: expect.stringContaining('signer'), action, outcome: 'refused', ...subject },
       ]);
@@ -123,7 +125,7 @@ describe('a read', () => {
     });
     await get();
     h.node.set('get', original);
-    expect(h.acts.map(({ outcome, details }) => [outcome, details])).toEqual([
+    expect(h.auditEvents.map(({ outcome, details }) => [outcome, details])).toEqual([
       ['ok', { version, pin }],
       ['failed', { code: 'NOT_FOUND' }],
     ]);

@@ -43,7 +43,7 @@ beforeAll(async () => {
   full = await h.token('full', EVERYTHING);
   revoked = await h.token('revoked', EVERYTHING);
   expired = await h.token('expired', EVERYTHING, 1_000);
-  await h.book.revoke('revoked');
+  await h.tokens.revoke('revoked');
   await sleep(1_050);
 });
 afterAll(() => h.stop());
@@ -150,11 +150,13 @@ describe('a token', () => {
   });
 
   it('appears in the audit log by its name', async () => {
-    h.acts.length = 0;
+    h.auditEvents.length = 0;
     const bearer = await h.token('ci', [{ scope: 'operate' }]);
     await h.call(['POST', '/v1/keys/release/stop'], bearer);
     await h.call(['POST', '/v1/keys/release/stop'], undefined);
-    expect(h.acts.map(({ actor, action }) => [actor, action])).toEqual([['token ci', 'key.stop']]);
+    expect(h.auditEvents.map(({ actor, action }) => [actor, action])).toEqual([
+      ['token ci', 'key.stop'],
+    ]);
   });
 
   it('has its running requests aborted when it is revoked', async () => {
@@ -165,7 +167,7 @@ describe('a token', () => {
         socket.write(`GET /v1/events HTTP/1.1\r\nHost: 127.0.0.1\r\n`);
         socket.write(`Authorization: Bearer ${bearer}\r\nConnection: close\r\n\r\n`);
       });
-      socket.once('data', () => void h.book.revoke('watcher'));
+      socket.once('data', () => void h.tokens.revoke('watcher'));
       socket.once('close', () => done()).once('error', fail);
     });
     await closed;

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { QUEUE_MS, RequestSlots } from '../../src/auth/listener/request-slots.ts';
-import { STRANGERS } from '../../src/auth/listener/strangers.ts';
+import { CONNECTION_RATE_LIMITS } from '../../src/auth/listener/strangers.ts';
 import { connectionPoolSize } from '../../src/system/open-files.ts';
 import { Harness } from '../api/harness.ts';
 import { testClock } from '../support/world.ts';
@@ -12,7 +12,7 @@ import { NetworkHarness } from './harness.ts';
 const READ = [{ scope: 'read' }] as const;
 const STATUS = ['GET', '/v1/status'];
 /** Allows three connections, and no more for the rest of the test. */
-const STRICT = { ...STRANGERS, burst: 3, perSecond: 1e-6 };
+const STRICT = { ...CONNECTION_RATE_LIMITS, burst: 3, perSecond: 1e-6 };
 const times = <T>(count: number, make: () => Promise<T>): Promise<T[]> =>
   Promise.all(Array.from({ length: count }, make));
 
@@ -25,7 +25,7 @@ describe('a burst with a valid token from an unknown address', () => {
     [300, true],
     [500, false],
   ])('of %i connections is served (TLS: %s)', async (count, tls) => {
-    h = await NetworkHarness.start(STRANGERS);
+    h = await NetworkHarness.start(CONNECTION_RATE_LIMITS);
     const bearer = await h.token('burst', READ);
     const replies = await times(count, () => h.call(STATUS, bearer, { tls }));
     // On a stalled machine, requests can time out in the queue.
@@ -35,7 +35,7 @@ describe('a burst with a valid token from an unknown address', () => {
   });
 
   it('gets 503 with Retry-After for streams above the limit', async () => {
-    h = await NetworkHarness.start(STRANGERS);
+    h = await NetworkHarness.start(CONNECTION_RATE_LIMITS);
     const headers = { authorization: `Bearer ${await h.token('streams', READ)}` };
     const responses = await times(40, () => fetch(`${h.url}/v1/events`, { headers }));
     const seen = responses.map((one) => `${one.status} ${one.headers.get('retry-after')}`).sort();

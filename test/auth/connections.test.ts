@@ -3,20 +3,23 @@ import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { beforeEach, expect, it } from 'vitest';
 import { Connections } from '../../src/auth/listener/connections.ts';
-import { STRANGERS, Strangers } from '../../src/auth/listener/strangers.ts';
+import {
+  CONNECTION_RATE_LIMITS,
+  ConnectionRateLimiter,
+} from '../../src/auth/listener/strangers.ts';
 import type { TokenGrant } from '../../src/auth/scope.ts';
 import { testClock } from '../support/world.ts';
 
 const POOL = 32;
 const clock = testClock(0);
-let strangers: Strangers;
+let rateLimiter: ConnectionRateLimiter;
 let connections: Connections;
 let served: number;
 let ports = 0;
 
 beforeEach(() => {
-  strangers = new Strangers(STRANGERS);
-  connections = new Connections(POOL, { strangers, clock });
+  rateLimiter = new ConnectionRateLimiter(CONNECTION_RATE_LIMITS);
+  connections = new Connections(POOL, { rateLimiter, clock });
   served = 0;
 });
 
@@ -49,7 +52,7 @@ function pass(ms: number): void {
 }
 
 it('starts queued handshakes at the rate limit, and eventually drops the rest', () => {
-  connections = new Connections(1_024, { strangers, clock });
+  connections = new Connections(1_024, { rateLimiter, clock });
   const sockets = openMany(200, '10.0.0.1');
   expect(served).toBe(20);
   pass(2_100);
@@ -59,7 +62,7 @@ it('starts queued handshakes at the rate limit, and eventually drops the rest', 
 });
 
 it('evicts new connections from unknown addresses before those from an authenticated one', () => {
-  strangers.welcome('10.0.0.7', clock.now());
+  rateLimiter.markAuthenticated('10.0.0.7', clock.now());
   const known = open('10.0.0.7');
   const flood = openMany(10 * POOL, '10.0.0.1');
   expect(known.destroyed).toBe(false);
@@ -67,15 +70,15 @@ it('evicts new connections from unknown addresses before those from an authentic
 });
 
 it('evicts a flood without TLS before the waiting handshakes of another address', () => {
-  connections = new Connections(128, { strangers, clock });
+  connections = new Connections(128, { rateLimiter, clock });
   for (let i = 0; i < 128; i++) open('10.0.0.1', false);
-  const burst = openMany(2 * STRANGERS.burst, '10.0.0.7');
+  const burst = openMany(2 * CONNECTION_RATE_LIMITS.burst, '10.0.0.7');
   expect(burst.filter(({ destroyed }) => destroyed)).toHaveLength(0);
   expect(connections.sockets).toHaveLength(128);
 });
 
 it('limits connections per token and in total, and evicts no authenticated one', () => {
-  strangers.welcome('10.0.0.7', clock.now());
+  rateLimiter.markAuthenticated('10.0.0.7', clock.now());
   const show = (token: string): boolean =>
     connections.authenticated(open('10.0.0.7'), grantOf(token));
   for (const token of ['a', 'b', 'c', 'd']) {

@@ -80,7 +80,7 @@ it('cannot be filled by one token', async () => {
 it('evicts the connections of a revoked token', async () => {
   const socket = open(SHARED);
   expect(await get(socket, '/livez', await h.token('gone', [{ scope: 'read' }]))).toBe('200');
-  await h.book.revoke('gone');
+  await h.tokens.revoke('gone');
   await flood();
   expect(await get(socket, '/livez')).toBe('closed');
 });

@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { AuditEvent } from '../../src/audit/row.ts';
 import { type NetworkAccess, openNetworkAccess } from '../../src/auth/listener/network-access.ts';
-import type { StrangerLimits } from '../../src/auth/listener/strangers.ts';
+import type { ConnectionRateLimits } from '../../src/auth/listener/strangers.ts';
 import type { Permission } from '../../src/auth/scope.ts';
-import { TokenBook } from '../../src/auth/token-book.ts';
+import { TokenStore } from '../../src/auth/token-book.ts';
 import type { Logger, Service } from '../../src/base/ports.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
 import { type ControlOptions, createControlServer } from '../../src/frontends/http/server.ts';
@@ -18,7 +18,7 @@ import { type FakeNode, fakeNode } from '../api/fake-services.ts';
 import { memoryKeyValue, quietLogger } from '../support/world.ts';
 
 /** Limits high enough that the tests never hit them. */
-const MANY: StrangerLimits = {
+const MANY: ConnectionRateLimits = {
   burst: 1e6,
   perSecond: 1e6,
   allBurst: 1e6,
@@ -35,33 +35,33 @@ export interface Reply {
 
 export class NetworkHarness {
   readonly node: FakeNode = fakeNode();
-  readonly acts: AuditEvent[] = [];
+  readonly auditEvents: AuditEvent[] = [];
   /** The setting `audit.reads`. */
   auditsReads = false;
   /** The warnings logged so far. */
   readonly warnings: string[];
   readonly dir: string;
-  readonly book: TokenBook;
+  readonly tokens: TokenStore;
   readonly access: NetworkAccess;
   readonly #server: Service;
 
   private constructor(
     dir: string,
-    book: TokenBook,
+    tokens: TokenStore,
     access: NetworkAccess,
     { log, warnings }: { readonly log: Logger; readonly warnings: string[] },
     options: Partial<ControlOptions>,
   ) {
     this.dir = dir;
     this.warnings = warnings;
-    this.book = book;
+    this.tokens = tokens;
     this.access = access;
     this.#server = createControlServer(
       { socketPath: join(dir, 'control.sock'), version: '0.2.0', graceMs: 200, ...options },
       {
         api: fakeApi(
           this.node,
-          (act) => void this.acts.push(act),
+          (act) => void this.auditEvents.push(act),
           () => this.auditsReads,
         ),
         clock: systemClock,
@@ -79,7 +79,7 @@ export class NetworkHarness {
     const warnings: string[] = [];
     const warn: Logger['warn'] = (_fields, message) => void warnings.push(message);
     const log: Logger = { ...quietLogger, warn, child: () => log };
-    const book = await TokenBook.open({
+    const tokens = await TokenStore.open({
       kv: memoryKeyValue(),
       clock: systemClock,
       random: systemRandom,
@@ -94,17 +94,23 @@ export class NetworkHarness {
         httpCertificate: undefined,
         httpKey: undefined,
       },
-      { clock: systemClock, log, limits, setupMs, check: async (...asked) => book.check(...asked) },
+      {
+        clock: systemClock,
+        log,
+        limits,
+        setupMs,
+        check: async (...asked) => tokens.check(...asked),
+      },
     );
     if (access === undefined) throw new Error('it is off');
-    const harness = new NetworkHarness(dir, book, access, { log, warnings }, options);
+    const harness = new NetworkHarness(dir, tokens, access, { log, warnings }, options);
     await harness.#server.start();
     return harness;
   }
 
   async stop(): Promise<void> {
     await this.#server.stop();
-    await this.book.stop();
+    await this.tokens.stop();
     await rm(this.dir, { recursive: true, force: true });
   }
 
@@ -119,7 +125,7 @@ export class NetworkHarness {
 
   /** Creates a token, and returns its bearer string. */
   async token(name: string, may: readonly Permission[], ttlMs = 3_600_000): Promise<string> {
-    return bearerOf(await this.book.create({ name, may, ttlMs }));
+    return bearerOf(await this.tokens.create({ name, may, ttlMs }));
   }
 
   /** @param more set `tls: false` for plain HTTP. */

@@ -15,7 +15,7 @@ let whole: string;
 
 beforeAll(async () => {
   h = await NetworkHarness.start();
-  const made = await h.book.create({ name: 'ci', may: [{ scope: 'operate' }], ttlMs: 3_600_000 });
+  const made = await h.tokens.create({ name: 'ci', may: [{ scope: 'operate' }], ttlMs: 3_600_000 });
   const endpoints = ['192.168.1.7:8750', '[fd00::7]:8750'];
   short = `${made.id}.${made.secret}`;
   whole = formatToken({ ...made, pin: h.access.identity().pin, endpoints });

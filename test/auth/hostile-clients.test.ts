@@ -15,7 +15,7 @@ beforeAll(async () => {
 afterAll(() => h.stop());
 
 /** Connects from an unauthenticated address, sends `first`, and then stays silent. */
-function knock(first: Buffer | string): Socket {
+function connectSilently(first: Buffer | string): Socket {
   const socket = connect({ host: '127.0.0.1', port: h.port, localAddress: '127.0.0.9' });
   socket.on('error', () => undefined);
   if (first.length > 0) socket.write(first);
@@ -26,7 +26,7 @@ const closed = (socket: Socket): Promise<unknown> =>
   new Promise((done) => socket.once('close', done));
 
 /** Collects everything received until the connection closes. */
-function heardOn(socket: Socket): Promise<string> {
+function readUntilClosed(socket: Socket): Promise<string> {
   const parts: string[] = [];
   socket.on('data', (chunk) => void parts.push(String(chunk)));
   return closed(socket).then(() => parts.join(''));
@@ -39,7 +39,7 @@ interface Talk {
 
 function talk(...lines: readonly string[]): Talk {
   const socket = connectTls({ host: '127.0.0.1', port: h.port, rejectUnauthorized: false });
-  const heard = heardOn(socket.on('error', () => undefined));
+  const heard = readUntilClosed(socket.on('error', () => undefined));
   socket.write(lines.join(''));
   return { socket, heard };
 }
@@ -73,7 +73,7 @@ describe('a client without a token', () => {
     const bearer = await h.token(`busy-${count}`, READ);
     const crowd: Socket[] = [];
     while (crowd.length < count) {
-      const few = Array.from({ length: 50 }, () => knock(first));
+      const few = Array.from({ length: 50 }, () => connectSilently(first));
       await Promise.all(few.map((socket) => new Promise((done) => socket.once('connect', done))));
       await sleep(100);
       crowd.push(...few);
@@ -86,14 +86,14 @@ describe('a client without a token', () => {
     const strange = await NetworkHarness.start();
     const { port } = strange;
     const socket = connect(port, '127.0.0.1');
-    const heard = heardOn(socket);
+    const heard = readUntilClosed(socket);
     socket.write('GET /livez HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n'.repeat(17));
     expect((await heard).match(/HTTP\/1.1 200/g)).toHaveLength(16);
     await strange.stop();
   });
 
   it('causes no warnings in the log', async () => {
-    const nonsense = knock('GET / HTTP/9.9\r\n\r\n');
+    const nonsense = connectSilently('GET / HTTP/9.9\r\n\r\n');
     await closed(nonsense);
     expect(h.warnings).toEqual([]);
   });
@@ -113,9 +113,11 @@ describe('a token that is revoked during an upload', () => {
     const bearer = await h.token(name, [{ scope: 'operate' }, { scope: 'write', address: null }]);
     const sent = [`Content-Type: ${type}`, `Content-Length: ${body.length}`, 'Connection: close'];
     const { socket, heard } = talk(head(line, bearer, ...sent), body.slice(0, 4));
-    await expect.poll(() => h.book.list().find((one) => one.name === name)?.usedMs).not.toBeNull();
+    await expect
+      .poll(() => h.tokens.list().find((one) => one.name === name)?.usedMs)
+      .not.toBeNull();
     await sleep(200);
-    await h.book.revoke(name);
+    await h.tokens.revoke(name);
     socket.write(body.slice(4));
     expect(await heard).toMatch(/^HTTP\/1.1 401 .*NO_TOKEN/s);
     expect(h.node.calls.map(([made]) => made)).not.toContain(call);
@@ -136,7 +138,7 @@ it('a download is cut off when its token is revoked', async () => {
   const { socket, heard } = talk(
     head('GET /v1/records/content?address=ucxl://a:b@c:d/e', bearer, 'Connection: close'),
   );
-  socket.once('data', () => revoked.resolve(h.book.revoke('downloader')));
+  socket.once('data', () => revoked.resolve(h.tokens.revoke('downloader')));
   expect((await heard).match(/\w+ part/g)).toEqual(['first part']);
   h.node.set('read', read);
 });

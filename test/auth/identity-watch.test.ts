@@ -4,7 +4,7 @@ import { chmod, copyFile, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { IdentityWatch } from '../../src/auth/listener/identity-watch.ts';
+import { TlsIdentityWatcher } from '../../src/auth/listener/identity-watch.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
 let dir = '';
@@ -33,7 +33,7 @@ describe("an operator's certificate", () => {
     await copyFile(path('first.pem'), path('live.pem'));
     const clock = testClock(Date.now());
     const files = { ownKey: path('own'), certificate: path('live.pem'), key: path('link.key') };
-    const watch = await IdentityWatch.open(files, { clock, log: quietLogger });
+    const watch = await TlsIdentityWatcher.open(files, { clock, log: quietLogger });
     expect([watch.current.names, watch.warnings]).toEqual([['first'], []]);
     clock.skew(80 * 86_400_000);
     expect(watch.warnings).toEqual([expect.stringMatching(/BZZZ_HTTP_CERT ends on .*: renew/)]);

@@ -8,7 +8,7 @@ import { connect } from 'node:tls';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { HostNames } from '../../src/auth/listener/host-names.ts';
 import { HttpListener } from '../../src/auth/listener/listener.ts';
-import { Strangers } from '../../src/auth/listener/strangers.ts';
+import { ConnectionRateLimiter } from '../../src/auth/listener/strangers.ts';
 import { loadTlsIdentity } from '../../src/auth/listener/tls-identity.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
@@ -25,8 +25,14 @@ function listen(port: number): HttpListener {
     () => clock.now(),
   );
   listener = new HttpListener(
-    { place: { host: '127.0.0.1', port, isPlain: false }, isShared: false },
-    { identity: () => identity, names, strangers: new Strangers(), clock, log: quietLogger },
+    { listen: { host: '127.0.0.1', port, isPlain: false }, isShared: false },
+    {
+      identity: () => identity,
+      names,
+      rateLimiter: new ConnectionRateLimiter(),
+      clock,
+      log: quietLogger,
+    },
   );
   return listener;
 }
@@ -46,11 +52,11 @@ describe('the HTTP listener', () => {
     const { port } = other.address() as AddressInfo;
     const late = listen(port);
     await late.start(() => undefined);
-    expect(late.trouble).toMatch(`another program has port ${port}`);
+    expect(late.failure).toMatch(`another program has port ${port}`);
     other.close();
     await once(other, 'close');
     clock.advance(5_000);
-    await vi.waitFor(() => expect(late.trouble).toBeUndefined());
+    await vi.waitFor(() => expect(late.failure).toBeUndefined());
     expect(late.endpoints).toEqual([`127.0.0.1:${port}`]);
   });
 

@@ -1,6 +1,6 @@
 /** Storage, expiry and limits of bearer tokens. */
 import { describe, expect, it } from 'vitest';
-import { TokenBook } from '../../src/auth/token-book.ts';
+import { TokenStore } from '../../src/auth/token-book.ts';
 import { bearerOf, parseToken } from '../../src/base/token-text.ts';
 import { memoryKeyValue, quietLogger, testClock, testRandom } from '../support/world.ts';
 
@@ -9,14 +9,19 @@ const DAY = 86_400_000;
 
 async function open(rows = new Map<string, Uint8Array>(), clock = testClock()) {
   const kv = memoryKeyValue(rows);
-  const book = await TokenBook.open({ kv, clock, random: testRandom('tokens'), log: quietLogger });
-  return { book, clock, rows };
+  const tokens = await TokenStore.open({
+    kv,
+    clock,
+    random: testRandom('tokens'),
+    log: quietLogger,
+  });
+  return { book: tokens, clock, rows };
 }
 
 describe('tokens', () => {
   it('survive a restart, and their secrets are not stored', async () => {
-    const { book, rows } = await open();
-    const made = await book.create({ name: 'ci', may: READ, ttlMs: DAY });
+    const { book: tokens, rows } = await open();
+    const made = await tokens.create({ name: 'ci', may: READ, ttlMs: DAY });
     expect([...rows.values()].some((row) => Buffer.from(row).includes(made.secret))).toBe(false);
     const again = await open(rows);
     expect(again.book.check(bearerOf(made))).toMatchObject({ token: 'ci', may: READ });
@@ -24,23 +29,23 @@ describe('tokens', () => {
   });
 
   it('expire, which aborts their running requests', async () => {
-    const { book, clock, rows } = await open();
-    const made = await book.create({ name: 'ci', may: READ, ttlMs: DAY });
-    const granted = book.check(bearerOf(made));
+    const { book: tokens, clock, rows } = await open();
+    const made = await tokens.create({ name: 'ci', may: READ, ttlMs: DAY });
+    const grant = tokens.check(bearerOf(made));
     clock.advance(DAY - 1);
-    expect(granted?.ended.aborted).toBe(false);
+    expect(grant?.ended.aborted).toBe(false);
     clock.advance(1);
-    expect(granted?.ended.aborted).toBe(true);
-    expect([book.check(bearerOf(made)), book.list()]).toEqual([undefined, []]);
-    await book.create({ name: 'ci', may: READ, ttlMs: DAY });
+    expect(grant?.ended.aborted).toBe(true);
+    expect([tokens.check(bearerOf(made)), tokens.list()]).toEqual([undefined, []]);
+    await tokens.create({ name: 'ci', may: READ, ttlMs: DAY });
     expect(rows.size).toBe(1);
   });
 
   it('abort their requests at the moment of expiry, even after a restart', async () => {
-    const { book, clock, rows } = await open();
-    const short = await book.create({ name: 'short', may: READ, ttlMs: 1_500 });
-    const long = await book.create({ name: 'long', may: READ, ttlMs: 2_500 });
-    const grants = [book, (await open(rows, clock)).book].flatMap((one) =>
+    const { book: tokens, clock, rows } = await open();
+    const short = await tokens.create({ name: 'short', may: READ, ttlMs: 1_500 });
+    const long = await tokens.create({ name: 'long', may: READ, ttlMs: 2_500 });
+    const grants = [tokens, (await open(rows, clock)).book].flatMap((one) =>
       [short, long].map((made) => one.check(bearerOf(made))),
     );
     const endedAfter = (ms: number) => {
@@ -53,46 +58,48 @@ describe('tokens', () => {
   });
 
   it('become valid again when a clock that was ahead is corrected', async () => {
-    const { book, clock, rows } = await open();
-    const made = await book.create({ name: 'ci', may: READ, ttlMs: DAY });
+    const { book: tokens, clock, rows } = await open();
+    const made = await tokens.create({ name: 'ci', may: READ, ttlMs: DAY });
     clock.skew(400 * DAY);
     clock.advance(60_001);
-    expect(book.check(bearerOf(made))).toBeUndefined();
+    expect(tokens.check(bearerOf(made))).toBeUndefined();
     clock.skew(-400 * DAY);
-    expect(book.check(bearerOf(made))?.ended.aborted).toBe(false);
+    expect(tokens.check(bearerOf(made))?.ended.aborted).toBe(false);
     expect((await open(rows, clock)).book.list()).toMatchObject([{ name: 'ci' }]);
   });
 
   it('do not prevent shutdown when the disk is full', async () => {
     const kv = memoryKeyValue();
     const deps = { kv, clock: testClock(), random: testRandom('tokens'), log: quietLogger };
-    const book = await TokenBook.open(deps);
-    const granted = book.check(bearerOf(await book.create({ name: 'ci', may: READ, ttlMs: DAY })));
+    const tokens = await TokenStore.open(deps);
+    const grant = tokens.check(
+      bearerOf(await tokens.create({ name: 'ci', may: READ, ttlMs: DAY })),
+    );
     kv.put = async () => {
       throw new Error('ENOSPC');
     };
-    await book.stop();
-    expect(granted?.ended.aborted).toBe(true);
+    await tokens.stop();
+    expect(grant?.ended.aborted).toBe(true);
   });
 
   it('keep their time of last use across a restart', async () => {
-    const { book, clock, rows } = await open();
-    const made = await book.create({ name: 'ci', may: READ, ttlMs: DAY });
-    expect(book.list()[0]?.usedMs).toBeNull();
+    const { book: tokens, clock, rows } = await open();
+    const made = await tokens.create({ name: 'ci', may: READ, ttlMs: DAY });
+    expect(tokens.list()[0]?.usedMs).toBeNull();
     clock.advance(1_000);
-    book.check(bearerOf(made));
-    await book.stop();
+    tokens.check(bearerOf(made));
+    await tokens.stop();
     expect((await open(rows)).book.list()[0]?.usedMs).toBe(clock.wallMs());
   });
 
   it('have unique names, and limits on TTL and number', async () => {
-    const { book } = await open();
-    await book.create({ name: 'ci', may: READ, ttlMs: DAY });
-    await expect(book.create({ name: 'ci', may: READ, ttlMs: DAY })).rejects.toThrow(/named ci/);
-    await expect(book.create({ name: 'x', may: READ, ttlMs: 1 })).rejects.toThrow(/live for/);
-    await expect(book.revoke('nobody')).rejects.toThrow(/no token nobody/);
-    await book.revoke('ci');
-    await book.create({ name: 'ci', may: READ, ttlMs: DAY });
+    const { book: tokens } = await open();
+    await tokens.create({ name: 'ci', may: READ, ttlMs: DAY });
+    await expect(tokens.create({ name: 'ci', may: READ, ttlMs: DAY })).rejects.toThrow(/named ci/);
+    await expect(tokens.create({ name: 'x', may: READ, ttlMs: 1 })).rejects.toThrow(/live for/);
+    await expect(tokens.revoke('nobody')).rejects.toThrow(/no token nobody/);
+    await tokens.revoke('ci');
+    await tokens.create({ name: 'ci', may: READ, ttlMs: DAY });
   });
 });
 

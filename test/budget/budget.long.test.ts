@@ -21,7 +21,7 @@ import {
 } from '../../src/base/budgets.ts';
 import { toBzzzError } from '../../src/base/errors.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
-import { Frames, framed } from '../../src/frontends/ssh-agent/frames.ts';
+import { encodeFrame, FrameDecoder } from '../../src/frontends/ssh-agent/frames.ts';
 import { requestType } from '../../src/frontends/ssh-agent/protocol.ts';
 import { checkResponse, PeerDispatcher } from '../../src/system/limits/peer-dispatcher.ts';
 import { LOG_LINES } from '../../src/system/log/rate-limited-log.ts';
@@ -108,7 +108,7 @@ async function flood(
   const { target, honest } = world;
   target.resetAllowances();
   target.lines.length = 0;
-  target.acts.length = 0;
+  target.auditEvents.length = 0;
   const before = { heap, disk: diskBytes() };
   let sent = 0;
   // A separate function, so that the requests are garbage when the heap is measured.
@@ -124,8 +124,11 @@ async function flood(
     expect(world.longestTurnMs, `event-loop delay ${after}`).toBeLessThan(BOUNDS.turnMs);
     expect(target.lines.length, `log lines ${after}`).toBeLessThanOrEqual(BOUNDS.logLines);
     const rows = BOUNDS.auditRows + sent * auditRows;
-    for (const [kind, acts] of Map.groupBy(target.acts, (act) => `${act.action} ${act.outcome}`)) {
-      expect(acts.length, `audit rows ${kind} ${after}`).toBeLessThanOrEqual(rows);
+    for (const [kind, auditEvents] of Map.groupBy(
+      target.auditEvents,
+      (act) => `${act.action} ${act.outcome}`,
+    )) {
+      expect(auditEvents.length, `audit rows ${kind} ${after}`).toBeLessThanOrEqual(rows);
     }
     // During compaction the store holds the same data twice.
     await expect
@@ -205,12 +208,12 @@ describe('a client of the ssh-agent', () => {
   it.each(Object.keys(AGENT_BUDGETS) as AgentRequestType[])('floods %s', async (name) => {
     expect(requestType(AGENT_ROWS[name](0))).toBe(name);
     await flood((numbers) => {
-      const all = Buffer.concat(numbers.map((n) => framed(AGENT_ROWS[name](n))));
+      const all = Buffer.concat(numbers.map((n) => encodeFrame(AGENT_ROWS[name](n))));
       return async () => {
         const socket = connect(join(world.target.dir, 'agent.sock'));
         await once(socket, 'connect');
         socket.write(all);
-        const frames = new Frames();
+        const frames = new FrameDecoder();
         let answered = 0;
         for await (const chunk of socket) {
           frames.push(chunk);

@@ -44,7 +44,7 @@ export interface Host {
   readonly port: number;
   /** Its log lines. `acts` holds its audit events. */
   readonly lines: string[];
-  readonly acts: AuditEvent[];
+  readonly auditEvents: AuditEvent[];
   /** Starts new windows of the log and audit allowances. */
   readonly resetAllowances: () => void;
   /**
@@ -93,13 +93,13 @@ async function startHost(dir: string, name: string, clock: TestClock): Promise<H
   const root = createLogger({ level: 'info', format: 'json', sink });
   const { log, flush } = rateLimitedLog(root, clock, (level) => level !== 'debug');
   const events = new EventLog(clock);
-  const acts: AuditEvent[] = [];
+  const auditEvents: AuditEvent[] = [];
   const recorder = new Recorder(events, clock, log);
   const attach = recorder.attach.bind(recorder);
   let reattach = (): void => {};
   recorder.attach = (target) => {
     const append = (act: AuditEvent, wallMs?: number): void => {
-      acts.push(act);
+      auditEvents.push(act);
       target?.log.append(act, wallMs);
     };
     reattach = () => attach(target && { ...target, log: { append } });
@@ -148,7 +148,7 @@ async function startHost(dir: string, name: string, clock: TestClock): Promise<H
     dir,
     port: Number(access?.listener.endpoints[0]?.split(':').at(-1)),
     lines,
-    acts,
+    auditEvents,
     resetAllowances() {
       flush();
       reattach();

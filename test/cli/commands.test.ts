@@ -8,8 +8,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError, type ErrorCode } from '../../src/base/errors.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import {
+  ENROLLMENT,
   type FakeNode,
-  GATHERING,
   JOINED,
   KEY,
   PEER_A,
@@ -227,7 +227,7 @@ describe('--json prints the responses of the control API', () => {
   });
 
   it('session join', async () => {
-    const token = GATHERING.token;
+    const token = ENROLLMENT.token;
     expect(await json(['session', 'join', token])).toEqual(JOINED);
     expect(h.node.calls).toEqual([['enroll', token]]);
     expect((await run(['session', 'join', token])).stdout).toContain('2 of 3');
@@ -561,16 +561,16 @@ describe('human-readable output', () => {
       return KEY;
     };
     await withService('createKey', slow, async () => {
-      const args = ['key', 'create', GATHERING.name, '--threshold', '2'];
+      const args = ['key', 'create', ENROLLMENT.name, '--threshold', '2'];
       const [reported, silent, other] = await Promise.all([
         run(args),
         run([...args, '--json']),
         run(['key', 'create', 'another', '--threshold', '2']),
       ]);
       expect(reported.stderr.match(/bzzz session join \S+/g)).toEqual([
-        `bzzz session join ${GATHERING.token}`,
+        `bzzz session join ${ENROLLMENT.token}`,
       ]);
-      expect(reported.stderr).toContain(GATHERING.reason);
+      expect(reported.stderr).toContain(ENROLLMENT.reason);
       expect(reported.stderr).toContain('2 more hosts');
       expect([silent.stderr, other.stderr]).toEqual(['', '']);
       expect(JSON.parse(silent.stdout)).toEqual(KEY);

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { eventLine } from '../../src/cli/terminal/event-text.ts';
 import { table } from '../../src/cli/terminal/text.ts';
-import type { PeerDocument, StatusDocument } from '../../src/node/schemas/schemas.ts';
+import type { PeerResponse, StatusResponse } from '../../src/node/schemas/schemas.ts';
 import { type FakeNode, JOB, LEADER, PEER_A, PEER_B, TERMS } from '../api/fake-services.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Options, type Ran, start } from './harness.ts';
@@ -240,7 +240,7 @@ describe('jobs', () => {
 describe('status and peers', () => {
   it('status shows leader, term, voters and every warning', async () => {
     const before = await h.node.status();
-    const shown = async (change: Partial<StatusDocument>): Promise<string> => {
+    const shown = async (change: Partial<StatusResponse>): Promise<string> => {
       h.node.set('status', async () => ({ ...before, ...change }));
       return (await run(['status'])).stdout;
     };
@@ -269,7 +269,7 @@ describe('status and peers', () => {
   it('peers shows voter, term and lag within 100 columns, even with long names', async () => {
     const [peer] = h.node.peers();
     if (peer === undefined) return expect.unreachable('no peer');
-    const wide: PeerDocument = {
+    const wide: PeerResponse = {
       ...peer,
       name: 'n'.repeat(63),
       voter: true,
@@ -279,7 +279,7 @@ describe('status and peers', () => {
       lag: 1_000,
       addrs: [`/dns4/${'a'.repeat(200)}.lan/tcp/4750`],
     };
-    const silent: PeerDocument = { ...peer, term: null, lag: null, rttMs: null, addrs: [] };
+    const silent: PeerResponse = { ...peer, term: null, lag: null, rttMs: null, addrs: [] };
     h.node.set('peers', () => [wide, silent]);
     const { stdout } = await run(['peers']);
     const lines = stdout.trimEnd().split('\n');

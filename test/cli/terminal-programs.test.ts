@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { overviewScreen } from '../../src/cli/commands/texts/overview-text.ts';
 import { clip, fold, widthOf } from '../../src/cli/terminal/text.ts';
-import type { OverviewDocument } from '../../src/node/schemas/overview-schemas.ts';
+import type { OverviewResponse } from '../../src/node/schemas/overview-schemas.ts';
 import { PEER_A } from '../api/fake-services.ts';
 import { Harness } from '../api/harness.ts';
 import { PAGE } from '../ucxl/versions/support.ts';
@@ -19,7 +19,7 @@ const LEAVE = '\u001b[?1049l';
 const CLEAR = '\u001b[H\u001b[J';
 
 let h: Harness;
-let empty: OverviewDocument;
+let empty: OverviewResponse;
 beforeAll(async () => {
   h = await Harness.start();
   empty = await h.node.overview(undefined);
@@ -32,7 +32,7 @@ const times = <T>(length: number, make: (i: number) => T): T[] =>
   Array.from({ length }, (_, i) => make(i));
 const idOf = (i: number): string => `${i}`.padStart(16, 'a');
 
-function overviewWith(approvals: number, keys = 30): OverviewDocument {
+function overviewWith(approvals: number, keys = 30): OverviewResponse {
   const { at } = empty;
   return {
     ...empty,
@@ -79,7 +79,7 @@ function overviewWith(approvals: number, keys = 30): OverviewDocument {
 }
 
 describe('the layout of top', () => {
-  const screen = (overview: OverviewDocument, columns: number, rows: number) =>
+  const screen = (overview: OverviewResponse, columns: number, rows: number) =>
     overviewScreen(overview, new Map(), { columns, rows });
 
   it.each([

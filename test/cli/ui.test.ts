@@ -54,7 +54,7 @@ describe('the proxy', () => {
       }
       // The audit log gets a refused shutdown too. This one shows that the daemon has caught up.
       expect(statuses(await send('POST /v1/leave', counted('')))).toEqual([403]);
-      expect(h.acts.map(({ action }) => action)).toEqual(['roster.leave']);
+      expect(h.auditEvents.map(({ action }) => action)).toEqual(['roster.leave']);
     },
   );
 

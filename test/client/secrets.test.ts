@@ -46,7 +46,7 @@ it.each([0, 2])('a share goes to the host of the only token (%i endpoints)', asy
   const daemon = await NetworkHarness.start();
   onTestFinished(() => daemon.stop());
   const may = [{ scope: 'sign', key: null, name: '' }] as const;
-  const made = await daemon.book.create({ name: 'delegate', may, ttlMs: 3_600_000 });
+  const made = await daemon.tokens.create({ name: 'delegate', may, ttlMs: 3_600_000 });
   const { identity, listener } = daemon.access;
   const token = formatToken({ ...made, pin: identity().pin, endpoints: listener.endpoints });
   const endpoints = ['http', 'https']

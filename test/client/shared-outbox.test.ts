@@ -22,7 +22,7 @@ afterEach(() => daemon.stop());
 
 /** @returns a function that starts a program with a new token, online or offline. */
 async function program(name: string, may: Permission): Promise<(isOnline: boolean) => Connector> {
-  const made = await daemon.book.create({ name, may: [may], ttlMs: 3_600_000 });
+  const made = await daemon.tokens.create({ name, may: [may], ttlMs: 3_600_000 });
   const { pin } = daemon.access.identity();
   const offline = [`127.0.0.1:${await freePort()}`];
   return (isOnline) => {
@@ -86,7 +86,7 @@ it('a write does not gain the rights of the program that delivers it', async () 
 
 it('writes are delivered after their token was rotated', async () => {
   await queue(await program('writer', WRITE), PRIVATE);
-  await daemon.book.revoke('writer');
+  await daemon.tokens.revoke('writer');
   expect(await deliver(await program('writer', WRITE))).toEqual([]);
   expect(stored()).toEqual([PRIVATE]);
 });

@@ -6,7 +6,7 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { BackendMetrics } from '../../src/base/backend-meter.ts';
-import type { BackendDocument } from '../../src/node/schemas/schemas.ts';
+import type { BackendView } from '../../src/node/schemas/schemas.ts';
 import {
   backendOf,
   FAST_FALLBACK,
@@ -62,13 +62,13 @@ describe('switching by command', () => {
   beforeEach(() => events());
 
   it('set, rollback and isolate take effect immediately and emit events', async () => {
-    const local = await node.json<BackendDocument>(['backend', 'set', 'dht', 'local']);
+    const local = await node.json<BackendView>(['backend', 'set', 'dht', 'local']);
     expect(local).toMatchObject({ backend: 'mock', active: 'mock', generation: 1 });
-    const back = await node.json<BackendDocument>(['backend', 'rollback']);
+    const back = await node.json<BackendView>(['backend', 'rollback']);
     expect(back).toMatchObject({ component: 'dht', backend: 'hybrid', active: 'real' });
-    const cut = await node.json<BackendDocument>(['isolate', 'discovery']);
+    const cut = await node.json<BackendView>(['isolate', 'discovery']);
     expect(cut).toMatchObject({ component: 'discovery', isolated: true, active: 'mock' });
-    const all = await node.json<BackendDocument[]>(['backend', 'show']);
+    const all = await node.json<BackendView[]>(['backend', 'show']);
     expect(all.map((b) => [b.component, b.backend, b.isolated])).toEqual([
       ['dht', 'hybrid', false],
       ['discovery', 'hybrid', true],
@@ -174,7 +174,7 @@ describe('switching by setting', () => {
       BZZZ_SYNC_BACKEND: 'dht',
       NODE_ENV: 'production',
     });
-    const chosen = await node.get<BackendDocument[]>('/v1/backends');
+    const chosen = await node.get<BackendView[]>('/v1/backends');
     expect(chosen.map(({ backend, active }) => [backend, active])).toEqual([
       ['mock', 'mock'],
       ['mock', 'mock'],

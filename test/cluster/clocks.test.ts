@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
-import type { StatusDocument } from '../../src/node/schemas/schemas.ts';
+import type { StatusResponse } from '../../src/node/schemas/schemas.ts';
 import { Cluster, projectRoot, type TestNode, until } from '../support/cluster.ts';
 import { agreedLeader, haveVoters } from '../support/election.ts';
 
@@ -66,14 +66,14 @@ it('a host two days ahead reports why it is not ready, and gets a share only if 
   const late = await prepare(2 * 24 * 60 * MINUTE_MS);
   late.spawn();
   const { peerId } = await until('it knows', async () => {
-    const status = await late.get<StatusDocument>('/v1/status');
+    const status = await late.get<StatusResponse>('/v1/status');
     const isTold = status.warnings.some((text) => /clock of this host is (2d|1d 23h)/.test(text));
     return isTold && !status.ready && status;
   });
   const others = cluster.nodes.slice(0, 3);
   for (const node of others) {
     await until(`${node.name} knows`, async () => {
-      const { ready, warnings } = await node.get<StatusDocument>('/v1/status');
+      const { ready, warnings } = await node.get<StatusResponse>('/v1/status');
       return ready && warnings.some((text) => text.startsWith(`the clock of ${late.name} is`));
     });
   }

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { HistoryDocument, PutDocument } from '../../src/node/schemas/schemas.ts';
+import type { HistoryEntryView, PutResponse } from '../../src/node/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 
 const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
@@ -21,9 +21,9 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-const put = (node: TestNode, address: string, text: string): Promise<PutDocument> =>
+const put = (node: TestNode, address: string, text: string): Promise<PutResponse> =>
   node.post('/v1/records/put', { address, bytes: text, encoding: 'utf8' });
-const history = (node: TestNode, address: string): Promise<HistoryDocument[]> =>
+const history = (node: TestNode, address: string): Promise<HistoryEntryView[]> =>
   node.get(`/v1/records/history?${new URLSearchParams({ address })}`);
 const warnings = async (node: TestNode): Promise<string> =>
   (await node.get<{ warnings: string[] }>('/v1/status')).warnings.join('\n');

@@ -1,12 +1,12 @@
 /** Write rate limiting: one member writes as fast as it can while the others work normally. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import type { PutDocument, ResolveDocument } from '../../src/node/schemas/schemas.ts';
+import type { PutResponse, ResolveResponse } from '../../src/node/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { addPatchedDaemon, patchedLaunchOptions } from '../support/patched-daemon.ts';
 
 const at = (name: string | number): string => `ucxl://shared:notes@lab:many/${name}`;
-const put = (node: TestNode, address: string, text: string): Promise<PutDocument> =>
+const put = (node: TestNode, address: string, text: string): Promise<PutResponse> =>
   node.post('/v1/records/put', { address, bytes: text, encoding: 'utf8' });
 const addressesOn = async (node: TestNode): Promise<string> => {
   const query = new URLSearchParams({ address: 'ucxl://any:notes@lab:many/**' });
@@ -29,7 +29,7 @@ it('a greedy writer is throttled, and other members are still served', async () 
         await put(a, at(`${round}-${n}`), 'text');
         const query = new URLSearchParams({ address: at(`${round}-${n}`) });
         await until('the other host has it', () =>
-          b.get<ResolveDocument>(`/v1/records/resolve?${query}`),
+          b.get<ResolveResponse>(`/v1/records/resolve?${query}`),
         );
         times.push(performance.now() - began);
         await sleep(50);

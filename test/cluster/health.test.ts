@@ -8,7 +8,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import type { DiagnosisDocument, StatusDocument } from '../../src/node/schemas/schemas.ts';
+import type { DiagnosisResponse, StatusResponse } from '../../src/node/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { agree, type } from '../support/doc-shell.ts';
 import { invitationIn } from '../support/lan-hosts.ts';
@@ -46,7 +46,7 @@ interface ExpectedProblems {
 const running = (): readonly TestNode[] => cluster.nodes.filter((node) => node.running);
 
 async function checkStatus(node: TestNode, expectedProblems: ExpectedProblems): Promise<true> {
-  const { warnings, components } = await node.get<StatusDocument>('/v1/status');
+  const { warnings, components } = await node.get<StatusResponse>('/v1/status');
   const expected = (expectedProblems.warnings ?? []).map((text) => expect.stringMatching(text));
   expect(warnings, node.name).toEqual(expected);
   const degraded = components.filter(({ status }) => status !== 'healthy');
@@ -77,7 +77,7 @@ async function checkCommands(
     node.cli(['status']),
     node.cli(['doctor', '--json']),
   ]);
-  const { findings } = JSON.parse(doctor.stdout) as DiagnosisDocument;
+  const { findings } = JSON.parse(doctor.stdout) as DiagnosisResponse;
   expect(
     findings.map(({ id }) => id),
     doctor.stdout,
@@ -199,7 +199,7 @@ it('a restore causes one warning, which clears after the recommended steps', asy
   });
   await stage('restored', restored(/`bzzz roster demote n3` on another voter, then restart/));
   // A new leader asks the restored host for jobs, which it does not have.
-  const { leader } = await attic.get<StatusDocument>('/v1/status');
+  const { leader } = await attic.get<StatusResponse>('/v1/status');
   const next = leader?.peerId === attic.peerId ? cellar : attic;
   const transfer = () => attic.post('/v1/leader/transfer', { to: next.peerId });
   await until('the minimum term is over', transfer, 60_000, 1_000);

@@ -14,7 +14,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { StatusDocument } from '../../src/node/schemas/schemas.ts';
+import type { StatusResponse } from '../../src/node/schemas/schemas.ts';
 import { bzzzPath, TestNode, until } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';
 
@@ -41,7 +41,7 @@ afterEach(async () => {
   rmSync(home, { recursive: true, force: true });
 });
 
-const status = () => node.get<StatusDocument>('/v1/status');
+const status = () => node.get<StatusResponse>('/v1/status');
 const ready = () => until('ready', async () => (await status()).ready);
 
 function daemon(stderr: number | 'pipe'): ChildProcess & { readonly pid: number } {

@@ -7,9 +7,9 @@ import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.ts';
 import type {
-  HistoryDocument,
-  PutDocument,
-  RosterDocument,
+  HistoryEntryView,
+  PutResponse,
+  RosterResponse,
 } from '../../src/node/schemas/schemas.ts';
 import { bzzzPath, Cluster, type TestNode, until } from '../support/cluster.ts';
 import { type OldRelease, oldReleaseMissing, openOldRelease } from '../support/old-release.ts';
@@ -34,7 +34,7 @@ const get = async (node: TestNode, address: string): Promise<string> => {
 };
 
 const write = (node: TestNode, address: string, hex: string, more: object = {}) =>
-  node.post<PutDocument>('/v1/records/put', { address, bytes: hex, ...more });
+  node.post<PutResponse>('/v1/records/put', { address, bytes: hex, ...more });
 
 describe.skipIf(missing !== undefined)('files in a cluster with hosts of the first release', () => {
   let old: OldRelease;
@@ -49,7 +49,7 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
     await addNew();
     await cluster.meshed();
     await until('five voters', async () => {
-      const { members } = await cluster.founder.get<RosterDocument>('/v1/roster');
+      const { members } = await cluster.founder.get<RosterResponse>('/v1/roster');
       return members.filter(({ voter }) => voter).length === 5;
     });
   });
@@ -59,7 +59,7 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
   });
 
   const newHosts = () => cluster.nodes.filter(({ program }) => program === bzzzPath);
-  const namesOf = ({ holders }: PutDocument) =>
+  const namesOf = ({ holders }: PutResponse) =>
     cluster.nodes.filter(({ peerId }) => holders.includes(peerId)).map(({ name }) => name);
 
   /** Stores small and large content through `node`, and records the pinned addresses. */
@@ -152,7 +152,7 @@ describe.skipIf(missing !== undefined)('files in a cluster with hosts of the fir
     const query = new URLSearchParams({ address });
     for (const node of newHosts()) {
       await until(`${node.name} has all versions`, async () => {
-        const all = await node.get<HistoryDocument[]>(`/v1/records/history?${query}`);
+        const all = await node.get<HistoryEntryView[]>(`/v1/records/history?${query}`);
         return all.length === pins.length && all.every(({ pin }, i) => pin === pins[i]);
       });
     }

@@ -10,7 +10,7 @@ import type { Libp2p } from '@libp2p/interface';
 import { multiaddr } from '@multiformats/multiaddr';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { HealthStatus } from '../../src/dht/health.ts';
-import type { StatusDocument } from '../../src/node/schemas/schemas.ts';
+import type { StatusResponse } from '../../src/node/schemas/schemas.ts';
 import { decodeGenesis } from '../../src/roster/genesis.ts';
 import { bareHost } from '../net/support.ts';
 import { projectRoot, TestNode, until } from '../support/cluster.ts';
@@ -152,7 +152,7 @@ it('1,000 concurrent streams from a non-member do not block other clients', asyn
   console.log(JSON.stringify({ test: 'streams', daemon_ms: daemonMs, bare_ms: bareMs }));
   // The daemon is usually no slower than the baseline. Machine load can slow either of them.
   expect(Math.min(...daemonMs)).toBeLessThan(2 * Math.max(...bareMs));
-  expect((await node.get<StatusDocument>('/v1/status')).ready).toBe(true);
+  expect((await node.get<StatusResponse>('/v1/status')).ready).toBe(true);
 });
 
 it('P5: with too many open files, the node warns, refuses writes, and loses no acknowledged write', async () => {
@@ -170,7 +170,7 @@ it('P5: with too many open files, the node warns, refuses writes, and loses no a
     if (response.status === CREATED) kept.push(response.body.response.data.address);
     return response.status === CREATED;
   };
-  const status = async () => (await line.call<StatusDocument>('GET', '/v1/status')).body;
+  const status = async () => (await line.call<StatusResponse>('GET', '/v1/status')).body;
 
   expect(await put()).toBe(true);
   limitFiles(LOW_FILE_LIMIT);

@@ -3,7 +3,7 @@
  * tests observe the first daemon, and stop the other two to simulate a network failure.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { PutDocument } from '../../src/node/schemas/schemas.ts';
+import type { PutResponse } from '../../src/node/schemas/schemas.ts';
 import {
   type BackendName,
   backendOf,
@@ -71,7 +71,7 @@ async function restartOn(word: BackendName): Promise<void> {
 describe('R130: a component serves requests, counts them and reports its health', () => {
   const NAMES = { local: 'mock', dht: 'real', hybrid: 'hybrid' } as const;
   /** Makes the component do work that `hybrid` routes to the network when it is available. */
-  const use = async (component: Component, kept: PutDocument): Promise<void> => {
+  const use = async (component: Component, kept: PutResponse): Promise<void> => {
     if (component === 'resolver') expect(await resolves(one, kept.address)).toBe(true);
     // Discovery runs without being asked.
     else if (component !== 'discovery') await put(one);
@@ -90,7 +90,7 @@ describe('R130: a component serves requests, counts them and reports its health'
       const health = await healthOf(one, component);
       return health.backend === backend && health.status === status;
     });
-  let kept: PutDocument;
+  let kept: PutResponse;
   beforeAll(async () => {
     kept = await put(one);
   });
@@ -138,7 +138,7 @@ describe('R130: a component serves requests, counts them and reports its health'
 
 describe('version sync and resolution', () => {
   const at = (name: string): string => `ucxl://shared:test@lab:backends/${name}`;
-  const write = (node: TestNode, address: string, more = {}): Promise<PutDocument> =>
+  const write = (node: TestNode, address: string, more = {}): Promise<PutResponse> =>
     node.post('/v1/records/put', { address, bytes: address, encoding: 'utf8', ...more });
 
   it('local: no versions are exchanged, and both sides catch up promptly after switching back', async () => {
@@ -306,7 +306,7 @@ describe('local backend, partitioned from all other hosts', () => {
 });
 
 describe('real backend, partitioned from all other hosts', () => {
-  let atFirst: PutDocument;
+  let atFirst: PutResponse;
   beforeAll(async () => {
     await setBoth('dht');
     await partition();
@@ -335,7 +335,7 @@ describe('real backend, partitioned from all other hosts', () => {
 });
 
 describe('hybrid backend, partitioned from all other hosts', () => {
-  const during: PutDocument[] = [];
+  const during: PutResponse[] = [];
   let falls: number;
   beforeAll(async () => {
     await setBoth('hybrid');
@@ -406,7 +406,7 @@ describe('A7: switching backends loses no acknowledged write', () => {
 describe('load', () => {
   it('100 switches of the record store while 8 clients write and read: no call fails', async () => {
     const words = ['local', 'dht', 'hybrid'] as const;
-    const written: PutDocument[] = [];
+    const written: PutResponse[] = [];
     let done = false;
     const client = async (): Promise<void> => {
       while (!done) {

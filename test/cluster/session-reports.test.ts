@@ -6,7 +6,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
-import type { ResolveDocument } from '../../src/node/schemas/schemas.ts';
+import type { ResolveResponse } from '../../src/node/schemas/schemas.ts';
 import { series } from '../../src/ucxl/address.ts';
 import { registryAddress } from '../../src/ucxl/protocol-addresses.ts';
 import { bzzzPath, Cluster, until } from '../support/cluster.ts';
@@ -45,7 +45,7 @@ describe('with most hosts offline', () => {
     const report = addresses?.events.find((at) => at.endsWith(`/${b.peerId}`)) ?? 'none';
     for (const at of [addresses?.proposal ?? 'none', report, `${addresses?.events[0]}`]) {
       await until(`${at} is on another host`, async () => {
-        const { holders } = await a.json<ResolveDocument>(['resolve', at]);
+        const { holders } = await a.json<ResolveResponse>(['resolve', at]);
         return holders.includes(other.peerId);
       });
     }
@@ -56,7 +56,7 @@ describe('with most hosts offline', () => {
     const shown = await until('it is told', () => type(away, typed));
     expect(shown).toMatch(/^state +expired/m);
     expect(shown).toMatch(new RegExp(`did not end in time; silent: ${c.name}$`, 'm'));
-    expect(await away.json<ResolveDocument>(['resolve', report])).toMatchObject({
+    expect(await away.json<ResolveResponse>(['resolve', report])).toMatchObject({
       writer: b.peerId,
       type: 'application/vnd.bzzz.session-events+cbor',
       version: null,
@@ -65,7 +65,7 @@ describe('with most hosts offline', () => {
     // It has had no announcement from that host since it started, but another member has one.
     const place = series(registryAddress('lab', a.peerId as PeerId));
     const last = await until('it is known to be silent', async () => {
-      const found = await away.json<ResolveDocument>(['resolve', place]);
+      const found = await away.json<ResolveResponse>(['resolve', place]);
       return found.stale && found;
     });
     expect(last.writer).toBe(a.peerId);
@@ -102,12 +102,12 @@ describe.skipIf(missing !== undefined)('with hosts of the first release', () => 
     const { addresses } = await c.json<SessionResponse>(['session', 'show', sessionId]);
     const report = addresses?.events.find((at) => at.endsWith(`/${c.peerId}`)) ?? 'none';
     for (const at of [report, addresses?.proposal ?? 'none']) {
-      const found = await until(`${at} is there`, () => d.json<ResolveDocument>(['resolve', at]));
+      const found = await until(`${at} is there`, () => d.json<ResolveResponse>(['resolve', at]));
       expect([c.peerId, d.peerId]).toEqual(expect.arrayContaining([...found.holders]));
     }
     // Old hosts appear in the registry through their announcements, like any other host.
     const place = series(registryAddress('lab', b.peerId as PeerId));
-    expect(await d.json<ResolveDocument>(['resolve', place])).toMatchObject({ stale: false });
+    expect(await d.json<ResolveResponse>(['resolve', place])).toMatchObject({ stale: false });
     await b.json(['sign', 'both', '--message', 'still']);
     for (const node of [a, b]) expect(await node.log()).not.toMatch(/"level":"?(?:error|50)/);
   });

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { StatusDocument } from '../../src/node/schemas/schemas.ts';
+import type { StatusResponse } from '../../src/node/schemas/schemas.ts';
 import { loadGenesis } from '../../src/storage/cluster.ts';
 import { dataDirPaths } from '../../src/storage/datadir.ts';
 import { loadIdentity, peerIdOf } from '../../src/storage/identity.ts';
@@ -35,7 +35,7 @@ afterEach(async () => {
   rmSync(home, { recursive: true, force: true });
 });
 
-const status = (): Promise<Omit<StatusDocument, 'cluster'> & { cluster: string | null }> =>
+const status = (): Promise<Omit<StatusResponse, 'cluster'> & { cluster: string | null }> =>
   node.get('/v1/status');
 
 /** Checks that the identity in the data directory belongs to the cluster's founder. */

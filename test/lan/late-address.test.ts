@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { StatusDocument } from '../../src/node/schemas/schemas.ts';
+import type { StatusResponse } from '../../src/node/schemas/schemas.ts';
 import { TestNode, until } from '../support/cluster.ts';
 import { lanMissing } from '../support/netns.ts';
 
@@ -45,7 +45,7 @@ describe.skipIf(missing !== undefined)('a listen address that does not exist yet
   it('is awaited with --wait: the host reports why it is not ready, and can be stopped', async () => {
     node.options = ['--wait'];
     node.spawn();
-    const status = (): Promise<StatusDocument> => node.get('/v1/status');
+    const status = (): Promise<StatusResponse> => node.get('/v1/status');
     const says = async (): Promise<boolean> => (await status()).warnings.join().includes(ADDRESS);
     await until('it says why', says);
     expect((await status()).ready).toBe(false);

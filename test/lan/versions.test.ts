@@ -1,9 +1,9 @@
 /** Versioned writes on five hosts in network namespaces, with and without partitions. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type {
-  HistoryDocument,
-  PutDocument,
-  ResolveDocument,
+  HistoryEntryView,
+  PutResponse,
+  ResolveResponse,
 } from '../../src/node/schemas/schemas.ts';
 import { Cluster, type TestNode, until } from '../support/cluster.ts';
 import { Lan, lanMissing } from '../support/netns.ts';
@@ -16,16 +16,16 @@ const PAGE = 'ucxl://shared:notes@lab:handbook/page.md';
 /** Added to every time bound, to allow for a loaded machine. */
 const SLACK_MS = 25_000;
 
-const put = (node: TestNode, text: string, address = PAGE, more = {}): Promise<PutDocument> =>
+const put = (node: TestNode, text: string, address = PAGE, more = {}): Promise<PutResponse> =>
   node.post('/v1/records/put', { address, bytes: text, encoding: 'utf8', ...more });
 const read = async (node: TestNode, address = PAGE): Promise<string> => {
   const query = new URLSearchParams({ address });
   const { bytes } = await node.get<{ bytes: string }>(`/v1/records/get?${query}`);
   return Buffer.from(bytes, 'hex').toString();
 };
-const find = (node: TestNode, address = PAGE): Promise<ResolveDocument> =>
+const find = (node: TestNode, address = PAGE): Promise<ResolveResponse> =>
   node.get(`/v1/records/resolve?${new URLSearchParams({ address })}`);
-const history = (node: TestNode, address = PAGE): Promise<HistoryDocument[]> =>
+const history = (node: TestNode, address = PAGE): Promise<HistoryEntryView[]> =>
   node.get(`/v1/records/history?${new URLSearchParams({ address })}`);
 
 describe.skipIf(missing !== undefined)('versioned addresses', () => {
@@ -45,7 +45,7 @@ describe.skipIf(missing !== undefined)('versioned addresses', () => {
   it('every host reads 50 versions by number, offset, time and pin', async () => {
     const address = 'ucxl://shared:notes@lab:many/page';
     const at = (temporal: string): string => address.replace('/page', `/${temporal}/page`);
-    const made: PutDocument[] = [];
+    const made: PutResponse[] = [];
     for (let n = 1; n <= 50; n++) {
       const writer = cluster.nodes[n % 5]!;
       const knows = async () => (await find(writer, address)).version === n - 1;

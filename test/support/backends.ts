@@ -2,11 +2,7 @@
 import type { BackendMetrics } from '../../src/base/backend-meter.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import type { HealthStatus } from '../../src/dht/health.ts';
-import type {
-  BackendDocument,
-  PutDocument,
-  ResolveDocument,
-} from '../../src/node/schemas/schemas.ts';
+import type { BackendView, PutResponse, ResolveResponse } from '../../src/node/schemas/schemas.ts';
 import { type TestNode, until } from './cluster.ts';
 
 export const COMPONENTS = ['dht', 'discovery', 'resolver', 'sync'] as const;
@@ -23,10 +19,10 @@ export const FAST_FALLBACK = {
 } as const;
 
 export const setBackend = (node: TestNode, component: Component, backend: BackendName) =>
-  node.post<BackendDocument>(`/v1/backends/${component}`, { backend });
+  node.post<BackendView>(`/v1/backends/${component}`, { backend });
 
-export async function backendOf(node: TestNode, component: Component): Promise<BackendDocument> {
-  const all = await node.get<BackendDocument[]>('/v1/backends');
+export async function backendOf(node: TestNode, component: Component): Promise<BackendView> {
+  const all = await node.get<BackendView[]>('/v1/backends');
   return found(all.find((one) => one.component === component));
 }
 
@@ -49,16 +45,16 @@ let written = 0;
 const PADDING = '.'.repeat(LIMITS.contentBytes);
 
 /** Stores content that is unique to this call. */
-export const put = (node: TestNode, ack?: 'quorum'): Promise<PutDocument> =>
-  node.post<PutDocument>('/v1/records/put', {
+export const put = (node: TestNode, ack?: 'quorum'): Promise<PutResponse> =>
+  node.post<PutResponse>('/v1/records/put', {
     address: `ucxl://self:test@lab:backends/${written}`,
     bytes: `text ${written++} ${process.pid} ${PADDING}`,
     encoding: 'utf8',
     ...(ack === undefined ? {} : { ack }),
   });
 
-export const resolve = (node: TestNode, address: string): Promise<ResolveDocument> =>
-  node.get<ResolveDocument>(`/v1/records/resolve?${new URLSearchParams({ address })}`);
+export const resolve = (node: TestNode, address: string): Promise<ResolveResponse> =>
+  node.get<ResolveResponse>(`/v1/records/resolve?${new URLSearchParams({ address })}`);
 
 /** Whether the node can resolve the address, locally or from a peer. */
 export async function resolves(node: TestNode, address: string): Promise<boolean> {
@@ -72,7 +68,7 @@ export async function resolves(node: TestNode, address: string): Promise<boolean
 }
 
 /** Waits until `node` can read every record. */
-export const reads = (node: TestNode, all: readonly PutDocument[], timeoutMs = 180_000) =>
+export const reads = (node: TestNode, all: readonly PutResponse[], timeoutMs = 180_000) =>
   until(
     `${node.name} reads ${all.length} records`,
     async () => {

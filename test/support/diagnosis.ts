@@ -1,8 +1,8 @@
 /** Runs `bzzz doctor` on the hosts of a virtual LAN. */
-import type { DiagnosisDocument } from '../../src/node/schemas/schemas.ts';
+import type { DiagnosisResponse } from '../../src/node/schemas/schemas.ts';
 import { run, type TestNode } from './cluster.ts';
 
-export type Findings = DiagnosisDocument['findings'];
+export type Findings = DiagnosisResponse['findings'];
 
 /** Timeout for the command, with a margin for a busy machine. */
 const TIMEOUT_MS = 40_000;
@@ -22,7 +22,7 @@ export async function runDoctor(
     env: { ...node.env, ...env },
   });
   if (ran.elapsedMs > TIMEOUT_MS) throw new Error(`doctor took ${ran.elapsedMs} ms`);
-  const { findings } = JSON.parse(ran.stdout) as DiagnosisDocument;
+  const { findings } = JSON.parse(ran.stdout) as DiagnosisResponse;
   if (ran.code !== (findings.length === 0 ? 0 : 1)) throw new Error(`${ran.code}: ${ran.stderr}`);
   return findings;
 }

@@ -52,12 +52,12 @@ export interface NodeContext extends DaemonParts {
 
 export type DaemonContext = SetupContext | NodeContext;
 
-/** @param opener unwraps the keys of content that was encrypted for this host. */
+/** @param unwrapper unwraps the keys of content that was encrypted for this host. */
 export function createNodeContext(
   daemon: DaemonParts,
   node: Node,
   settings: NodeContext['settings'],
-  opener: KeyUnwrapper,
+  unwrapper: KeyUnwrapper,
 ): NodeContext {
   const { roster, records } = node;
   return {
@@ -69,7 +69,7 @@ export function createNodeContext(
     ),
     addresses: addressServices(records, () => roster.view.clusterName, {
       clusterId: roster.view.clusterId,
-      opener,
+      opener: unwrapper,
     }),
     overview: overviewProvider(node, () => settings.effective.config),
   };

@@ -12,8 +12,8 @@ import type { NodeEvent } from '../../system/log/events.ts';
  * Removes the join token from an enrollment event (`session.gathering`) unless the client has the
  * scope `operate`. The token would let it do more than its own permissions allow.
  */
-export function eventFor(granted: Grant, event: NodeEvent): NodeEvent {
-  const isTrusted = typeof granted === 'string' || allows(granted, 'operate');
+export function redactEvent(grant: Grant, event: NodeEvent): NodeEvent {
+  const isTrusted = typeof grant === 'string' || allows(grant, 'operate');
   if (isTrusted || event.kind !== 'session.gathering') return event;
   const { token: _, ...data } = event.data;
   return { ...event, data };
@@ -38,12 +38,12 @@ export function eventFilter(
   roleOf: (peerId: string | undefined) => Role | undefined,
 ): (event: Pick<NodeEvent, 'kind' | 'data'>) => boolean {
   return (event) => {
-    const { sessionId = '', state: told, author, peerId } = event.data;
+    const { sessionId = '', state: eventState, author, peerId } = event.data;
     const about = [author, peerId].find((peer) => typeof peer === 'string');
     return (
       event.kind.startsWith(kind) &&
       String(sessionId).startsWith(session) &&
-      (state === undefined || state === told || event.kind.endsWith(`.${state}`)) &&
+      (state === undefined || state === eventState || event.kind.endsWith(`.${state}`)) &&
       (role === undefined || role === roleOf(about))
     );
   };

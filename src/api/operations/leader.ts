@@ -13,7 +13,7 @@ import { leaderOf } from '../../status/member-views.ts';
 import { resolvePeer } from '../core/context.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
-function termView(record: TermRecord, self: PeerId): s.TermDocument {
+function termView(record: TermRecord, self: PeerId): s.TermView {
   return {
     term: record.term,
     leader: record.leader,

@@ -31,9 +31,9 @@ import {
 } from '../core/context.ts';
 import { flagParam } from '../core/input.ts';
 import { type Call, operation, type RouteTable } from '../core/operation.ts';
-import { eventFilter, eventFor, eventQuery } from './event-filter.ts';
+import { eventFilter, eventQuery, redactEvent } from './event-filter.ts';
 
-function setupStatus({ version, clock, startedAt }: SetupContext): s.StatusBeforeDocument {
+function setupStatus({ version, clock, startedAt }: SetupContext): s.SetupStatusResponse {
   return {
     version,
     versions: {},
@@ -58,7 +58,7 @@ function setupStatus({ version, clock, startedAt }: SetupContext): s.StatusBefor
   };
 }
 
-function nodeStatus(context: NodeContext): s.StatusDocument {
+function nodeStatus(context: NodeContext): s.StatusResponse {
   const { node } = context;
   const { config } = context.settings.effective;
   const logLosses = context.logLosses();
@@ -106,7 +106,7 @@ async function probeHealth(node: Node | undefined): Promise<ReturnType<typeof he
 }
 
 /** Keeps the peers that have every role or capability in the comma-separated list `can`. */
-export function filterPeers(peers: readonly s.PeerDocument[], can = ''): readonly s.PeerDocument[] {
+export function filterPeers(peers: readonly s.PeerResponse[], can = ''): readonly s.PeerResponse[] {
   const required = can.split(',').filter((word) => word !== '');
   return peers.filter(({ role, capabilities }) =>
     required.every((word) => word === role || capabilities.includes(word)),
@@ -124,7 +124,7 @@ const getStatus = operation({
   scope: 'read',
   budget: API_BUDGETS.read,
   needs: 'daemon',
-  response: s.status.or(s.statusBefore),
+  response: s.status.or(s.setupStatus),
   run: (context) => (context.node === undefined ? setupStatus(context) : nodeStatus(context)),
 });
 
@@ -198,7 +198,7 @@ const compareSettings = operation({
   summary: 'The settings that should be the same on every host, with the values of all hosts',
   scope: 'operate',
   budget: API_BUDGETS.read,
-  response: settingSchemas.settingsEverywhere,
+  response: settingSchemas.clusterSettings,
   run: ({ node }) => clusterSettings(node),
 });
 
@@ -243,8 +243,8 @@ const confirmBackup = operation({
   scope: 'owner',
   budget: API_BUDGETS.admin,
   audit: 'backup.keep',
-  body: s.keptRequest,
-  response: s.kept,
+  body: s.confirmBackupRequest,
+  response: s.confirmBackupResponse,
   run: async ({ node }, { body: { createdAt } }) => {
     await node.backups.confirm(Date.parse(createdAt));
     return { createdAt };
@@ -303,7 +303,7 @@ export const followEvents = operation({
       query,
       (peerId = node?.roster.self) => node?.roster.view.members.get(peerId as PeerId)?.role,
     );
-    const select = (event: NodeEvent) => (matches(event) ? eventFor(grant, event) : undefined);
+    const select = (event: NodeEvent) => (matches(event) ? redactEvent(grant, event) : undefined);
     return { events, select };
   },
 });

@@ -9,7 +9,7 @@ import { allows } from '../../auth/scope.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { toHex } from '../../base/bytes.ts';
 import { BzzzError } from '../../base/errors.ts';
-import { requestOf } from '../../node/schemas/idempotency-key.ts';
+import { writeRequestId } from '../../node/schemas/idempotency-key.ts';
 import * as s from '../../node/schemas/schemas.ts';
 import { unsealed, unsealRequest } from '../../node/schemas/sealed-schemas.ts';
 import type { PutRequest } from '../../node/schemas/services.ts';
@@ -92,7 +92,7 @@ function writeOptions(
   const type = body.type ?? query.type;
   const require = body.ack ?? query.ack;
   const ifVersion = body.ifVersion ?? query.ifVersion;
-  const request = requestOf(idempotencyKey, body.request ?? query.request);
+  const request = writeRequestId(idempotencyKey, body.request ?? query.request);
   const readers = body.readers ?? query.readers;
   return {
     ...(type === undefined ? {} : { type }),

@@ -115,7 +115,7 @@ const createInvitation = operation({
   budget: API_BUDGETS.admin,
   audit: 'invitation.make',
   body: s.inviteRequest,
-  response: s.invited,
+  response: s.inviteResponse,
   run: async ({ node }, { body }) => {
     const [missing] = node.missingAddresses;
     if (missing !== undefined) {

@@ -15,7 +15,7 @@ const initCluster = operation({
   needs: 'daemon',
   audit: 'setup.init',
   body: s.initRequest,
-  response: s.founded,
+  response: s.initResponse,
   run: ({ setup }, { body }) => setup.init(body),
 });
 
@@ -26,7 +26,7 @@ const joinCluster = operation({
   needs: 'daemon',
   audit: 'setup.join',
   body: s.joinRequest,
-  response: s.accepted,
+  response: s.joinResponse,
   run: ({ setup }, { body }) => setup.join(body.invitation),
 });
 

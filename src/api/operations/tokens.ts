@@ -5,9 +5,9 @@
  */
 import { z } from 'zod';
 import { accessPointOf } from '../../auth/listener/network-access.ts';
-import { readPermissions } from '../../auth/permissions.ts';
+import { parsePermissions } from '../../auth/permissions.ts';
 import { permissionText } from '../../auth/scope.ts';
-import type { TokenBook, TokenFacts } from '../../auth/token-book.ts';
+import type { TokenInfo, TokenStore } from '../../auth/token-book.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
@@ -18,7 +18,7 @@ import { parseSearchPattern } from '../../ucxl/versions/search.ts';
 import { operation, type RouteTable } from '../core/operation.ts';
 
 /** Derives a free name from the token's first permission: `read`, `sign-release`, `read-2`. */
-function unusedName(tokens: TokenBook, permission = 'token'): string {
+function unusedName(tokens: TokenStore, permission = 'token'): string {
   const taken = new Set(tokens.list().map(({ name }) => name));
   const base = permission.replaceAll(/[^A-Za-z0-9._-]+/g, '-').slice(0, 32);
   let name = base;
@@ -26,7 +26,7 @@ function unusedName(tokens: TokenBook, permission = 'token'): string {
   return name;
 }
 
-const tokenView = (token: TokenFacts): s.TokenDocument => ({
+const tokenView = (token: TokenInfo): s.TokenView => ({
   id: token.id,
   name: token.name,
   may: token.may.map(permissionText),
@@ -46,13 +46,13 @@ const createToken = operation({
     }),
   },
   body: s.tokenRequest,
-  response: s.madeToken,
+  response: s.createTokenResponse,
   run: async ({ node }, { body }) => {
     const { tokens, party, records, deps } = node;
     const accessPoint = accessPointOf(deps.access);
-    const may = readPermissions(body.may, {
-      keyCalled: (name) => party.key(name).keyId as KeyId,
-      patternOf: (text) => series(records.resolver.expand(parseSearchPattern(text))),
+    const may = parsePermissions(body.may, {
+      resolveKey: (name) => party.key(name).keyId as KeyId,
+      canonicalPattern: (text) => series(records.resolver.expand(parseSearchPattern(text))),
     });
     const name = body.name ?? unusedName(tokens, body.may[0]);
     const created = await tokens.create({ ...body, may, name });

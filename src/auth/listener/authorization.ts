@@ -15,7 +15,7 @@ const HINT = 'send `Authorization: Bearer TOKEN` with the line that `bzzz token 
  * @returns `<id>.<secret>`.
  * @throws NO_TOKEN that explains what is wrong with the header without quoting it.
  */
-export function bearerIn(authorization: string): string {
+export function parseAuthorization(authorization: string): string {
   const [scheme = '', credentials = '', ...more] = authorization.trim().split(/\s+/);
   const text = credentials.replace(BYTE_ORDER_MARK, '');
   if (scheme.toLowerCase() !== 'bearer') throw malformed('it does not begin with "Bearer "');
@@ -23,11 +23,11 @@ export function bearerIn(authorization: string): string {
   if (more.length > 0) throw malformed('it has several tokens, or white space within the token');
   if (/^["']/.test(text)) throw malformed('the token is in quotes');
   // Only the client needs the pin and the addresses in a full token.
-  const isWhole = text.startsWith(PREFIX);
-  const parsed = parseBearer(isWhole ? text.split('.').slice(1, 3).join('.') : text);
+  const isFullToken = text.startsWith(PREFIX);
+  const parsed = parseBearer(isFullToken ? text.split('.').slice(1, 3).join('.') : text);
   if (parsed !== undefined) return bearerOf(parsed);
   throw malformed(
-    isWhole
+    isFullToken
       ? 'the token is truncated or damaged'
       : `the token neither begins with "${PREFIX}" nor has the form ID.SECRET`,
   );

@@ -10,52 +10,52 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { QUEUED_BY_HEADER } from '../../base/token-text.ts';
 import type { Grant, TokenGrant } from '../scope.ts';
-import { bearerIn } from './authorization.ts';
-import { checkCalled, type HostNames } from './host-names.ts';
+import { parseAuthorization } from './authorization.ts';
+import { checkHostAndOrigin, type HostNames } from './host-names.ts';
 import type { HttpListener } from './listener.ts';
 import { type RequestKind, RequestSlots } from './request-slots.ts';
-import type { Strangers } from './strangers.ts';
+import type { ConnectionRateLimiter } from './strangers.ts';
 
-export type Entry = 'owner' | 'group' | 'network';
+export type ConnectionOrigin = 'owner' | 'group' | 'network';
 
 /** The parts that exist only if the daemon listens on the network. */
 export interface NetworkCallers {
   readonly names: HostNames;
-  readonly strangers: Strangers;
+  readonly rateLimiter: ConnectionRateLimiter;
   readonly listener: Pick<HttpListener, 'connections'>;
   /** Returns the rights of a bearer token, or undefined if it is invalid. */
   readonly check: (bearer: string, queuedBy: readonly string[]) => Promise<TokenGrant | undefined>;
 }
 
 /** A local client can drop privileges with this header, for example to `read,approve`. */
-const LESS = 'x-bzzz-may';
-const PLAIN = ['read', 'approve', 'operate'] as const;
+const RESTRICT_HEADER = 'x-bzzz-may';
+const PLAIN_SCOPES = ['read', 'approve', 'operate'] as const;
 
-type PlainScope = (typeof PLAIN)[number];
+type PlainScope = (typeof PLAIN_SCOPES)[number];
 
 /**
  * The rights of a request on a unix socket.
  * @param scopes undefined if it dropped no privileges.
  */
-function lowered(entry: 'owner' | 'group', scopes: readonly PlainScope[] | undefined): Grant {
-  if (scopes === undefined) return entry;
+function localGrant(origin: 'owner' | 'group', scopes: readonly PlainScope[] | undefined): Grant {
+  if (scopes === undefined) return origin;
   const may = scopes.map((scope) => ({ scope }));
-  return { token: 'of this page', actor: entry, sender: `page of ${entry}`, may, ended: NEVER };
+  return { token: 'of this page', actor: origin, sender: `page of ${origin}`, may, ended: NEVER };
 }
 const NEVER = new AbortController().signal;
 
-const NOTHING_TO_END = (): void => {};
+const NO_RELEASE = (): void => {};
 
 /** Tracks the listener on which each connection arrived. */
 export class Callers {
-  readonly #entries = new WeakMap<Socket, Entry>();
+  readonly #origins = new WeakMap<Socket, ConnectionOrigin>();
   /** The remaining scopes of connections that have dropped privileges. */
   readonly #restricted = new WeakMap<Socket, readonly PlainScope[]>();
   readonly #clock: Clock;
   readonly #network: NetworkCallers | undefined;
   readonly #slots: RequestSlots;
   /** Connections that exceeded the limit of their unix socket. */
-  readonly #surplus = new WeakSet<Socket>();
+  readonly #overLimit = new WeakSet<Socket>();
 
   constructor(clock: Clock, network?: NetworkCallers) {
     this.#clock = clock;
@@ -67,15 +67,15 @@ export class Callers {
    * Records the origin of a connection. Call it before the HTTP server gets the connection.
    * @returns false if the connection was already registered. The first origin stays.
    */
-  came(connection: Socket, by: Entry): boolean {
-    const isFirst = !this.#entries.has(connection);
-    if (isFirst) this.#entries.set(connection, by);
+  register(connection: Socket, origin: ConnectionOrigin): boolean {
+    const isFirst = !this.#origins.has(connection);
+    if (isFirst) this.#origins.set(connection, origin);
     return isFirst;
   }
 
   /** Makes the first request on a unix socket connection fail with BUSY. */
-  turnAway(connection: Socket): void {
-    this.#surplus.add(connection);
+  markOverLimit(connection: Socket): void {
+    this.#overLimit.add(connection);
   }
 
   /**
@@ -84,14 +84,16 @@ export class Callers {
    * for every request as soon as its headers are parsed.
    */
   restrict({ socket, headers }: IncomingMessage): void {
-    if (headers[LESS] === undefined) return;
-    const wanted = String(headers[LESS]).split(',');
-    const left = (this.#restricted.get(socket) ?? PLAIN).filter((scope) => wanted.includes(scope));
-    this.#restricted.set(socket, left);
+    if (headers[RESTRICT_HEADER] === undefined) return;
+    const wanted = String(headers[RESTRICT_HEADER]).split(',');
+    const remaining = (this.#restricted.get(socket) ?? PLAIN_SCOPES).filter((scope) =>
+      wanted.includes(scope),
+    );
+    this.#restricted.set(socket, remaining);
   }
 
-  isFromAfar(connection: object): boolean {
-    return this.#entries.get(connection as Socket) === 'network';
+  isFromNetwork(connection: object): boolean {
+    return this.#origins.get(connection as Socket) === 'network';
   }
 
   /**
@@ -113,33 +115,34 @@ export class Callers {
    * @returns the function that releases the slot.
    * @throws BUSY if the token has too many requests running.
    */
-  async begin(granted: Grant, kind: RequestKind): Promise<() => void> {
-    return typeof granted === 'string' ? NOTHING_TO_END : this.#slots.take(granted.token, kind);
+  async takeSlot(grant: Grant, kind: RequestKind): Promise<() => void> {
+    return typeof grant === 'string' ? NO_RELEASE : this.#slots.take(grant.token, kind);
   }
 
   async #grantOf(incoming: IncomingMessage, outgoing: ServerResponse): Promise<Grant> {
     const { socket } = incoming;
-    if (this.#surplus.has(socket)) {
+    if (this.#overLimit.has(socket)) {
       throw new BzzzError('BUSY', 'the daemon has too many connections on its control socket', {
         hint: 'retry in a second, or close programs that keep connections open',
       });
     }
-    const entry = this.#entries.get(socket);
-    if (entry === 'owner' || entry === 'group') return lowered(entry, this.#restricted.get(socket));
+    const origin = this.#origins.get(socket);
+    if (origin === 'owner' || origin === 'group')
+      return localGrant(origin, this.#restricted.get(socket));
     const network = this.#network;
     if (network === undefined) return 'anyone';
     const { connections } = network.listener;
-    let granted: TokenGrant | undefined;
+    let grant: TokenGrant | undefined;
     try {
-      granted = await tokenOf(incoming, network);
+      grant = await tokenOf(incoming, network);
     } finally {
       // An invalid token counts as no token. Above the rate limit, BUSY replaces its error.
-      if (granted === undefined) connections.anonymous(socket);
+      if (grant === undefined) connections.anonymous(socket);
     }
-    if (granted === undefined) return 'anyone';
-    network.strangers.welcome(socket.remoteAddress ?? '', this.#clock.now());
-    if (!connections.authenticated(socket, granted)) outgoing.shouldKeepAlive = false;
-    return granted;
+    if (grant === undefined) return 'anyone';
+    network.rateLimiter.markAuthenticated(socket.remoteAddress ?? '', this.#clock.now());
+    if (!connections.authenticated(socket, grant)) outgoing.shouldKeepAlive = false;
+    return grant;
   }
 }
 
@@ -148,11 +151,11 @@ async function tokenOf(
   incoming: IncomingMessage,
   network: NetworkCallers,
 ): Promise<TokenGrant | undefined> {
-  checkCalled(incoming, network.names.list);
+  checkHostAndOrigin(incoming, network.names.list);
   const { authorization, [QUEUED_BY_HEADER]: queuedBy = '' } = incoming.headers;
   if (authorization === undefined) return undefined;
-  const granted = await network.check(bearerIn(authorization), String(queuedBy).split(','));
-  if (granted !== undefined) return granted;
+  const grant = await network.check(parseAuthorization(authorization), String(queuedBy).split(','));
+  if (grant !== undefined) return grant;
   throw new BzzzError('NO_TOKEN', 'the token of this request is not valid here', {
     why: 'it was revoked, has expired, or belongs to another host',
   });

@@ -14,7 +14,7 @@ import { sha256, toHex } from '../../base/bytes.ts';
 import { context, contextConstructed, der, derOid, TAG } from '../../mpc/formats/der.ts';
 import { base64Lines } from '../../mpc/formats/files/armour.ts';
 
-export interface CertificateWish {
+export interface CertificateOptions {
   readonly key: KeyObject;
   /** The host's DNS names and IP addresses. */
   readonly names: readonly string[];
@@ -24,11 +24,11 @@ export interface CertificateWish {
 
 const DAY_MS = 86_400_000;
 /** The certificate is backdated for clients whose clocks are behind. */
-const BEFORE_MS = DAY_MS;
+const BACKDATE_MS = DAY_MS;
 /** Apple's systems reject certificates with a longer validity. */
 const VALID_MS = 820 * DAY_MS;
 /** The validity of the CA certificate. It is fixed so that the contents never change. */
-const ALWAYS = { fromMs: Date.UTC(2026, 0, 1), toMs: Date.UTC(2049, 0, 1) } as const;
+const CA_VALIDITY = { fromMs: Date.UTC(2026, 0, 1), toMs: Date.UTC(2049, 0, 1) } as const;
 
 /** Context-specific ASN.1 tags. */
 const FIELD = {
@@ -50,7 +50,7 @@ const OID = {
   authorityKeyId: '2.5.29.35',
 } as const;
 /** Encoded bit strings of the key usage extension. */
-const SIGNS = { data: [0x07, 0x80], certificates: [0x02, 0x04] } as const;
+const KEY_USAGE = { data: [0x07, 0x80], certificates: [0x02, 0x04] } as const;
 
 const sequence = (...parts: readonly Uint8Array[]): Uint8Array => der(TAG.sequence, ...parts);
 const text = (tag: number, value: string): Uint8Array => der(tag, Buffer.from(value, 'utf8'));
@@ -82,7 +82,7 @@ function addressBytes(ip: string): Uint8Array {
   return Buffer.from(all.join(''), 'hex');
 }
 
-const alternative = (name: string): Uint8Array =>
+const alternativeName = (name: string): Uint8Array =>
   isIP(name) === 0 ? text(FIELD.dnsName, name) : der(FIELD.ipAddress, addressBytes(name));
 
 interface Certificate {
@@ -103,7 +103,7 @@ const issuerOf = (key: KeyObject): string => `bzzz ${toHex(keyIdOf(key)).slice(0
 const keyIdOf = (key: KeyObject): Uint8Array => sha256(publicKeyInfo(key)).subarray(0, 20);
 
 /** Signs a certificate and returns it in PEM. */
-function sealed({ key, subject, serial, fromMs, toMs, extensions }: Certificate): string {
+function signCertificate({ key, subject, serial, fromMs, toMs, extensions }: Certificate): string {
   const algorithm = sequence(derOid(OID.ecdsaWithSha256));
   // The serial number must be positive, and DER forbids a leading zero byte.
   const positive = Uint8Array.of(((serial[0] ?? 0) & 0x3f) | 0x40, ...serial.subarray(1));
@@ -126,32 +126,32 @@ const keyIds = (key: KeyObject): readonly Uint8Array[] => [
 ];
 
 /** The leaf certificate, for clients that verify host names. */
-export const hostCertificate = ({ key, names, serial, nowMs }: CertificateWish): string =>
-  sealed({
+export const hostCertificate = ({ key, names, serial, nowMs }: CertificateOptions): string =>
+  signCertificate({
     key,
     serial,
     subject: names[0] ?? 'bzzz',
-    fromMs: nowMs - BEFORE_MS,
+    fromMs: nowMs - BACKDATE_MS,
     toMs: nowMs + VALID_MS,
     extensions: [
       extension(OID.basicConstraints, sequence(), true),
-      usage(SIGNS.data),
+      usage(KEY_USAGE.data),
       extension(OID.extendedKeyUsage, sequence(derOid(OID.serverAuth))),
-      extension(OID.alternativeNames, sequence(...names.map(alternative))),
+      extension(OID.alternativeNames, sequence(...names.map(alternativeName))),
       ...keyIds(key),
     ],
   });
 
 /** The self-signed CA certificate, for clients that need a trust anchor. */
 export const authorityCertificate = (key: KeyObject): string =>
-  sealed({
+  signCertificate({
     key,
     subject: issuerOf(key),
     serial: keyIdOf(key).subarray(0, 16),
-    ...ALWAYS,
+    ...CA_VALIDITY,
     extensions: [
       extension(OID.basicConstraints, sequence(der(TAG.boolean, Uint8Array.of(0xff))), true),
-      usage(SIGNS.certificates),
+      usage(KEY_USAGE.certificates),
       ...keyIds(key),
     ],
   });

@@ -17,27 +17,27 @@ import type { Socket } from 'node:net';
 import { BzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock } from '../../base/ports.ts';
 import type { TokenGrant } from '../scope.ts';
-import type { Strangers } from './strangers.ts';
+import type { ConnectionRateLimiter } from './strangers.ts';
 
 type Pool = 'new' | 'anonymous' | 'authenticated';
 
 interface Connection {
   readonly socket: Socket;
-  readonly ends: string;
+  readonly tuple: string;
   readonly from: string;
-  readonly beganMs: number;
+  readonly startedMs: number;
   /** Whether it exceeded its address's rate limit, and is served only with a valid token. */
   needsToken: boolean;
-  hasAsked: boolean;
+  hasRequested: boolean;
   /** The token that protects it from eviction, until that token is revoked or expires. */
   grant?: Pick<TokenGrant, 'token' | 'ended'>;
 }
 
-const ANONYMOUS = 256;
+const MAX_ANONYMOUS = 256;
 /** The number of tokens that can be at their connection limit at the same time. */
 const BUSY_TOKENS = 4;
 /** Keep-alive connections per token. Further ones are closed after one response. */
-const KEPT_ALIVE = 256;
+const MAX_KEEP_ALIVE = 256;
 /** The longest wait for a TLS handshake. */
 const WAIT_MS = 10_000;
 /** Waiting handshakes start in batches, so that they do not stall the event loop. */
@@ -45,18 +45,18 @@ const BATCH = 32;
 const BATCH_EVERY_MS = 25;
 
 /** The TCP 4-tuple, which is the same for a socket and the TLS socket on top of it. */
-const endsOf = (socket: Socket): string =>
+const tupleOf = (socket: Socket): string =>
   `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress} ${socket.localPort}`;
 
-const poolOf = ({ grant, hasAsked }: Connection): Pool => {
+const poolOf = ({ grant, hasRequested }: Connection): Pool => {
   if (grant?.ended.aborted === false) return 'authenticated';
-  return hasAsked ? 'anonymous' : 'new';
+  return hasRequested ? 'anonymous' : 'new';
 };
 
 /** The open connections of one listener. */
 export class Connections {
   readonly #poolSize: number;
-  readonly #strangers: Pick<Strangers, 'admits' | 'knows'>;
+  readonly #rateLimiter: Pick<ConnectionRateLimiter, 'admits' | 'isAuthenticated'>;
   readonly #clock: Clock;
   /** Keyed by 4-tuple, oldest first. */
   readonly #open = new Map<string, Connection>();
@@ -67,10 +67,13 @@ export class Connections {
   /** @param poolSize the limit for new connections, and for those of one token. */
   constructor(
     poolSize: number,
-    deps: { readonly strangers: Pick<Strangers, 'admits' | 'knows'>; readonly clock: Clock },
+    deps: {
+      readonly rateLimiter: Pick<ConnectionRateLimiter, 'admits' | 'isAuthenticated'>;
+      readonly clock: Clock;
+    },
   ) {
     this.#poolSize = poolSize;
-    this.#strangers = deps.strangers;
+    this.#rateLimiter = deps.rateLimiter;
     this.#clock = deps.clock;
   }
 
@@ -84,20 +87,27 @@ export class Connections {
    */
   add(socket: Socket, isTls: boolean, serve: () => void): void {
     const from = socket.remoteAddress ?? '';
-    const beganMs = this.#clock.now();
-    const isOverRate = !this.#strangers.admits(from, beganMs);
-    const ends = endsOf(socket);
+    const startedMs = this.#clock.now();
+    const isOverRate = !this.#rateLimiter.admits(from, startedMs);
+    const tuple = tupleOf(socket);
     const needsToken = isOverRate && !isTls;
-    const connection = { socket, ends, from, beganMs, needsToken, hasAsked: false };
-    this.#makeRoom('new', this.#poolSize);
-    this.#open.set(ends, connection);
+    const connection = {
+      socket,
+      tuple,
+      from,
+      startedMs,
+      needsToken,
+      hasRequested: false,
+    };
+    this.#evictIfFull('new', this.#poolSize);
+    this.#open.set(tuple, connection);
     socket.once('close', () => {
-      if (this.#open.get(ends) === connection) this.#open.delete(ends);
+      if (this.#open.get(tuple) === connection) this.#open.delete(tuple);
       this.#waiting.delete(connection);
     });
     if (isOverRate && isTls) {
       this.#waiting.set(connection, serve);
-      this.#planBatch();
+      this.#scheduleBatch();
     } else serve();
   }
 
@@ -106,11 +116,11 @@ export class Connections {
    * @throws BUSY if the connection needs one.
    */
   anonymous(socket: Socket): void {
-    const connection = this.#open.get(endsOf(socket));
+    const connection = this.#open.get(tupleOf(socket));
     if (connection === undefined) return;
     this.#noteRequest(connection);
-    const { needsToken, from, beganMs } = connection;
-    if (!needsToken || this.#strangers.knows(from, beganMs)) return;
+    const { needsToken, from, startedMs } = connection;
+    if (!needsToken || this.#rateLimiter.isAuthenticated(from, startedMs)) return;
     throw new BzzzError('BUSY', `too many connections without a token from ${from}`, {
       why: 'addresses that have not sent a valid token recently have a connection rate limit',
       hint: 'retry in a second, or send a token',
@@ -123,7 +133,7 @@ export class Connections {
    * @throws BUSY if the token or the listener has too many connections.
    */
   authenticated(socket: Socket, grant: TokenGrant): boolean {
-    const connection = this.#open.get(endsOf(socket));
+    const connection = this.#open.get(tupleOf(socket));
     if (connection === undefined || poolOf(connection) === 'authenticated') return true;
     const all = this.#members('authenticated');
     const own = all.filter((other) => other.grant?.token === grant.token).length;
@@ -135,9 +145,9 @@ export class Connections {
       });
     }
     connection.grant = grant;
-    connection.hasAsked = true;
+    connection.hasRequested = true;
     connection.needsToken = false;
-    return own < Math.min(KEPT_ALIVE, this.#poolSize / 2);
+    return own < Math.min(MAX_KEEP_ALIVE, this.#poolSize / 2);
   }
 
   /** Closes the connections that wait for their handshake. */
@@ -149,9 +159,9 @@ export class Connections {
   }
 
   #noteRequest(connection: Connection): void {
-    if (connection.hasAsked) return;
-    this.#makeRoom('anonymous', ANONYMOUS);
-    connection.hasAsked = true;
+    if (connection.hasRequested) return;
+    this.#evictIfFull('anonymous', MAX_ANONYMOUS);
+    connection.hasRequested = true;
   }
 
   #members(pool: Pool): readonly Connection[] {
@@ -162,27 +172,27 @@ export class Connections {
    * If a pool is full, evicts the oldest connection of its largest group. Each address that
    * recently sent a valid token is a group, and all others together are one.
    */
-  #makeRoom(pool: Pool, limit: number): void {
+  #evictIfFull(pool: Pool, limit: number): void {
     if (this.#open.size < limit) return;
     const members = this.#members(pool);
     if (members.length < limit) return;
-    const groups = Map.groupBy(members, ({ from, beganMs }) =>
-      this.#strangers.knows(from, beganMs) ? from : '',
+    const groups = Map.groupBy(members, ({ from, startedMs }) =>
+      this.#rateLimiter.isAuthenticated(from, startedMs) ? from : '',
     );
     const [largest = []] = [...groups.values()].sort((a, b) => b.length - a.length);
     // Evict connections above the rate limit first, because a flood consists of those.
     const victim = largest.find((one) => one.needsToken || this.#waiting.has(one)) ?? largest[0];
     if (victim === undefined) return;
-    this.#open.delete(victim.ends);
+    this.#open.delete(victim.tuple);
     this.#waiting.delete(victim);
     victim.socket.destroy();
   }
 
-  #planBatch(): void {
+  #scheduleBatch(): void {
     this.#nextBatch ??= this.#clock.after(BATCH_EVERY_MS, () => {
       this.#nextBatch = undefined;
       this.#startBatch();
-      if (this.#waiting.size > 0) this.#planBatch();
+      if (this.#waiting.size > 0) this.#scheduleBatch();
     });
   }
 
@@ -194,11 +204,11 @@ export class Connections {
     let started = 0;
     for (const [connection, serve] of [...this.#waiting].reverse()) {
       if (started === BATCH) return;
-      if (this.#strangers.admits(connection.from, nowMs)) {
+      if (this.#rateLimiter.admits(connection.from, nowMs)) {
         this.#waiting.delete(connection);
         started++;
         serve();
-      } else if (nowMs - connection.beganMs > WAIT_MS) connection.socket.destroy();
+      } else if (nowMs - connection.startedMs > WAIT_MS) connection.socket.destroy();
     }
   }
 }

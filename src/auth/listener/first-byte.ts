@@ -7,9 +7,9 @@
 import type { Socket } from 'node:net';
 import { connectionPoolSize } from '../../system/open-files.ts';
 
-export type Speech = 'peer' | 'tls' | 'http';
+export type Protocol = 'peer' | 'tls' | 'http';
 
-const speechOf = (first: number): Speech | undefined => {
+const protocolOf = (first: number): Protocol | undefined => {
   if (first === 0x13) return 'peer';
   if (first === 0x16) return 'tls';
   return first >= 0x41 && first <= 0x5a ? 'http' : undefined;
@@ -18,7 +18,7 @@ const speechOf = (first: number): Speech | undefined => {
 const FIRST_BYTE_MS = 5_000;
 
 /** Sniffs the connections of one port. */
-export class FirstBytes {
+export class ProtocolSniffer {
   /**
    * Connections that have sent nothing yet. Real clients send at once, so the oldest is evicted.
    */
@@ -39,7 +39,7 @@ export class FirstBytes {
   /**
    * Calls `onProtocol` without consuming any bytes. Closes the socket if the protocol is unknown.
    */
-  sort(socket: Socket, take: (speech: Speech) => void): void {
+  sniff(socket: Socket, onProtocol: (protocol: Protocol) => void): void {
     const [oldest] = this.#silent;
     if (oldest !== undefined && this.#silent.size >= this.#limit) {
       this.#silent.delete(oldest);
@@ -47,13 +47,13 @@ export class FirstBytes {
     }
     this.#silent.add(socket);
     const close = (): void => void socket.destroy();
-    const late = setTimeout(close, this.#limitMs);
-    let isSorted = false;
+    const timeout = setTimeout(close, this.#limitMs);
+    let isSettled = false;
     const settle = (): void => {
-      if (isSorted) return;
-      isSorted = true;
+      if (isSettled) return;
+      isSettled = true;
       this.#silent.delete(socket);
-      clearTimeout(late);
+      clearTimeout(timeout);
       socket.off('error', close).off('close', settle).off('readable', read);
     };
     const read = (): void => {
@@ -61,9 +61,9 @@ export class FirstBytes {
       if (bytes === null) return;
       settle();
       socket.unshift(bytes);
-      const speech = speechOf(bytes[0] ?? 0);
-      if (speech === undefined) close();
-      else take(speech);
+      const protocol = protocolOf(bytes[0] ?? 0);
+      if (protocol === undefined) close();
+      else onProtocol(protocol);
     };
     socket.on('error', close).on('close', settle).on('readable', read);
   }

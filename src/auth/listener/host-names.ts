@@ -9,7 +9,7 @@ import { hostname, networkInterfaces } from 'node:os';
 import { BzzzError } from '../../base/errors.ts';
 
 /** How long the list of names is cached. Interface addresses can change at any time. */
-const FRESH_MS = 2_000;
+const CACHE_MS = 2_000;
 
 /** The names that a host commonly has on a local network. */
 const localNames = (): readonly string[] => {
@@ -26,7 +26,7 @@ const addresses = (): readonly string[] =>
 
 /** The host's current names and addresses. */
 export class HostNames {
-  readonly #given: () => readonly string[];
+  readonly #configured: () => readonly string[];
   readonly #now: () => number;
   #list: readonly string[] = [];
   #atMs = Number.NEGATIVE_INFINITY;
@@ -35,16 +35,16 @@ export class HostNames {
    * @param configured returns additional names.
    * @param now monotonic time in ms.
    */
-  constructor(given: () => readonly string[], now: () => number) {
-    this.#given = given;
+  constructor(configured: () => readonly string[], now: () => number) {
+    this.#configured = configured;
     this.#now = now;
   }
 
   get list(): readonly string[] {
-    if (this.#now() - this.#atMs < FRESH_MS) return this.#list;
+    if (this.#now() - this.#atMs < CACHE_MS) return this.#list;
     this.#atMs = this.#now();
-    const given = this.#given().map((name) => name.toLowerCase());
-    this.#list = [...new Set([...given, ...localNames(), ...addresses()])];
+    const configured = this.#configured().map((name) => name.toLowerCase());
+    this.#list = [...new Set([...configured, ...localNames(), ...addresses()])];
     return this.#list;
   }
 }
@@ -55,7 +55,7 @@ function nameOf(host: string): string | undefined {
   return url?.hostname.replace(/^\[|\]$/g, '');
 }
 
-export interface CallHead {
+export interface RequestHead {
   readonly httpVersion: string;
   readonly headers: IncomingHttpHeaders;
 }
@@ -68,10 +68,10 @@ const PROXY_HEADERS = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host'
  * containers change it.
  * @throws UNAUTHORISED if the request is for another host or comes from another origin.
  */
-export function checkCalled(head: CallHead, names: readonly string[]): void {
+export function checkHostAndOrigin(head: RequestHead, names: readonly string[]): void {
   const { host = '', origin } = head.headers;
   const name = nameOf(host);
-  if (name === undefined || !names.some((own) => isCalled(own, name))) {
+  if (name === undefined || !names.some((own) => matchesName(own, name))) {
     throw new BzzzError('UNAUTHORISED', `this host is not called ${host || 'nothing'}`, {
       why: 'the request names another host than this one',
       hint: 'use its address, or add the name to BZZZ_HTTP_NAMES on the host',
@@ -89,7 +89,7 @@ export function checkCalled(head: CallHead, names: readonly string[]): void {
  * replaced `Host`. Then the browser's own `Sec-Fetch-Site` decides, which pages cannot set. Browsers
  * omit it over plain HTTP, and in that case the origin must have one of the host's names.
  */
-function isOwnPage({ httpVersion, headers }: CallHead, names: readonly string[]): boolean {
+function isOwnPage({ httpVersion, headers }: RequestHead, names: readonly string[]): boolean {
   const origin = URL.parse(headers.origin ?? '');
   if (origin === null) return false;
   if (origin.host === headers.host?.toLowerCase()) return true;
@@ -98,11 +98,11 @@ function isOwnPage({ httpVersion, headers }: CallHead, names: readonly string[])
   // Browsers never speak HTTP/1.0. nginx does by default, and adds no header.
   const isProxied = httpVersion === '1.0' || PROXY_HEADERS.some((header) => header in headers);
   const name = nameOf(origin.host);
-  return isProxied && name !== undefined && names.some((own) => isCalled(own, name));
+  return isProxied && name !== undefined && names.some((own) => matchesName(own, name));
 }
 
 /** Matches a name against one of ours, which may be a wildcard such as `*.home.arpa`. */
-function isCalled(own: string, name: string): boolean {
+function matchesName(own: string, name: string): boolean {
   if (own.startsWith('*.')) return name.slice(name.indexOf('.')) === own.slice(1);
   return nameOf(own.includes(':') ? `[${own}]` : own) === name;
 }

@@ -10,34 +10,34 @@ import { loadTlsIdentity, type TlsFiles, type TlsIdentity } from './tls-identity
 
 type IdentityDeps = Pick<Env, 'clock' | 'log'>;
 
-const READ_MS = 60_000;
+const POLL_MS = 60_000;
 const DAY_MS = 86_400_000;
 /**
  * The expiry warning starts when this fraction of the validity is left, but at most 14 days ahead.
  * Automatic renewal happens long before that.
  */
-const LAST_PART = 1 / 6;
-const LAST_MS = 14 * DAY_MS;
+const WARN_FRACTION = 1 / 6;
+const WARN_MS = 14 * DAY_MS;
 
 /** Lives as long as the process, and is never stopped. */
-export class IdentityWatch {
+export class TlsIdentityWatcher {
   readonly #files: TlsFiles;
   readonly #deps: IdentityDeps;
   #current: TlsIdentity;
   /** Why the latest files could not be loaded. */
-  #trouble: string | undefined;
+  #failure: string | undefined;
 
   private constructor(files: TlsFiles, current: TlsIdentity, deps: IdentityDeps) {
     this.#files = files;
     this.#current = current;
     this.#deps = deps;
     // A self-generated identity never changes, so it needs no polling.
-    if (current.valid !== undefined) every(deps.clock, READ_MS, () => void this.#read());
+    if (current.valid !== undefined) every(deps.clock, POLL_MS, () => void this.#reload());
   }
 
   /** @throws the errors of `loadTlsIdentity`. */
-  static async open(files: TlsFiles, deps: IdentityDeps): Promise<IdentityWatch> {
-    return new IdentityWatch(files, await loadTlsIdentity(files), deps);
+  static async open(files: TlsFiles, deps: IdentityDeps): Promise<TlsIdentityWatcher> {
+    return new TlsIdentityWatcher(files, await loadTlsIdentity(files), deps);
   }
 
   get current(): TlsIdentity {
@@ -46,22 +46,22 @@ export class IdentityWatch {
 
   /** Warnings for `bzzz status`: unreadable files, or a certificate that is about to expire. */
   get warnings(): readonly string[] {
-    const out = this.#trouble === undefined ? [] : [this.#trouble];
+    const out = this.#failure === undefined ? [] : [this.#failure];
     const { valid } = this.#current;
     if (valid === undefined) return out;
     const left = valid.toMs - this.#deps.clock.wallMs();
-    if (left > Math.min(LAST_MS, LAST_PART * (valid.toMs - valid.fromMs))) return out;
+    if (left > Math.min(WARN_MS, WARN_FRACTION * (valid.toMs - valid.fromMs))) return out;
     const verb = left > 0 ? 'ends' : 'ended';
     const day = new Date(valid.toMs).toISOString().slice(0, 10);
     return [...out, `the certificate of BZZZ_HTTP_CERT ${verb} on ${day}: renew the file`];
   }
 
-  async #read(): Promise<void> {
+  async #reload(): Promise<void> {
     const { log } = this.#deps;
     const before = this.#current;
     try {
       const read = await loadTlsIdentity(this.#files);
-      this.#trouble = undefined;
+      this.#failure = undefined;
       if (read.authority === before.authority && read.key === before.key) return;
       this.#current = read;
       if (read.pin === before.pin) log.info({}, 'the certificate of BZZZ_HTTP_CERT is renewed');
@@ -70,9 +70,9 @@ export class IdentityWatch {
         log.warn({ hint }, 'BZZZ_HTTP_KEY has a new key: earlier tokens do not know it');
       }
     } catch (thrown) {
-      const trouble = `the certificate before stays in use: ${errorText(thrown)}`;
-      if (trouble !== this.#trouble) log.warn({}, trouble);
-      this.#trouble = trouble;
+      const failure = `the certificate before stays in use: ${errorText(thrown)}`;
+      if (failure !== this.#failure) log.warn({}, failure);
+      this.#failure = failure;
     }
   }
 }

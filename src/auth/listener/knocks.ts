@@ -5,19 +5,19 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Strangers } from './strangers.ts';
+import type { ConnectionRateLimiter } from './strangers.ts';
 
 /** More than a browser needs to load the web UI. */
-const REQUESTS = 16;
+const MAX_REQUESTS = 16;
 
-export class Knocks {
-  readonly #strangers: Pick<Strangers, 'knows'>;
+export class UnauthenticatedRequestLimit {
+  readonly #rateLimiter: Pick<ConnectionRateLimiter, 'isAuthenticated'>;
   readonly #now: () => number;
-  readonly #asked = new WeakMap<Socket, number>();
+  readonly #counts = new WeakMap<Socket, number>();
 
   /** @param now monotonic time in ms. */
-  constructor(strangers: Pick<Strangers, 'knows'>, now: () => number) {
-    this.#strangers = strangers;
+  constructor(rateLimiter: Pick<ConnectionRateLimiter, 'isAuthenticated'>, now: () => number) {
+    this.#rateLimiter = rateLimiter;
     this.#now = now;
   }
 
@@ -26,13 +26,13 @@ export class Knocks {
    * @returns false for pipelined requests beyond the limit, which get no response.
    */
   admits({ socket, method, headers }: IncomingMessage, outgoing: ServerResponse): boolean {
-    if (this.#strangers.knows(socket.remoteAddress ?? '', this.#now())) return true;
-    const asked = (this.#asked.get(socket) ?? 0) + 1;
-    this.#asked.set(socket, asked);
+    if (this.#rateLimiter.isAuthenticated(socket.remoteAddress ?? '', this.#now())) return true;
+    const count = (this.#counts.get(socket) ?? 0) + 1;
+    this.#counts.set(socket, count);
     const hasBody = 'transfer-encoding' in headers || 'content-length' in headers;
     // The body of a GET or HEAD request is never read, and it may be endless.
-    const isOdd = hasBody && (method === 'GET' || method === 'HEAD');
-    if (asked >= REQUESTS || isOdd) outgoing.shouldKeepAlive = false;
-    return asked <= REQUESTS;
+    const hasUnreadBody = hasBody && (method === 'GET' || method === 'HEAD');
+    if (count >= MAX_REQUESTS || hasUnreadBody) outgoing.shouldKeepAlive = false;
+    return count <= MAX_REQUESTS;
   }
 }

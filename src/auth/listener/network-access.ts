@@ -10,20 +10,20 @@ import { parseHttpListen, sharesPort } from '../../config/http-listen.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import type { TokenGrant } from '../scope.ts';
 import { HostNames } from './host-names.ts';
-import { IdentityWatch } from './identity-watch.ts';
+import { TlsIdentityWatcher } from './identity-watch.ts';
 import { HttpListener } from './listener.ts';
-import { type StrangerLimits, Strangers } from './strangers.ts';
+import { ConnectionRateLimiter, type ConnectionRateLimits } from './strangers.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
 export interface NetworkAccess {
   readonly names: HostNames;
-  readonly strangers: Strangers;
+  readonly rateLimiter: ConnectionRateLimiter;
   readonly listener: HttpListener;
   readonly identity: () => TlsIdentity;
   /** Warnings for `bzzz status`. */
   readonly warnings: () => readonly string[];
   /** Takes over API connections from the libp2p port. Undefined unless the port is shared. */
-  readonly visitors: HttpListener['bring'] | undefined;
+  readonly acceptShared: HttpListener['acceptShared'] | undefined;
   readonly check: (bearer: string, queuedBy: readonly string[]) => Promise<TokenGrant | undefined>;
 }
 
@@ -32,7 +32,7 @@ export interface NetworkAccessDeps {
   readonly log: Logger;
   /** Returns the rights of a bearer token, or undefined if it is invalid. */
   readonly check: NetworkAccess['check'];
-  readonly limits?: StrangerLimits;
+  readonly limits?: ConnectionRateLimits;
   readonly setupMs?: number | undefined;
 }
 
@@ -47,9 +47,9 @@ export async function openNetworkAccess(
   >,
   { clock, log, check, limits, setupMs }: NetworkAccessDeps,
 ): Promise<NetworkAccess | undefined> {
-  const place = parseHttpListen(config.httpListen);
-  if (place === undefined) return undefined;
-  const watch = await IdentityWatch.open(
+  const listenAddress = parseHttpListen(config.httpListen);
+  if (listenAddress === undefined) return undefined;
+  const watch = await TlsIdentityWatcher.open(
     {
       ownKey: dataDirPaths(config.dataDir).httpKey,
       certificate: config.httpCertificate,
@@ -62,20 +62,20 @@ export async function openNetworkAccess(
     () => [...config.httpNames, ...(identity().names ?? [])],
     () => clock.now(),
   );
-  const strangers = new Strangers(limits);
-  const isShared = sharesPort(place, config.listen);
+  const rateLimiter = new ConnectionRateLimiter(limits);
+  const isShared = sharesPort(listenAddress, config.listen);
   const listener = new HttpListener(
-    { place, isShared, setupMs },
-    { identity, names, strangers, clock, log },
+    { listen: listenAddress, isShared, setupMs },
+    { identity, names, rateLimiter, clock, log },
   );
   return {
     names,
-    strangers,
+    rateLimiter,
     listener,
     check,
     identity,
-    visitors: isShared ? listener.bring.bind(listener) : undefined,
-    warnings: () => [listener.trouble ?? [], watch.warnings].flat(),
+    acceptShared: isShared ? listener.acceptShared.bind(listener) : undefined,
+    warnings: () => [listener.failure ?? [], watch.warnings].flat(),
   };
 }
 
@@ -91,20 +91,24 @@ export interface AccessPoint {
 /** @throws CONFLICT if the HTTP listener is off, has failed, or has no address yet. */
 export function accessPointOf(access: NetworkAccess | undefined): AccessPoint {
   if (access === undefined) {
-    throw closed('BZZZ_HTTP_LISTEN is off, so nobody could use the token', {
+    throw notListening('BZZZ_HTTP_LISTEN is off, so nobody could use the token', {
       hint: '`bzzz config set http.listen :8750 --after-restart`, then start the daemon again',
     });
   }
-  const { trouble, endpoints } = access.listener;
-  if (trouble !== undefined) {
-    throw closed(trouble, { hint: 'the daemon tries it again by itself; `bzzz status` says more' });
+  const { failure, endpoints } = access.listener;
+  if (failure !== undefined) {
+    throw notListening(failure, {
+      hint: 'the daemon tries it again by itself; `bzzz status` says more',
+    });
   }
   if (endpoints.length === 0) {
-    throw closed('it has no address in a network yet', { hint: '`ip addr` lists its addresses' });
+    throw notListening('it has no address in a network yet', {
+      hint: '`ip addr` lists its addresses',
+    });
   }
   const { pin, authority } = access.identity();
   return { pin, authority, endpoints };
 }
 
-const closed = (why: string, { hint }: { readonly hint: string }): BzzzError =>
+const notListening = (why: string, { hint }: { readonly hint: string }): BzzzError =>
   new BzzzError('CONFLICT', 'this host does not listen for programs', { why, hint });

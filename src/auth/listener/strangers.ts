@@ -6,7 +6,7 @@
  */
 import { BoundedMap } from '../../base/bounded-map.ts';
 
-export interface StrangerLimits {
+export interface ConnectionRateLimits {
   /** The bucket of each unauthenticated address. */
   readonly burst: number;
   readonly perSecond: number;
@@ -17,7 +17,7 @@ export interface StrangerLimits {
   readonly knownMs: number;
 }
 
-export const STRANGERS: StrangerLimits = {
+export const CONNECTION_RATE_LIMITS: ConnectionRateLimits = {
   burst: 20,
   perSecond: 5,
   allBurst: 100,
@@ -26,49 +26,53 @@ export const STRANGERS: StrangerLimits = {
 };
 
 /** The number of addresses tracked. An evicted address starts again with a full bucket. */
-const ADDRESSES = 4_096;
+const MAX_ADDRESSES = 4_096;
 
 /** The tokens in a bucket at a point in time. */
-interface Left {
+interface Bucket {
   readonly count: number;
   readonly atMs: number;
 }
 
-const refilled = ({ count, atMs }: Left, nowMs: number, burst: number, perSecond: number): number =>
-  Math.min(burst, count + ((nowMs - atMs) / 1_000) * perSecond);
+const refilled = (
+  { count, atMs }: Bucket,
+  nowMs: number,
+  burst: number,
+  perSecond: number,
+): number => Math.min(burst, count + ((nowMs - atMs) / 1_000) * perSecond);
 
-export class Strangers {
-  readonly #limits: StrangerLimits;
-  readonly #known = new BoundedMap<string, number>(ADDRESSES);
-  readonly #left = new BoundedMap<string, Left>(ADDRESSES);
-  #all: Left;
+export class ConnectionRateLimiter {
+  readonly #limits: ConnectionRateLimits;
+  readonly #authenticated = new BoundedMap<string, number>(MAX_ADDRESSES);
+  readonly #buckets = new BoundedMap<string, Bucket>(MAX_ADDRESSES);
+  #global: Bucket;
 
-  constructor(limits: StrangerLimits = STRANGERS) {
+  constructor(limits: ConnectionRateLimits = CONNECTION_RATE_LIMITS) {
     this.#limits = limits;
-    this.#all = { count: limits.allBurst, atMs: 0 };
+    this.#global = { count: limits.allBurst, atMs: 0 };
   }
 
   /** Records that a valid token came from the address. */
-  welcome(address: string, nowMs: number): void {
-    this.#known.set(address, nowMs);
+  markAuthenticated(address: string, nowMs: number): void {
+    this.#authenticated.set(address, nowMs);
   }
 
   /** Whether the address was exempt when a connection started, or has become exempt since. */
-  knows(address: string, beganMs: number): boolean {
-    const seenMs = this.#known.get(address);
-    return seenMs !== undefined && beganMs - seenMs <= this.#limits.knownMs;
+  isAuthenticated(address: string, startedMs: number): boolean {
+    const seenMs = this.#authenticated.get(address);
+    return seenMs !== undefined && startedMs - seenMs <= this.#limits.knownMs;
   }
 
   /** Returns whether a new connection may proceed, and charges the buckets if so. */
   admits(address: string, nowMs: number): boolean {
-    if (this.knows(address, nowMs)) return true;
+    if (this.isAuthenticated(address, nowMs)) return true;
     const { burst, perSecond, allBurst, allPerSecond } = this.#limits;
-    const before = this.#left.get(address) ?? { count: burst, atMs: nowMs };
+    const before = this.#buckets.get(address) ?? { count: burst, atMs: nowMs };
     const own = refilled(before, nowMs, burst, perSecond);
-    const all = refilled(this.#all, nowMs, allBurst, allPerSecond);
+    const all = refilled(this.#global, nowMs, allBurst, allPerSecond);
     if (own < 1 || all < 1) return false;
-    this.#left.set(address, { count: own - 1, atMs: nowMs });
-    this.#all = { count: all - 1, atMs: nowMs };
+    this.#buckets.set(address, { count: own - 1, atMs: nowMs });
+    this.#global = { count: all - 1, atMs: nowMs };
     return true;
   }
 }

@@ -44,7 +44,7 @@ const FILE_BYTES = 65_536;
 /** @throws BAD_CONFIG if the files are invalid or do not match; LOOSE_PERMISSIONS, DISK_FAILED. */
 export async function loadTlsIdentity(files: TlsFiles): Promise<TlsIdentity> {
   const { certificate, key } = files;
-  if (certificate !== undefined && key !== undefined) return givenIdentity(certificate, key);
+  if (certificate !== undefined && key !== undefined) return operatorIdentity(certificate, key);
   if (certificate !== undefined || key !== undefined) {
     throw new BzzzError('BAD_CONFIG', 'BZZZ_HTTP_CERT and BZZZ_HTTP_KEY go together', {
       why: `only ${certificate === undefined ? 'BZZZ_HTTP_KEY' : 'BZZZ_HTTP_CERT'} is set`,
@@ -84,7 +84,7 @@ function readKey(pem: Buffer, path: string): KeyObject {
   }
 }
 
-async function givenIdentity(certificatePath: string, keyPath: string): Promise<TlsIdentity> {
+async function operatorIdentity(certificatePath: string, keyPath: string): Promise<TlsIdentity> {
   // Renewal tools such as certbot keep symbolic links to the latest files.
   const file = await realpath(keyPath).catch(() => keyPath);
   const stored = await readPrivateFile(file, FILE_BYTES);

@@ -59,7 +59,7 @@ async function agent(context: Context, { shell }: AgentOptions): Promise<void> {
       hint: 'the log of the daemon says why',
     });
   }
-  const offered = offeredKeys(keys, peerId ?? '').map(({ name, publicKey, forms }) => ({
+  const offered = offeredKeys(keys, peerId ?? '').map(({ name, publicKey, formats: forms }) => ({
     name,
     publicKey: Buffer.from(publicKey).toString('hex'),
     fingerprint: sshFingerprint(sshKeyBlob(publicKey)),

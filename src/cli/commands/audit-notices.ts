@@ -6,7 +6,7 @@
 import type { AuditPage } from '../../audit/schemas.ts';
 import { nearest } from '../../config/nearest.ts';
 import { matchesMember } from '../../net/members/reference.ts';
-import type { RosterDocument } from '../../node/schemas/schemas.ts';
+import type { RosterResponse } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 
 /** The number of rows returned without `--limit`. */
@@ -61,7 +61,7 @@ const ACTORS: readonly string[] = ['owner', 'group', 'self'];
 function unmatchedFilters(
   { actor, action, key, peer }: Filters,
   rows: AuditPage['rows'],
-  members: RosterDocument['members'],
+  members: RosterResponse['members'],
 ): readonly string[] {
   const actions = [...new Set(rows.map((row) => row.action))];
   const keys = [...new Set(rows.flatMap((row) => row.key ?? []))];

@@ -5,7 +5,7 @@
  */
 
 import { backendAlias } from '../../base/backend-names.ts';
-import type { BackendDocument } from '../../node/schemas/schemas.ts';
+import type { BackendView } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
@@ -15,7 +15,7 @@ import { fields, table } from '../terminal/text.ts';
 
 const shareText = (percent: number): string => (percent === 100 ? '' : `${percent} %`);
 
-function showText(context: Context, all: readonly BackendDocument[]): string {
+function showText(context: Context, all: readonly BackendView[]): string {
   return table(
     ['COMPONENT', 'BACKEND', 'SHARE', 'ACTIVE', 'ISOLATED', 'BEFORE'],
     all.map((b) => [

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { LinkedDocument } from '../../node/schemas/operation-schemas.ts';
+import type { LinksResponse } from '../../node/schemas/operation-schemas.ts';
 import { LINK_TYPES } from '../../ucxl/decisions/names.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -26,7 +26,7 @@ try: \`bzzz peers\` shows who is away
 `;
 
 /** Formats one page of results. Only the first page has a heading. */
-function linksText({ found }: LinkedDocument, isFirst: boolean): string {
+function linksText({ found }: LinksResponse, isFirst: boolean): string {
   const rows = found.map(({ address, depth, type, status, kind }) => [
     `${depth}`.padEnd('DEPTH'.length),
     type,
@@ -43,7 +43,7 @@ async function links(context: Context, address: string, options: LinksFlags): Pr
   const depth =
     options.depth === undefined ? undefined : `${parseInteger('--depth', options.depth)}`;
   const back = options.back === true ? 'true' : undefined;
-  const read = (after: string | undefined): Promise<LinkedDocument> => {
+  const read = (after: string | undefined): Promise<LinksResponse> => {
     const query = { address, type: options.type, depth, back, after };
     return client.invoke('GET /v1/records/query', { query });
   };

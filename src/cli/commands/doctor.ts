@@ -4,12 +4,12 @@
  * @module
  */
 
-import type { DiagnosisDocument } from '../../node/schemas/schemas.ts';
+import type { DiagnosisResponse } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Command } from '../terminal/examples.ts';
 import { fields, table } from '../terminal/text.ts';
 
-function diagnosisText({ findings, ways }: DiagnosisDocument, width: number): string {
+function diagnosisText({ findings, ways }: DiagnosisResponse, width: number): string {
   const rows = findings.flatMap(({ level, text, remedy }) => [
     [level, text] as const,
     ['', `do: ${remedy}`] as const,

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backendAlias } from '../../base/backend-names.ts';
 import { durationText } from '../../base/duration-text.ts';
-import type { StatusBeforeDocument, StatusDocument } from '../../node/schemas/schemas.ts';
+import type { SetupStatusResponse, StatusResponse } from '../../node/schemas/schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import { eventLine } from '../terminal/event-text.ts';
@@ -13,17 +13,17 @@ import type { Command } from '../terminal/examples.ts';
 import { fields, table } from '../terminal/text.ts';
 import { addEventFilter, type EventFilterOptions } from './event-filter.ts';
 
-type Health = StatusDocument['components'][number];
+type Health = StatusResponse['components'][number];
 
 const WATCH_MS = 1_000;
 const CLEAR = '\u001b[H\u001b[2J';
 
-function leaderText({ leader, peerId }: StatusDocument): string {
+function leaderText({ leader, peerId }: StatusResponse): string {
   if (leader === null) return 'none';
   return `${leader.peerId}${leader.peerId === peerId ? ' (this node)' : ''}`;
 }
 
-const statusText = (s: StatusDocument | StatusBeforeDocument): string =>
+const statusText = (s: StatusResponse | SetupStatusResponse): string =>
   s.peerId === null
     ? fields([
         ['cluster', 'none'],
@@ -34,7 +34,7 @@ const statusText = (s: StatusDocument | StatusBeforeDocument): string =>
       ])
     : nodeText(s);
 
-const nodeText = (s: StatusDocument): string =>
+const nodeText = (s: StatusResponse): string =>
   fields([
     ['peer id', s.peerId],
     ['cluster', `${s.cluster} (${s.clusterId})`],
@@ -58,7 +58,7 @@ const nodeText = (s: StatusDocument): string =>
   ]) + (s.components.length === 0 ? '' : `\n${healthText(s.components)}`);
 
 /** Shown only if hosts run different versions, as during a rolling upgrade. */
-function versionsRow(versions: StatusDocument['versions']): readonly (readonly [string, string])[] {
+function versionsRow(versions: StatusResponse['versions']): readonly (readonly [string, string])[] {
   const all = Object.entries(versions);
   if (all.length < 2) return [];
   return [['versions', all.map(([version, hosts]) => `${version} on ${hosts}`).join(', ')]];

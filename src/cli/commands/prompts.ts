@@ -8,13 +8,13 @@
 import type { KeyView } from '../../mpc/api/responses.ts';
 import { resolveMember } from '../../net/members/reference.ts';
 import { hasIdentity } from '../../node/control-socket/find-socket.ts';
-import type { RosterDocument, StatusDocument } from '../../node/schemas/schemas.ts';
+import type { RosterResponse, StatusResponse } from '../../node/schemas/schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Prompt } from '../terminal/confirm.ts';
 import { nameLookup } from '../terminal/host-names.ts';
 import { visible } from '../terminal/text.ts';
 
-const fetchRoster = (client: ControlClient): Promise<RosterDocument> =>
+const fetchRoster = (client: ControlClient): Promise<RosterResponse> =>
   client.invoke('GET /v1/roster');
 
 const fetchKey = (client: ControlClient, name: string): Promise<KeyView> =>
@@ -53,7 +53,7 @@ async function sharesOf(client: ControlClient, peerId: string, hostName: string)
 
 /** The prompt for `leave`. */
 export async function leavePrompt(client: ControlClient): Promise<Prompt> {
-  const { peerId, cluster } = (await client.invoke('GET /v1/status')) as StatusDocument;
+  const { peerId, cluster } = (await client.invoke('GET /v1/status')) as StatusResponse;
   const text =
     `This host leaves cluster ${cluster}, and comes back only with a new invitation.\n` +
     (await sharesOf(client, peerId, 'this host'));
@@ -106,7 +106,7 @@ export async function approvePrompt(
       'with it any more, and its name stays taken. No command takes that back.\n';
     return { text, subject: 'key', names };
   }
-  const { peerId } = (await client.invoke('GET /v1/status')) as StatusDocument;
+  const { peerId } = (await client.invoke('GET /v1/status')) as StatusResponse;
   const holds = ({ parties }: typeof before): boolean =>
     parties.some((party) => party.peerId === peerId);
   if (!holds(before) || holds(after)) return undefined;

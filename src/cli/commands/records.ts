@@ -5,7 +5,7 @@
  */
 
 import { BzzzError } from '../../base/errors.ts';
-import type { RemovedDocument, ResolveDocument } from '../../node/schemas/schemas.ts';
+import type { RemoveContentResponse, ResolveResponse } from '../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../ucxl/encrypted/type.ts';
 import type { Act } from '../terminal/command.ts';
 import { confirm, YES } from '../terminal/confirm.ts';
@@ -26,7 +26,7 @@ import {
 import { unpinPrompt } from './prompts.ts';
 import { idsAndNames, memberNames, type Names } from './texts/keys-text.ts';
 
-type Resolved = ResolveDocument & { readonly readers?: readonly string[] };
+type Resolved = ResolveResponse & { readonly readers?: readonly string[] };
 
 const resolvedText = (r: Resolved, nameOf: NameLookup): string =>
   fields([
@@ -121,7 +121,7 @@ async function remove(
   context.result(done, (r) => removedText(context, r, names));
 }
 
-const removedText = (context: Context, r: RemovedDocument, names: Names): string => {
+const removedText = (context: Context, r: RemoveContentResponse, names: Names): string => {
   const row = (name: string, peers: readonly string[], what = ''): [string, string][] =>
     peers.length === 0 ? [] : [[name, `${idsAndNames(context, peers, names)}${what}`]];
   return fields([

@@ -5,7 +5,7 @@
  * @module
  */
 import { BzzzError } from '../../base/errors.ts';
-import type { RecoveryDocument, RosterDocument } from '../../node/schemas/schemas.ts';
+import type { RecoveryResponse, RosterResponse } from '../../node/schemas/schemas.ts';
 import { type Prompt, requireName } from '../terminal/confirm.ts';
 import type { Context } from '../terminal/context.ts';
 import { cutMiddle, fields, visible } from '../terminal/text.ts';
@@ -36,7 +36,7 @@ export async function recover(context: Context, options: RecoverOptions): Promis
 }
 
 /** Builds the confirmation prompt. */
-function recoveryPrompt(roster: RosterDocument, voters: readonly string[]): Prompt {
+function recoveryPrompt(roster: RosterResponse, voters: readonly string[]): Prompt {
   const list = (peers: readonly string[]): string => visible(peers.join(', '));
   const before = roster.members.filter(({ voter }) => voter).map(memberLabel);
   const text =
@@ -47,14 +47,14 @@ function recoveryPrompt(roster: RosterDocument, voters: readonly string[]): Prom
   return { text, subject: 'cluster', names: [roster.cluster] };
 }
 
-const memberLabel = ({ peerId, name }: RosterDocument['members'][number]): string =>
+const memberLabel = ({ peerId, name }: RosterResponse['members'][number]): string =>
   name === undefined ? cutMiddle(peerId) : `${name} (${cutMiddle(peerId)})`;
 
 /**
  * Formats the result and the command to run on the other hosts. Ids are printed in full, so that
  * the command can be copied.
  */
-function recoveryText(done: RecoveryDocument, roster: RosterDocument): string {
+function recoveryText(done: RecoveryResponse, roster: RosterResponse): string {
   const command = `  bzzz roster recover --voters ${done.voters.join(',')}\n`;
   const named = new Map(roster.members.map((member) => [member.peerId, member.name]));
   const lines = (label: string, peers: readonly string[]): [string, string][] =>

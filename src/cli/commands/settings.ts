@@ -5,7 +5,7 @@
 
 import { shellQuote } from '../../base/shell-quote.ts';
 import { shortNameOf } from '../../net/members/reference.ts';
-import type { ChangedSettingDocument } from '../../node/schemas/setting-schemas.ts';
+import type { SettingChangeResponse } from '../../node/schemas/setting-schemas.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
 import type { Command } from '../terminal/examples.ts';
@@ -37,14 +37,14 @@ async function set(
 
 const UNTIL = 'until the next start or reload';
 
-function setText({ key, file, needsRestart }: ChangedSettingDocument): string {
+function setText({ key, file, needsRestart }: SettingChangeResponse): string {
   if (file === null) return `${key} is changed ${UNTIL}`;
   return needsRestart
     ? `${key} is written to ${file} and changes with the next start`
     : `${key} is changed, and written to ${file}`;
 }
 
-function unsetText(done: ChangedSettingDocument): string {
+function unsetText(done: SettingChangeResponse): string {
   const { key, file, needsRestart, wasInFile } = done;
   const now = visible(done.now);
   if (file === null) return `${key} is ${now} ${UNTIL}`;
@@ -55,7 +55,7 @@ function unsetText(done: ChangedSettingDocument): string {
 }
 
 /** Describes the previous value, and the command that restores it. */
-function undoText({ key, ...before }: ChangedSettingDocument, afterRestart: boolean): string {
+function undoText({ key, ...before }: SettingChangeResponse, afterRestart: boolean): string {
   const { was, wasDefault, wasInFile } = before;
   const usual = wasDefault ? ', the default' : '';
   const what = was === '' ? 'it had no value' : `it was ${visible(was)}${usual}`;

@@ -11,7 +11,7 @@ import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import { isBusyOrStarting } from '../../client/node/busy-daemon.ts';
 import { isGiven } from '../../config/config.ts';
 import { hasIdentity, hasService, isNodeNamed } from '../../node/control-socket/find-socket.ts';
-import type { AcceptedDocument, FoundedDocument } from '../../node/schemas/schemas.ts';
+import type { InitResponse, JoinResponse } from '../../node/schemas/schemas.ts';
 import { dataDirPaths, writePrivateFile } from '../../storage/datadir.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import { type Act, settingOptions } from '../terminal/command.ts';
@@ -28,7 +28,7 @@ async function init(context: Context): Promise<void> {
   const effective = await context.settings();
   const { config } = effective;
   const daemon = await daemonToSetUp(context);
-  let made: FoundedDocument;
+  let made: InitResponse;
   if (daemon !== undefined) {
     // Send only what was given explicitly. The daemon uses its own settings for the rest.
     const nodeName = isGiven(effective, 'nodeName') ? config.nodeName : undefined;
@@ -108,7 +108,7 @@ async function join(context: Context, given: string): Promise<void> {
 /**
  * Joins without a daemon, by writing the identity and the invitation to this user's data directory.
  */
-async function joinOffline(context: Context, text: string): Promise<AcceptedDocument> {
+async function joinOffline(context: Context, text: string): Promise<JoinResponse> {
   const { config } = await context.settings();
   const [{ joinNode }, { dropInvitation }] = await Promise.all([
     import('../../storage/setup.ts'),

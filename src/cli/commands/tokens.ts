@@ -5,7 +5,7 @@
  */
 import { writeFile } from 'node:fs/promises';
 import { parseToken } from '../../base/token-text.ts';
-import type { TokenDocument } from '../../node/schemas/token-schemas.ts';
+import type { TokenView } from '../../node/schemas/token-schemas.ts';
 import { writePrivateFile } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -47,7 +47,7 @@ async function create(context: Context, options: CreateOptions): Promise<void> {
   );
 }
 
-const tokenText = (token: TokenDocument & { readonly file: string }): string =>
+const tokenText = (token: TokenView & { readonly file: string }): string =>
   fields([
     ['written to', token.file],
     ['name', token.name],

@@ -4,7 +4,7 @@
  * @module
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { OverviewDocument } from '../../node/schemas/overview-schemas.ts';
+import type { OverviewResponse } from '../../node/schemas/overview-schemas.ts';
 import type { ControlClient } from '../terminal/client.ts';
 import type { Act } from '../terminal/command.ts';
 import type { Context } from '../terminal/context.ts';
@@ -22,7 +22,7 @@ interface TopOptions {
 }
 
 interface Snapshot {
-  readonly overview: OverviewDocument;
+  readonly overview: OverviewResponse;
   readonly decoded: Decoded;
 }
 
@@ -75,7 +75,7 @@ async function snapshot(
   return { overview, decoded };
 }
 
-const keyNames = ({ keys }: OverviewDocument): string[] => keys.rows.map(({ name }) => name);
+const keyNames = ({ keys }: OverviewResponse): string[] => keys.rows.map(({ name }) => name);
 
 export function addTop(program: Command, act: Act): void {
   program

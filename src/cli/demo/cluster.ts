@@ -11,7 +11,7 @@ import { availableParallelism, loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
-import type { StatusDocument } from '../../node/schemas/schemas.ts';
+import type { StatusResponse } from '../../node/schemas/schemas.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import { Program } from '../../system/program.ts';
 import { installationRoot } from '../../system/version.ts';
@@ -95,7 +95,7 @@ export class DemoNode {
   async ready(): Promise<void> {
     const status = await eventually(`${this.name} is ready`, async () => {
       if (!this.running) throw new BzzzError('INTERNAL', await this.#exitMessage());
-      const now = (await this.client.invoke('GET /v1/status')) as StatusDocument;
+      const now = (await this.client.invoke('GET /v1/status')) as StatusResponse;
       return now.ready ? now : undefined;
     });
     this.peerId = status.peerId;

@@ -8,7 +8,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { KeyView, SignResponse } from '../../mpc/api/responses.ts';
-import type { StatusDocument } from '../../node/schemas/schemas.ts';
+import type { StatusResponse } from '../../node/schemas/schemas.ts';
 import { installationRoot } from '../../system/version.ts';
 import { DemoCluster, type DemoNode, eventually } from './cluster.ts';
 import { Progress } from './progress.ts';
@@ -288,6 +288,6 @@ class Demo {
   }
 }
 
-type LeaderShape = NonNullable<StatusDocument['leader']>;
+type LeaderShape = NonNullable<StatusResponse['leader']>;
 
 const ENDED: ReadonlySet<string> = new Set(['completed', 'failed', 'expired', 'cancelled']);

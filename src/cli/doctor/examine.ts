@@ -19,7 +19,7 @@ import {
   isNodeNamed,
   SYSTEM,
 } from '../../node/control-socket/find-socket.ts';
-import type { DiagnosisDocument } from '../../node/schemas/schemas.ts';
+import type { DiagnosisResponse } from '../../node/schemas/schemas.ts';
 import { badSettings, diagnose } from '../../status/doctor/diagnose.ts';
 import { hostFacts } from '../../status/doctor/host-facts.ts';
 import { dataDirPaths, exists } from '../../storage/datadir.ts';
@@ -40,7 +40,7 @@ const silent: Logger = {
   child: () => silent,
 };
 
-const HANGING: DiagnosisDocument = {
+const HANGING: DiagnosisResponse = {
   findings: [
     {
       id: 'hanging',
@@ -53,7 +53,7 @@ const HANGING: DiagnosisDocument = {
 };
 
 /** Returns the findings within 15 s. */
-export async function examine(context: Context): Promise<DiagnosisDocument> {
+export async function examine(context: Context): Promise<DiagnosisResponse> {
   const limit = new AbortController();
   const late = sleep(TOTAL_MS, HANGING, { signal: limit.signal });
   // The timer rejects when it is aborted below.
@@ -67,7 +67,7 @@ export async function examine(context: Context): Promise<DiagnosisDocument> {
   }
 }
 
-async function runChecks(context: Context): Promise<DiagnosisDocument> {
+async function runChecks(context: Context): Promise<DiagnosisResponse> {
   const own = await context.settings().catch(shapeOf);
   if ('code' in own) return { findings: badSettings(own), ways: [] };
   const target = await settingsOfNode(own, context).catch(shapeOf);
@@ -103,7 +103,7 @@ async function withoutDaemon(
   own: EffectiveConfig,
   { config, ...rest }: EffectiveConfig,
   error: BzzzError,
-): Promise<DiagnosisDocument['findings']> {
+): Promise<DiagnosisResponse['findings']> {
   const { dataDir } = config;
   const isService = dataDir === SYSTEM.dataDir;
   const is = stateOf(error);

@@ -17,13 +17,13 @@ import type { Endpoint } from '../../client/node/endpoints.ts';
 import { decodeError, parseBody, type QueryValues, queryText } from '../../client/responses.ts';
 import { checkRecipient } from '../../client/secrets.ts';
 import { noAccess } from '../../node/control-socket/find-socket.ts';
-import type { SocketPlace } from '../../node/control-socket/socket.ts';
+import type { SocketAddress } from '../../node/control-socket/socket.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
 import type { RouteArgs, RouteName, RouteResult } from './routes.ts';
 
 export interface ClientOptions {
   /** The socket path, or a function that locates the socket before each connection attempt. */
-  readonly socketPath: string | (() => Promise<SocketPlace>);
+  readonly socketPath: string | (() => Promise<SocketAddress>);
   /** The daemon's data directory. It is used to detect a daemon that is still starting. */
   readonly dataDir?: string | undefined;
   /** A remote daemon to use instead of the socket. */
@@ -75,7 +75,7 @@ export class ControlClient {
   readonly #options: ClientOptions;
   #hasWaited = false;
   /** The socket of the last connection attempt. */
-  #socket: SocketPlace;
+  #socket: SocketAddress;
 
   constructor(options: ClientOptions) {
     this.#options = options;

@@ -1,11 +1,11 @@
 import { shortNameOf } from '../../net/members/reference.ts';
-import type { SettingDocument } from '../../node/schemas/setting-schemas.ts';
+import type { SettingView } from '../../node/schemas/setting-schemas.ts';
 import type { ControlClient } from './client.ts';
 import type { Context } from './context.ts';
 
 type Source = (client: ControlClient) => Promise<readonly string[]>;
 
-const settingsOf = (client: ControlClient): Promise<readonly SettingDocument[]> =>
+const settingsOf = (client: ControlClient): Promise<readonly SettingView[]> =>
   client.invoke('GET /v1/config');
 
 const SOURCES = {

@@ -7,8 +7,8 @@
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { bearerIn } from '../../auth/listener/authorization.ts';
-import { checkCalled } from '../../auth/listener/host-names.ts';
+import { parseAuthorization } from '../../auth/listener/authorization.ts';
+import { checkHostAndOrigin } from '../../auth/listener/host-names.ts';
 import { isLingering, lingerIfUnread } from '../../auth/listener/lingering-close.ts';
 import { sha256, toHex, utf8Bytes } from '../../base/bytes.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
@@ -16,7 +16,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { bearerOf, formatToken, type TokenText } from '../../base/token-text.ts';
 import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
 import { readBody } from '../../frontends/http/body.ts';
-import { failureHeaders } from '../../frontends/http/failure.ts';
+import { errorHeaders } from '../../frontends/http/failure.ts';
 import { PAGE_PATHS, pageFile } from '../../frontends/http/page-files.ts';
 
 export interface UiServer {
@@ -69,21 +69,24 @@ export async function serveUi(
       outgoing.writeHead(http, {
         'content-type': 'application/json',
         connection: 'close',
-        ...failureHeaders(failure, incoming.headers.authorization),
+        ...errorHeaders(failure, incoming.headers.authorization),
       });
       outgoing.end(JSON.stringify({ error: { code: error, message } }));
     });
   });
 
   async function answer(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
-    checkCalled(incoming, NAMES);
+    checkHostAndOrigin(incoming, NAMES);
     const { authorization } = incoming.headers;
     const { pathname } = new URL(incoming.url ?? '/', 'http://localhost');
     if (PAGE_PATHS.some((known) => known === pathname)) {
       const { bytes, headers } = await pageFile(pathname, incoming.headers['accept-encoding']);
       outgoing.writeHead(200, headers).end(bytes);
     } else if (pathname === '/session') await exchangeCode(incoming, outgoing);
-    else if (authorization !== undefined && isSame(bearerIn(authorization), bearerOf(own))) {
+    else if (
+      authorization !== undefined &&
+      isSame(parseAuthorization(authorization), bearerOf(own))
+    ) {
       await forward(incoming, outgoing, socketPath);
     } else throw new BzzzError('NO_TOKEN', 'open the link that `bzzz ui` printed last');
   }

@@ -16,7 +16,7 @@ import { UNKNOWN_BUDGET } from '../../base/budgets.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { runAs } from '../../system/limits/sender.ts';
-import { failureDocument, failureHeaders, ucxiDocument } from './failure.ts';
+import { errorBody, errorHeaders, ucxiEnvelope } from './failure.ts';
 import { openApiDocument } from './openapi.ts';
 import { RAW_ROUTES, type RawRoute, sendBytes } from './raw-routes.ts';
 import { apiRequest, checkUrl, type HttpContext, type HttpEnv, senderOf } from './request.ts';
@@ -28,7 +28,7 @@ export interface AppDeps {
   readonly version: string;
   /** Interval of keep-alive comments on an idle event stream, in ms. */
   readonly heartbeatMs: number;
-  readonly callers: Pick<Callers, 'grantOf' | 'begin'>;
+  readonly callers: Pick<Callers, 'grantOf' | 'takeSlot'>;
   /** Aborts when the server stops, which ends all event streams. */
   readonly stopping: AbortSignal;
 }
@@ -119,7 +119,7 @@ async function admit({ callers }: AppDeps, c: HttpContext): Promise<void> {
   // `invoke` checks the scope again. This check keeps a refused stream from taking a slot.
   if (raw !== undefined) checkScope(raw.operation.scope, grant, `${method} ${path}`);
   else if (grant === 'anyone' && path !== '/livez') checkScope('read', grant, path);
-  const release = await callers.begin(grant, raw?.isEventStream ? 'stream' : 'request');
+  const release = await callers.takeSlot(grant, raw?.isEventStream ? 'stream' : 'request');
   if (outgoing.destroyed) release();
   else outgoing.once('close', release);
   // The token may have been revoked while the request waited for a slot.
@@ -135,7 +135,7 @@ function serveJson({ api, clock }: AppDeps, route: Route, c: HttpContext): Promi
   }
   const meta = route.envelope === 'ucxi' ? responseMeta(c, clock) : undefined;
   return api.invoke(operation, request, (result) =>
-    c.json((meta ? ucxiDocument(result, status, meta) : result) as object, status),
+    c.json((meta ? ucxiEnvelope(result, status, meta) : result) as object, status),
   );
 }
 
@@ -159,8 +159,8 @@ function allowedMethods(path: string): readonly string[] {
     const pattern = template.split('/');
     const matches =
       pattern.length === segments.length &&
-      pattern.every((part, i) =>
-        part.startsWith(':') ? segments[i] !== '' : part === segments[i],
+      pattern.every((chunk, i) =>
+        chunk.startsWith(':') ? segments[i] !== '' : chunk === segments[i],
       );
     if (!matches) return [];
     return method === 'GET' ? ['GET', 'HEAD'] : [method];
@@ -188,6 +188,6 @@ function sendError(
     const { hint, message } = error;
     log.warn({ ...fields, hint }, `a request failed: ${message}`);
   } else log.debug(fields, 'request refused');
-  const headers = failureHeaders(error, c.req.header('authorization'));
-  return c.json(failureDocument(error, at), error.http as 400, headers);
+  const headers = errorHeaders(error, c.req.header('authorization'));
+  return c.json(errorBody(error, at), error.http as 400, headers);
 }

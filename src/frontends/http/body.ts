@@ -18,8 +18,8 @@ const beforeReading = new WeakMap<IncomingMessage, () => void>();
  * Supports `Expect: 100-continue`. Calls `sendContinue` just before the body is read, so that a
  * request that is refused earlier is never uploaded.
  */
-export function onFirstRead(incoming: IncomingMessage, invite: () => void): void {
-  beforeReading.set(incoming, invite);
+export function onFirstRead(incoming: IncomingMessage, sendContinue: () => void): void {
+  beforeReading.set(incoming, sendContinue);
 }
 
 /** @throws INTERRUPTED if the client has disconnected while the request waited. */
@@ -77,12 +77,12 @@ const tooLarge = (maxBytes: number): BzzzError =>
 export async function messageBody(
   incoming: IncomingMessage,
 ): Promise<{ bytes: Uint8Array } | { stream: AsyncIterable<Uint8Array> }> {
-  const most = LIMITS.signMessageBytes;
+  const limit = LIMITS.signMessageBytes;
   const declared = Number(incoming.headers['content-length'] ?? Number.NaN);
-  if (declared <= most) return { bytes: await readBody(incoming, most) };
-  const parts = new ChunkReader(bodyParts(incoming, LIMITS.largeMessageBytes, messageTooLarge));
-  const begin = await parts.peek(most + 1);
-  return begin.length > most ? { stream: parts.rest() } : { bytes: begin };
+  if (declared <= limit) return { bytes: await readBody(incoming, limit) };
+  const chunks = new ChunkReader(streamBody(incoming, LIMITS.largeMessageBytes, messageTooLarge));
+  const begin = await chunks.peek(limit + 1);
+  return begin.length > limit ? { stream: chunks.rest() } : { bytes: begin };
 }
 
 const messageTooLarge = (): BzzzError =>
@@ -94,7 +94,7 @@ const messageTooLarge = (): BzzzError =>
  * Streams a body of up to `maxBytes`, with backpressure.
  * @throws TOO_LARGE, INTERRUPTED while the stream is read.
  */
-export async function* bodyParts(
+export async function* streamBody(
   incoming: IncomingMessage,
   maxBytes: number = LIMITS.chunkedBytes,
   tooLong: () => BzzzError = contentTooLarge,
@@ -105,10 +105,10 @@ export async function* bodyParts(
   let length = 0;
   try {
     // If the reader stops early, the socket must stay open for the response.
-    for await (const part of incoming.iterator({ destroyOnReturn: false })) {
-      length += part.length;
+    for await (const chunk of incoming.iterator({ destroyOnReturn: false })) {
+      length += chunk.length;
       if (length > maxBytes) throw tooLong();
-      yield part;
+      yield chunk;
     }
   } catch (thrown) {
     if (thrown instanceof BzzzError) throw thrown;
@@ -122,21 +122,21 @@ export async function* bodyParts(
  * so that unreadable content still gets an error response.
  * @throws the source's error, if it fails before its first chunk.
  */
-export async function bodyOfParts(
+export async function responseStream(
   source: AsyncIterable<Uint8Array>,
 ): Promise<ReadableStream<Uint8Array>> {
-  const parts = source[Symbol.asyncIterator]();
-  let next: IteratorResult<Uint8Array> | undefined = await parts.next();
+  const chunks = source[Symbol.asyncIterator]();
+  let next: IteratorResult<Uint8Array> | undefined = await chunks.next();
   return new ReadableStream(
     {
       async pull(controller) {
-        const { value, done } = next ?? (await parts.next());
+        const { value, done } = next ?? (await chunks.next());
         next = undefined;
         if (done === true) controller.close();
         else controller.enqueue(value);
       },
       async cancel() {
-        await parts.return?.();
+        await chunks.return?.();
       },
     },
     { highWaterMark: 0 },

@@ -29,7 +29,7 @@ export function parseEventId(text: string | undefined): ResumePoint | undefined 
 }
 
 /** Returns the event as the client may see it, or undefined if the client's filter excludes it. */
-export type Look = (event: NodeEvent) => NodeEvent | undefined;
+export type EventSelector = (event: NodeEvent) => NodeEvent | undefined;
 
 /** Formats events, and inserts a `lagged` event where the numbering has a gap. Pure. */
 export class EventFramer {
@@ -47,7 +47,7 @@ export class EventFramer {
    * @param select filters and redacts events. Lost events are reported regardless of the filter.
    * @returns zero, one or two frames.
    */
-  next(item: QueueItem<NodeEvent>, look: Look = (event) => event): string {
+  next(item: QueueItem<NodeEvent>, select: EventSelector = (event) => event): string {
     if (item.kind === 'lagged') {
       // If the expected number is known, the gap is reported with the next event.
       return this.#expected === undefined ? this.#lagged(item.missed) : '';
@@ -55,7 +55,7 @@ export class EventFramer {
     const { id } = item.value;
     const missed = this.#expected === undefined ? 0 : id - this.#expected;
     this.#expected = id + 1;
-    const seen = look(item.value);
+    const seen = select(item.value);
     const event = seen === undefined ? '' : sseFrame(`${this.#run}.${id}`, seen.kind, seen);
     return missed > 0 ? this.#lagged(missed) + event : event;
   }
@@ -79,7 +79,7 @@ export interface EventStreamOptions {
   readonly follow: boolean;
   readonly signal: AbortSignal;
   /** @default all events */
-  readonly look?: Look;
+  readonly select?: EventSelector;
 }
 
 /** Creates the response body. A slow client fills only its own bounded queue. */
@@ -87,7 +87,7 @@ export function eventStream(
   events: EventLog,
   options: EventStreamOptions,
 ): ReadableStream<Uint8Array> {
-  const { run, resume, heartbeatMs, follow, signal, look } = options;
+  const { run, resume, heartbeatMs, follow, signal, select } = options;
   const after = resume === undefined ? undefined : resume.run === run ? resume.id : 0;
   const queue = events.subscribe(after);
   const framer = new EventFramer(run, resume);
@@ -95,7 +95,7 @@ export function eventStream(
   signal.addEventListener('abort', end, { once: true });
   const source = {
     items: queue[Symbol.asyncIterator](),
-    frame: (item: QueueItem<NodeEvent>) => framer.next(item, look),
+    frame: (item: QueueItem<NodeEvent>) => framer.next(item, select),
     heartbeat: () => framer.heartbeat(),
     isOver: () => !follow && queue.size === 0,
     end,

@@ -7,7 +7,7 @@
 import { challengeFor } from '../../auth/listener/authorization.ts';
 import type { BzzzError } from '../../base/errors.ts';
 
-export interface FailureContext {
+export interface ErrorContext {
   readonly path: string;
   readonly requestId: string;
   /** Wall-clock time in ms. */
@@ -24,7 +24,7 @@ const codeOf = (error: BzzzError, ucxi: boolean): string =>
  * The body of an error response. Of the error's cause it includes only the message. Stack traces
  * and the details of library errors go to the log only.
  */
-export function failureDocument(error: BzzzError, at: FailureContext): { error: object } {
+export function errorBody(error: BzzzError, at: ErrorContext): { error: object } {
   const { try: hint, details } = error.toShape();
   const cause = error.cause instanceof Error ? error.cause.message : undefined;
   return {
@@ -47,7 +47,7 @@ export function failureDocument(error: BzzzError, at: FailureContext): { error: 
  * The headers that an error's status requires (RFC 9110, sections 11.6.1 and 10.2.3).
  * @param authorization the request's `Authorization` header.
  */
-export function failureHeaders(
+export function errorHeaders(
   { http, code, details }: BzzzError,
   authorization: string | undefined,
 ): Record<string, string> {
@@ -58,10 +58,10 @@ export function failureHeaders(
 }
 
 /** Wraps a result in the UCXI envelope. */
-export function ucxiDocument(
+export function ucxiEnvelope(
   data: unknown,
   status: number,
-  at: Pick<FailureContext, 'requestId' | 'wallMs'>,
+  at: Pick<ErrorContext, 'requestId' | 'wallMs'>,
 ): { response: object } {
   return {
     response: {

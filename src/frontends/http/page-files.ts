@@ -28,7 +28,7 @@ const POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; " +
   "base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-export interface PageAnswer {
+export interface PageResponse {
   readonly bytes: Uint8Array;
   readonly headers: Readonly<Record<string, string>>;
 }
@@ -53,7 +53,7 @@ const contents = new Map<string, Promise<Content>>();
  * @param acceptEncoding the request's `Accept-Encoding` header.
  * @throws NOT_FOUND for an unknown path, or if the page has not been built.
  */
-export async function pageFile(path: string, accepted = ''): Promise<PageAnswer> {
+export async function pageFile(path: string, acceptEncoding = ''): Promise<PageResponse> {
   const file = FILES.get(path);
   if (file === undefined) throw new BzzzError('NOT_FOUND', `the page has no ${path}`);
   const headers = {
@@ -65,7 +65,7 @@ export async function pageFile(path: string, accepted = ''): Promise<PageAnswer>
     vary: 'accept-encoding',
   };
   const content = await contentOf(file.name);
-  if (!/\bgzip\b/.test(accepted)) return { bytes: content.plain, headers };
+  if (!/\bgzip\b/.test(acceptEncoding)) return { bytes: content.plain, headers };
   return { bytes: content.compressed, headers: { ...headers, 'content-encoding': 'gzip' } };
 }
 

@@ -11,7 +11,7 @@ import { followEvents, getReadiness } from '../../api/operations/node.ts';
 import { readContent, watchRecords } from '../../api/operations/records.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import type { Clock } from '../../base/ports.ts';
-import { bodyOfParts, TYPE_HEADER } from './body.ts';
+import { responseStream, TYPE_HEADER } from './body.ts';
 import { eventStream, parseEventId } from './event-stream.ts';
 import { PAGE_PATHS, pageFile } from './page-files.ts';
 import { apiRequest, type HttpContext } from './request.ts';
@@ -86,7 +86,7 @@ export async function sendBytes(
   stream: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): Promise<Response> {
-  const body = await bodyOfParts(stream);
+  const body = await responseStream(stream);
   const cut = (): void => void c.env.outgoing.destroy();
   if (signal.aborted) cut();
   else signal.addEventListener('abort', cut, { once: true });
@@ -97,7 +97,7 @@ export const RAW_ROUTES: readonly RawRoute[] = [
   rawRoute('/v1/events', followEvents, { isEventStream: true }, (c, result, server, signal) => {
     const body = eventStream(result.events, {
       run: server.runId,
-      look: result.select,
+      select: result.select,
       resume: parseEventId(c.req.header('last-event-id') ?? c.req.query('after')),
       heartbeatMs: server.heartbeatMs,
       follow: c.req.query('follow') !== '0',

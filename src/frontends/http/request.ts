@@ -11,7 +11,7 @@ import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { IDEMPOTENCY_HEADER } from '../../node/schemas/idempotency-key.ts';
 import { excessOf, measureJson } from '../../system/limits/measure.ts';
-import { bodyParts, messageBody, readBody } from './body.ts';
+import { messageBody, readBody, streamBody } from './body.ts';
 
 export interface HttpEnv {
   Bindings: { incoming: IncomingMessage; outgoing: ServerResponse };
@@ -105,7 +105,7 @@ async function parseBody(
   const limit = budget.request;
   if (binary !== undefined && type === 'application/octet-stream') {
     if (binary === 'message') return messageBody(incoming);
-    if (binary === 'stream') return { stream: bodyParts(incoming) };
+    if (binary === 'stream') return { stream: streamBody(incoming) };
     return { bytes: await readBody(incoming, limit.bytes) };
   }
   if (type !== 'application/json') {

@@ -11,7 +11,7 @@ import { getRequestListener } from '@hono/node-server';
 import type { Api } from '../../api/api.ts';
 import { blankTrailingReturns } from '../../auth/listener/authorization.ts';
 import { Callers, type NetworkCallers } from '../../auth/listener/callers.ts';
-import { Knocks } from '../../auth/listener/knocks.ts';
+import { UnauthenticatedRequestLimit } from '../../auth/listener/knocks.ts';
 import {
   isLingering,
   type LingerLimits,
@@ -22,11 +22,11 @@ import { type HttpListener, SETUP_MS } from '../../auth/listener/listener.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger, Service } from '../../base/ports.ts';
-import { listenAt, type SocketPlace } from '../../node/control-socket/socket.ts';
+import { listenAt, type SocketAddress } from '../../node/control-socket/socket.ts';
 import { connectionPoolSize } from '../../system/open-files.ts';
 import { createApp } from './app.ts';
 import { onFirstRead } from './body.ts';
-import { failureDocument } from './failure.ts';
+import { errorBody } from './failure.ts';
 import { watchBody } from './slow-clients.ts';
 
 export interface ControlOptions {
@@ -48,7 +48,7 @@ export interface ControlOptions {
   readonly graceMs?: number;
 }
 
-export interface ControlDependencies {
+export interface ControlDeps {
   readonly api: Api;
   readonly clock: Clock;
   readonly log: Logger;
@@ -68,7 +68,7 @@ const TOO_SLOW = Object.assign(new Error('the request did not come'), {
 });
 
 /** Creates the server. It listens from `start` to `stop`. */
-export function createControlServer(options: ControlOptions, deps: ControlDependencies): Service {
+export function createControlServer(options: ControlOptions, deps: ControlDeps): Service {
   const stopping = new AbortController();
   const { network } = deps;
   const callers = new Callers(deps.clock, network);
@@ -87,17 +87,18 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
     // Hono would reset a connection whose body is still arriving 500 ms after the response.
     autoCleanupIncoming: false,
   });
-  const knocks = network && new Knocks(network.strangers, () => deps.clock.now());
+  const requestLimit =
+    network && new UnauthenticatedRequestLimit(network.rateLimiter, () => deps.clock.now());
   const refuse = (error: NodeJS.ErrnoException, socket: Socket): void =>
     // Only debug level for network clients, which could otherwise fill the log.
-    refuseConnection(deps, callers.isFromAfar(socket) ? 'debug' : 'warn', error, socket);
+    refuseConnection(deps, callers.isFromNetwork(socket) ? 'debug' : 'warn', error, socket);
   /** Connections whose first request had a stray CR removed. Only the first can be repaired. */
   const singleUse = new WeakSet<Socket>();
   const serve = (incoming: IncomingMessage, outgoing: ServerResponse, expects = false): void => {
     const { socket } = incoming;
     if (isLingering(socket)) return;
     callers.restrict(incoming);
-    if (callers.isFromAfar(socket) && knocks?.admits(incoming, outgoing) === false) return;
+    if (callers.isFromNetwork(socket) && requestLimit?.admits(incoming, outgoing) === false) return;
     if (singleUse.has(socket)) outgoing.shouldKeepAlive = false;
     lingerIfUnread(incoming, outgoing, options.linger);
     const watch = (): void =>
@@ -126,16 +127,16 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
   server.on('checkContinue', (incoming, outgoing) => serve(incoming, outgoing, true));
   server.on('clientError', (error, socket) => refuse(error, socket as Socket));
   const group = createEntry({ allowHalfOpen: true, noDelay: true }, (socket) => {
-    callers.came(socket, 'group');
+    callers.register(socket, 'group');
     limitGroup(socket);
     server.emit('connection', socket);
   });
-  const most = options.maxConnections ?? MAX_CONNECTIONS;
-  const limitOwner = limitConnections(server, most, callers, deps.log);
-  const limitGroup = limitConnections(group, most, callers, deps.log);
+  const limit = options.maxConnections ?? MAX_CONNECTIONS;
+  const limitOwner = limitConnections(server, limit, callers, deps.log);
+  const limitGroup = limitConnections(group, limit, callers, deps.log);
   server.on('connection', (socket) => {
     // Group and network connections are already registered, so any other is the owner's.
-    if (callers.came(socket, 'owner')) limitOwner(socket);
+    if (callers.register(socket, 'owner')) limitOwner(socket);
   });
   const { socketPath, groupSocketPath } = options;
   return {
@@ -148,7 +149,7 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
       await network?.listener.start((connection) =>
         peek(connection, Math.max(headerMs, SETUP_MS), (bytes) => {
           if (blankTrailingReturns(bytes)) singleUse.add(connection);
-          callers.came(connection, 'network');
+          callers.register(connection, 'network');
           server.emit('connection', connection);
         }),
       );
@@ -168,7 +169,7 @@ export function createControlServer(options: ControlOptions, deps: ControlDepend
  */
 function limitConnections(
   entry: Entry,
-  most: number,
+  limit: number,
   callers: Callers,
   log: Logger,
 ): (socket: Socket) => void {
@@ -177,15 +178,15 @@ function limitConnections(
       { hint: 'see which programs keep connections open' },
       'a program was turned away at the control socket: too many are connected',
     );
-  entry.maxConnections = most + connectionPoolSize();
+  entry.maxConnections = limit + connectionPoolSize();
   entry.on('drop', warn);
   let served = 0;
   return (socket) => {
-    if (served < most) {
+    if (served < limit) {
       served++;
       socket.once('close', () => served--);
     } else {
-      callers.turnAway(socket);
+      callers.markOverLimit(socket);
       warn();
     }
   };
@@ -194,25 +195,25 @@ function limitConnections(
 /**
  * Passes a connection's first bytes to `inspect` without consuming them, or closes it on timeout.
  */
-function peek(socket: Socket, limitMs: number, look: (bytes: Buffer) => void): void {
+function peek(socket: Socket, limitMs: number, inspect: (bytes: Buffer) => void): void {
   const close = (): void => void socket.destroy();
-  const late = setTimeout(close, limitMs);
+  const timeout = setTimeout(close, limitMs);
   const read = (): void => {
     const bytes: Buffer | null = socket.read();
     if (bytes === null) return;
-    clearTimeout(late);
+    clearTimeout(timeout);
     socket.off('readable', read).off('end', close);
     socket.unshift(bytes);
-    look(bytes);
+    inspect(bytes);
   };
   socket.on('readable', read).on('end', close).on('error', close);
-  socket.once('close', () => clearTimeout(late));
+  socket.once('close', () => clearTimeout(timeout));
   read();
 }
 
 /** Closes a connection whose request is too slow, has oversized headers, or is not HTTP. */
 function refuseConnection(
-  { log, clock }: Pick<ControlDependencies, 'log' | 'clock'>,
+  { log, clock }: Pick<ControlDeps, 'log' | 'clock'>,
   level: 'warn' | 'debug',
   error: NodeJS.ErrnoException,
   socket: Socket,
@@ -244,21 +245,21 @@ function refuseConnection(
     hint: 'check the headers: they must not contain line breaks, or exceed 16 KiB together',
   });
   const at = { path: '', requestId: randomUUID(), wallMs: clock.wallMs(), ucxi: false };
-  const body = JSON.stringify(failureDocument(refusal, at));
+  const body = JSON.stringify(errorBody(refusal, at));
   const length = Buffer.byteLength(body);
   socket.write(`${head}Content-Type: application/json\r\nContent-Length: ${length}\r\n\r\n${body}`);
   linger(socket);
 }
 
-async function open(entry: Entry, place: SocketPlace, log: Logger): Promise<void> {
-  await listenAt(entry, place);
+async function open(entry: Entry, address: SocketAddress, log: Logger): Promise<void> {
+  await listenAt(entry, address);
   entry.on('error', (err) =>
     log.error(
       { err, hint: 'start the daemon again' },
       'the control socket failed: commands may not reach this daemon',
     ),
   );
-  log.info({ path: place.path }, 'control socket open');
+  log.info({ path: address.path }, 'control socket open');
 }
 
 /** Waits up to `graceMs` for running requests, then closes their connections. */

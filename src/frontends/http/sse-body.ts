@@ -12,7 +12,7 @@ export interface SseSource<T> {
   /** Returns a keep-alive frame that carries the id from which to resume. */
   readonly heartbeat: () => string;
   /** Whether to end the stream now, although the source may have more items later. */
-  readonly isOver?: () => boolean;
+  readonly shouldEnd?: () => boolean;
   /** Called when the stream ends or the client stops reading. */
   readonly end: () => void;
 }
@@ -37,7 +37,7 @@ export const sseHeartbeat = (id: string | undefined): string =>
 
 /** @param heartbeatMs the idle time after which a heartbeat is sent. */
 export function sseBody<T>(source: SseSource<T>, heartbeatMs: number): ReadableStream<Uint8Array> {
-  const { items, frame, heartbeat, isOver, end } = source;
+  const { items, frame, heartbeat, shouldEnd, end } = source;
   let waiting: Promise<IteratorResult<T>> | undefined;
   const bytes = new TextEncoder();
   return new ReadableStream<Uint8Array>(
@@ -48,7 +48,7 @@ export function sseBody<T>(source: SseSource<T>, heartbeatMs: number): ReadableS
         // Skipped items must not postpone the heartbeat.
         const due = performance.now() + heartbeatMs;
         for (;;) {
-          if (isOver?.() === true) {
+          if (shouldEnd?.() === true) {
             end();
             return controller.close();
           }

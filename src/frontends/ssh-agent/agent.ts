@@ -8,14 +8,14 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { basename, dirname, extname, join } from 'node:path';
 import { errorText, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger, Service } from '../../base/ports.ts';
-import { listenAt, type SocketPlace } from '../../node/control-socket/socket.ts';
+import { listenAt, type SocketAddress } from '../../node/control-socket/socket.ts';
 import { serveClient } from './connection.ts';
 import { createHandler, type HandlerDeps } from './handler.ts';
 
 /** Further connections are closed at once. */
 const MAX_CONNECTIONS = 256;
 
-export interface AgentDependencies extends HandlerDeps {
+export interface AgentDeps extends HandlerDeps {
   readonly log: Logger;
   readonly clock: Clock;
 }
@@ -28,12 +28,12 @@ export function agentPath(controlSocket: string): string {
 }
 
 /** @param controls the control sockets, next to each of which the agent listens. */
-export function createAgent(controls: readonly SocketPlace[], deps: AgentDependencies): Service {
+export function createAgent(controls: readonly SocketAddress[], deps: AgentDeps): Service {
   const { log } = deps;
   const open = new Set<Socket>();
   const servers: Server[] = [];
 
-  const listen = async ({ path: control, access }: SocketPlace): Promise<void> => {
+  const listen = async ({ path: control, access }: SocketAddress): Promise<void> => {
     const path = agentPath(control);
     const server = createServer((socket) => {
       open.add(socket);
@@ -67,7 +67,7 @@ export function createAgent(controls: readonly SocketPlace[], deps: AgentDepende
   return {
     name: 'agent',
     async start() {
-      for (const place of controls) await listen(place);
+      for (const address of controls) await listen(address);
     },
     async stop() {
       const closed = servers.map((one) => new Promise<void>((done) => one.close(() => done())));

@@ -7,16 +7,16 @@ import type { Socket } from 'node:net';
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock } from '../../base/ports.ts';
 import { Timer } from '../../base/task.ts';
-import { Frames, framed } from './frames.ts';
+import { encodeFrame, FrameDecoder } from './frames.ts';
 import type { FrameHandler } from './handler.ts';
 
 /** The timeout for the rest of a partly received frame. */
-const REST_MS = 5_000;
+const FRAME_TIMEOUT_MS = 5_000;
 
 /** Serves the connection until the client closes it or violates the protocol. */
 export function serveClient(socket: Socket, clock: Clock, handle: FrameHandler): void {
-  const frames = new Frames();
-  const gone = new AbortController();
+  const frames = new FrameDecoder();
+  const disconnected = new AbortController();
   let isBusy = false;
   /** Runs while a frame is incomplete. */
   const frameTimeout = new Timer(clock);
@@ -25,15 +25,15 @@ export function serveClient(socket: Socket, clock: Clock, handle: FrameHandler):
     isBusy = true;
     for (let frame = frames.next(); frame !== undefined; frame = frames.next()) {
       frameTimeout.clear();
-      const body = await handle(frame, gone.signal);
+      const body = await handle(frame, disconnected.signal);
       if (socket.destroyed) return;
       // Backpressure: a client that does not read its responses gets no more.
-      if (!socket.write(framed(body))) await drained(socket);
+      if (!socket.write(encodeFrame(body))) await drained(socket);
     }
     isBusy = false;
     if (frames.isBroken) socket.destroy();
     else if (!frames.isEmpty && !frameTimeout.isPending) {
-      frameTimeout.set(REST_MS, () => socket.destroy());
+      frameTimeout.set(FRAME_TIMEOUT_MS, () => socket.destroy());
     }
   };
 
@@ -44,7 +44,7 @@ export function serveClient(socket: Socket, clock: Clock, handle: FrameHandler):
   });
   socket.on('close', () => {
     frameTimeout.clear();
-    gone.abort(new BzzzError('INTERRUPTED', 'the client went away'));
+    disconnected.abort(new BzzzError('INTERRUPTED', 'the client went away'));
   });
   // A `close` event follows every error.
   socket.on('error', () => {});

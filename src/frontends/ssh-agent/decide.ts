@@ -17,8 +17,8 @@ import { parseMessage } from '../../mpc/formats/parse-message.ts';
 import { sshKeyBlob, unknownCertificateType } from '../../mpc/formats/ssh-key.ts';
 import { decode as decodeLogin } from '../../mpc/formats/ssh-login.ts';
 import type { ParsedMessage } from '../../mpc/formats/types.ts';
-import { type OfferedKey, SSH_FORMS, type SshForm } from './offered.ts';
-import { type AgentRequest, FAILURE, signAnswer } from './protocol.ts';
+import { type OfferedKey, SSH_FORMATS, type SshFormat } from './offered.ts';
+import { type AgentRequest, encodeSignature, FAILURE } from './protocol.ts';
 
 /** sshd disconnects after 120 s. */
 const LOGIN_MS = 110_000;
@@ -26,25 +26,25 @@ const LOGIN_MS = 110_000;
 const OTHER_MS = 600_000;
 
 /** A sign request. The key and the parsed message are absent if the key is not offered. */
-export interface Asked {
+export interface SignAttempt {
   readonly message: Uint8Array;
   readonly key?: OfferedKey;
-  readonly reading?: ParsedMessage;
+  readonly parsed?: ParsedMessage;
 }
 
 export type Decision =
-  | { readonly do: 'list'; readonly keys: readonly OfferedKey[] }
-  | { readonly do: 'bind' }
-  | ({ readonly do: 'sign'; readonly timeoutMs: number } & Required<Asked>)
+  | { readonly action: 'list'; readonly keys: readonly OfferedKey[] }
+  | { readonly action: 'bind' }
+  | ({ readonly action: 'sign'; readonly timeoutMs: number } & Required<SignAttempt>)
   | {
-      readonly do: 'refuse';
+      readonly action: 'refuse';
       /** The reason to publish. Undefined for requests that clients expect to fail. */
       readonly reason: string | undefined;
       /** Absent unless it was a sign request. */
-      readonly asked?: Asked;
+      readonly attempt?: SignAttempt;
     };
 
-const isLogin = ({ forms }: OfferedKey): boolean => forms.includes('ssh-login');
+const isLogin = ({ formats }: OfferedKey): boolean => formats.includes('ssh-login');
 
 /** @param keys the keys that the agent offers. */
 export function decide(
@@ -52,49 +52,51 @@ export function decide(
   isBound: boolean,
   keys: readonly OfferedKey[],
 ): Decision {
-  if (request.ask === 'bind') return { do: 'bind' };
-  if (request.ask === 'list') return { do: 'list', keys: isBound ? keys.filter(isLogin) : keys };
-  if (request.ask === 'sign') return signing(request, isBound, keys);
-  const { what } = request;
+  if (request.type === 'bind') return { action: 'bind' };
+  if (request.type === 'list')
+    return { action: 'list', keys: isBound ? keys.filter(isLogin) : keys };
+  if (request.type === 'sign') return decideSign(request, isBound, keys);
+  const { description } = request;
   const reason =
-    what === undefined
+    description === undefined
       ? undefined
-      : `a client asked ${what}; \`bzzz key create\` makes keys, \`bzzz key retire\` ends them`;
-  return { do: 'refuse', reason };
+      : `a client asked ${description}; \`bzzz key create\` makes keys, \`bzzz key retire\` ends them`;
+  return { action: 'refuse', reason };
 }
 
-function signing(
-  { key: wanted, data: message }: Extract<AgentRequest, { readonly ask: 'sign' }>,
+function decideSign(
+  { key: wanted, data: message }: Extract<AgentRequest, { readonly type: 'sign' }>,
   isBound: boolean,
   keys: readonly OfferedKey[],
 ): Decision {
   const key = keys.find(({ publicKey }) => equalBytes(sshKeyBlob(publicKey), wanted));
   if (key === undefined) {
     const reason = 'this host offers no such key; `bzzz agent --json` lists those that it does';
-    return { do: 'refuse', reason, asked: { message } };
+    return { action: 'refuse', reason, attempt: { message } };
   }
-  const reading = parseMessage({ message, groupKey: key.publicKey });
-  const asked = { message, key, reading };
-  const form = SSH_FORMS.find((one) => one === reading.form);
-  const reason = form === undefined ? whyUnreadable(message) : whyNot(form, isBound, key);
-  if (reason !== undefined) return { do: 'refuse', reason, asked };
-  return { do: 'sign', ...asked, timeoutMs: form === 'ssh-login' ? LOGIN_MS : OTHER_MS };
+  const parsed = parseMessage({ message, groupKey: key.publicKey });
+  const attempt = { message, key, parsed };
+  const form = SSH_FORMATS.find((one) => one === parsed.form);
+  const reason =
+    form === undefined ? unknownFormatReason(message) : refusalReason(form, isBound, key);
+  if (reason !== undefined) return { action: 'refuse', reason, attempt };
+  return { action: 'sign', ...attempt, timeoutMs: form === 'ssh-login' ? LOGIN_MS : OTHER_MS };
 }
 
-function whyUnreadable(message: Uint8Array): string {
+function unknownFormatReason(message: Uint8Array): string {
   const type = unknownCertificateType(message);
   return type === undefined
     ? 'it is nothing that SSH signs'
     : `this version of bzzz cannot read certificates of type ${type}; update bzzz, or certify a key of another type`;
 }
 
-function whyNot(form: SshForm, isBound: boolean, key: OfferedKey): string | undefined {
+function refusalReason(form: SshFormat, isBound: boolean, key: OfferedKey): string | undefined {
   if (isBound && form !== 'ssh-login') return 'a forwarded connection is for logins only';
-  return key.forms.includes(form) ? undefined : `key ${key.name} has no rule that allows ${form}`;
+  return key.formats.includes(form) ? undefined : `key ${key.name} has no rule that allows ${form}`;
 }
 
 /** Well-formed, but invalid for every cluster key. */
-const INVALID_SIGNATURE = signAnswer(new Uint8Array(64));
+const INVALID_SIGNATURE = encodeSignature(new Uint8Array(64));
 
 /** What a client has sent on its connection so far. */
 export interface ClientState {
@@ -111,8 +113,11 @@ export interface ClientState {
  * Clients that look like it get an invalid signature instead. The server rejects that as it does
  * any wrong key, and the client goes on to its next key or to a password.
  */
-export function refusal(request: AgentRequest, { hasListed, server }: ClientState): Uint8Array {
-  if (request.ask !== 'sign' || !hasListed || server !== undefined) return FAILURE;
+export function refusalResponse(
+  request: AgentRequest,
+  { hasListed, server }: ClientState,
+): Uint8Array {
+  if (request.type !== 'sign' || !hasListed || server !== undefined) return FAILURE;
   const login = decodeLogin(request.data);
   return login !== undefined && login.host === undefined ? INVALID_SIGNATURE : FAILURE;
 }

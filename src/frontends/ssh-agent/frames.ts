@@ -9,15 +9,15 @@ export const FRAME_BYTES = 262_144;
 const HEAD_BYTES = 4;
 
 /** Buffers the input of one connection and splits it into frames. */
-export class Frames {
-  #held = Buffer.alloc(0);
+export class FrameDecoder {
+  #buffer = Buffer.alloc(0);
   #size = 0;
 
   /** Whether the client sent an invalid length or too much data ahead. Nothing more can be read. */
   get isBroken(): boolean {
     if (this.#size > HEAD_BYTES + FRAME_BYTES) return true;
     if (this.#size < HEAD_BYTES) return false;
-    const length = this.#held.readUInt32BE(0);
+    const length = this.#buffer.readUInt32BE(0);
     return length === 0 || length > FRAME_BYTES;
   }
 
@@ -31,30 +31,30 @@ export class Frames {
    */
   push(chunk: Uint8Array): void {
     const size = this.#size + chunk.length;
-    if (size > this.#held.length) {
-      const larger = Buffer.alloc(Math.max(size, 2 * this.#held.length));
-      larger.set(this.#held.subarray(0, this.#size));
-      this.#held = larger;
+    if (size > this.#buffer.length) {
+      const larger = Buffer.alloc(Math.max(size, 2 * this.#buffer.length));
+      larger.set(this.#buffer.subarray(0, this.#size));
+      this.#buffer = larger;
     }
-    this.#held.set(chunk, this.#size);
+    this.#buffer.set(chunk, this.#size);
     this.#size = size;
   }
 
   /** Returns the payload of the next complete frame. */
   next(): Uint8Array | undefined {
     if (this.isBroken || this.#size < HEAD_BYTES) return undefined;
-    const end = HEAD_BYTES + this.#held.readUInt32BE(0);
+    const end = HEAD_BYTES + this.#buffer.readUInt32BE(0);
     if (this.#size < end) return undefined;
-    const frame = new Uint8Array(this.#held.subarray(HEAD_BYTES, end));
+    const frame = new Uint8Array(this.#buffer.subarray(HEAD_BYTES, end));
     // Copy the rest into a buffer of its exact size, so that idle connections hold no memory.
-    this.#held = Buffer.from(this.#held.subarray(end, this.#size));
-    this.#size = this.#held.length;
+    this.#buffer = Buffer.from(this.#buffer.subarray(end, this.#size));
+    this.#size = this.#buffer.length;
     return frame;
   }
 }
 
 /** Prefixes a message with its length. */
-export function framed(body: Uint8Array): Uint8Array {
+export function encodeFrame(body: Uint8Array): Uint8Array {
   const head = Buffer.alloc(HEAD_BYTES);
   head.writeUInt32BE(body.length);
   return Buffer.concat([head, body]);

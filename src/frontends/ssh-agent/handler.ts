@@ -18,16 +18,22 @@ import { type BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
 import type { Node } from '../../node/node.ts';
 import type { EventLog } from '../../system/log/events.ts';
-import { type Asked, type ClientState, type Decision, decide, refusal } from './decide.ts';
+import {
+  type ClientState,
+  type Decision,
+  decide,
+  refusalResponse,
+  type SignAttempt,
+} from './decide.ts';
 import { mayBeOffered, type OfferedKey, offeredKeys } from './offered.ts';
 import {
   type AgentRequest,
+  decodeRequest,
+  encodeIdentities,
+  encodeSignature,
   FAILURE,
-  listAnswer,
-  readRequest,
   requestType,
   SUCCESS,
-  signAnswer,
 } from './protocol.ts';
 
 export interface HandlerDeps {
@@ -50,8 +56,8 @@ const evaluate = (type: AgentRequestType) =>
     audit: {
       action: 'key.sign',
       describe: (_call, decision: Decision | undefined) =>
-        decision?.do === 'refuse' && decision.asked !== undefined
-          ? { ...describeAttempt(decision.asked), outcome: 'refused' }
+        decision?.action === 'refuse' && decision.attempt !== undefined
+          ? { ...describeAttempt(decision.attempt), outcome: 'refused' }
           : undefined,
     },
   });
@@ -67,7 +73,7 @@ const sign = operation({
   scope: 'sign',
   budget: AGENT_BUDGETS.sign,
   isExpensive: true,
-  body: z.custom<Extract<Decision, { readonly do: 'sign' }>>(),
+  body: z.custom<Extract<Decision, { readonly action: 'sign' }>>(),
   target: (_context, { body }) => ({ key: body.key.keyId as KeyId, name: body.key.name }),
   run: ({ node }, { body: { key, message, timeoutMs }, signal }) =>
     memberParty(node).sign({ key: key.keyId, message, fresh: false, timeoutMs }, signal),
@@ -90,13 +96,17 @@ export function createHandler(
   // Not the owner's own sender, which has no rate limit: the socket may be forwarded to other hosts.
   const caller = { grant, sender: `ssh-agent of ${grant}`, label: 'the ssh-agent' };
 
-  const publishRefusal = (reason: string, attempt: Asked | undefined, error?: BzzzError): void => {
-    const { key, reading } = attempt ?? {};
+  const publishRefusal = (
+    reason: string,
+    attempt: SignAttempt | undefined,
+    error?: BzzzError,
+  ): void => {
+    const { key, parsed } = attempt ?? {};
     events.emit('agent.refused', {
       reason,
       ...(error === undefined ? {} : { code: error.code, hint: error.hint }),
       ...(key === undefined ? {} : { key: key.name }),
-      ...(reading === undefined ? {} : { form: reading.form, text: reading.text }),
+      ...(parsed === undefined ? {} : { form: parsed.form, text: parsed.text }),
     });
   };
 
@@ -105,32 +115,32 @@ export function createHandler(
     decision: Decision,
     signal: AbortSignal,
   ): Promise<Uint8Array> => {
-    switch (decision.do) {
+    switch (decision.action) {
       case 'bind':
         return SUCCESS;
       case 'list':
         client.hasListed = true;
-        return listAnswer(decision.keys);
+        return encodeIdentities(decision.keys);
       case 'refuse':
-        if (decision.reason !== undefined) publishRefusal(decision.reason, decision.asked);
-        return refusal(request, client);
+        if (decision.reason !== undefined) publishRefusal(decision.reason, decision.attempt);
+        return refusalResponse(request, client);
       case 'sign':
         try {
           const readBody = async () => ({ value: decision });
-          const signing = {
+          const decideSign = {
             ...caller,
             name: 'signature',
             signal,
             throttle: { bytes: 0 },
             readBody,
           };
-          return await api.invoke(sign, signing, ({ signature }) =>
-            signAnswer(Buffer.from(signature, 'hex')),
+          return await api.invoke(sign, decideSign, ({ signature }) =>
+            encodeSignature(Buffer.from(signature, 'hex')),
           );
         } catch (thrown) {
           const error = toBzzzError(thrown);
           if (!signal.aborted) publishRefusal(errorText(error), decision, error);
-          return refusal(request, client);
+          return refusalResponse(request, client);
         }
     }
   };
@@ -138,7 +148,7 @@ export function createHandler(
   return async (frame, signal) => {
     const type = requestType(frame);
     const budget = AGENT_BUDGETS[type];
-    let request: AgentRequest = { ask: 'other', what: undefined };
+    let request: AgentRequest = { type: 'other', description: undefined };
     let chargeResponse: ((bytes: number) => void) | undefined;
     try {
       const decision = await api.invoke(
@@ -154,8 +164,8 @@ export function createHandler(
           },
           async readBody() {
             // An oversized frame is not decoded, and fails like an unknown request.
-            if (frame.length <= budget.request.bytes) request = readRequest(frame);
-            if (request.ask === 'bind') client.server = request.server;
+            if (frame.length <= budget.request.bytes) request = decodeRequest(frame);
+            if (request.type === 'bind') client.server = request.server;
             return { value: { request, server: client.server } };
           },
         },
@@ -191,12 +201,12 @@ function listKeys(
   }
 }
 
-function describeAttempt({ key, message, reading }: Asked, cached = false): AuditDescription {
+function describeAttempt({ key, message, parsed }: SignAttempt, cached = false): AuditDescription {
   return {
     key: key?.name,
     details: {
       messageHash: toHex(sha256(message)),
-      ...(reading === undefined ? {} : { form: reading.form }),
+      ...(parsed === undefined ? {} : { form: parsed.form }),
       ...(cached ? { cached } : {}),
     },
   };

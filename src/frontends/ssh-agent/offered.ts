@@ -7,11 +7,11 @@ import type { KeyView } from '../../mpc/api/responses.ts';
 import type { KeyInfo } from '../../mpc/types.ts';
 
 /** The message formats that SSH signs: logins, certificates and `ssh-keygen -Y` signatures. */
-export const SSH_FORMS = ['ssh-login', 'ssh-cert', 'ssh-sig'] as const;
-export type SshForm = (typeof SSH_FORMS)[number];
+export const SSH_FORMATS = ['ssh-login', 'ssh-cert', 'ssh-sig'] as const;
+export type SshFormat = (typeof SSH_FORMATS)[number];
 
 /** OpenSSH's clients reject longer lists. */
-const MOST = 2_048;
+const MAX_KEYS = 2_048;
 
 /** A key without `allow` rules is offered only if it has this purpose. */
 const PURPOSE = 'ssh';
@@ -21,17 +21,17 @@ export interface OfferedKey {
   readonly name: string;
   /** 32 bytes. */
   readonly publicKey: Uint8Array;
-  readonly forms: readonly SshForm[];
+  readonly formats: readonly SshFormat[];
 }
 
 const UNUSABLE: ReadonlySet<KeyView['status']> = new Set(['pending', 'stopped', 'retired']);
 
 /** The SSH formats that a key may sign. For most keys there are none. */
-function formsOf({ allow, purpose }: KeyView): readonly SshForm[] {
-  if (allow === undefined) return purpose === PURPOSE ? SSH_FORMS : [];
+function formatsOf({ allow, purpose }: KeyView): readonly SshFormat[] {
+  if (allow === undefined) return purpose === PURPOSE ? SSH_FORMATS : [];
   // A rule looks like `ssh-cert:principal=deploy,max=8h`. The rule `ssh` allows all three formats.
   const allowed = new Set(allow.map((rule) => rule.split(':', 1)[0]));
-  return SSH_FORMS.filter((form) => allowed.has(form) || allowed.has('ssh'));
+  return SSH_FORMATS.filter((form) => allowed.has(form) || allowed.has('ssh'));
 }
 
 /** A cheap pre-filter, which avoids building a full view of keys that are never offered. */
@@ -99,14 +99,14 @@ export function offeredKeys(
   return keys
     .filter(({ suite, status }) => suite === 'ed25519' && !UNUSABLE.has(status))
     .filter(({ requesters }) => requesters.includes(self))
-    .map((key) => ({ key, forms: formsOf(key), rank: ORDER.indexOf(classOf(key, server)) }))
-    .filter(({ forms }) => forms.length > 0)
+    .map((key) => ({ key, formats: formatsOf(key), rank: ORDER.indexOf(classOf(key, server)) }))
+    .filter(({ formats }) => formats.length > 0)
     .sort((a, b) => a.rank - b.rank || (ageOrder(a.key) < ageOrder(b.key) ? -1 : 1))
-    .slice(0, MOST)
-    .map(({ key: { keyId, name, publicKey }, forms }) => ({
+    .slice(0, MAX_KEYS)
+    .map(({ key: { keyId, name, publicKey }, formats }) => ({
       keyId,
       name,
       publicKey: Buffer.from(publicKey, 'hex'),
-      forms,
+      formats,
     }));
 }

@@ -35,16 +35,16 @@ const BIND = 'session-bind@openssh.com';
 const KEY_TYPE = 'ssh-ed25519';
 
 export type AgentRequest =
-  | { readonly ask: 'list' }
+  | { readonly type: 'list' }
   /** `key` is the public key in SSH wire format. */
-  | { readonly ask: 'sign'; readonly key: Uint8Array; readonly data: Uint8Array }
+  | { readonly type: 'sign'; readonly key: Uint8Array; readonly data: Uint8Array }
   /**
    * Binds the connection to an SSH session, direct or forwarded. `server` is the fingerprint of the
    * server's host key.
    */
-  | { readonly ask: 'bind'; readonly server: string }
+  | { readonly type: 'bind'; readonly server: string }
   /** `description` is undefined for unknown and malformed requests. */
-  | { readonly ask: 'other'; readonly what: string | undefined };
+  | { readonly type: 'other'; readonly description: string | undefined };
 
 /** Classifies a frame by its first byte, so that its budget applies before it is decoded. */
 export function requestType(frame: Uint8Array): AgentRequestType {
@@ -53,27 +53,27 @@ export function requestType(frame: Uint8Array): AgentRequestType {
 }
 
 /** Decodes a frame. Unknown and malformed requests have the type `other`. */
-export function readRequest(frame: Uint8Array): AgentRequest {
+export function decodeRequest(frame: Uint8Array): AgentRequest {
   const reader = new SshReader(frame);
   const type = reader.u8();
-  if (type === TYPE.list) return { ask: 'list' };
+  if (type === TYPE.list) return { type: 'list' };
   if (type === TYPE.sign) {
     const [key, data, _flags] = [reader.string(), reader.string(), reader.u32()];
     // The flags only select a hash for RSA keys.
-    if (reader.complete) return { ask: 'sign', key, data: new Uint8Array(data) };
+    if (reader.complete) return { type: 'sign', key, data: new Uint8Array(data) };
   }
   // The server's signature is not verified: a bind only restricts the connection and reorders keys.
   if (type === TYPE.extension && reader.text() === BIND) {
-    return { ask: 'bind', server: sshFingerprint(reader.string()) };
+    return { type: 'bind', server: sshFingerprint(reader.string()) };
   }
-  return { ask: 'other', what: CHANGES.get(type) };
+  return { type: 'other', description: CHANGES.get(type) };
 }
 
 export const FAILURE: Uint8Array = Uint8Array.of(TYPE.failure);
 export const SUCCESS: Uint8Array = Uint8Array.of(TYPE.success);
 
 /** SSH_AGENT_IDENTITIES_ANSWER. Each key's name is the comment that `ssh-add -l` shows. */
-export function listAnswer(
+export function encodeIdentities(
   keys: readonly { readonly publicKey: Uint8Array; readonly name: string }[],
 ): Uint8Array {
   const writer = new SshWriter().u8(TYPE.listed).u32(keys.length);
@@ -85,7 +85,7 @@ export function listAnswer(
  * SSH_AGENT_SIGN_RESPONSE.
  * @param signature a 64-byte Ed25519 signature (RFC 8709, section 6).
  */
-export function signAnswer(signature: Uint8Array): Uint8Array {
+export function encodeSignature(signature: Uint8Array): Uint8Array {
   const blob = new SshWriter().string(KEY_TYPE).string(signature).bytes();
   return new SshWriter().u8(TYPE.signed).string(blob).bytes();
 }

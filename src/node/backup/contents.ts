@@ -10,7 +10,7 @@ import { decode, field } from '../../base/codec.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { wipe } from '../../mpc/keys/sharefile.ts';
-import type { BackupDocument } from '../schemas/schemas.ts';
+import type { BackupResponse } from '../schemas/schemas.ts';
 
 const bytes = (max: number): z.ZodType<Uint8Array> => field.bytesUpTo(max);
 
@@ -107,7 +107,7 @@ export const wipeItem = (item: BackupItem): void => {
 };
 
 /** The summary of a backup that the CLI prints. */
-export type BackupSummary = Omit<BackupDocument, 'backup'>;
+export type BackupSummary = Omit<BackupResponse, 'backup'>;
 
 export const summaryOf = (head: BackupHead, shares: number): BackupSummary => ({
   peerId: head.self,

@@ -9,7 +9,7 @@ import { dirname } from 'node:path';
 import { BzzzError, systemCode } from '../../base/errors.ts';
 import { type EffectiveConfig, isGiven } from '../../config/config.ts';
 import { dataDirPaths, exists } from '../../storage/datadir.ts';
-import type { SocketPlace } from './socket.ts';
+import type { SocketAddress } from './socket.ts';
 
 /** The paths of the packaged system service. */
 export const SYSTEM = {
@@ -25,18 +25,18 @@ export const SYSTEM = {
  * must not reach the wrong daemon. Pure.
  * @param isOwnNode whether the data directory contains a node.
  */
-export function socketPlaces(
+export function candidateSockets(
   effective: EffectiveConfig,
   isOwnNode: boolean,
-): readonly [SocketPlace, ...SocketPlace[]] {
+): readonly [SocketAddress, ...SocketAddress[]] {
   const { config, origins } = effective;
-  const own: SocketPlace = { path: config.controlSocket, access: 'owner' };
+  const own: SocketAddress = { path: config.controlSocket, access: 'owner' };
   if (origins.get('controlSocket')?.layer === 'flag') return [own];
   const isSystem = config.dataDir === SYSTEM.dataDir || !(isNodeNamed(effective) || isOwnNode);
   const usual = isSystem ? SYSTEM.groupSocket : 'off';
   const group = isGiven(effective, 'groupSocket') ? config.groupSocket : usual;
   if (group === 'off') return [own];
-  const owner: SocketPlace = { path: dataDirPaths(SYSTEM.dataDir).socket, access: 'owner' };
+  const owner: SocketAddress = { path: dataDirPaths(SYSTEM.dataDir).socket, access: 'owner' };
   return [own, ...(isSystem ? [owner] : []), { path: group, access: 'group' }];
 }
 
@@ -45,17 +45,20 @@ export function socketPlaces(
  * the most helpful error: a group socket that denies access, the installed service's socket, or the
  * first candidate.
  */
-export async function findSocket(effective: EffectiveConfig): Promise<SocketPlace> {
-  const places = socketPlaces(effective, await hasIdentity(effective.config.dataDir));
-  let closed: SocketPlace | undefined;
-  for (const place of places) {
-    const error = await access(place.path, constants.W_OK).then(() => undefined, systemCode);
-    if (error === undefined) return place;
-    if (error === 'EACCES' && place.access === 'group') closed = place;
+export async function findSocket(effective: EffectiveConfig): Promise<SocketAddress> {
+  const candidates = candidateSockets(effective, await hasIdentity(effective.config.dataDir));
+  let closed: SocketAddress | undefined;
+  for (const socketAddress of candidates) {
+    const error = await access(socketAddress.path, constants.W_OK).then(
+      () => undefined,
+      systemCode,
+    );
+    if (error === undefined) return socketAddress;
+    if (error === 'EACCES' && socketAddress.access === 'group') closed = socketAddress;
   }
   const isInstalled =
-    places.length > 2 && ((await hasService()) || (await isThere(SYSTEM.dataDir)));
-  return closed ?? (isInstalled ? places.at(-1) : undefined) ?? places[0];
+    candidates.length > 2 && ((await hasService()) || (await pathExists(SYSTEM.dataDir)));
+  return closed ?? (isInstalled ? candidates.at(-1) : undefined) ?? candidates[0];
 }
 
 /**
@@ -71,16 +74,16 @@ export const isNodeNamed = (effective: EffectiveConfig): boolean =>
   isGiven(effective, 'dataDir') || isGiven(effective, 'controlSocket');
 
 /** Whether the systemd service is installed on this host. */
-export const hasService = (): Promise<boolean> => isThere(SYSTEM.unit);
+export const hasService = (): Promise<boolean> => pathExists(SYSTEM.unit);
 
 /** Whether a data directory contains a node. Returns false if this user cannot read it. */
 export const hasIdentity = (dataDir: string): Promise<boolean> =>
-  isThere(dataDirPaths(dataDir).identityKey);
+  pathExists(dataDirPaths(dataDir).identityKey);
 
-const isThere = (path: string): Promise<boolean> => exists(path).catch(() => false);
+const pathExists = (path: string): Promise<boolean> => exists(path).catch(() => false);
 
 /** The error for a socket that this user may not open. */
-export function noAccess({ path, access: by }: SocketPlace, cause: unknown): BzzzError {
+export function noAccess({ path, access: by }: SocketAddress, cause: unknown): BzzzError {
   if (by === 'owner') return new BzzzError('UNAUTHORISED', `no access to ${path}`, { cause });
   const group = groupOf(dirname(path));
   return new BzzzError('UNAUTHORISED', `no access to ${path}`, {

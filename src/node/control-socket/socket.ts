@@ -17,7 +17,7 @@ import { LISTEN_BACKLOG } from '../../system/open-files.ts';
 const PROBE_MS = 1_000;
 
 /** A socket's path, and who may connect to it. */
-export interface SocketPlace {
+export interface SocketAddress {
   readonly path: string;
   readonly access: 'owner' | 'group';
 }
@@ -34,9 +34,9 @@ const ACCESS = {
  * @throws the errors of {@link checkSocketPath}; CONFLICT if another daemon listens there;
  * DISK_FAILED.
  */
-export async function listenAt(server: Server, place: SocketPlace): Promise<void> {
-  const { path, access } = place;
-  await claimSocketPath(place);
+export async function listenAt(server: Server, socketAddress: SocketAddress): Promise<void> {
+  const { path, access } = socketAddress;
+  await claimSocketPath(socketAddress);
   await new Promise<void>((done, fail) => {
     server.once('error', fail);
     server.listen({ path, backlog: LISTEN_BACKLOG }, () => {
@@ -53,15 +53,15 @@ export async function listenAt(server: Server, place: SocketPlace): Promise<void
  * Removes a stale socket. Call it after the database is open: the database lock keeps two daemons
  * with the same data directory from replacing the socket at the same time.
  */
-async function claimSocketPath(place: SocketPlace): Promise<void> {
-  const { path, access } = place;
-  checkLength(place);
+async function claimSocketPath(socketAddress: SocketAddress): Promise<void> {
+  const { path, access } = socketAddress;
+  checkLength(socketAddress);
   try {
     await makeDir(resolve(dirname(path)), Number.parseInt(ACCESS[access].dir, 8));
   } catch (thrown) {
     throw toBzzzError(thrown, 'DISK_FAILED');
   }
-  if (!(await checkSocketPath(place))) return;
+  if (!(await checkSocketPath(socketAddress))) return;
   if (await isAlive(path)) {
     throw new BzzzError('CONFLICT', `another daemon listens on ${path}`, {
       hint: `use that one, or set ${ACCESS[access].setting} to another path`,
@@ -83,13 +83,13 @@ async function makeDir(dir: string, mode: number): Promise<void> {
  * @throws PATH_TOO_LONG; LOOSE_PERMISSIONS for the directory; CONFLICT if the path is a symbolic
  * link or another kind of file.
  */
-export async function checkSocketPath(place: SocketPlace): Promise<boolean> {
-  const { path, access } = place;
-  checkLength(place);
+export async function checkSocketPath(socketAddress: SocketAddress): Promise<boolean> {
+  const { path, access } = socketAddress;
+  checkLength(socketAddress);
   const dir = dirname(path);
   if (!(await exists(dir))) return false;
   await checkPrivateDir(dir, ACCESS[access].dir);
-  const found = await whatIsThere(path);
+  const found = await lstatIfExists(path);
   if (found === undefined || found.isSocket()) return found !== undefined;
   const what = found.isSymbolicLink() ? 'a symbolic link' : 'a file that is no socket';
   throw new BzzzError('CONFLICT', `${path} is ${what}`, {
@@ -98,7 +98,7 @@ export async function checkSocketPath(place: SocketPlace): Promise<boolean> {
   });
 }
 
-function checkLength({ path, access }: SocketPlace): void {
+function checkLength({ path, access }: SocketAddress): void {
   const length = Buffer.byteLength(path);
   if (length <= LIMITS.socketPathBytes) return;
   throw new BzzzError('PATH_TOO_LONG', `the socket path ${path} is too long`, {
@@ -108,7 +108,7 @@ function checkLength({ path, access }: SocketPlace): void {
   });
 }
 
-async function whatIsThere(path: string): Promise<Stats | undefined> {
+async function lstatIfExists(path: string): Promise<Stats | undefined> {
   try {
     return await lstat(path);
   } catch (thrown) {

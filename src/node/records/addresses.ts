@@ -21,7 +21,7 @@ import type { VersionMetadata } from '../../ucxl/version-reader.ts';
 import { parseSearchPattern } from '../../ucxl/versions/search.ts';
 import type { Version } from '../../ucxl/versions/version.ts';
 import type { VersionPutOptions } from '../../ucxl/versions/versions.ts';
-import type { ResolveDocument, VersionDocument } from '../schemas/schemas.ts';
+import type { ResolveResponse, VersionResponse } from '../schemas/schemas.ts';
 import type { AddressServices, ContentStream, ReadRequest } from '../schemas/services.ts';
 import { addressOf, contentsOf, removeContent } from './content.ts';
 import {
@@ -157,7 +157,7 @@ const typed = (type: string, size: number, parts: AsyncIterable<Uint8Array>): Co
   [Symbol.asyncIterator]: () => parts[Symbol.asyncIterator](),
 });
 
-const versionOf = ({ seq, pin, timeMs, author, size, type }: VersionMetadata): VersionDocument => ({
+const versionOf = ({ seq, pin, timeMs, author, size, type }: VersionMetadata): VersionResponse => ({
   version: seq,
   pin,
   author,
@@ -167,7 +167,7 @@ const versionOf = ({ seq, pin, timeMs, author, size, type }: VersionMetadata): V
   time: new Date(timeMs).toISOString(),
 });
 
-const metaOf = ({ read: _read, siblings, ...meta }: Opened): ResolveDocument => ({
+const metaOf = ({ read: _read, siblings, ...meta }: Opened): ResolveResponse => ({
   ...meta,
   ...(siblings === undefined ? {} : { siblings: siblings.map(versionOf) }),
 });

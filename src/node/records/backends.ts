@@ -16,7 +16,7 @@ import {
   type SwitchChange,
   type SwitchCommand,
 } from '../../base/switch.ts';
-import type { BackendDocument } from '../schemas/schemas.ts';
+import type { BackendView } from '../schemas/schemas.ts';
 
 export interface SwitchedComponent {
   readonly choice: Switch;
@@ -51,7 +51,7 @@ export class Backends {
     for (const { choice } of deps.components) choice.onChange((change) => this.#report(change));
   }
 
-  list(): readonly BackendDocument[] {
+  list(): readonly BackendView[] {
     return [...this.#components.values()].map(viewOf);
   }
 
@@ -65,12 +65,12 @@ export class Backends {
   }
 
   /** @throws NOT_FOUND, BAD_REQUEST. */
-  set(component: string, choice: Choice, by: SwitchedBy = 'operator'): BackendDocument {
+  set(component: string, choice: Choice, by: SwitchedBy = 'operator'): BackendView {
     return this.#apply(component, { kind: 'set', choice }, by);
   }
 
   /** @throws NOT_FOUND. */
-  isolate(component: string): BackendDocument {
+  isolate(component: string): BackendView {
     return this.#apply(component, { kind: 'isolate' }, 'operator');
   }
 
@@ -79,12 +79,12 @@ export class Backends {
    * @param component defaults to the one that was changed last.
    * @throws NOT_FOUND; CONFLICT if there is no change to undo.
    */
-  rollback(component?: string): BackendDocument {
+  rollback(component?: string): BackendView {
     const name = component ?? this.#changed.at(-1) ?? [...this.#components.keys()][0] ?? '';
     return this.#apply(name, { kind: 'rollback' }, 'operator');
   }
 
-  #apply(component: string, command: SwitchCommand, by: SwitchedBy): BackendDocument {
+  #apply(component: string, command: SwitchCommand, by: SwitchedBy): BackendView {
     const found = this.#components.get(component);
     if (found === undefined) {
       const known = [...this.#components.keys()].join(', ');
@@ -118,7 +118,7 @@ export class Backends {
   }
 }
 
-function viewOf(one: SwitchedComponent): BackendDocument {
+function viewOf(one: SwitchedComponent): BackendView {
   const { choice } = one;
   const { component, state } = choice;
   const { chosen, isolated, generation, previous } = state;

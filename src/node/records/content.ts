@@ -15,7 +15,7 @@ import { BlockStreams, type BlockStreamsDeps } from '../../net/block-streams.ts'
 import type { Address } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';
 import { parseTemporal } from '../../ucxl/temporal.ts';
-import type { ContentResponse, RemovedDocument } from '../schemas/schemas.ts';
+import type { ContentResponse, RemoveContentResponse } from '../schemas/schemas.ts';
 
 export interface ContentDeps extends Omit<BlocksDeps, 'net' | 'loadFor'> {
   /** Opens a temporary file for a large message that is being signed. */
@@ -84,7 +84,7 @@ export const contentsOf = ({ blocks }: Pick<Content, 'blocks'>): readonly Conten
 export async function removeContent(
   { blocks }: Pick<Content, 'blocks'>,
   target: string,
-): Promise<RemovedDocument> {
+): Promise<RemoveContentResponse> {
   requireExactAddress(target);
   const pin = pinOf(target);
   return { pin, ...(await blocks.unpin(pin)) };

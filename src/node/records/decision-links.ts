@@ -14,7 +14,7 @@ import type { Resolver } from '../../ucxl/resolver.ts';
 import { parseSearchPattern } from '../../ucxl/versions/search.ts';
 import type { VersionStore } from '../../ucxl/versions/store.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
-import type { LinkedDocument } from '../schemas/operation-schemas.ts';
+import type { LinksResponse } from '../schemas/operation-schemas.ts';
 
 export interface DecisionLinksDeps {
   /** A namespace that nothing else uses. */
@@ -54,7 +54,7 @@ export class DecisionLinks {
    * @throws INVALID_ADDRESS; NOT_FOUND if the address has no record and no inbound links; the
    * errors of `LinkWalks.find`.
    */
-  async find(address: string, query: LinkQuery): Promise<LinkedDocument> {
+  async find(address: string, query: LinkQuery): Promise<LinksResponse> {
     const { versions, resolver } = this.#deps;
     const start = resolver.expand(parseConcrete(series(parseSearchPattern(address))));
     const isIncomplete = await this.#index.update();

@@ -44,7 +44,7 @@ export function requestIdOf(key: string, what: string): string {
  * @param field the value of the field `request`.
  * @throws BAD_REQUEST if the header is malformed, or if both are given and differ.
  */
-export function requestOf(
+export function writeRequestId(
   header: string | undefined,
   field: string | undefined,
 ): string | undefined {

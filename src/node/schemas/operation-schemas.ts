@@ -17,19 +17,19 @@ export const navigated = z.strictObject({
   atEnd: z.boolean().meta({ description: 'whether it is the newest' }),
   path: z.array(version).meta({ description: 'from the base to this version, both with it' }),
 });
-export type NavigatedDocument = ViewOf<typeof navigated>;
+export type NavigateResponse = ViewOf<typeof navigated>;
 
 export const announceRequest = z.strictObject({ address });
 /** This host now stores the content and is advertised as a provider. */
 export const announced = put.omit({ version: true, merged: true });
-export type AnnouncedDocument = ViewOf<typeof announced>;
+export type AnnounceResponse = ViewOf<typeof announced>;
 
 export const announcers = z.strictObject({
   address: z.string(),
   pin: z.string(),
   holders: z.array(peerId).meta({ description: 'members that announced the content' }),
 });
-export type AnnouncersDocument = ViewOf<typeof announcers>;
+export type AnnouncersResponse = ViewOf<typeof announcers>;
 
 export const linkType = z.enum(LINK_TYPES);
 
@@ -50,4 +50,4 @@ export const linked = z.strictObject({
   partial: z.boolean().meta({ description: 'whether this host may lack newer decisions' }),
   next: z.string().nullable().meta({ description: '`after` of the next page; null at the end' }),
 });
-export type LinkedDocument = ViewOf<typeof linked>;
+export type LinksResponse = ViewOf<typeof linked>;

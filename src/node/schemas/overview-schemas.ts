@@ -40,7 +40,7 @@ const keyRow = z.strictObject({
   overdue: z.boolean().optional().meta({ description: 'too old to sign on this host' }),
 });
 
-const question = z.strictObject({
+const pendingApproval = z.strictObject({
   sessionId: hex,
   key: z.string(),
   asker: peerId,
@@ -83,7 +83,7 @@ export const overview = z.strictObject({
   ready: z.boolean(),
   startedAt: time,
   keys: z.strictObject({ total: count, cannot: count, found: count, rows: z.array(keyRow) }),
-  questions: z.array(question),
+  questions: z.array(pendingApproval),
   hosts: z.array(host),
   leader: z.strictObject({ peerId, term: count, since: time }).nullable(),
   warnings: z.array(z.strictObject({ text: z.string(), command: z.string().nullable() })),
@@ -91,4 +91,4 @@ export const overview = z.strictObject({
   components: z.array(z.strictObject({ health: healthStatus, metrics: backendMetrics.nullable() })),
   changes: z.array(change),
 });
-export type OverviewDocument = ViewOf<typeof overview>;
+export type OverviewResponse = ViewOf<typeof overview>;

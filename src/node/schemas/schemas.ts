@@ -70,15 +70,15 @@ export const status = z.strictObject({
   /** Conditions that need an operator's attention, one sentence each. */
   warnings: z.array(z.string()),
 });
-export type StatusDocument = ViewOf<typeof status>;
+export type StatusResponse = ViewOf<typeof status>;
 
 /** The status of a daemon whose host has not joined a cluster yet. */
-export const statusBefore = status.extend({
+export const setupStatus = status.extend({
   peerId: z.null(),
   cluster: z.null(),
   clusterId: z.null(),
 });
-export type StatusBeforeDocument = ViewOf<typeof statusBefore>;
+export type SetupStatusResponse = ViewOf<typeof setupStatus>;
 
 const reach = z.enum(REACHES);
 
@@ -106,14 +106,14 @@ export const diagnosis = z.strictObject({
     }),
   ),
 });
-export type DiagnosisDocument = ViewOf<typeof diagnosis>;
+export type DiagnosisResponse = ViewOf<typeof diagnosis>;
 
 export const initRequest = z.strictObject({
   cluster: text(LIMITS.nameBytes).optional(),
   nodeName: text(LIMITS.nameBytes).optional(),
 });
 export type InitRequest = z.output<typeof initRequest>;
-export const founded = z.strictObject({
+export const initResponse = z.strictObject({
   peerId,
   cluster: z.string(),
   clusterId: hex,
@@ -121,10 +121,10 @@ export const founded = z.strictObject({
   /** false if the host had already founded this cluster. */
   created: z.boolean(),
 });
-export type FoundedDocument = ViewOf<typeof founded>;
+export type InitResponse = ViewOf<typeof initResponse>;
 
 export const joinRequest = z.strictObject({ invitation: z.string().max(65_536) });
-export const accepted = z.strictObject({
+export const joinResponse = z.strictObject({
   peerId,
   cluster: z.string(),
   clusterId: hex,
@@ -137,7 +137,7 @@ export const accepted = z.strictObject({
    */
   running: z.enum(['member', 'guest']).nullable(),
 });
-export type AcceptedDocument = ViewOf<typeof accepted>;
+export type JoinResponse = ViewOf<typeof joinResponse>;
 
 /** The leader. Its certificate is at `ucxl://leader:slurp@CLUSTER:election/current`. */
 export const leader = z.strictObject({
@@ -151,7 +151,7 @@ export const leader = z.strictObject({
   epoch: count,
   self: z.boolean(),
 });
-export type LeaderDocument = ViewOf<typeof leader>;
+export type LeaderResponse = ViewOf<typeof leader>;
 
 /** An election term whose leader this node has seen. */
 export const term = z.strictObject({
@@ -163,7 +163,7 @@ export const term = z.strictObject({
   /** Why the election was held: `start`, `timeout`, `closed`, `transfer`, ... */
   trigger: z.string(),
 });
-export type TermDocument = ViewOf<typeof term>;
+export type TermView = ViewOf<typeof term>;
 
 /** Without `to` the best-ranked other voter becomes leader. */
 export const transferRequest = z.strictObject({ to: reference.optional() });
@@ -193,7 +193,7 @@ export const peer = z.strictObject({
   sources: z.array(z.enum(['mdns', 'dht', 'bootstrap', 'announce', 'token'])),
   violations,
 });
-export type PeerDocument = ViewOf<typeof peer>;
+export type PeerResponse = ViewOf<typeof peer>;
 
 export const roster = z.strictObject({
   cluster: z.string(),
@@ -213,7 +213,7 @@ export const roster = z.strictObject({
     }),
   ),
 });
-export type RosterDocument = ViewOf<typeof roster>;
+export type RosterResponse = ViewOf<typeof roster>;
 
 /** `peer` is a peer id, a name, or an unambiguous prefix of an id. */
 export const memberRequest = z.strictObject({ peer: reference });
@@ -221,7 +221,7 @@ export const memberRequest = z.strictObject({ peer: reference });
 export const changed = z.strictObject({ epoch: count });
 export type RosterChangeDocument = ViewOf<typeof changed>;
 export const removed = z.strictObject({ epoch: count, keysStillHeld: z.array(z.string()) });
-export type MemberRemovedDocument = ViewOf<typeof removed>;
+export type RemoveMemberResponse = ViewOf<typeof removed>;
 export const recoverRequest = z.strictObject({
   voters: z.array(reference).min(1).max(LIMITS.rosterMembers),
   confirm: text(LIMITS.nameBytes).meta({ description: 'the name of the cluster' }),
@@ -235,7 +235,7 @@ export const recovery = z.strictObject({
   voters: z.array(peerId),
   waitingFor: z.array(peerId),
 });
-export type RecoveryDocument = ViewOf<typeof recovery>;
+export type RecoveryResponse = ViewOf<typeof recovery>;
 
 export const inviteRequest = z.strictObject({
   role: role.default('persistent'),
@@ -245,12 +245,12 @@ export const inviteRequest = z.strictObject({
   hosts: z.int().min(1).max(LIMITS.invitationHosts).default(1),
 });
 export type InviteRequest = ViewOf<typeof inviteRequest>;
-export const invited = z.strictObject({
+export const inviteResponse = z.strictObject({
   invitation: z.string(),
   expiresAt: time,
   id: z.string().optional(),
 });
-export type InvitedDocument = ViewOf<typeof invited>;
+export type InviteResponse = ViewOf<typeof inviteResponse>;
 export const invitation = z.strictObject({
   id: z.string(),
   role,
@@ -259,7 +259,7 @@ export const invitation = z.strictObject({
   state: z.enum(['open', 'used', 'expired', 'revoked']),
   usedBy: peerId.optional(),
 });
-export type InvitationDocument = ViewOf<typeof invitation>;
+export type InvitationView = ViewOf<typeof invitation>;
 
 export const revoked = z.strictObject({ revoked: z.string() });
 export type RevokedDocument = ViewOf<typeof revoked>;
@@ -273,10 +273,10 @@ export const backup = z.strictObject({
   shares: count,
   backup: z.string().meta({ description: 'base64 of the encrypted file' }),
 });
-export type BackupDocument = ViewOf<typeof backup>;
+export type BackupResponse = ViewOf<typeof backup>;
 /** Identifies the backup to confirm by its creation time, which the file also contains. */
-export const keptRequest = z.strictObject({ createdAt: z.iso.datetime() });
-export const kept = z.strictObject({ createdAt: time });
+export const confirmBackupRequest = z.strictObject({ createdAt: z.iso.datetime() });
+export const confirmBackupResponse = z.strictObject({ createdAt: time });
 
 export const jobRequest = z.strictObject({
   kind: jobField.kind,
@@ -300,7 +300,7 @@ export const version = z.strictObject({
     .optional()
     .meta({ description: 'whether this host has dropped the content; others may have it' }),
 });
-export type VersionDocument = ViewOf<typeof version>;
+export type VersionResponse = ViewOf<typeof version>;
 
 /** Daemons before 0.3 omit both fields. */
 const linkedVersion = version.extend({
@@ -310,7 +310,7 @@ const linkedVersion = version.extend({
 
 /** A version, with the concurrent versions (siblings) that have the same number. */
 export const historyEntry = linkedVersion.extend({ siblings: z.array(linkedVersion) });
-export type HistoryDocument = ViewOf<typeof historyEntry>;
+export type HistoryEntryView = ViewOf<typeof historyEntry>;
 
 /** The latest version of each address that matches a pattern. */
 export const discovered = z.strictObject({
@@ -327,7 +327,7 @@ export const discovered = z.strictObject({
   unasked: z.array(peerId).meta({ description: 'members that are away' }),
   next: z.string().nullable().meta({ description: '`after` of the next page; null at the end' }),
 });
-export type DiscoverDocument = ViewOf<typeof discovered>;
+export type DiscoverResponse = ViewOf<typeof discovered>;
 
 export const resolved = z.strictObject({
   address: z.string(),
@@ -345,10 +345,10 @@ export const resolved = z.strictObject({
     .optional()
     .meta({ description: 'other versions of a conflict, for an address with ?siblings' }),
 });
-export type ResolveDocument = ViewOf<typeof resolved>;
+export type ResolveResponse = ViewOf<typeof resolved>;
 
 export const record = resolved.extend({ bytes: hex });
-export type RecordDocument = ViewOf<typeof record>;
+export type RecordResponse = ViewOf<typeof record>;
 
 /** An idempotency key, with which a client can retry a write without creating two versions. */
 export const writeRequest = z.string().regex(/^[0-9a-f]{32}$/, 'expected 16 bytes in hex');
@@ -384,7 +384,7 @@ export const put = z.strictObject({
     .optional()
     .meta({ description: 'versions that were written elsewhere meanwhile, if there were any' }),
 });
-export type PutDocument = ViewOf<typeof put>;
+export type PutResponse = ViewOf<typeof put>;
 
 export const acknowledgement = ack;
 
@@ -402,7 +402,7 @@ export type ContentResponse = ViewOf<typeof content>;
 
 /** The result of a deletion, which writes a tombstone version. */
 export const versionRemoved = put.omit({ pin: true, merged: true });
-export type VersionRemovedDocument = ViewOf<typeof versionRemoved>;
+export type DeleteResponse = ViewOf<typeof versionRemoved>;
 
 /** `content` is a pin, or an address that contains one. */
 export const removeRequest = z.strictObject({ content: address });
@@ -416,7 +416,7 @@ export const contentRemoved = z.strictObject({
   away: z.array(peerId).meta({ description: 'members that let it go when they are back' }),
   held: z.array(peerId).meta({ description: 'members where it has to be given up as well' }),
 });
-export type RemovedDocument = ViewOf<typeof contentRemoved>;
+export type RemoveContentResponse = ViewOf<typeof contentRemoved>;
 
 const percent = z.int().min(0).max(100);
 
@@ -433,7 +433,7 @@ export const backendState = z.strictObject({
   /** Earlier choices; `rollback` returns to the last one. */
   previous: z.array(z.strictObject({ backend, percent })),
 });
-export type BackendDocument = ViewOf<typeof backendState>;
+export type BackendView = ViewOf<typeof backendState>;
 
 const SYNONYMS: Readonly<Record<string, (typeof BACKENDS)[number]>> = BACKEND_SYNONYMS;
 
@@ -455,7 +455,7 @@ export const readiness = z.strictObject({
   reasons: z.array(z.string()).optional(),
   components: z.array(healthStatus).optional().meta({ description: 'only with `verbose`' }),
 });
-export type ReadinessDocument = ViewOf<typeof readiness>;
+export type ReadinessResponse = ViewOf<typeof readiness>;
 
 /** The body of every error response. */
 export const failure = z.strictObject({

@@ -1,22 +1,22 @@
 import type { LinkQuery } from '../../ucxl/decisions/follow-links.ts';
 import type { WatchedVersion } from '../../ucxl/versions/watch.ts';
 import type {
-  AnnouncedDocument,
-  AnnouncersDocument,
-  LinkedDocument,
-  NavigatedDocument,
+  AnnounceResponse,
+  AnnouncersResponse,
+  LinksResponse,
+  NavigateResponse,
 } from './operation-schemas.ts';
 import type {
-  AcceptedDocument,
   ContentResponse,
-  DiscoverDocument,
-  FoundedDocument,
-  HistoryDocument,
+  DeleteResponse,
+  DiscoverResponse,
+  HistoryEntryView,
   InitRequest,
-  PutDocument,
-  RemovedDocument,
-  ResolveDocument,
-  VersionRemovedDocument,
+  InitResponse,
+  JoinResponse,
+  PutResponse,
+  RemoveContentResponse,
+  ResolveResponse,
 } from './schemas.ts';
 
 export interface ReadRequest {
@@ -27,9 +27,9 @@ export interface ReadRequest {
 /** Brings this host into a cluster. */
 export interface SetupServices {
   /** @throws BAD_USAGE without a cluster name; BAD_CONFIG, ALREADY_INITIALISED. */
-  init(request: InitRequest): Promise<FoundedDocument>;
+  init(request: InitRequest): Promise<InitResponse>;
   /** @throws INVALID_INVITATION, BAD_CONFIG, ALREADY_INITIALISED. */
-  join(invitation: string): Promise<AcceptedDocument>;
+  join(invitation: string): Promise<JoinResponse>;
 }
 
 /** The options of a write or a deletion. */
@@ -75,7 +75,7 @@ interface DiscoverPage {
 }
 
 /** A stream of new versions. */
-export interface WatchServices extends AsyncIterable<WatchedVersion> {
+export interface VersionStream extends AsyncIterable<WatchedVersion> {
   /** The position from which to resume after the versions delivered so far. */
   readonly cursor: string;
 }
@@ -87,11 +87,11 @@ export interface AddressServices {
    * @throws INVALID_ADDRESS.
    */
   seriesOf(address: string): string;
-  resolve(address: string): Promise<ResolveDocument>;
+  resolve(address: string): Promise<ResolveResponse>;
   get(
     address: string,
     how?: ReadRequest,
-  ): Promise<{ readonly meta: ResolveDocument; readonly bytes: Uint8Array }>;
+  ): Promise<{ readonly meta: ResolveResponse; readonly bytes: Uint8Array }>;
   /** Streams content of any size. */
   read(address: string, signal: AbortSignal, how?: ReadRequest): Promise<ContentStream>;
   /**
@@ -108,44 +108,44 @@ export interface AddressServices {
     address: string,
     bytes: Uint8Array | AsyncIterable<Uint8Array>,
     options: PutRequest,
-  ): Promise<PutDocument>;
+  ): Promise<PutResponse>;
   /**
    * Writes a tombstone version.
    * @throws NOT_FOUND, GONE, CONFLICT.
    */
-  removeVersion(address: string, options: WriteRequest): Promise<VersionRemovedDocument>;
+  removeVersion(address: string, options: WriteRequest): Promise<DeleteResponse>;
   /**
    * Returns the latest versions of an address, oldest first.
    * @throws NOT_FOUND.
    */
-  history(address: string, page: HistoryPage): Promise<readonly HistoryDocument[]>;
+  history(address: string, page: HistoryPage): Promise<readonly HistoryEntryView[]>;
   /**
    * Returns the latest locally known version of each address that matches a pattern.
    * @throws INVALID_ADDRESS.
    */
-  discover(pattern: string, page: DiscoverPage): Promise<DiscoverDocument>;
+  discover(pattern: string, page: DiscoverPage): Promise<DiscoverResponse>;
   /**
    * Streams new versions of the addresses that match a pattern, until `signal` aborts.
    * @param from the cursor of the last version that the client received.
    * @throws INVALID_ADDRESS, BAD_REQUEST.
    */
-  watch(pattern: string, signal: AbortSignal, from?: string): WatchServices;
+  watch(pattern: string, signal: AbortSignal, from?: string): VersionStream;
   /**
    * Steps through the versions of an address.
    * @param steps the number of versions to advance, or to go back if negative.
    * @throws NOT_FOUND; TEMPORAL_OUT_OF_RANGE with the range of existing versions.
    */
-  navigate(from: string, steps: number): Promise<NavigatedDocument>;
+  navigate(from: string, steps: number): Promise<NavigateResponse>;
   /** Fetches the content at an address, and advertises this host as a provider. */
-  announce(address: string): Promise<AnnouncedDocument>;
+  announce(address: string): Promise<AnnounceResponse>;
   /** Returns the members that have announced the content at an address. */
-  announcers(address: string): Promise<AnnouncersDocument>;
+  announcers(address: string): Promise<AnnouncersResponse>;
   /**
    * Follows the links between decision records, starting at an address.
    * @throws INVALID_ADDRESS; NOT_FOUND if the address has neither a record nor incoming links;
    * CONFLICT.
    */
-  query(address: string, query: LinkQuery): Promise<LinkedDocument>;
+  query(address: string, query: LinkQuery): Promise<LinksResponse>;
   /** Lists the large content that this host may remove, largest first. */
   contents(): readonly ContentResponse[];
   /**
@@ -153,5 +153,5 @@ export interface AddressServices {
    * @param what a pin, or an address that contains one.
    * @throws INVALID_ADDRESS, BAD_REQUEST without a pin, NOT_FOUND, REFUSED_BY_POLICY.
    */
-  remove(what: string): Promise<RemovedDocument>;
+  remove(what: string): Promise<RemoveContentResponse>;
 }

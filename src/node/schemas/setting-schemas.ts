@@ -10,7 +10,7 @@ export const setting = z.strictObject({
   value: z.unknown(),
   origin: z.string(),
 });
-export type SettingDocument = ViewOf<typeof setting>;
+export type SettingView = ViewOf<typeof setting>;
 
 export const settingRequest = z.strictObject({
   key: text(64).meta({ description: 'such as `log.level`, or the name of the variable' }),
@@ -35,17 +35,17 @@ export const changedSetting = z.strictObject({
   wasInFile: z.boolean().meta({ description: 'whether the configuration file had a value' }),
   now: z.string().meta({ description: 'the value as it can be typed' }),
 });
-export type ChangedSettingDocument = ViewOf<typeof changedSetting>;
+export type SettingChangeResponse = ViewOf<typeof changedSetting>;
 
-const settingEverywhere = z.strictObject({
+const clusterSetting = z.strictObject({
   key: z.string(),
   same: z.boolean(),
   values: z.array(z.strictObject({ value: z.string(), hosts: z.array(peerId) })),
 });
-export const settingsEverywhere = z.strictObject({
-  settings: z.array(settingEverywhere),
+export const clusterSettings = z.strictObject({
+  settings: z.array(clusterSetting),
   unknown: z
     .array(peerId)
     .meta({ description: 'members that are away, or do not announce their settings' }),
 });
-export type SettingsEverywhereDocument = ViewOf<typeof settingsEverywhere>;
+export type ClusterSettingsResponse = ViewOf<typeof clusterSettings>;

@@ -31,13 +31,13 @@ export const token = z.strictObject({
   expiresAt: time,
   usedAt: time.nullable(),
 });
-export type TokenDocument = ViewOf<typeof token>;
-export const madeToken = z.strictObject({ ...token.shape, token: z.string() });
-export type MadeTokenDocument = ViewOf<typeof madeToken>;
+export type TokenView = ViewOf<typeof token>;
+export const createTokenResponse = z.strictObject({ ...token.shape, token: z.string() });
+export type CreateTokenResponse = ViewOf<typeof createTokenResponse>;
 
 export const certificate = z.strictObject({
   certificate: z.string().meta({ description: 'PEM, for programs that are told whom to trust' }),
   pin: z.string().meta({ description: 'as `curl --pinnedpubkey` takes it behind `sha256//`' }),
   endpoints: z.array(z.string()).meta({ description: 'host:port' }),
 });
-export type CertificateDocument = ViewOf<typeof certificate>;
+export type CertificateResponse = ViewOf<typeof certificate>;

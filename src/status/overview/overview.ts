@@ -17,8 +17,8 @@ import {
   memoizedAvailability,
   type OnlineMembers,
 } from '../../node/key-availability.ts';
-import type { OverviewDocument } from '../../node/schemas/overview-schemas.ts';
-import type { LeaderDocument, PeerDocument, RosterDocument } from '../../node/schemas/schemas.ts';
+import type { OverviewResponse } from '../../node/schemas/overview-schemas.ts';
+import type { LeaderResponse, PeerResponse, RosterResponse } from '../../node/schemas/schemas.ts';
 
 export interface OverviewInput {
   readonly self: string;
@@ -31,14 +31,14 @@ export interface OverviewInput {
    * clock.
    */
   readonly working: ReadonlySet<string>;
-  readonly roster: RosterDocument;
-  readonly peers: readonly PeerDocument[];
+  readonly roster: RosterResponse;
+  readonly peers: readonly PeerResponse[];
   /**
    * Returns the ms since a member was last heard from, or null if it has not been since the daemon
    * started.
    */
   readonly silentMs: (peerId: string) => number | null;
-  readonly leader: LeaderDocument | undefined;
+  readonly leader: LeaderResponse | undefined;
   /** The keys that are in use. The overview omits all others. */
   readonly keys: readonly KeySummary[];
   /** Ids of the keys that have reached `sessions.key_max_age` on this host. */
@@ -72,7 +72,7 @@ const iso = (ms: number): string => new Date(ms).toISOString();
 export function overviewOf(
   input: OverviewInput,
   availability = memoizedAvailability(),
-): OverviewDocument {
+): OverviewResponse {
   const { self, version, wallMs, unready, roster, leader, find = '' } = input;
   const isReady = unready.length === 0;
   const { keys, neededFor } = availability(input.keys, self, presentIn(input));
@@ -110,7 +110,7 @@ export function overviewOf(
   };
 }
 
-const pick = ({ peerId, term, since }: LeaderDocument): OverviewDocument['leader'] => ({
+const pick = ({ peerId, term, since }: LeaderResponse): OverviewResponse['leader'] => ({
   peerId,
   term,
   since,
@@ -119,7 +119,7 @@ const pick = ({ peerId, term, since }: LeaderDocument): OverviewDocument['leader
 function hostsOf(
   { self, version, roster, peers, wallMs, silentMs, unready }: OverviewInput,
   needed: Availability['neededFor'],
-): OverviewDocument['hosts'] {
+): OverviewResponse['hosts'] {
   const byId = new Map(peers.map((peer) => [peer.peerId, peer]));
   return roster.members.map(({ peerId, name = '', role, voter }) => {
     const isSelf = peerId === self;
@@ -152,8 +152,8 @@ function addressIn(addrs: readonly string[]): string | null {
 /** Describes a session that waits for this host's operator, or returns undefined for any other. */
 function pendingApprovalOf(
   session: SessionResponse,
-  { members }: RosterDocument,
-): OverviewDocument['questions'][number] | undefined {
+  { members }: RosterResponse,
+): OverviewResponse['questions'][number] | undefined {
   const { sessionId, approval, change, initiator, createdAt, expiresAt, needs = null } = session;
   const times = { since: createdAt, until: expiresAt };
   if (approval?.state === 'waiting') {
@@ -193,7 +193,7 @@ const COMMAND = /`((?:[a-z]+ )?bzzz [^`]+)`/;
  * Extracts the command from a warning. If the warning ends with it, the command is removed from the
  * text, because the UI shows it separately.
  */
-function splitWarning(warning: string): OverviewDocument['warnings'][number] {
+function splitWarning(warning: string): OverviewResponse['warnings'][number] {
   const [match, inTicks] = COMMAND.exec(warning) ?? [];
   const [tail, atEnd] = match === undefined ? (/: (bzzz .+)$/.exec(warning) ?? []) : [];
   const command = inTicks ?? atEnd ?? null;
@@ -206,7 +206,7 @@ const stringOr = <T>(value: unknown, none: T): string | T =>
   typeof value === 'string' ? value : none;
 const asString = (value: unknown): string => stringOr(value, '');
 
-const signatureOf = (row: AuditRow, self: string): OverviewDocument['signatures'][number] => ({
+const signatureOf = (row: AuditRow, self: string): OverviewResponse['signatures'][number] => ({
   time: row.time,
   key: row.key ?? '',
   outcome: row.outcome,
@@ -216,7 +216,7 @@ const signatureOf = (row: AuditRow, self: string): OverviewDocument['signatures'
   reason: stringOr(row.details?.message, null),
 });
 
-const changeOf = (row: AuditRow): OverviewDocument['changes'][number] => ({
+const changeOf = (row: AuditRow): OverviewResponse['changes'][number] => ({
   time: row.time,
   component: asString(row.details?.component),
   from: asString(row.details?.from),

@@ -20,7 +20,7 @@ export interface Account {
   readonly budget: Budget;
 }
 
-interface Line {
+interface SenderQueue {
   started: number;
   readonly waiting: (() => void)[];
 }
@@ -32,7 +32,7 @@ export class Meter {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #buckets = new TokenBuckets(BUCKETS);
   /** The queues of senders that started a request in this iteration of the event loop. */
-  readonly #lines = new Map<string, Line>();
+  readonly #queues = new Map<string, SenderQueue>();
 
   constructor(clock: Pick<Clock, 'now'>) {
     this.#clock = clock;
@@ -74,12 +74,12 @@ export class Meter {
    * order.
    * @returns undefined if the request may start at once.
    */
-  turn(sender: string): Promise<void> | undefined {
-    const line = this.#lines.get(sender) ?? this.#open(sender);
-    if (line.started >= REQUESTS_PER_TURN || line.waiting.length > 0) {
-      return new Promise((resolve) => line.waiting.push(resolve));
+  schedule(sender: string): Promise<void> | undefined {
+    const queue = this.#queues.get(sender) ?? this.#open(sender);
+    if (queue.started >= REQUESTS_PER_TURN || queue.waiting.length > 0) {
+      return new Promise((resolve) => queue.waiting.push(resolve));
     }
-    line.started++;
+    queue.started++;
     return undefined;
   }
 
@@ -87,23 +87,23 @@ export class Meter {
     return this.#buckets.spend(`${name} ${sender}`, budget.rate, this.#clock.now(), tokens);
   }
 
-  #open(sender: string): Line {
-    const line: Line = { started: 0, waiting: [] };
+  #open(sender: string): SenderQueue {
+    const queue: SenderQueue = { started: 0, waiting: [] };
     const advance = (): void => {
-      const next = line.waiting.splice(0, REQUESTS_PER_TURN);
-      line.started = next.length;
-      if (next.length === 0) this.#lines.delete(sender);
+      const next = queue.waiting.splice(0, REQUESTS_PER_TURN);
+      queue.started = next.length;
+      if (next.length === 0) this.#queues.delete(sender);
       else setImmediate(advance);
       for (const start of next) start();
     };
     setImmediate(advance);
-    this.#lines.set(sender, line);
-    return line;
+    this.#queues.set(sender, queue);
+    return queue;
   }
 }
 
 /** The BUSY error for a request that exceeds its rate limit. */
-export const overRate = ({ sender, name, budget }: Account, waitMs: number): BzzzError =>
+export const rateLimitError = ({ sender, name, budget }: Account, waitMs: number): BzzzError =>
   new BzzzError('BUSY', `${sender} exceeds the rate limit for ${name}`, {
     why: `the limit is ${Math.round(1_000 / budget.rate.everyMs)} small requests per second`,
     hint: `retry in ${waitMs} ms`,

@@ -8,7 +8,7 @@ import { isTopic, type Size, TOPIC_BUDGETS, UNKNOWN_BUDGET } from '../../base/bu
 import { BzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { excessOf, measureMessage } from './measure.ts';
-import { type Account, Meter, overRate } from './meter.ts';
+import { type Account, Meter, rateLimitError } from './meter.ts';
 import { runAs } from './sender.ts';
 
 type Response = Uint8Array | undefined;
@@ -34,7 +34,7 @@ export class PeerDispatcher {
   ): Promise<Response> {
     const account = accountOf(from, topic);
     const waitMs = this.#charge(account, body);
-    if (waitMs > 0) throw overRate(account, waitMs);
+    if (waitMs > 0) throw rateLimitError(account, waitMs);
     const response = await this.schedule(from, handle);
     if (response !== undefined) {
       this.#meter.chargeMore(account, measureMessage(response, account.budget.response));
@@ -53,7 +53,7 @@ export class PeerDispatcher {
 
   /** Runs the handler of an admitted message, with fair scheduling and on behalf of its sender. */
   async schedule<T>(from: PeerId, handle: () => T | Promise<T>): Promise<T> {
-    const turn = this.#meter.turn(from);
+    const turn = this.#meter.schedule(from);
     if (turn !== undefined) await turn;
     return runAs(from, handle);
   }

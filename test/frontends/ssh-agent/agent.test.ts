@@ -10,8 +10,8 @@ import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { BzzzError } from '../../../src/base/errors.ts';
 import type { Service } from '../../../src/base/ports.ts';
 import { agentPath, createAgent } from '../../../src/frontends/ssh-agent/agent.ts';
-import { Frames, framed } from '../../../src/frontends/ssh-agent/frames.ts';
-import { listAnswer, signAnswer } from '../../../src/frontends/ssh-agent/protocol.ts';
+import { encodeFrame, FrameDecoder } from '../../../src/frontends/ssh-agent/frames.ts';
+import { encodeIdentities, encodeSignature } from '../../../src/frontends/ssh-agent/protocol.ts';
 import type { SignRequest } from '../../../src/mpc/api/requests.ts';
 import type { SignResponse } from '../../../src/mpc/api/responses.ts';
 import { REQUESTS_PER_TURN } from '../../../src/system/limits/meter.ts';
@@ -25,12 +25,12 @@ type Sign = (request: SignRequest, signal: AbortSignal) => Promise<SignResponse>
 
 const FAILURE = Uint8Array.of(5);
 const SUCCESS = Uint8Array.of(6);
-const LISTED = listAnswer([{ publicKey: KEY, name: 'release' }]);
+const LISTED = encodeIdentities([{ publicKey: KEY, name: 'release' }]);
 
 let dir: string;
 let agent: Service;
 let sign: Sign;
-let acts: AuditEvent[];
+let auditEvents: AuditEvent[];
 let warnings: { readonly message: string; readonly fields: object }[];
 let events: EventLog;
 /** The agent's timers, which the tests fire by hand. */
@@ -49,7 +49,7 @@ function make(control = join(dir, 'control.sock')): Service {
     return () => timers.delete(fire);
   };
   return createAgent([{ path: control, access: 'owner' }], {
-    api: fakeApi(node, (act) => void acts.push(act)),
+    api: fakeApi(node, (act) => void auditEvents.push(act)),
     events,
     log,
     clock: { ...systemClock, after },
@@ -59,7 +59,7 @@ function make(control = join(dir, 'control.sock')): Service {
 beforeEach(async () => {
   dir = await mkdtemp(join(tmpdir(), 'bzzz-agent-'));
   sign = async () => ({ ...SIGNED, signature: '11'.repeat(64) });
-  [acts, warnings, events, timers] = [[], [], new EventLog(systemClock), new Set()];
+  [auditEvents, warnings, events, timers] = [[], [], new EventLog(systemClock), new Set()];
   agent = make();
   await agent.start();
 });
@@ -71,7 +71,7 @@ afterEach(async () => {
 class Client {
   readonly socket: Socket;
   readonly closed: Promise<void>;
-  readonly #frames = new Frames();
+  readonly #frames = new FrameDecoder();
 
   constructor() {
     this.socket = connect(join(dir, 'agent.sock'));
@@ -92,13 +92,13 @@ class Client {
     }
   }
 
-  ask(frame: Uint8Array): Promise<Uint8Array> {
-    this.socket.write(framed(frame));
+  request(frame: Uint8Array): Promise<Uint8Array> {
+    this.socket.write(encodeFrame(frame));
     return this.next();
   }
 }
 
-async function told(): Promise<Readonly<Record<string, unknown>> | undefined> {
+async function firstEvent(): Promise<Readonly<Record<string, unknown>> | undefined> {
   const queue = events.subscribe(0);
   for await (const next of queue) {
     events.release(queue);
@@ -113,25 +113,25 @@ describe('the agent', () => {
       throw new BzzzError('REFUSED_BY_POLICY', 'the key signs as nobody only');
     };
     const client = new Client();
-    expect(await client.ask(signing(plainLogin()))).toEqual(FAILURE);
-    await client.ask(LIST);
-    const invalid = signAnswer(new Uint8Array(64));
-    expect(await client.ask(signing(plainLogin()))).toEqual(invalid);
+    expect(await client.request(signing(plainLogin()))).toEqual(FAILURE);
+    await client.request(LIST);
+    const invalid = encodeSignature(new Uint8Array(64));
+    expect(await client.request(signing(plainLogin()))).toEqual(invalid);
     // A key that was stopped after the client had listed it.
-    expect(await client.ask(signing(plainLogin(), new Uint8Array(51)))).toEqual(invalid);
-    expect(acts.map(({ outcome }) => outcome)).toEqual(['refused', 'refused', 'refused']);
-    expect(await client.ask(signing(fileHash()))).toEqual(FAILURE);
-    expect(await client.ask(signing(login()))).toEqual(FAILURE);
-    await client.ask(bind(false));
-    expect(await client.ask(signing(plainLogin()))).toEqual(FAILURE);
+    expect(await client.request(signing(plainLogin(), new Uint8Array(51)))).toEqual(invalid);
+    expect(auditEvents.map(({ outcome }) => outcome)).toEqual(['refused', 'refused', 'refused']);
+    expect(await client.request(signing(fileHash()))).toEqual(FAILURE);
+    expect(await client.request(signing(login()))).toEqual(FAILURE);
+    await client.request(bind(false));
+    expect(await client.request(signing(plainLogin()))).toEqual(FAILURE);
   });
 
   it('lists keys and signs for several clients', async () => {
     const [one, other] = [new Client(), new Client()];
-    expect(await one.ask(LIST)).toEqual(LISTED);
-    expect((await other.ask(signing(login())))[0]).toBe(14);
-    expect((await one.ask(signing(fileHash())))[0]).toBe(14);
-    expect(acts.map(({ actor, key, outcome }) => [actor, key, outcome])).toEqual([
+    expect(await one.request(LIST)).toEqual(LISTED);
+    expect((await other.request(signing(login())))[0]).toBe(14);
+    expect((await one.request(signing(fileHash())))[0]).toBe(14);
+    expect(auditEvents.map(({ actor, key, outcome }) => [actor, key, outcome])).toEqual([
       ['owner', 'release', 'ok'],
       ['owner', 'release', 'ok'],
     ]);
@@ -146,11 +146,11 @@ describe('the agent', () => {
       return new Promise(() => {});
     };
     const [first, second] = [new Client(), new Client()];
-    await second.ask(LIST);
-    first.socket.write(framed(signing(login())));
+    await second.request(LIST);
+    first.socket.write(encodeFrame(signing(login())));
     await expect.poll(() => started).toBe(1);
 
-    second.socket.write(framed(signing(fileHash())));
+    second.socket.write(encodeFrame(signing(fileHash())));
     const blocker = new Int32Array(new SharedArrayBuffer(4));
     for (let turn = 0; turn < 10; turn++) {
       Atomics.wait(blocker, 0, 0, 60);
@@ -166,21 +166,21 @@ describe('the agent', () => {
     const client = new Client();
     for (const cached of [false, true]) {
       sign = async () => ({ ...SIGNED, signature: '11'.repeat(64), cached });
-      await client.ask(signing(fileHash()));
+      await client.request(signing(fileHash()));
     }
-    expect(acts.map(({ details }) => details?.cached)).toEqual([undefined, true]);
+    expect(auditEvents.map(({ details }) => details?.cached)).toEqual([undefined, true]);
     client.socket.destroy();
   });
 
   it('yields to the event loop between pipelined requests', async () => {
     const client = new Client();
-    const flood = Array.from({ length: 200 }, () => framed(signing(utf8Bytes('not for ssh'))));
+    const flood = Array.from({ length: 200 }, () => encodeFrame(signing(utf8Bytes('not for ssh'))));
     client.socket.write(Buffer.concat(flood));
     let mostInOneTurn = 0;
-    while (acts.length < flood.length) {
-      const before = acts.length;
+    while (auditEvents.length < flood.length) {
+      const before = auditEvents.length;
       await nextTurn();
-      mostInOneTurn = Math.max(mostInOneTurn, acts.length - before);
+      mostInOneTurn = Math.max(mostInOneTurn, auditEvents.length - before);
     }
     expect(mostInOneTurn).toBeLessThanOrEqual(2 * REQUESTS_PER_TURN);
     client.socket.destroy();
@@ -188,7 +188,9 @@ describe('the agent', () => {
 
   it('responds to pipelined requests in order', async () => {
     const client = new Client();
-    client.socket.write(Buffer.concat([LIST, Uint8Array.of(19), bind(true), LIST].map(framed)));
+    client.socket.write(
+      Buffer.concat([LIST, Uint8Array.of(19), bind(true), LIST].map(encodeFrame)),
+    );
     const answers = [await client.next(), await client.next(), await client.next()];
     expect(answers).toEqual([LISTED, FAILURE, SUCCESS]);
     expect(await client.next()).toEqual(LISTED);
@@ -197,10 +199,10 @@ describe('the agent', () => {
 
   it('applies a session-bind to its own connection only', async () => {
     const [bound, free] = [new Client(), new Client()];
-    expect(await bound.ask(bind(true))).toEqual(SUCCESS);
-    expect(await bound.ask(signing(fileHash()))).toEqual(FAILURE);
-    expect((await free.ask(signing(fileHash())))[0]).toBe(14);
-    expect(acts[0]).toMatchObject({ outcome: 'refused', details: { form: 'ssh-sig' } });
+    expect(await bound.request(bind(true))).toEqual(SUCCESS);
+    expect(await bound.request(signing(fileHash()))).toEqual(FAILURE);
+    expect((await free.request(signing(fileHash())))[0]).toBe(14);
+    expect(auditEvents[0]).toMatchObject({ outcome: 'refused', details: { form: 'ssh-sig' } });
     bound.socket.destroy();
     free.socket.destroy();
   });
@@ -210,25 +212,27 @@ describe('the agent', () => {
       throw new BzzzError('REFUSED_BY_POLICY', 'too many holders refused', { why: 'not today' });
     };
     const client = new Client();
-    expect(await client.ask(signing(login()))).toEqual(FAILURE);
-    expect(await told()).toMatchObject({
+    expect(await client.request(signing(login()))).toEqual(FAILURE);
+    expect(await firstEvent()).toMatchObject({
       reason: 'too many holders refused: not today',
       key: 'release',
       form: 'ssh-login',
     });
-    expect(acts).toMatchObject([{ outcome: 'refused', details: { code: 'REFUSED_BY_POLICY' } }]);
+    expect(auditEvents).toMatchObject([
+      { outcome: 'refused', details: { code: 'REFUSED_BY_POLICY' } },
+    ]);
     client.socket.destroy();
   });
 
   it('aborts the request of a client that disconnects', async () => {
-    const asked = Promise.withResolvers<AbortSignal>();
+    const decided = Promise.withResolvers<AbortSignal>();
     sign = (_, signal) => {
-      asked.resolve(signal);
+      decided.resolve(signal);
       return new Promise(() => {});
     };
     const client = new Client();
-    client.socket.write(framed(signing(login())));
-    const signal = await asked.promise;
+    client.socket.write(encodeFrame(signing(login())));
+    const signal = await decided.promise;
     expect(signal.aborted).toBe(false);
     const gone = new Promise((done) => signal.addEventListener('abort', done));
     client.socket.destroy();
@@ -260,7 +264,7 @@ describe('the agent', () => {
   it('disconnects a client that floods it while a signature is pending', async () => {
     sign = () => new Promise(() => {});
     const client = new Client();
-    client.socket.write(framed(signing(login())));
+    client.socket.write(encodeFrame(signing(login())));
     const flood = setInterval(() => client.socket.write(new Uint8Array(65_536)), 1);
     await client.closed;
     clearInterval(flood);
@@ -269,7 +273,7 @@ describe('the agent', () => {
   it('does not buffer responses for a client that does not read them', async () => {
     const client = new Client();
     client.socket.pause();
-    const asks = Buffer.concat(Array.from({ length: 2_000 }, () => framed(LIST)));
+    const asks = Buffer.concat(Array.from({ length: 2_000 }, () => encodeFrame(LIST)));
     const flood = setInterval(() => client.socket.write(asks), 1);
     // The input limit is reached long before all responses are written.
     await new Promise((done) => client.socket.once('error', done));
@@ -278,10 +282,10 @@ describe('the agent', () => {
 
   it('refuses the 257th connection, and still serves the others', async () => {
     const clients = Array.from({ length: 256 }, () => new Client());
-    expect(await Promise.all(clients.map((one) => one.ask(LIST)))).toHaveLength(256);
+    expect(await Promise.all(clients.map((one) => one.request(LIST)))).toHaveLength(256);
     await new Client().closed;
     expect(warnings.map(({ message }) => message)).toEqual([expect.stringMatching(/too many/)]);
-    expect(await clients[9]?.ask(LIST)).toEqual(LISTED);
+    expect(await clients[9]?.request(LIST)).toEqual(LISTED);
     for (const { socket } of clients) socket.destroy();
   });
 });
@@ -291,7 +295,7 @@ describe("the agent's socket", () => {
     const path = join(dir, 'agent.sock');
     expect((await stat(path)).mode & 0o777).toBe(0o600);
     const client = new Client();
-    await client.ask(LIST);
+    await client.request(LIST);
     await agent.stop();
     await client.closed;
     await expect(stat(path)).rejects.toThrow('ENOENT');
@@ -320,7 +324,7 @@ describe("the agent's socket", () => {
     expect(warnings).toMatchObject([{ fields: { error: expect.stringMatching(reason) } }]);
     await second.stop();
     const client = new Client();
-    expect(await client.ask(LIST)).toEqual(LISTED);
+    expect(await client.request(LIST)).toEqual(LISTED);
     client.socket.destroy();
   });
 
@@ -337,7 +341,7 @@ describe("the agent's socket", () => {
     await agent.start();
     expect(warnings).toEqual([]);
     const client = new Client();
-    expect(await client.ask(LIST)).toEqual(LISTED);
+    expect(await client.request(LIST)).toEqual(LISTED);
     client.socket.destroy();
   });
 });

@@ -6,9 +6,13 @@ import {
   mayBeOffered,
   type OfferedKey,
   offeredKeys,
-  SSH_FORMS,
+  SSH_FORMATS,
 } from '../../../src/frontends/ssh-agent/offered.ts';
-import { listAnswer, readRequest, signAnswer } from '../../../src/frontends/ssh-agent/protocol.ts';
+import {
+  decodeRequest,
+  encodeIdentities,
+  encodeSignature,
+} from '../../../src/frontends/ssh-agent/protocol.ts';
 import type { KeyView } from '../../../src/mpc/api/responses.ts';
 import { sshFingerprint } from '../../../src/mpc/formats/ssh-key.ts';
 import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
@@ -16,41 +20,41 @@ import type { KeyInfo } from '../../../src/mpc/types.ts';
 import { KEY as DOCUMENT, PEER_A, PEER_B } from '../../api/fake-services.ts';
 import { bind, blob, certificate, fileHash, HOST, KEY, LIST, login, signing } from './messages.ts';
 
-const offered = (name: string, ...forms: OfferedKey['forms']): OfferedKey => ({
+const offered = (name: string, ...forms: OfferedKey['formats']): OfferedKey => ({
   keyId: name,
   name,
   publicKey: KEY,
-  forms,
+  formats: forms,
 });
-const all = offered('all', ...SSH_FORMS);
+const all = offered('all', ...SSH_FORMATS);
 const ca = offered('ca', 'ssh-cert');
 
-const asked = (frame: Uint8Array, isBound = false, keys = [all]): Decision =>
-  decide(readRequest(frame), isBound, keys);
+const decided = (frame: Uint8Array, isBound = false, keys = [all]): Decision =>
+  decide(decodeRequest(frame), isBound, keys);
 const reasonOf = (decision: Decision): string | undefined =>
-  decision.do === 'refuse' ? decision.reason : decision.do;
+  decision.action === 'refuse' ? decision.reason : decision.action;
 
 describe('the agent', () => {
   it('lists all keys, and only login keys after a session-bind', () => {
-    expect(asked(LIST, false, [all, ca])).toEqual({ do: 'list', keys: [all, ca] });
-    expect(asked(LIST, true, [all, ca])).toEqual({ do: 'list', keys: [all] });
+    expect(decided(LIST, false, [all, ca])).toEqual({ action: 'list', keys: [all, ca] });
+    expect(decided(LIST, true, [all, ca])).toEqual({ action: 'list', keys: [all] });
   });
 
   it('allows 110 s for a login and ten minutes for other signatures', () => {
-    expect(asked(signing(login()))).toMatchObject({ do: 'sign', timeoutMs: 110_000 });
-    expect(asked(signing(fileHash()))).toMatchObject({ do: 'sign', timeoutMs: 600_000 });
+    expect(decided(signing(login()))).toMatchObject({ action: 'sign', timeoutMs: 110_000 });
+    expect(decided(signing(fileHash()))).toMatchObject({ action: 'sign', timeoutMs: 600_000 });
   });
 
   it('signs only logins on a bound connection', () => {
-    expect(asked(bind(true))).toEqual({ do: 'bind' });
-    expect(asked(bind(false))).toEqual({ do: 'bind' });
-    expect(asked(signing(login()), true)).toMatchObject({ do: 'sign' });
-    expect(reasonOf(asked(signing(fileHash()), true))).toMatch(/logins only/);
+    expect(decided(bind(true))).toEqual({ action: 'bind' });
+    expect(decided(bind(false))).toEqual({ action: 'bind' });
+    expect(decided(signing(login()), true)).toMatchObject({ action: 'sign' });
+    expect(reasonOf(decided(signing(fileHash()), true))).toMatch(/logins only/);
   });
 
   it('refuses data that is not in an SSH format, such as the random bytes of `ssh-add -T`', () => {
     for (const data of [new Uint8Array(0), new Uint8Array(1_024).fill(9), login().subarray(1)]) {
-      expect(reasonOf(asked(signing(data)))).toMatch(/nothing that SSH signs/);
+      expect(reasonOf(decided(signing(data)))).toMatch(/nothing that SSH signs/);
     }
   });
 
@@ -60,9 +64,9 @@ describe('the agent', () => {
   ])('certifies a key of type %s, and shows its fingerprint', (type, certificateType) => {
     const key = new Uint8Array(1_312 + 32).fill(9);
     const hash = createHash('sha256').update(new SshWriter().string(type).string(key).bytes());
-    expect(asked(signing(certificate(certificateType, key)))).toMatchObject({
-      do: 'sign',
-      reading: {
+    expect(decided(signing(certificate(certificateType, key)))).toMatchObject({
+      action: 'sign',
+      parsed: {
         form: 'ssh-cert',
         fields: { principals: ['deploy'], key: `SHA256:${hash.digest('base64').slice(0, 43)}` },
       },
@@ -71,40 +75,40 @@ describe('the agent', () => {
 
   it('refuses a certificate of an unknown type, and names the type', () => {
     for (const type of ['ssh-future-cert-v01@openssh.com', 'ssh-future-cert']) {
-      expect(reasonOf(asked(signing(certificate(type, KEY))))).toContain(`of type ${type};`);
+      expect(reasonOf(decided(signing(certificate(type, KEY))))).toContain(`of type ${type};`);
     }
     for (const type of ['ssh-ed25519-cert-v01@openssh.com', 'x-cert\u001b[2J']) {
-      expect(reasonOf(asked(signing(certificate(type))))).toBe('it is nothing that SSH signs');
+      expect(reasonOf(decided(signing(certificate(type))))).toBe('it is nothing that SSH signs');
     }
   });
 
   it('signs only the formats that the key allows', () => {
-    expect(reasonOf(asked(signing(login()), false, [ca]))).toMatch(/ca has no rule .* ssh-login/);
+    expect(reasonOf(decided(signing(login()), false, [ca]))).toMatch(/ca has no rule .* ssh-login/);
   });
 
   it('requires an exact match of the public key blob', () => {
     const other = new Uint8Array(32).fill(6);
     const longer = Buffer.concat([blob(), Uint8Array.of(0)]);
     for (const key of [blob(other), longer, KEY, new Uint8Array(0)]) {
-      expect(reasonOf(asked(signing(login(), key)))).toMatch(/offers no such key/);
+      expect(reasonOf(decided(signing(login(), key)))).toMatch(/offers no such key/);
     }
   });
 
   it('refuses all other requests, and describes them', () => {
-    expect(reasonOf(asked(Uint8Array.of(19)))).toMatch(/to remove all keys/);
-    expect(reasonOf(asked(Uint8Array.of(17, 0, 0)))).toMatch(/to add a key/);
-    expect(reasonOf(asked(Uint8Array.of(22, 0, 0, 0, 0)))).toMatch(/to lock/);
+    expect(reasonOf(decided(Uint8Array.of(19)))).toMatch(/to remove all keys/);
+    expect(reasonOf(decided(Uint8Array.of(17, 0, 0)))).toMatch(/to add a key/);
+    expect(reasonOf(decided(Uint8Array.of(22, 0, 0, 0, 0)))).toMatch(/to lock/);
     for (const type of [0, 1, 5, 12, 14, 28, 255]) {
-      expect(asked(Uint8Array.of(type))).toEqual({ do: 'refuse', reason: undefined });
+      expect(decided(Uint8Array.of(type))).toEqual({ action: 'refuse', reason: undefined });
     }
   });
 
   it('refuses every truncated message without throwing', () => {
     const whole = signing(login());
     for (let end = 1; end < whole.length; end++) {
-      expect(asked(whole.subarray(0, end)).do).toBe('refuse');
+      expect(decided(whole.subarray(0, end)).action).toBe('refuse');
     }
-    expect(asked(Buffer.concat([whole, Uint8Array.of(0)])).do).toBe('refuse');
+    expect(decided(Buffer.concat([whole, Uint8Array.of(0)])).action).toBe('refuse');
   });
 });
 
@@ -112,10 +116,10 @@ describe('responses', () => {
   it('are encoded as in RFC 9987', () => {
     const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
     const key = `0000000b7373682d65643235353139${'00000020'}${'07'.repeat(32)}`;
-    expect(hex(listAnswer([{ publicKey: KEY, name: 'ab' }]))).toBe(
+    expect(hex(encodeIdentities([{ publicKey: KEY, name: 'ab' }]))).toBe(
       `0c0000000100000033${key}000000026162`,
     );
-    expect(hex(signAnswer(new Uint8Array(64).fill(1)))).toBe(
+    expect(hex(encodeSignature(new Uint8Array(64).fill(1)))).toBe(
       `0e000000530000000b7373682d6564323535313900000040${'01'.repeat(64)}`,
     );
   });
@@ -123,14 +127,14 @@ describe('responses', () => {
 
 describe('offered keys', () => {
   const ssh = { ...DOCUMENT, purpose: 'ssh' };
-  const formsOf = (key: object): OfferedKey['forms'] | undefined =>
-    offeredKeys([{ ...ssh, ...key }], PEER_A)[0]?.forms;
+  const formsOf = (key: object): OfferedKey['formats'] | undefined =>
+    offeredKeys([{ ...ssh, ...key }], PEER_A)[0]?.formats;
 
   it('have an SSH rule, or no rules and the purpose ssh', () => {
-    expect(formsOf({})).toEqual(SSH_FORMS);
+    expect(formsOf({})).toEqual(SSH_FORMATS);
     expect(formsOf({ purpose: 'releases' })).toBeUndefined();
     expect(formsOf({ purpose: 'x', allow: ['ssh-cert:max=8h', 'jws'] })).toEqual(['ssh-cert']);
-    expect(formsOf({ purpose: 'x', allow: ['ssh'] })).toEqual(SSH_FORMS);
+    expect(formsOf({ purpose: 'x', allow: ['ssh'] })).toEqual(SSH_FORMATS);
     expect(formsOf({ allow: ['jws'] })).toBeUndefined();
   });
 
@@ -144,7 +148,7 @@ describe('offered keys', () => {
   });
 
   it('are active Ed25519 keys for which this host is a requester', () => {
-    expect(formsOf({ status: 'public' })).toEqual(SSH_FORMS);
+    expect(formsOf({ status: 'public' })).toEqual(SSH_FORMATS);
     for (const status of ['pending', 'stopped', 'retired'])
       expect(formsOf({ status })).toBe(undefined);
     expect(formsOf({ suite: 'p256' })).toBeUndefined();
@@ -180,7 +184,7 @@ describe('the order of keys', () => {
   });
 
   it('starts with the keys for the server that the client is bound to', () => {
-    expect(readRequest(bind(false))).toEqual({ ask: 'bind', server });
+    expect(decodeRequest(bind(false))).toEqual({ type: 'bind', server });
     expect(names(keys, server).slice(0, 2)).toEqual(['b-host', 'f-any']);
   });
 

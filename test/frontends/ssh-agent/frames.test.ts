@@ -1,13 +1,13 @@
 /** Length-prefixed framing of the ssh-agent protocol. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { FRAME_BYTES, Frames, framed } from '../../../src/frontends/ssh-agent/frames.ts';
+import { encodeFrame, FRAME_BYTES, FrameDecoder } from '../../../src/frontends/ssh-agent/frames.ts';
 
 const SEED = 27;
 
 /** Splits the bytes at `cuts`, feeds the chunks to the decoder, and returns the frames. */
 function read(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
-  const frames = new Frames();
+  const frames = new FrameDecoder();
   const out: Uint8Array[] = [];
   const ends = [...cuts.map((cut) => cut % (bytes.length + 1)), bytes.length].sort((a, b) => a - b);
   let from = 0;
@@ -25,7 +25,7 @@ describe('frames', () => {
     const bodies = fc.array(fc.uint8Array({ minLength: 1, maxLength: 300 }), { maxLength: 6 });
     fc.assert(
       fc.property(bodies, fc.array(fc.nat(2_000), { maxLength: 40 }), (sent, cuts) => {
-        expect(read(Buffer.concat(sent.map(framed)), cuts)).toEqual(sent);
+        expect(read(Buffer.concat(sent.map(encodeFrame)), cuts)).toEqual(sent);
       }),
       { seed: SEED, numRuns: 300 },
     );
@@ -34,7 +34,7 @@ describe('frames', () => {
   it('never throw on arbitrary bytes', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 100 }), { maxLength: 20 }), (chunks) => {
-        const frames = new Frames();
+        const frames = new FrameDecoder();
         for (const chunk of chunks) {
           frames.push(chunk);
           if (frames.isBroken) break;
@@ -50,7 +50,7 @@ describe('frames', () => {
     ['one byte more than a frame may have', [0, 4, 0, 1]],
     ['HTTP', [...Buffer.from('GET / HTTP/1.1\r\n')]],
   ])('are rejected as soon as the length is read: %s', (_, bytes) => {
-    const frames = new Frames();
+    const frames = new FrameDecoder();
     frames.push(Uint8Array.from(bytes.slice(0, 3)));
     expect(frames.isBroken).toBe(false);
     frames.push(Uint8Array.from(bytes.slice(3)));
@@ -59,8 +59,8 @@ describe('frames', () => {
   });
 
   it("may have OpenSSH's maximum length, and at most one may be buffered", () => {
-    const longest = framed(new Uint8Array(FRAME_BYTES));
-    const frames = new Frames();
+    const longest = encodeFrame(new Uint8Array(FRAME_BYTES));
+    const frames = new FrameDecoder();
     frames.push(longest);
     expect(frames.isBroken).toBe(false);
     frames.push(Uint8Array.of(0));

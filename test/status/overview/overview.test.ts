@@ -4,7 +4,7 @@ import type { AuditRow } from '../../../src/audit/row.ts';
 import type { AuditPage, AuditQuery } from '../../../src/audit/schemas.ts';
 import type { SessionResponse } from '../../../src/mpc/api/responses.ts';
 import type { KeySummary } from '../../../src/mpc/service/key-summaries.ts';
-import type { PeerDocument, RosterDocument } from '../../../src/node/schemas/schemas.ts';
+import type { PeerResponse, RosterResponse } from '../../../src/node/schemas/schemas.ts';
 import { type OverviewInput, overviewOf } from '../../../src/status/overview/overview.ts';
 import { RecentAuditEvents } from '../../../src/status/overview/recent-events.ts';
 
@@ -27,7 +27,7 @@ const peer = (peerId: string, more: object = {}) =>
     version: '0.2.0',
     addrs: [],
     ...more,
-  }) as unknown as PeerDocument;
+  }) as unknown as PeerResponse;
 
 const look = (more: Partial<OverviewInput> = {}) =>
   overviewOf({
@@ -40,7 +40,7 @@ const look = (more: Partial<OverviewInput> = {}) =>
     roster: {
       cluster: 'lab',
       members: HOSTS.map((id) => ({ peerId: id, name: id, role: 'persistent', voter: true })),
-    } as unknown as RosterDocument,
+    } as unknown as RosterResponse,
     peers: [peer('cellar'), peer('shed')],
     silentMs: () => 1_000,
     leader: undefined,

@@ -91,7 +91,7 @@ it('the web UI has its own rate limits, although it acts as the owner', async ()
   await harness.call('GET', '/v1/status', undefined, lowered);
   expect(senders).toEqual(['owner', 'page of owner']);
   await harness.call('POST', '/v1/config', {}, lowered);
-  expect(harness.acts).toMatchObject([{ actor: 'owner', outcome: 'refused' }]);
+  expect(harness.auditEvents).toMatchObject([{ actor: 'owner', outcome: 'refused' }]);
 });
 
 it.each([true, false])(
@@ -101,7 +101,7 @@ it.each([true, false])(
     onTestFinished(() => harness.stop());
     harness.node.set('sign', async () => ({ ...SIGNED, cached }));
     await harness.call('POST', '/v1/sign', { key: 'release', message: '00' });
-    expect(harness.acts.map(({ outcome, details }) => [outcome, details?.cached])).toEqual([
+    expect(harness.auditEvents.map(({ outcome, details }) => [outcome, details?.cached])).toEqual([
       ['ok', cached || undefined],
     ]);
   },

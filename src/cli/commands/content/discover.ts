@@ -5,7 +5,7 @@
  */
 
 import { BzzzError } from '../../../base/errors.ts';
-import type { DiscoverDocument } from '../../../node/schemas/schemas.ts';
+import type { DiscoverResponse } from '../../../node/schemas/schemas.ts';
 import type { WatchedVersion } from '../../../ucxl/versions/watch.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -20,7 +20,7 @@ import { checkProgram, ExecQueue } from './watch-program.ts';
 const HEAD = ['TIME', 'VERSION', 'AUTHOR', 'ADDRESS'];
 
 /** Formats one page of results. Only the first page has a heading. */
-function foundText({ found }: DiscoverDocument, nameOf: NameLookup, isFirst: boolean): string {
+function foundText({ found }: DiscoverResponse, nameOf: NameLookup, isFirst: boolean): string {
   const rows = found.map(({ address, version, pin, time, writer }) => [
     time,
     `${version ?? ''}`.padEnd('VERSION'.length),
@@ -47,7 +47,7 @@ async function discover(context: Context, address: string, options: DiscoverFlag
   const removed = options.removed === true ? 'true' : undefined;
   const since = parseOptionalTime('--since', options.since) ?? '';
   const nameOf = await namesOrIds(context, client);
-  const read = async (after: string | undefined): Promise<DiscoverDocument> => {
+  const read = async (after: string | undefined): Promise<DiscoverResponse> => {
     const query = { address, removed, after };
     const all = await client.invoke('GET /v1/records/discover', { query });
     return { ...all, found: all.found.filter(({ time }) => time >= since) };

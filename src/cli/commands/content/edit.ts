@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { requireExactAddress } from '../../../base/write-address.ts';
-import type { HistoryDocument, PutDocument } from '../../../node/schemas/schemas.ts';
+import type { HistoryEntryView, PutResponse } from '../../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
@@ -62,7 +62,7 @@ class EditSession {
   }
 
   /** @returns undefined if nothing was changed. */
-  async run(): Promise<PutDocument | undefined> {
+  async run(): Promise<PutResponse | undefined> {
     let page = await this.#read();
     let text = await this.#editor.edit(page);
     for (;;) {
@@ -84,9 +84,9 @@ class EditSession {
     }
   }
 
-  async #put({ heads }: Snapshot, text: Buffer): Promise<PutDocument> {
+  async #put({ heads }: Snapshot, text: Buffer): Promise<PutResponse> {
     const { type } = heads.find(({ pin }) => pin !== null) ?? {};
-    const send = (condition: Readonly<Record<string, string>>): Promise<PutDocument> => {
+    const send = (condition: Readonly<Record<string, string>>): Promise<PutResponse> => {
       const query = {
         address: this.#address,
         type: type === ENCRYPTED_TYPE ? undefined : type,
@@ -185,15 +185,15 @@ class EditSession {
     }
   }
 
-  #history(limit: number, before?: number): Promise<readonly HistoryDocument[]> {
+  #history(limit: number, before?: number): Promise<readonly HistoryEntryView[]> {
     const query = { address: this.#address, limit, before };
     return this.#client.invoke('GET /v1/records/history', { query });
   }
 
   /** Fetches the history back to a common ancestor of all heads, or to the first version. */
-  async #historySinceFork(heads: readonly VersionRef[]): Promise<readonly HistoryDocument[]> {
+  async #historySinceFork(heads: readonly VersionRef[]): Promise<readonly HistoryEntryView[]> {
     const lowest = Math.min(...heads.map(({ version }) => version));
-    const history: HistoryDocument[] = [];
+    const history: HistoryEntryView[] = [];
     if (lowest < 2) return history;
     for (;;) {
       const page = await this.#history(HISTORY_PAGE, history[0]?.version);

@@ -7,7 +7,7 @@ import type { ClusterId, PeerId } from '../../../base/brands.ts';
 import { fromHex, toHex } from '../../../base/bytes.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { BzzzError } from '../../../base/errors.ts';
-import type { RecordDocument } from '../../../node/schemas/schemas.ts';
+import type { RecordResponse } from '../../../node/schemas/schemas.ts';
 import { series } from '../../../ucxl/address.ts';
 import { expandSelf, selfAgent } from '../../../ucxl/agents.ts';
 import { streamOf } from '../../../ucxl/content.ts';
@@ -75,8 +75,8 @@ async function preambleOf(content: ChunkReader): Promise<Uint8Array> {
 export async function decryptRecord(
   client: ControlClient,
   address: string,
-  record: RecordDocument,
-): Promise<RecordDocument & { readonly readers: readonly PeerId[] }> {
+  record: RecordResponse,
+): Promise<RecordResponse & { readonly readers: readonly PeerId[] }> {
   const bytes = fromHex(record.bytes) ?? new Uint8Array();
   const parts: Uint8Array[] = [];
   const content = new ChunkReader(streamOf(bytes));

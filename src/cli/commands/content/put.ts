@@ -12,7 +12,7 @@ import { BzzzError, contentTooLarge, toBzzzError } from '../../../base/errors.ts
 import { LIMITS } from '../../../base/limits.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { shortNameOf } from '../../../net/members/reference.ts';
-import type { PutDocument, StatusDocument } from '../../../node/schemas/schemas.ts';
+import type { PutResponse, StatusResponse } from '../../../node/schemas/schemas.ts';
 import { DECISION_TYPE } from '../../../ucxl/decisions/names.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Act } from '../../terminal/command.ts';
@@ -67,7 +67,7 @@ interface Input {
 
 /** Formats the result of a write. */
 export const putText = (
-  p: PutDocument & { readonly readers?: Readers },
+  p: PutResponse & { readonly readers?: Readers },
   nameOf: NameLookup,
 ): string =>
   fields([
@@ -109,7 +109,7 @@ async function put(
   const size = octets.reduce((sum, { length }) => sum + length, 0);
   const timeoutMs = context.callTimeoutMs(size);
   const call = { query, octets, timeoutMs };
-  const send = (parts: readonly Uint8Array[]): Promise<PutDocument> =>
+  const send = (parts: readonly Uint8Array[]): Promise<PutResponse> =>
     client.invoke('POST /v1/records/put', { ...call, octets: parts });
   const stored = send(octets).catch(async (thrown) => {
     const before =
@@ -191,7 +191,7 @@ async function readersNamed(
   words: readonly string[],
 ): Promise<'all' | Readers> {
   const { members } = await client.invoke('GET /v1/roster');
-  const { peerId } = (await client.invoke('GET /v1/status')) as StatusDocument;
+  const { peerId } = (await client.invoke('GET /v1/status')) as StatusResponse;
   return resolveReaders(members, peerId, words);
 }
 
@@ -200,7 +200,7 @@ async function encryptionAt(
   address: string,
   readers: Readers,
 ): Promise<Encryption> {
-  const { peerId, clusterId } = (await client.invoke('GET /v1/status')) as StatusDocument;
+  const { peerId, clusterId } = (await client.invoke('GET /v1/status')) as StatusResponse;
   return (await loadEncryption()).encryptionFor(clusterId, peerId, address, readers);
 }
 
@@ -231,7 +231,7 @@ export async function putKeepingReaders(
   text: Uint8Array,
   call: RouteInput<'POST /v1/records/put'>,
   encryptedPins: ReadonlySet<string>,
-): Promise<PutDocument & { readonly readers?: Readers }> {
+): Promise<PutResponse & { readonly readers?: Readers }> {
   const putFor = async (readers: Readers) => {
     const { transform } = await encryptionAt(client, address, readers);
     const octets = await collectChunks(transform(Readable.from([text])));
@@ -324,7 +324,7 @@ const DECRYPTION_TAG = 'versions/1';
  * Returns the warning for content that has no replica on another host. For large content, other
  * hosts may be out of space.
  */
-function singleReplicaWarning({ pending }: PutDocument, size: number): string {
+function singleReplicaWarning({ pending }: PutResponse, size: number): string {
   const lines = ['warning: the only copy is on this host'];
   if (pending > 0 && size > LIMITS.contentBytes) {
     lines.push('why: no other host has taken it: none is connected, or none has room for it');

@@ -6,7 +6,7 @@
 import type { PeerId } from '../../../base/brands.ts';
 import { ChunkReader } from '../../../base/chunk-reader.ts';
 import { TYPE_HEADER } from '../../../frontends/http/body.ts';
-import type { RecordDocument } from '../../../node/schemas/schemas.ts';
+import type { RecordResponse } from '../../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { ClientCall, ControlClient } from '../../terminal/client.ts';
 
@@ -99,7 +99,7 @@ export async function readRecord(
   client: ControlClient,
   query: ContentQuery,
   asStored = false,
-): Promise<RecordDocument> {
+): Promise<RecordResponse> {
   const record = await client.invoke('GET /v1/records/get', {
     query: { ...query },
   });

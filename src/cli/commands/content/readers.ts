@@ -5,10 +5,10 @@
 import type { PeerId } from '../../../base/brands.ts';
 import { BzzzError } from '../../../base/errors.ts';
 import { matchesMember, resolveMember } from '../../../net/members/reference.ts';
-import type { RosterDocument } from '../../../node/schemas/schemas.ts';
+import type { RosterResponse } from '../../../node/schemas/schemas.ts';
 import { isRole } from '../../../roster/types.ts';
 
-type Members = RosterDocument['members'];
+type Members = RosterResponse['members'];
 
 const SELF = 'self';
 const ALL = 'all';

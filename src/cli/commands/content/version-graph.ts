@@ -3,7 +3,7 @@
  * merge.
  * @module
  */
-import type { HistoryDocument } from '../../../node/schemas/schemas.ts';
+import type { HistoryEntryView } from '../../../node/schemas/schemas.ts';
 
 /** The fields of a version that a merge needs. */
 export interface VersionRef {
@@ -21,11 +21,11 @@ interface Node extends VersionRef {
 
 /** Built from a contiguous part of the history, oldest first. */
 export class VersionGraph {
-  readonly #history: readonly HistoryDocument[];
+  readonly #history: readonly HistoryEntryView[];
   readonly #nodes: readonly Node[];
   readonly #byId: ReadonlyMap<string | undefined, Node>;
 
-  constructor(history: readonly HistoryDocument[]) {
+  constructor(history: readonly HistoryEntryView[]) {
     this.#history = history;
     this.#nodes = history.flatMap((entry) => [entry, ...entry.siblings]);
     this.#byId = new Map(this.#nodes.map((node) => [node.id, node]));
@@ -66,5 +66,5 @@ export class VersionGraph {
 }
 
 /** Whether an entry is an ancestor of every version whose number is at least `lowest`. */
-export const isForkPoint = ({ version, siblings }: HistoryDocument, lowest: number): boolean =>
+export const isForkPoint = ({ version, siblings }: HistoryEntryView, lowest: number): boolean =>
   version < lowest && siblings.length === 0;

@@ -7,7 +7,7 @@
 import { BzzzError, toBzzzError } from '../../../base/errors.ts';
 import { shellQuote } from '../../../base/shell-quote.ts';
 import { requestIdOf } from '../../../node/schemas/idempotency-key.ts';
-import type { VersionDocument } from '../../../node/schemas/schemas.ts';
+import type { VersionResponse } from '../../../node/schemas/schemas.ts';
 import { ENCRYPTED_TYPE } from '../../../ucxl/encrypted/type.ts';
 import type { Act } from '../../terminal/command.ts';
 import type { Context } from '../../terminal/context.ts';
@@ -74,12 +74,12 @@ export function withRetryHint(
 export function versionRows(
   nameOf: NameLookup,
   name: string,
-  versions: readonly VersionDocument[] = [],
+  versions: readonly VersionResponse[] = [],
 ): [string, string][] {
   return versions.map((one, i) => [i === 0 ? name : '', lineOf(nameOf, one)]);
 }
 
-const lineOf = (nameOf: NameLookup, { version, pin, author, time }: VersionDocument): string =>
+const lineOf = (nameOf: NameLookup, { version, pin, author, time }: VersionResponse): string =>
   `version ${version} by ${nameOf(author)}, ${time}, ${pin ?? 'removed'}`;
 
 /** Deletes the content at an address by writing a tombstone version. */
@@ -130,7 +130,7 @@ async function history(context: Context, address: string, options: HistoryFlags)
   );
 }
 
-const rowOf = (nameOf: NameLookup, one: VersionDocument, number: string): string[] => [
+const rowOf = (nameOf: NameLookup, one: VersionResponse, number: string): string[] => [
   number,
   one.time,
   sizeOf(one),
@@ -142,7 +142,7 @@ const rowOf = (nameOf: NameLookup, one: VersionDocument, number: string): string
 const typeText = (type: string): string =>
   type === ENCRYPTED_TYPE ? 'encrypted' : type === ANY_BYTES ? '' : type;
 
-function sizeOf({ deleted, dropped, size }: VersionDocument): string {
+function sizeOf({ deleted, dropped, size }: VersionResponse): string {
   if (deleted) return '';
   return dropped === true ? 'dropped' : `${size}`;
 }

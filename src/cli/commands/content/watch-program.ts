@@ -8,7 +8,7 @@
 import { access, constants, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BzzzError, errorText, toBzzzError } from '../../../base/errors.ts';
-import type { DiscoverDocument } from '../../../node/schemas/schemas.ts';
+import type { DiscoverResponse } from '../../../node/schemas/schemas.ts';
 import { failureOf, Program } from '../../../system/program.ts';
 import type { WatchedVersion } from '../../../ucxl/versions/watch.ts';
 import type { ControlClient } from '../../terminal/client.ts';
@@ -28,7 +28,7 @@ export interface ExecCommand {
 }
 
 type Kind = WatchedVersion['kind'];
-type Newest = DiscoverDocument['found'][number];
+type Newest = DiscoverResponse['found'][number];
 
 /** The delay before retrying content that no host could supply. */
 const CONTENT_RETRY_MS = 10_000;

@@ -8,7 +8,7 @@
 import { createHash } from 'node:crypto';
 import { BzzzError } from '../../../base/errors.ts';
 import { openPgpKey, userIdOf } from '../../../mpc/formats/files/openpgp-write.ts';
-import type { StatusDocument } from '../../../node/schemas/schemas.ts';
+import type { StatusResponse } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { requestSignature } from './request-signature.ts';
@@ -29,7 +29,7 @@ export async function openPgpExport(
       hint: 'make a key of the suite ed25519 for it',
     });
   }
-  const { cluster } = (await client.invoke('GET /v1/status')) as StatusDocument;
+  const { cluster } = (await client.invoke('GET /v1/status')) as StatusResponse;
   const publicKey = Buffer.from(key.publicKey, 'hex');
   const { preimage: shown, text } = openPgpKey(publicKey, userIdOf(key.name, cluster));
   const digest = createHash('sha512').update(shown).digest();

@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { systemCode, toBzzzError } from '../../../base/errors.ts';
 import type { SessionResponse } from '../../../mpc/api/responses.ts';
-import type { StatusDocument } from '../../../node/schemas/schemas.ts';
+import type { StatusResponse } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { fetchNames, type NameLookup } from '../../terminal/host-names.ts';
@@ -91,7 +91,7 @@ export function whileRunning<T>(
     if (!needsApproval && performance.now() - since < SLOW_MS) return false;
     const nameOf = await fetchNames(context, client);
     const peers = await client.invoke('GET /v1/peers');
-    self ??= ((await client.invoke('GET /v1/status')) as StatusDocument).peerId;
+    self ??= ((await client.invoke('GET /v1/status')) as StatusResponse).peerId;
     const connected = new Set([self, ...peers.flatMap((p) => (p.connected ? [p.peerId] : []))]);
     const host: NameLookup = (peer) =>
       `${nameOf(peer)}${connected.has(peer) ? '' : ' (not connected)'}`;

@@ -7,7 +7,7 @@
 
 import type { KeyView, SessionResponse } from '../../../mpc/api/responses.ts';
 import { changeDetails } from '../../../mpc/review/change.ts';
-import type { StatusDocument } from '../../../node/schemas/schemas.ts';
+import type { StatusResponse } from '../../../node/schemas/schemas.ts';
 import type { ControlClient } from '../../terminal/client.ts';
 import type { Context } from '../../terminal/context.ts';
 import { fetchNames, type NameLookup } from '../../terminal/host-names.ts';
@@ -74,7 +74,7 @@ export function whileAwaitingConsent(
   let lastText = '';
   let self: string | undefined;
   return whileWaiting(context, `key ${name}`, request, async (over) => {
-    self ??= ((await client.invoke('GET /v1/status')) as StatusDocument).peerId;
+    self ??= ((await client.invoke('GET /v1/status')) as StatusResponse).peerId;
     const key = await client.invoke('GET /v1/keys/:name', { params: { name } });
     // Ignore changes that other hosts requested.
     const changes = (key.changes ?? []).filter(

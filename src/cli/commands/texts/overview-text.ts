@@ -6,7 +6,7 @@
 import { counted } from '../../../base/counted.ts';
 import { durationText } from '../../../base/duration-text.ts';
 import type { Detail } from '../../../mpc/review/detail.ts';
-import type { OverviewDocument } from '../../../node/schemas/overview-schemas.ts';
+import type { OverviewResponse } from '../../../node/schemas/overview-schemas.ts';
 import { nameLookup } from '../../terminal/host-names.ts';
 import type { Size } from '../../terminal/screen.ts';
 import { clip, fold, table, visible, widthOf } from '../../terminal/text.ts';
@@ -46,7 +46,7 @@ const approveCommand = (id: string): string => `: bzzz session approve ${id}`;
  * @param columns the width at which details are wrapped.
  */
 export function overviewText(
-  overview: OverviewDocument,
+  overview: OverviewResponse,
   decoded: Decoded,
   width: number,
   columns: number,
@@ -72,7 +72,7 @@ export function overviewText(
  * left after that. The tables get the rest.
  */
 export function overviewScreen(
-  overview: OverviewDocument,
+  overview: OverviewResponse,
   decoded: Decoded,
   { columns, rows }: Size,
 ): readonly string[] {
@@ -132,7 +132,7 @@ function shortened(lines: readonly string[], rows: number, command: string): rea
 }
 
 function sectionsOf(
-  overview: OverviewDocument,
+  overview: OverviewResponse,
   decoded: Decoded,
   width: number,
   columns: number,
@@ -204,12 +204,12 @@ function availabilityText({
   spare,
   own,
   overdue,
-}: OverviewDocument['keys']['rows'][number]): string {
+}: OverviewResponse['keys']['rows'][number]): string {
   const here = own === null ? '' : `; its share here is ${own}`;
   if (spare < 0) return `cannot sign: ${counted(-spare, 'host')} missing${here}`;
   if (overdue) return `overdue: does not sign here${here}`;
   return `signs, ${spare === 0 ? 'no host' : counted(spare, 'host')} to spare${here}`;
 }
 
-const neededText = ({ count, names }: OverviewDocument['hosts'][number]['neededFor']): string =>
+const neededText = ({ count, names }: OverviewResponse['hosts'][number]['neededFor']): string =>
   names.join(', ') + (count > names.length ? ` and ${count - names.length} more` : '');
