@@ -51,7 +51,7 @@ export const CI: readonly string[] = [
   'mpc/service/approval-decisions',
   'mpc/protocols/dkg/reshare/crash',
   'mpc/protocols/sign/rivals',
-  'auth/borders',
+  'auth/authorization',
   'node/backup/format-v2',
   'cli/daemonless',
   'cli/installed',

@@ -14,8 +14,8 @@ import { type CallRecord, isKeyAction, readEvent, writeEvent } from './audit-eve
 import { type DaemonContext, requireNode } from './core/context.ts';
 import { NO_QUERY, validate } from './core/input.ts';
 import type { Call, Operation } from './core/operation.ts';
+import { LoadShedder } from './load-shedder.ts';
 import { type MeteredRequest, RateLimiter } from './rate-limiter.ts';
-import { LoadShedder } from './turns.ts';
 
 /** A request body in one of three forms. `value` is structured data that is not validated yet. */
 export interface RequestBody {

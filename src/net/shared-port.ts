@@ -7,7 +7,7 @@
 import { Server, type Socket } from 'node:net';
 import type { CreateListenerOptions, Listener, Transport } from '@libp2p/interface';
 import type { tcp } from '@libp2p/tcp';
-import { type Protocol, ProtocolSniffer } from '../auth/listener/first-byte.ts';
+import { type Protocol, ProtocolSniffer } from '../auth/listener/protocol-sniffer.ts';
 import { BzzzError } from '../base/errors.ts';
 
 /** Receives the connections that are not libp2p. */

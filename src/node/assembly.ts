@@ -9,7 +9,7 @@ import { type Audit, openAudit } from '../audit/audit.ts';
 import type { Recorder } from '../audit/recorder.ts';
 import { keyDirectory, sessionMetadata } from '../audit/session-metadata.ts';
 import type { NetworkAccess } from '../auth/listener/network-access.ts';
-import { TokenStore } from '../auth/token-book.ts';
+import { TokenStore } from '../auth/token-store.ts';
 import { createSigner } from '../base/envelope.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import type { Clock, Logger, Random } from '../base/ports.ts';

@@ -6,7 +6,7 @@
  */
 
 import type { Audit } from '../audit/audit.ts';
-import type { TokenStore } from '../auth/token-book.ts';
+import type { TokenStore } from '../auth/token-store.ts';
 import { BzzzError, errorText } from '../base/errors.ts';
 import type { Cancel } from '../base/ports.ts';
 import { Timer } from '../base/task.ts';

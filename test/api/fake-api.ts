@@ -14,7 +14,7 @@ import { utf8Bytes } from '../../src/base/bytes.ts';
 import type { InviteRequest, JobRequest } from '../../src/node/schemas/schemas.ts';
 import type { TokenRequest } from '../../src/node/schemas/token-schemas.ts';
 import { systemClock } from '../../src/system/system.ts';
-import { type FakeNode, PEER_A } from './fake-services.ts';
+import { type FakeNode, PEER_A } from './fake-node.ts';
 
 /** Any subset of T. The compiler checks the names of the members, but not their signatures. */
 type Fake<T> = T extends (...args: never[]) => unknown

@@ -9,7 +9,7 @@ import type { Logger, Service } from '../../src/base/ports.ts';
 import { type ControlOptions, createControlServer } from '../../src/frontends/http/server.ts';
 import { systemClock } from '../../src/system/system.ts';
 import { fakeApi } from './fake-api.ts';
-import { type FakeNode, fakeNode } from './fake-services.ts';
+import { type FakeNode, fakeNode } from './fake-node.ts';
 
 export interface HttpResponse {
   readonly status: number;

@@ -15,7 +15,7 @@ import {
   SESSION,
   SIGNED,
   TERMS,
-} from './fake-services.ts';
+} from './fake-node.ts';
 import { Harness, type HttpResponse } from './harness.ts';
 
 let h: Harness;
@@ -498,7 +498,7 @@ describe('errors', () => {
     });
     const { status, text } = await h.get('/v1/status');
     expect(status).toBe(500);
-    expect(text).not.toContain('fake-services');
+    expect(text).not.toContain('fake-node');
     expect(text).not.toContain('.ts');
     expect(
       h.logged.some(

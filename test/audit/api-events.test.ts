@@ -3,7 +3,7 @@
  */
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
-import { PEER_B } from '../api/fake-services.ts';
+import { PEER_B } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 
 let h: Harness;

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
+import { CONNECTION_RATE_LIMITS } from '../../src/auth/listener/connection-rate.ts';
 import { QUEUE_MS, RequestSlots } from '../../src/auth/listener/request-slots.ts';
-import { CONNECTION_RATE_LIMITS } from '../../src/auth/listener/strangers.ts';
 import { connectionPoolSize } from '../../src/system/open-files.ts';
 import { Harness } from '../api/harness.ts';
 import { testClock } from '../support/world.ts';

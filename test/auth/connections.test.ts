@@ -2,11 +2,11 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { beforeEach, expect, it } from 'vitest';
-import { Connections } from '../../src/auth/listener/connections.ts';
 import {
   CONNECTION_RATE_LIMITS,
   ConnectionRateLimiter,
-} from '../../src/auth/listener/strangers.ts';
+} from '../../src/auth/listener/connection-rate.ts';
+import { Connections } from '../../src/auth/listener/connections.ts';
 import type { TokenGrant } from '../../src/auth/scope.ts';
 import { testClock } from '../support/world.ts';
 

@@ -5,16 +5,16 @@ import { request as requestTls } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { AuditEvent } from '../../src/audit/row.ts';
+import type { ConnectionRateLimits } from '../../src/auth/listener/connection-rate.ts';
 import { type NetworkAccess, openNetworkAccess } from '../../src/auth/listener/network-access.ts';
-import type { ConnectionRateLimits } from '../../src/auth/listener/strangers.ts';
 import type { Permission } from '../../src/auth/scope.ts';
-import { TokenStore } from '../../src/auth/token-book.ts';
+import { TokenStore } from '../../src/auth/token-store.ts';
 import type { Logger, Service } from '../../src/base/ports.ts';
 import { bearerOf } from '../../src/base/token-text.ts';
 import { type ControlOptions, createControlServer } from '../../src/frontends/http/server.ts';
 import { systemClock, systemRandom } from '../../src/system/system.ts';
 import { fakeApi } from '../api/fake-api.ts';
-import { type FakeNode, fakeNode } from '../api/fake-services.ts';
+import { type FakeNode, fakeNode } from '../api/fake-node.ts';
 import { memoryKeyValue, quietLogger } from '../support/world.ts';
 
 /** Limits high enough that the tests never hit them. */

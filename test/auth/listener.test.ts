@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { ConnectionRateLimiter } from '../../src/auth/listener/connection-rate.ts';
 import { HostNames } from '../../src/auth/listener/host-names.ts';
 import { HttpListener } from '../../src/auth/listener/listener.ts';
-import { ConnectionRateLimiter } from '../../src/auth/listener/strangers.ts';
 import { loadTlsIdentity } from '../../src/auth/listener/tls-identity.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 

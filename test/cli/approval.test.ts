@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { detailsText } from '../../src/cli/commands/texts/details-text.ts';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
-import { KEY, PEER_B, SESSION } from '../api/fake-services.ts';
+import { KEY, PEER_B, SESSION } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Options } from './harness.ts';
 

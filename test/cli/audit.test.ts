@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import type { AuditRow } from '../../src/audit/row.ts';
-import type { FakeNode } from '../api/fake-services.ts';
-import { PEER_A, PEER_B } from '../api/fake-services.ts';
+import type { FakeNode } from '../api/fake-node.ts';
+import { PEER_A, PEER_B } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Ran } from './harness.ts';
 

@@ -1,7 +1,7 @@
 /** The backend and metrics commands: JSON, tables, exit codes and the requests that they send. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
-import { BACKEND, type FakeNode, METRICS } from '../api/fake-services.ts';
+import { BACKEND, type FakeNode, METRICS } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Ran } from './harness.ts';
 

@@ -16,7 +16,7 @@ import {
   PEER_B,
   SESSION,
   SIGNED,
-} from '../api/fake-services.ts';
+} from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { bzzz, inProcess, type Ran, start } from './harness.ts';
 import { invitationTo } from './invitation.ts';

@@ -1,6 +1,6 @@
 /** How `put` and `rm` report replication. */
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
-import { PEER_A, PEER_B } from '../api/fake-services.ts';
+import { PEER_A, PEER_B } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Ran } from './harness.ts';
 

@@ -6,7 +6,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
-import { JOB, KEY, PEER_A, PEER_B, SESSION, SIGNED } from '../api/fake-services.ts';
+import { JOB, KEY, PEER_A, PEER_B, SESSION, SIGNED } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Options, type Ran } from './harness.ts';
 

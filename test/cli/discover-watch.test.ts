@@ -3,7 +3,7 @@ import { chmod, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { WatchedVersion } from '../../src/ucxl/versions/watch.ts';
-import { PEER_A, PEER_B } from '../api/fake-services.ts';
+import { PEER_A, PEER_B } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess, type Ran, start } from './harness.ts';
 

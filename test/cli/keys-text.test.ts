@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { keyText, statusText } from '../../src/cli/commands/texts/keys-text.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
 import type { KeyView } from '../../src/mpc/api/responses.ts';
-import { KEY, PEER_A, PEER_B } from '../api/fake-services.ts';
+import { KEY, PEER_A, PEER_B } from '../api/fake-node.ts';
 
 const context = { id: (peer: string) => peer } as Context;
 const ALL = new Map([

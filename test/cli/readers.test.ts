@@ -1,7 +1,7 @@
 /** Resolves the reader list of `put --for` to peer ids. */
 import { describe, expect, it } from 'vitest';
 import { resolveReaders } from '../../src/cli/commands/content/readers.ts';
-import { PEER_A, PEER_B } from '../api/fake-services.ts';
+import { PEER_A, PEER_B } from '../api/fake-node.ts';
 
 const PEER_C = '12D3KooWJWoaqZhDaoEFshF7Rh1bpY9ohihFhzcW6d69Lr2NASuq';
 const NON_MEMBER = '12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5';

@@ -7,7 +7,7 @@ import {
 } from '../../src/cli/commands/texts/sessions-text.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
 import type { SessionResponse } from '../../src/mpc/api/responses.ts';
-import { PEER_A, PEER_B, SESSION } from '../api/fake-services.ts';
+import { PEER_A, PEER_B, SESSION } from '../api/fake-node.ts';
 
 const START = Date.UTC(2026, 0, 1);
 const MINUTE = 60_000;

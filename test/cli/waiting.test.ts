@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
 import { retryAcrossRestarts } from '../../src/cli/commands/signing/session-progress.ts';
 import type { Context } from '../../src/cli/terminal/context.ts';
-import { type FakeNode, KEY, PEER_B, SESSION, SIGNED } from '../api/fake-services.ts';
+import { type FakeNode, KEY, PEER_B, SESSION, SIGNED } from '../api/fake-node.ts';
 import { Harness } from '../api/harness.ts';
 import { inProcess } from './harness.ts';
 

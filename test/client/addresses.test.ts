@@ -14,7 +14,7 @@ import { type ConnectOptions, connect } from '../../src/client/node/connect.ts';
 import { dial } from '../../src/client/node/dial.ts';
 import { type Endpoint, readEndpoints } from '../../src/client/node/endpoints.ts';
 import type { Connector } from '../../src/client/types.ts';
-import { SIGNED } from '../api/fake-services.ts';
+import { SIGNED } from '../api/fake-node.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 import { freePort } from '../support/free-port.ts';
 

@@ -12,7 +12,7 @@ import { formatToken } from '../../src/base/token-text.ts';
 import { connect } from '../../src/client/node/connect.ts';
 import { readEndpoints } from '../../src/client/node/endpoints.ts';
 import type { Connector } from '../../src/client/types.ts';
-import { SIGNED } from '../api/fake-services.ts';
+import { SIGNED } from '../api/fake-node.ts';
 import { NetworkHarness } from '../auth/harness.ts';
 import { freePort } from '../support/free-port.ts';
 

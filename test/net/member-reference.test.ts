@@ -1,7 +1,7 @@
 /** Tests that a name or abbreviated id never resolves to the wrong member. */
 import { describe, expect, it } from 'vitest';
 import { resolveMember, shortNameOf } from '../../src/net/members/reference.ts';
-import { PEER_A, PEER_B } from '../api/fake-services.ts';
+import { PEER_A, PEER_B } from '../api/fake-node.ts';
 
 /** A peer id that shares its first 11 and last 6 characters with PEER_B. */
 const TWIN = `${PEER_B.slice(0, 11)}${'9'.repeat(PEER_B.length - 17)}${PEER_B.slice(-6)}`;

@@ -46,7 +46,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/mpc/protocols/dkg/attestation.ts',
     'src/mpc/sessions/refusals.ts',
     'src/mpc/sessions/store.ts',
-    'src/auth/token-book.ts',
+    'src/auth/token-store.ts',
     'src/audit/archive.ts',
     'src/audit/audit-log.ts',
     'src/net/peering/discovery.ts',

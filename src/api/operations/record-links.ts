@@ -6,7 +6,7 @@
 import { z } from 'zod';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';
-import * as o from '../../node/schemas/operation-schemas.ts';
+import * as o from '../../node/schemas/record-link-schemas.ts';
 import { address } from '../../node/schemas/schemas.ts';
 import { format } from '../../ucxl/address.ts';
 import { parseConcrete } from '../../ucxl/parse.ts';

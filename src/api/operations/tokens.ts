@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { accessPointOf } from '../../auth/listener/network-access.ts';
 import { parsePermissions } from '../../auth/permissions.ts';
 import { permissionText } from '../../auth/scope.ts';
-import type { TokenInfo, TokenStore } from '../../auth/token-book.ts';
+import type { TokenInfo, TokenStore } from '../../auth/token-store.ts';
 import type { KeyId } from '../../base/brands.ts';
 import { API_BUDGETS } from '../../base/budgets.ts';
 import { BzzzError } from '../../base/errors.ts';

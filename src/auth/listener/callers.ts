@@ -11,10 +11,10 @@ import type { Clock } from '../../base/ports.ts';
 import { QUEUED_BY_HEADER } from '../../base/token-text.ts';
 import type { Grant, TokenGrant } from '../scope.ts';
 import { parseAuthorization } from './authorization.ts';
+import type { ConnectionRateLimiter } from './connection-rate.ts';
 import { checkHostAndOrigin, type HostNames } from './host-names.ts';
 import type { HttpListener } from './listener.ts';
 import { type RequestKind, RequestSlots } from './request-slots.ts';
-import type { ConnectionRateLimiter } from './strangers.ts';
 
 export type ConnectionOrigin = 'owner' | 'group' | 'network';
 

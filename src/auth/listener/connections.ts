@@ -17,7 +17,7 @@ import type { Socket } from 'node:net';
 import { BzzzError } from '../../base/errors.ts';
 import type { Cancel, Clock } from '../../base/ports.ts';
 import type { TokenGrant } from '../scope.ts';
-import type { ConnectionRateLimiter } from './strangers.ts';
+import type { ConnectionRateLimiter } from './connection-rate.ts';
 
 type Pool = 'new' | 'anonymous' | 'authenticated';
 

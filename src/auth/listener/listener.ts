@@ -10,11 +10,11 @@ import { errorText, systemCode } from '../../base/errors.ts';
 import type { Cancel, Clock, Logger } from '../../base/ports.ts';
 import { type HttpListenAddress, isLoopback } from '../../config/http-listen.ts';
 import { connectionPoolSize, LISTEN_BACKLOG } from '../../system/open-files.ts';
+import type { ConnectionRateLimiter } from './connection-rate.ts';
 import { Connections } from './connections.ts';
-import { type Protocol, ProtocolSniffer } from './first-byte.ts';
 import type { HostNames } from './host-names.ts';
 import { linger } from './lingering-close.ts';
-import type { ConnectionRateLimiter } from './strangers.ts';
+import { type Protocol, ProtocolSniffer } from './protocol-sniffer.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
 export interface ListenerOptions {

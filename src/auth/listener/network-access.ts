@@ -9,10 +9,10 @@ import type { Config } from '../../config/config.ts';
 import { parseHttpListen, sharesPort } from '../../config/http-listen.ts';
 import { dataDirPaths } from '../../storage/datadir.ts';
 import type { TokenGrant } from '../scope.ts';
+import { ConnectionRateLimiter, type ConnectionRateLimits } from './connection-rate.ts';
 import { HostNames } from './host-names.ts';
-import { TlsIdentityWatcher } from './identity-watch.ts';
+import { TlsIdentityWatcher } from './identity-watcher.ts';
 import { HttpListener } from './listener.ts';
-import { ConnectionRateLimiter, type ConnectionRateLimits } from './strangers.ts';
 import type { TlsIdentity } from './tls-identity.ts';
 
 export interface NetworkAccess {

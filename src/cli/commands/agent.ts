@@ -6,7 +6,7 @@
 import { basename } from 'node:path';
 import { BzzzError } from '../../base/errors.ts';
 import { shellQuote } from '../../base/shell-quote.ts';
-import { offeredKeys } from '../../frontends/ssh-agent/offered.ts';
+import { offeredKeys } from '../../frontends/ssh-agent/offered-keys.ts';
 import { findSocket } from '../../node/control-socket/find-socket.ts';
 import { exists } from '../../storage/datadir.ts';
 import type { Act } from '../terminal/command.ts';

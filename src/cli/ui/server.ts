@@ -16,7 +16,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { bearerOf, formatToken, type TokenText } from '../../base/token-text.ts';
 import { busyError, isConnectError } from '../../client/node/busy-daemon.ts';
 import { readBody } from '../../frontends/http/body.ts';
-import { errorHeaders } from '../../frontends/http/failure.ts';
+import { errorHeaders } from '../../frontends/http/envelopes.ts';
 import { PAGE_PATHS, pageFile } from '../../frontends/http/page-files.ts';
 
 export interface UiServer {

@@ -16,7 +16,7 @@ import { UNKNOWN_BUDGET } from '../../base/budgets.ts';
 import { BzzzError, toBzzzError } from '../../base/errors.ts';
 import type { Clock, Logger } from '../../base/ports.ts';
 import { runAs } from '../../system/limits/sender.ts';
-import { errorBody, errorHeaders, ucxiEnvelope } from './failure.ts';
+import { errorBody, errorHeaders, ucxiEnvelope } from './envelopes.ts';
 import { openApiDocument } from './openapi.ts';
 import { RAW_ROUTES, type RawRoute, sendBytes } from './raw-routes.ts';
 import { apiRequest, checkUrl, type HttpContext, type HttpEnv, senderOf } from './request.ts';

@@ -11,7 +11,6 @@ import { getRequestListener } from '@hono/node-server';
 import type { Api } from '../../api/api.ts';
 import { blankTrailingReturns } from '../../auth/listener/authorization.ts';
 import { Callers, type NetworkCallers } from '../../auth/listener/callers.ts';
-import { UnauthenticatedRequestLimit } from '../../auth/listener/knocks.ts';
 import {
   isLingering,
   type LingerLimits,
@@ -19,6 +18,7 @@ import {
   lingerIfUnread,
 } from '../../auth/listener/lingering-close.ts';
 import { type HttpListener, SETUP_MS } from '../../auth/listener/listener.ts';
+import { UnauthenticatedRequestLimit } from '../../auth/listener/request-limit.ts';
 import { BzzzError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Logger, Service } from '../../base/ports.ts';
@@ -26,7 +26,7 @@ import { listenAt, type SocketAddress } from '../../node/control-socket/socket.t
 import { connectionPoolSize } from '../../system/open-files.ts';
 import { createApp } from './app.ts';
 import { onFirstRead } from './body.ts';
-import { errorBody } from './failure.ts';
+import { errorBody } from './envelopes.ts';
 import { watchBody } from './slow-clients.ts';
 
 export interface ControlOptions {

@@ -18,14 +18,14 @@ import { type BzzzError, errorText, toBzzzError } from '../../base/errors.ts';
 import type { Logger } from '../../base/ports.ts';
 import type { Node } from '../../node/node.ts';
 import type { EventLog } from '../../system/log/events.ts';
+import { mayBeOffered, type OfferedKey, offeredKeys } from './offered-keys.ts';
 import {
   type ClientState,
   type Decision,
   decide,
   refusalResponse,
   type SignAttempt,
-} from './decide.ts';
-import { mayBeOffered, type OfferedKey, offeredKeys } from './offered.ts';
+} from './policy.ts';
 import {
   type AgentRequest,
   decodeRequest,

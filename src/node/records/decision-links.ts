@@ -14,7 +14,7 @@ import type { Resolver } from '../../ucxl/resolver.ts';
 import { parseSearchPattern } from '../../ucxl/versions/search.ts';
 import type { VersionStore } from '../../ucxl/versions/store.ts';
 import type { Versions } from '../../ucxl/versions/versions.ts';
-import type { LinksResponse } from '../schemas/operation-schemas.ts';
+import type { LinksResponse } from '../schemas/record-link-schemas.ts';
 
 export interface DecisionLinksDeps {
   /** A namespace that nothing else uses. */

@@ -5,7 +5,7 @@ import type {
   AnnouncersResponse,
   LinksResponse,
   NavigateResponse,
-} from './operation-schemas.ts';
+} from './record-link-schemas.ts';
 import type {
   ContentResponse,
   DeleteResponse,

@@ -18,7 +18,7 @@ import { REQUESTS_PER_TURN } from '../../../src/system/limits/meter.ts';
 import { EventLog } from '../../../src/system/log/events.ts';
 import { nextTurn, systemClock } from '../../../src/system/system.ts';
 import { fakeApi } from '../../api/fake-api.ts';
-import { KEY as DOCUMENT, fakeNode, SIGNED } from '../../api/fake-services.ts';
+import { KEY as DOCUMENT, fakeNode, SIGNED } from '../../api/fake-node.ts';
 import { bind, fileHash, KEY, LIST, login, plainLogin, signing } from './messages.ts';
 
 type Sign = (request: SignRequest, signal: AbortSignal) => Promise<SignResponse>;

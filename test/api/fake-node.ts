@@ -17,8 +17,8 @@ import type {
   SignResponse,
 } from '../../src/mpc/api/responses.ts';
 import type { Node } from '../../src/node/node.ts';
-import type { LinksResponse } from '../../src/node/schemas/operation-schemas.ts';
 import type { OverviewResponse } from '../../src/node/schemas/overview-schemas.ts';
+import type { LinksResponse } from '../../src/node/schemas/record-link-schemas.ts';
 import type {
   BackendView,
   InviteRequest,

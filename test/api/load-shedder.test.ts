@@ -1,7 +1,7 @@
 /** Load shedding: when requests start on an overloaded host. */
 import { setImmediate } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { LAG_CONCURRENCY, LoadShedder, QUEUE_TIMEOUT_MS } from '../../src/api/turns.ts';
+import { LAG_CONCURRENCY, LoadShedder, QUEUE_TIMEOUT_MS } from '../../src/api/load-shedder.ts';
 import { type TestClock, testClock } from '../support/world.ts';
 
 const QUICK_MS = 1;

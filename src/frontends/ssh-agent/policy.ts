@@ -17,7 +17,7 @@ import { parseMessage } from '../../mpc/formats/parse-message.ts';
 import { sshKeyBlob, unknownCertificateType } from '../../mpc/formats/ssh-key.ts';
 import { decode as decodeLogin } from '../../mpc/formats/ssh-login.ts';
 import type { ParsedMessage } from '../../mpc/formats/types.ts';
-import { type OfferedKey, SSH_FORMATS, type SshFormat } from './offered.ts';
+import { type OfferedKey, SSH_FORMATS, type SshFormat } from './offered-keys.ts';
 import { type AgentRequest, encodeSignature, FAILURE } from './protocol.ts';
 
 /** sshd disconnects after 120 s. */

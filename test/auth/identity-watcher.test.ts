@@ -4,7 +4,7 @@ import { chmod, copyFile, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { TlsIdentityWatcher } from '../../src/auth/listener/identity-watch.ts';
+import { TlsIdentityWatcher } from '../../src/auth/listener/identity-watcher.ts';
 import { quietLogger, testClock } from '../support/world.ts';
 
 let dir = '';

@@ -1,13 +1,13 @@
 /** The ssh-agent's policy, its wire format, and the order of its keys. */
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { type Decision, decide } from '../../../src/frontends/ssh-agent/decide.ts';
 import {
   mayBeOffered,
   type OfferedKey,
   offeredKeys,
   SSH_FORMATS,
-} from '../../../src/frontends/ssh-agent/offered.ts';
+} from '../../../src/frontends/ssh-agent/offered-keys.ts';
+import { type Decision, decide } from '../../../src/frontends/ssh-agent/policy.ts';
 import {
   decodeRequest,
   encodeIdentities,
@@ -17,7 +17,7 @@ import type { KeyView } from '../../../src/mpc/api/responses.ts';
 import { sshFingerprint } from '../../../src/mpc/formats/ssh-key.ts';
 import { SshWriter } from '../../../src/mpc/formats/ssh-wire.ts';
 import type { KeyInfo } from '../../../src/mpc/types.ts';
-import { KEY as DOCUMENT, PEER_A, PEER_B } from '../../api/fake-services.ts';
+import { KEY as DOCUMENT, PEER_A, PEER_B } from '../../api/fake-node.ts';
 import { bind, blob, certificate, fileHash, HOST, KEY, LIST, login, signing } from './messages.ts';
 
 const offered = (name: string, ...forms: OfferedKey['formats']): OfferedKey => ({

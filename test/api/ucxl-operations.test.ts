@@ -1,7 +1,7 @@
 /** The exact responses and errors of the UCXL operations. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { BzzzError } from '../../src/base/errors.ts';
-import { PEER_A, PEER_B, VERSION } from './fake-services.ts';
+import { PEER_A, PEER_B, VERSION } from './fake-node.ts';
 import { Harness, type HttpResponse } from './harness.ts';
 
 let h: Harness;

@@ -1,6 +1,6 @@
 /** The rate limit for connections from addresses that have not authenticated. */
 import { describe, expect, it } from 'vitest';
-import { ConnectionRateLimiter } from '../../src/auth/listener/strangers.ts';
+import { ConnectionRateLimiter } from '../../src/auth/listener/connection-rate.ts';
 
 const LIMITS = { burst: 3, perSecond: 1, allBurst: 5, allPerSecond: 2, knownMs: 10_000 };
 const admitted = (one: ConnectionRateLimiter, from: string, count: number, atMs: number): number =>

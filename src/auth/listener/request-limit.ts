@@ -5,7 +5,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { ConnectionRateLimiter } from './strangers.ts';
+import type { ConnectionRateLimiter } from './connection-rate.ts';
 
 /** More than a browser needs to load the web UI. */
 const MAX_REQUESTS = 16;

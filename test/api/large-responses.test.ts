@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { PeerId } from '../../src/base/brands.ts';
 import { LIMITS } from '../../src/base/limits.ts';
 import { inProcess } from '../cli/harness.ts';
-import { KEY, PEER_A, SESSION } from './fake-services.ts';
+import { KEY, PEER_A, SESSION } from './fake-node.ts';
 import { Harness } from './harness.ts';
 
 let h: Harness;

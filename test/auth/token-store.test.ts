@@ -1,6 +1,6 @@
 /** Storage, expiry and limits of bearer tokens. */
 import { describe, expect, it } from 'vitest';
-import { TokenStore } from '../../src/auth/token-book.ts';
+import { TokenStore } from '../../src/auth/token-store.ts';
 import { bearerOf, parseToken } from '../../src/base/token-text.ts';
 import { memoryKeyValue, quietLogger, testClock, testRandom } from '../support/world.ts';
 

@@ -1,14 +1,14 @@
 /** The API enforces the budget of every route. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { RateLimiter } from '../../../src/api/rate-limiter.ts';
-import { ROUTES } from '../../../src/api/routes.ts';
-import { API_BUDGETS, BYTES_PER_TOKEN } from '../../../src/base/budgets.ts';
-import { currentSender } from '../../../src/system/limits/sender.ts';
-import { ALL_ROUTES } from '../../api/all-routes.ts';
-import { SIGNED } from '../../api/fake-services.ts';
-import { Harness } from '../../api/harness.ts';
-import { NetworkHarness } from '../../auth/harness.ts';
-import { testClock } from '../../support/world.ts';
+import { RateLimiter } from '../../src/api/rate-limiter.ts';
+import { ROUTES } from '../../src/api/routes.ts';
+import { API_BUDGETS, BYTES_PER_TOKEN } from '../../src/base/budgets.ts';
+import { currentSender } from '../../src/system/limits/sender.ts';
+import { NetworkHarness } from '../auth/harness.ts';
+import { testClock } from '../support/world.ts';
+import { ALL_ROUTES } from './all-routes.ts';
+import { SIGNED } from './fake-node.ts';
+import { Harness } from './harness.ts';
 
 describe('the rate limiter', () => {
   const budgetOf = (name: string) =>
