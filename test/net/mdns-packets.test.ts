@@ -44,7 +44,7 @@ describe('a query', () => {
       );
       expect(heard).toEqual(
         heard.map((_, i) =>
-          expect.objectContaining({ asks: i === 0, truncated: i < heard.length - 1 }),
+          expect.objectContaining({ asksForService: i === 0, truncated: i < heard.length - 1 }),
         ),
       );
       for (const packet of packets) expect(packet.length).toBeLessThanOrEqual(PACKET_BYTES);
@@ -60,7 +60,11 @@ describe('a query', () => {
     }));
     const questions = [{ name: SERVICE.toUpperCase(), type: 'PTR' as const }];
     const packet = encode({ type: 'query', questions, answers });
-    expect(read(packet)).toMatchObject({ asks: true, truncated: false, known: ['host1'] });
+    expect(read(packet)).toMatchObject({
+      asksForService: true,
+      truncated: false,
+      known: ['host1'],
+    });
   });
 
   it('is matched case-insensitively', () => {
