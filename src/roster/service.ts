@@ -264,11 +264,13 @@ export class RosterService {
       );
     }
     this.#waiting++;
-    return this.#writes.run(() =>
-      work().finally(() => {
+    return this.#writes.run(async () => {
+      try {
+        return await work();
+      } finally {
         this.#waiting--;
-      }),
-    );
+      }
+    });
   }
 
   /** Logs only once per recovery, because peers offer it again in every exchange. */
