@@ -122,7 +122,7 @@ async function verifyWith(
   context.result({ ...verdict, form: signature.form }, () => {
     if (!verdict.valid) return `NOT valid: ${visible(verdict.why)}\n`;
     const note =
-      verdict.metadata === undefined ? '' : ` (${visible(verdict.metadata.replaceAll('\t', ' '))})`;
+      verdict.told === undefined ? '' : ` (${visible(verdict.told.replaceAll('\t', ' '))})`;
     const warning = verdict.warning === undefined ? '' : `warning: ${verdict.warning}\n`;
     return `valid: ${keyLabel} signed this${note}\n${warning}`;
   });

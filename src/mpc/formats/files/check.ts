@@ -147,6 +147,6 @@ function checkComment(
   { signature, comment, commentSignature }: MinisignSignature,
 ): VerifyResult {
   return verifyEd25519(publicKey, encodeMinisignComment(signature, comment), commentSignature)
-    ? { valid: true, metadata: fileText(comment) }
+    ? { valid: true, told: fileText(comment) }
     : { valid: false, why: 'its comment was changed' };
 }

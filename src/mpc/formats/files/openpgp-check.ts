@@ -128,6 +128,6 @@ function checkValidity(signature: ParsedSignature, key: OpenPgpKey, now: number)
     return invalid(`it is dated ${timeText(signedAt)}, later than this host's clock`);
   if (signedAt < key.created) return invalid('the signature is older than the key');
   const { isRetired = false, ...status } = key.status(signedAt, now);
-  if (status.valid) return nonFatal({ ...status, metadata: timeText(signedAt) });
+  if (status.valid) return nonFatal({ ...status, told: timeText(signedAt) });
   return isRetired || 'unsupported' in status ? nonFatal(status) : fatal(status);
 }

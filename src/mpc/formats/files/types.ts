@@ -98,8 +98,8 @@ export type SignatureFile = PlainSignature | OpenPgpSignatureFile;
 export type VerifyResult =
   | {
       readonly valid: true;
-      /** Metadata that the signature covers, for display: a comment or a timestamp. */
-      readonly metadata?: string;
+      /** Signed metadata: a comment or a timestamp. `told` is its name in the JSON output. */
+      readonly told?: string;
       /** Set if the key expired or was revoked after it made the signature. */
       readonly warning?: string;
     }
