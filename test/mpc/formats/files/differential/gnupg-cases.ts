@@ -208,7 +208,7 @@ function cases(dir: ToolDir): readonly Case[] {
   const refused = {
     signature,
     expected: 'invalid',
-    says: /revoked/,
+    output: /revoked/,
     original: { key: revoked },
   } as const;
   found.push(
