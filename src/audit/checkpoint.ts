@@ -34,7 +34,7 @@ export interface Checkpoint extends Head {
 /** `seal`: a regular checkpoint. `floor`: marks the last row that was archived or dropped. */
 type Use = 'seal' | 'floor' | `archive/${string}`;
 
-/** The use for the checkpoint that ends an archive whose rows follow `begin`. */
+/** The use for the checkpoint that ends an archive whose rows follow the given head. */
 export const archiveAfter = ({ seq, hash }: Head): Use => `archive/${seq}/${hash}`;
 
 const domain = (clusterId: ClusterId, use: Use): string => `bzzz/${clusterId}/audit-${use}/1`;

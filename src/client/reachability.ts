@@ -3,8 +3,7 @@
  * falls back to local data while the state is `down`. Pure.
  *
  * | state | event | next state |
- * | ----- | ------------------------------------------- | ----------------------------------------
- * |
+ * | --- | --- | --- |
  * | up | `responded` | up, with the failure count reset |
  * | up | `failed`: a call failed on all hosts | down at the third consecutive failure |
  * | up | `refused`: all hosts refused the connection | down |

@@ -119,7 +119,7 @@ export interface ReshareProposal extends ProposalBase {
   readonly keyId: KeyId;
   /** The epoch of the old shares. The new shares belong to `keyEpoch + 1`. */
   readonly keyEpoch: number;
-  /** Hash of the certificate of `keyEpoch` (`KeyEntry.hash`). */
+  /** Hash of the certificate of `keyEpoch` (`KeyEntry.linkHash`). */
   readonly previous: Uint8Array;
   readonly suite: SuiteName;
   /** Threshold of the new epoch. */

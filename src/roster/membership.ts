@@ -4,8 +4,7 @@
  * again when appending the entry.
  *
  * | change | allowed if |
- * | ------- | ------------------------------------------------------------------------------------
- * |
+ * | --- | --- |
  * | admit | the peer is not a member, the roster is not full, and the invitation is unused |
  * | remove | the peer is a member and not the last voter |
  * | promote | the peer is a persistent non-voter that has not opted out, and a voter slot is free |

@@ -3,8 +3,7 @@
  * older release must never open data in a newer format.
  *
  * | location | content | read |
- * | --------------------- | ------------------------ | -------------------------------------------
- * |
+ * | --- | --- | --- |
  * | the file `format` | `bzzz-data N` | before opening the store, since that writes |
  * | the row `node!format` | {v, boot}, DAG-CBOR | after opening; overrides the file |
  * | the row `node!boot` | run counter, DAG-CBOR | by every release |

@@ -14,7 +14,7 @@ import {
 
 type Event = PeeringInput extends infer I ? (I extends unknown ? Omit<I, 'now'> : never) : never;
 
-/** Executes the machine's effects. A peer that is up accepts a dial after `answerMs`. */
+/** Executes the machine's effects. A peer that is up accepts a dial after 10 ms. */
 class World {
   now = 0;
   state: PeeringState = emptyPeering;

@@ -8,9 +8,10 @@
  * | `anonymous`     | have sent no valid token        | one is evicted                         |
  * | `authenticated` | have sent a token that is valid | the request is answered with `BUSY`    |
  *
- * A connection above the rate that `Strangers` allows its address must show a token. Without TLS it
- * gets one request for that. With TLS the handshake is the expensive part, so it waits until the
- * rate allows it, or until another connection from its address has sent a valid token.
+ * A connection above the rate that `ConnectionRateLimiter` allows its address must show a token.
+ * Without TLS it gets one request for that. With TLS the handshake is the expensive part, so it
+ * waits until the rate allows it, or until another connection from its address has sent a valid
+ * token.
  * @module
  */
 import type { Socket } from 'node:net';

@@ -46,7 +46,7 @@ export interface OwnContentsDeps {
   readonly wasStoredHere: (root: string) => Promise<boolean>;
 }
 
-/** Call `claimOlder` first. */
+/** Call `signLegacyStatements` first. */
 export class OwnContents {
   readonly #replication: number;
   readonly #deps: OwnContentsDeps;

@@ -3,8 +3,7 @@
  * member, its owner, and every assignment is a new attempt.
  *
  * | state | change | next state | notes |
- * | ------------------- | -------------------------------- | ------------ | ----------------------
- * |
+ * | --- | --- | --- | --- |
  * | (none) | submit | open | |
  * | any | submit the same id again | unchanged | CONFLICT if it differs |
  * | open | assign an owner | assigned | attempt + 1, not begun |

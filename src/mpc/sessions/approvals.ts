@@ -3,10 +3,8 @@
  * `approve` policy. A client request can span several sessions and a restart of either host, and
  * the operator should have to decide only once.
  *
- * | decision | next session of the request | client repeats the request | once signed, or after a
- * day |
- * | -------- | --------------------------- | -------------------------- |
- * --------------------------- |
+ * | decision | the request's next session | the client repeats it | once signed, or after a day |
+ * | --- | --- | --- | --- |
  * | none | ask the operator | ask the operator | - |
  * | yes | sign without asking | sign without asking (1) | forgotten |
  * | no | refuse without asking | ask the operator | forgotten |

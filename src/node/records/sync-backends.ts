@@ -2,8 +2,7 @@
  * Writes versions on behalf of operators, using the selected backend of the component `sync`:
  *
  * | backend | a write returns | other members receive it |
- * | ------- | ------------------------------------------------ | ---------------------------------
- * |
+ * | --- | --- | --- |
  * | mock | once this host has it | after a switch to another backend |
  * | real | once a majority has it; otherwise it fails | immediately |
  * | hybrid | once a majority, or all that respond, have it | immediately, or when they return |

@@ -7,10 +7,11 @@
  * | key | value |
  * | --- | --- |
  * | `d/<address>` | a decision's version, summary and outgoing links |
- * | `b/<series id>/<address>` | backlinks: the links from `<address>` to the series (an address
- * without a version selector) |
+ * | `b/<series id>/<address>` | backlinks: the links from `<address>` to the series |
  * | `m/<address>` | empty; the content of the latest version has not arrived |
  * | `at` | the cursor in the feed |
+ *
+ * A series is an address without a version selector.
  * @module
  */
 import { z } from 'zod';

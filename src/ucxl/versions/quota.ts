@@ -12,8 +12,7 @@
  * | --- | --- | --- |
  * | a client of this host | one share | |
  * | the author's host | 9/8 of a share | an honest author stops before any peer refuses it |
- * | a third host | 9/8 of a share per member | a faulty author can send each host different records
- * |
+ * | a third host | 9/8 of a share per member | a faulty author can send each host other records |
  * @module
  */
 import type { PeerId } from '../../base/brands.ts';

@@ -3,8 +3,7 @@
  * session. So does a proposer without a key share, which can coordinate but not sign.
  *
  * | phase | input | next phase |
- * | -------------------------- | -------------------------------------- |
- * ------------------------------ |
+ * | --- | --- | --- |
  * | ready | start | running |
  * | ready | start, with a known result | completed |
  * | running | a valid result | completed |
