@@ -94,18 +94,18 @@ export class AnnouncementLookup {
     if (level === 'fresh' && cached?.isExpired === false) return cached;
     const asked = this.#peersToAsk(peer, level);
     const responses = await Promise.all(asked.map((holder) => this.#request(holder, peer)));
-    const heard = responses.filter((one) => one !== undefined);
+    const received = responses.filter((one) => one !== undefined);
     const needed = majority(this.#deps.roster().members.size) - 1;
     if (
       level === 'quorum' &&
-      heard.length < needed &&
-      !heard.some(({ holder }) => holder === peer)
+      received.length < needed &&
+      !received.some(({ holder }) => holder === peer)
     ) {
       throw new BzzzError('NO_QUORUM', 'too few members answered');
     }
     const all = [
       ...(cached === undefined ? [] : [cached]),
-      ...heard.flatMap(({ result }) => result ?? []),
+      ...received.flatMap(({ result }) => result ?? []),
     ];
     return all.reduce<LookupResult | undefined>((a, b) => (a && !isLater(b, a) ? a : b), undefined);
   }

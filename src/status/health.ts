@@ -136,8 +136,8 @@ export function electionHealth({
   }
   const { status, reason = '' } = leadership.election.health();
   if (status !== 'healthy') return { status, reason };
-  const trouble = leadership.taskHealth().flatMap((duty) => duty.reason ?? []);
-  return trouble.length === 0 ? HEALTHY : degraded(trouble.join('; '));
+  const reasons = leadership.taskHealth().flatMap((duty) => duty.reason ?? []);
+  return reasons.length === 0 ? HEALTHY : degraded(reasons.join('; '));
 }
 
 function mpc({ party, readiness }: Node): Finding {

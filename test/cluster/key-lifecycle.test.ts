@@ -70,7 +70,7 @@ describe('five daemons', () => {
     expect(fresh).toMatchObject({ keyId: key.keyId, publicKey: key.publicKey, epoch: 1 });
     await shows(holders, 'fresh', 'active', 1);
     expect((await sign(c, 'fresh', 'one')).publicKey).toBe(key.publicKey);
-    const second = await until('the new epoch stands at the address', async () => {
+    const second = await until('the key record shows the new epoch', async () => {
       const found = await certificate(other, key.address);
       return found !== first && found;
     });
@@ -106,20 +106,20 @@ describe('five daemons', () => {
   it('K1: repair a lost share and sign with it', async () => {
     const holders = cluster.nodes.slice(0, 3);
     const [a, b, c] = holders as [TestNode, TestNode, TestNode];
-    const key = await create('mended', holders, 2);
-    await shows(holders, 'mended', 'active', 0);
+    const key = await create('repaired', holders, 2);
+    await shows(holders, 'repaired', 'active', 0);
     await loseShare(c, key.keyId);
-    await shows([c], 'mended', 'lost', 0);
+    await shows([c], 'repaired', 'lost', 0);
     const { warnings } = await c.get<{ warnings: string[] }>('/v1/status');
-    expect(warnings.join()).toMatch(/share of key mended here is lost/);
+    expect(warnings.join()).toMatch(/share of key repaired here is lost/);
     await until('the others see it again', async () => {
-      const ran = await a.cli(['key', 'repair', 'mended', c.peerId]);
+      const ran = await a.cli(['key', 'repair', 'repaired', c.peerId]);
       return ran.code === 0 ? true : undefined;
     });
-    await shows([c], 'mended', 'active', 0);
+    await shows([c], 'repaired', 'active', 0);
     // With this holder down, signing needs the repaired share.
     await b.kill();
-    const { publicKey, signers } = await sign(c, 'mended', 'with the rebuilt share');
+    const { publicKey, signers } = await sign(c, 'repaired', 'with the rebuilt share');
     expect(publicKey).toBe(key.publicKey);
     expect([...signers].sort()).toEqual([a.peerId, c.peerId].sort());
     await b.start();

@@ -126,7 +126,7 @@ describe.skipIf(lacksSsh())('the ssh-agent with standard tools', () => {
       return all.find(({ approval }) => approval?.key === 'hopper');
     });
     expect(asked.approval?.what?.text).toBe('git commit by Ada: Open the gate');
-    await until('whoever commits is told', () =>
+    await until('the committer sees the approval hint', () =>
       readFileSync(file('seen'), 'utf8').includes('type there: bzzz session approve'),
     );
     await cluster.node(1).json(['session', 'approve', asked.sessionId]);

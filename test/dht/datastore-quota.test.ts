@@ -131,7 +131,7 @@ describe('the validating datastore', () => {
     return { disk, counters, datastore, put, many };
   }
 
-  it("charges the record's writer, whoever sent it", async () => {
+  it("charges the record's writer, not its sender", async () => {
     const { disk, counters, datastore, put, many } = await setup(4_000);
     const taken = await many(B, 's', 'flood', 1);
     expect(taken).toBeLessThan(60);

@@ -357,7 +357,7 @@ describe('leadership', () => {
     await old.election.handOver(10);
   });
 
-  it('can be given up without a successor', async () => {
+  it('can be relinquished without a successor', async () => {
     await started(3);
     const old = await lab.leader();
     const by = await lab.follower();

@@ -20,7 +20,7 @@ beforeAll(async () => {
   [ann, ben, eve] = await Promise.all([member(1), member(2), member(3)]);
 });
 
-/** @param stored versions as they stand at addresses: series, pin, type. */
+/** @param stored the stored versions, each as [series, pin, content type]. */
 const daemonOf = (opener: KeyUnwrapper, stored: readonly (readonly [string, string, string])[]) => {
   const versions = stored.map(([at, pin, type]) => ({ at, pin, type, author: eve.self }));
   const withContent = async (at: string, pin: string) =>

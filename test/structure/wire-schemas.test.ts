@@ -30,7 +30,7 @@ const STRICT: Readonly<Record<string, readonly string[]>> = {
     'src/roster/join-wire.ts proofSchema',
     'src/roster/invitation-token.ts',
   ],
-  'is a frame that nobody signed: whoever passes it on could add to it, at the author’s cost': [
+  'is an unsigned frame, so a relay could add fields at the author’s expense': [
     'src/mpc/protocols/sign/machine/messages.ts packedResult',
     'src/ucxl/records.ts',
   ],

@@ -307,7 +307,7 @@ export class Cluster {
 
   /**
    * Starts a founder and `n - 1` persistent members, and waits until they are fully connected.
-   * @param places returns the launch options for a node index, or undefined for loopback.
+   * @param launchOptionsFor returns the launch options for a node index, or undefined for loopback.
    * @param program the initial executable of all nodes.
    */
   static async start(

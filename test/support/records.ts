@@ -135,7 +135,7 @@ async function replicated(writers: readonly TestNode[]): Promise<void> {
       const pending = await Promise.all(
         writers.map(async (node) => {
           const [, count] = /^bzzz_records_pending (\d+)$/m.exec(await metricsOf(node)) ?? [];
-          if (count === undefined) throw new Error(`no figure of pending records at ${node.name}`);
+          if (count === undefined) throw new Error(`no count of pending records at ${node.name}`);
           return Number(count);
         }),
       );

@@ -224,9 +224,9 @@ export class KeyChangeManager {
     const all = known.filter((pending) => handsOverTo(pending, entry, target));
     const agreed = (pending: PendingChange) =>
       agreedBy(this.#progress(pending, entry, CLOCK_TOLERANCE_MS));
-    for (const said of isDealt ? [agreed, lastQuorumOf] : [agreed]) {
+    for (const consentsOf of isDealt ? [agreed, lastQuorumOf] : [agreed]) {
       for (const pending of all) {
-        const consents = said(pending)?.map(({ envelope }) => envelope);
+        const consents = consentsOf(pending)?.map(({ envelope }) => envelope);
         if (consents !== undefined) return { body: pending.change.body, consents };
       }
     }
@@ -317,8 +317,8 @@ export class KeyChangeManager {
    */
   #awaitingVote(id: ChangeId, response: 'approved' | 'denied'): PendingChange {
     const pending = this.#store.get(id);
-    const said = pending && this.#view(pending).change.answer;
-    if (pending !== undefined && said !== 'none' && said !== response) return pending;
+    const current = pending && this.#view(pending).change.answer;
+    if (pending !== undefined && current !== 'none' && current !== response) return pending;
     throw new BzzzError('CONFLICT', 'this change waits for no answer here', {
       hint: '`bzzz session ls` shows what waits',
     });
@@ -474,9 +474,9 @@ export class KeyChangeManager {
   #report(session: ChangeSession): void {
     const { sessionId, keyId, change } = session;
     const { state, key: name, waitingFor, answer: response, reason } = change;
-    const said = JSON.stringify([state, waitingFor, response, reason]);
-    if (this.#reported.get(sessionId as ChangeId) === said) return;
-    this.#reported.set(sessionId as ChangeId, said);
+    const snapshot = JSON.stringify([state, waitingFor, response, reason]);
+    if (this.#reported.get(sessionId as ChangeId) === snapshot) return;
+    this.#reported.set(sessionId as ChangeId, snapshot);
     const data = { sessionId, keyId, name, state, waitingFor, answer: response };
     this.#deps.emit('key.change', { ...data, ...(reason === undefined ? {} : { reason }) });
     this.#listeners.emit(session);

@@ -107,7 +107,7 @@ describe('a job worker', () => {
       d.grants = () => false;
     });
     await host.assign('a', 1);
-    await until('asked', () => host.asked.length > 0);
+    await until('the worker queries the leader', () => host.asked.length > 0);
     await sleep(20);
     expect(host.asked).toHaveLength(1);
     expect(host.runs).toEqual([]);
@@ -142,7 +142,7 @@ describe('a job worker', () => {
     await first.worker.stop();
     const second = await Host.open(first.disk);
     await sleep(20);
-    expect(second.reports, 'it was heard').toEqual([]);
+    expect(second.reports, 'the report was acknowledged').toEqual([]);
     await second.assign('a', 4);
     await until('once more', () => second.reports.length === 1);
     expect(second.reports).toEqual([{ id: 'a', attempt: 4, outcome: 'done', text: 'did a' }]);
@@ -165,7 +165,7 @@ describe('a job worker', () => {
     await until('runs', () => host.runs.length === 1);
     await host.assign('a', 1);
     await host.assign('a', 2);
-    await until('asked again', () => host.asked.length === 2);
+    await until('the second query', () => host.asked.length === 2);
     await sleep(10);
     expect(host.asked[1]).toEqual([{ id: 'a', attempt: 2 }]);
     expect(await host.held('a', 2)).toMatchObject({ state: 'running' });

@@ -147,8 +147,8 @@ it('a holder that was left out keeps its share even after receiving the new cert
   const { sealed: signed, link } = forgedLink(inOrder([x, y]), key, left);
   await adopt(x, encode({ v: 2, links: [certificate, link] }));
   // Proposing the session to the holder makes it accept messages for that session.
-  const asked = wire.propose({ proposal: signed.envelope, token: new Uint8Array(), message: null });
-  await x.deps.direct.request(c.peerId, TOPICS.propose, asked);
+  const body = wire.propose({ proposal: signed.envelope, token: new Uint8Array(), message: null });
+  await x.deps.direct.request(c.peerId, TOPICS.propose, body);
   const sent = wire.message(signed.sid, pack('certificate', link));
   await x.deps.direct.send(c.peerId, TOPICS.message, sent);
   await until('c reports the conflict', () => c.events.some(({ kind }) => kind === 'key.conflict'));
@@ -215,11 +215,11 @@ it("starting a key again withdraws the operator's consent to retire it", async (
 
 it('a denied change can be requested again', async () => {
   const [a, b, c] = (await startWithKey(3, 3)) as [TestNode, TestNode, TestNode];
-  const isAsked = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
+  const isPending = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
   const ask = () =>
     a.party.changeRules({ key: 'release', policy: 'approve', timeoutMs: 20_000 }, forever());
   const first = expect(ask()).rejects.toThrow(/stays as it is/);
-  await until('asked', isAsked);
+  await until('the change is pending', isPending);
   const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
   for (const { party } of [b, c]) await party.sessions.deny(id, 'not today');
   await first;
@@ -227,7 +227,7 @@ it('a denied change can be requested again', async () => {
     [b, c].every(({ party }) => party.key('release').changes === undefined),
   );
   const second = ask();
-  await until('asked again', isAsked);
+  await until('the change is pending again', isPending);
   await b.party.sessions.approve(id);
   expect((await second).policy).toBe('approve');
 });
@@ -273,8 +273,8 @@ it('a stopped key no longer signs, even in a running session', async () => {
     return 'drop';
   };
   const message = utf8Bytes('x');
-  const asked = { key: 'release', message, fresh: false, timeoutMs: 3_000 };
-  const outcome = a.party.sign(asked, forever()).then(
+  const request = { key: 'release', message, fresh: false, timeoutMs: 3_000 };
+  const outcome = a.party.sign(request, forever()).then(
     () => 'signed',
     () => 'not signed',
   );
@@ -294,8 +294,8 @@ it('a stopped key does not sign a request that was admitted earlier', async () =
     isLooking = true;
     return disk.promise;
   };
-  const asked = { key: 'release', message: utf8Bytes('x'), fresh: false, timeoutMs: 2_000 };
-  const outcome = a.party.sign(asked, forever()).then(
+  const request = { key: 'release', message: utf8Bytes('x'), fresh: false, timeoutMs: 2_000 };
+  const outcome = a.party.sign(request, forever()).then(
     () => 'signed',
     () => 'not signed',
   );
@@ -319,9 +319,9 @@ it('repeating a command signs only one consent', async () => {
 it("one host's retirement statement prompts the other operators only once", async () => {
   const [a, b, c] = (await startWithKey(3, 3)) as [TestNode, TestNode, TestNode];
   const statement = signRetirement(a.deps.keyring.get('release'), Date.now(), clusterId, a.signer);
-  const asked = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
+  const isPending = () => [b, c].every(({ party }) => party.key('release').changes !== undefined);
   for (const { peerId } of [b, c]) await a.deps.direct.send(peerId, TOPICS.retire, statement);
-  await until('asked', asked);
+  await until('the change is pending', isPending);
   const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
   for (const { party } of [b, c]) await party.sessions.deny(id, 'it is in use');
   await until('over', () => b.party.key('release').changes === undefined);
@@ -362,6 +362,6 @@ it('a host cannot exceed its quota of changes by denying its own', async () => {
   for (let n = 1; n <= 8; n++) codes.push(await ask(n));
   expect(codes.slice(4)).toEqual(['BUSY', 'BUSY', 'BUSY', 'BUSY']);
   await soon(100);
-  const asked = a.events.filter(({ kind, data }) => kind === 'key.change' && data.state === 'open');
-  expect(new Set(asked.map(({ data }) => data.sessionId)).size).toBe(4);
+  const opened = a.events.filter(({ kind, data }) => kind === 'key.change' && data.state === 'open');
+  expect(new Set(opened.map(({ data }) => data.sessionId)).size).toBe(4);
 });

@@ -192,8 +192,8 @@ describe('a change that the holders agree to', () => {
       held.push(frame);
       return 'drop';
     };
-    const asked = reshare(a, [a, b, d], 2, 20_000);
-    await until('asked', () => b.party.key('release').changes !== undefined);
+    const resharing = reshare(a, [a, b, d], 2, 20_000);
+    await until('the change is pending', () => b.party.key('release').changes !== undefined);
     const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
     await b.party.sessions.approve(id);
     await until('the shares are being made', () => held.length > 0);
@@ -202,7 +202,7 @@ describe('a change that the holders agree to', () => {
     await until('a knows', () => said()?.state === 'denied');
     cluster.net.tamper = () => 'pass';
     for (const frame of held) cluster.net.inject({ ...frame, to: frame.to ?? a.peerId });
-    expect((await asked).epoch).toBe(1);
+    expect((await resharing).epoch).toBe(1);
     for (const node of nodes) node.party.peerConnected(a.peerId);
     await until('all know', () => nodes.every(({ party }) => party.key('release').epoch === 1));
     expect(nodes.map(({ deps }) => deps.keyring.get('release').changeCount)).toEqual([
@@ -218,8 +218,8 @@ describe('a change that the holders agree to', () => {
     const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
     const rules = { key: 'release', limits: { perMinute: 9 }, timeoutMs: 1 };
     await failure(a.party.changeRules(rules, forever()));
-    const asked = () => nodes.every(({ party }) => party.key('release').changes !== undefined);
-    await until('asked', asked);
+    const isPending = () => nodes.every(({ party }) => party.key('release').changes !== undefined);
+    await until('the change is pending', isPending);
     const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
     await a.party.sessions.deny(id, 'too few');
     const said = () => b.party.sessions.get(id).parties.find(({ peerId }) => peerId === a.peerId);
@@ -236,12 +236,12 @@ describe('a change that the holders agree to', () => {
       { consents: () => false },
     );
     const [a, b, c, d] = nodes as [TestNode, TestNode, TestNode, TestNode];
-    const asked = failure(reshare(a, [a, b, d], 2, 20_000));
-    await until('asked', () => [b, c].every(({ party }) => party.key('release').changes));
+    const failing = failure(reshare(a, [a, b, d], 2, 20_000));
+    await until('the change is pending', () => [b, c].every(({ party }) => party.key('release').changes));
     const id = b.party.key('release').changes?.[0]?.sessionId ?? '';
     await b.party.sessions.deny(id, 'd is in the office');
     await c.party.sessions.deny(id, '');
-    const error = await asked;
+    const error = await failing;
     expect(error).toMatchObject({ code: 'REFUSED_BY_POLICY', details: { rule: 'consent' } });
     expect(error.why).toContain('d is in the office');
     expect(shareStatus(a)).toBe('active 0');
@@ -356,7 +356,7 @@ describe('key retirement', () => {
     await a.deps.direct.send(b.peerId, TOPICS.retire, statement);
     await sign(b, 'in use');
     // The statement prompts the operators as if a had requested the retirement.
-    await until('asked', () => b.party.key('release').changes?.[0]?.retires === true);
+    await until('the change is pending', () => b.party.key('release').changes?.[0]?.retires === true);
     const here = await a.party.retireKey({ key: 'release' });
     expect([here.status, [...(here.waitingFor ?? [])].sort()]).toEqual([
       'retired',

@@ -200,7 +200,7 @@ describe('logins and tokens', () => {
     };
     cluster.net.frames.length = 0;
     const [outsider, holder] = [ask(3), ask(0)];
-    await until('both have an answer', () =>
+    await until('both have decided', () =>
       [outsider, holder].every((peer) =>
         cluster.net.frames.some((one) => one.from === to && one.to === peer),
       ),

@@ -29,13 +29,13 @@ describe('a request that includes the preimage of its message', () => {
   it('shows the preimage to the operators of all hosts that support it', async () => {
     const request = { key: 'repo', message, shown: preimage, fresh: false };
     const signed = cluster.node(0).party.sign(request, forever());
-    const asked = (i: number) =>
+    const pendingOn = (i: number) =>
       cluster
         .node(i)
         .party.sessions.list()
         .find(({ approval }) => approval?.state === 'waiting');
-    await until('both are asked', () => asked(1) !== undefined && asked(2) !== undefined);
-    const sid = asked(1)?.sessionId ?? '';
+    await until('both are asked', () => pendingOn(1) !== undefined && pendingOn(2) !== undefined);
+    const sid = pendingOn(1)?.sessionId ?? '';
     expect(cluster.node(1).party.sessions.content(sid)).toMatchObject({ message, shown: preimage });
     expect(cluster.node(2).party.sessions.content(sid)).toMatchObject({
       message,
@@ -215,14 +215,14 @@ describe('a key with format rules', () => {
         peerId !== cluster.node(0).peerId &&
         party.key('late').parties.some((one) => one.peerId === peerId),
     );
-    const asked = sign(0, 'late').then(
+    const signing = sign(0, 'late').then(
       () => undefined,
       (thrown: unknown) => thrown,
     );
     await until('the operator is asked', () => holder?.party.pendingApprovals === 1);
     const changed = await party.changeRules({ key: 'late', allow: ['ssh-sig'] }, forever());
     expect(changed.allow).toEqual(['ssh-sig']);
-    expect(await asked).toMatchObject({ code: 'REFUSED_BY_POLICY', details: { rule: 'form' } });
+    expect(await signing).toMatchObject({ code: 'REFUSED_BY_POLICY', details: { rule: 'form' } });
     await party.changeRules({ key: 'late', allow: null, policy: 'auto' }, forever());
     expect(party.key('late').allow).toBeUndefined();
     expect((await sign(0, 'late')).signers).toHaveLength(2);

@@ -145,21 +145,21 @@ describe('a message above 1 MiB', () => {
     const last = cluster.node(2).peerId;
     cluster.spools.piece = (to) => (to === last ? slow.promise : Promise.resolve());
     const done = ask(0);
-    const asked = (i: number) =>
+    const pendingOn = (i: number) =>
       cluster
         .node(i)
         .party.sessions.list()
         .find(({ approval }) => approval?.state === 'waiting');
-    await until('one is asked', () => asked(1) !== undefined);
-    expect(asked(2)).toBeUndefined();
-    const { approval, sessionId } = asked(1)!;
+    await until('one is asked', () => pendingOn(1) !== undefined);
+    expect(pendingOn(2)).toBeUndefined();
+    const { approval, sessionId } = pendingOn(1)!;
     expect(approval).toMatchObject({
       messageSize: message.length,
       messageHash: toHex(sha256(message)),
     });
     expect(() => cluster.node(1).party.sessions.content(sessionId)).toThrow('bytes');
     slow.resolve();
-    await until('the other is asked', () => asked(2) !== undefined);
+    await until('the other is asked', () => pendingOn(2) !== undefined);
     await cluster.node(2).party.sessions.approve(sessionId);
     expectSigned(await done);
     await nothingLeft();
@@ -235,12 +235,12 @@ describe('a message above 1 MiB is refused', () => {
     );
     await party.createKey({ name: 'coins', suite: 'secp256k1-tr', ...config }, forever());
     await party.createKey({ name: 'raw', suite: 'ed25519', allow: ['raw'], ...config }, forever());
-    const asked = (key: string, bytes = message) =>
+    const requestSignature = (key: string, bytes = message) =>
       party.sign({ key, message: inParts(bytes), fresh: false }, forever());
     // A message too large to parse is still not allowed as `raw` if it looks like another format.
     const like = new Uint8Array(Buffer.concat([Buffer.from('SSHSIG'), message]));
-    await expect(asked('raw', like)).rejects.toMatchObject({ details: { rule: 'form' } });
-    expect((await asked('raw')).cached).toBe(false);
+    await expect(requestSignature('raw', like)).rejects.toMatchObject({ details: { rule: 'form' } });
+    expect((await requestSignature('raw')).cached).toBe(false);
     await party.createKey({ name: 'ssh', suite: 'ed25519', allow: ['ssh'], ...config }, forever());
     // biome-ignore lint/correctness/useYield: nobody may read from it.
     const unread = async function* (): AsyncGenerator<Uint8Array> {
@@ -252,7 +252,7 @@ describe('a message above 1 MiB is refused', () => {
         code: 'REFUSED_BY_POLICY',
       });
     }
-    await expect(asked('coins')).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
+    await expect(requestSignature('coins')).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
     await nothingLeft();
   });
 });

@@ -235,7 +235,7 @@ describe('the share collector', () => {
     const real = suiteOf('ed25519');
     const broken: Suite = {
       ...real,
-      commit: (share) => real.commit(share, testRandom('the same for ever')),
+      commit: (share) => real.commit(share, testRandom('always the same')),
     };
     await setUp('ed25519', 2, 3, { suites: new Map([...SUITE_TABLE, ['ed25519', broken]]) });
     await burst(cluster.node(0), 2);

@@ -365,7 +365,7 @@ describe('party service', () => {
     const cancelled = await a.party.sessions.cancel(session!.sessionId);
     expect(cancelled.state).toBe('cancelled');
     expect(await making).toMatchObject({ code: 'CANCELLED' });
-    await until('b heard', () => b.party.sessions.get(session!.sessionId).state === 'cancelled');
+    await until('b sees the cancellation', () => b.party.sessions.get(session!.sessionId).state === 'cancelled');
     await expect(a.party.sessions.cancel(session!.sessionId)).rejects.toMatchObject({
       code: 'CONFLICT',
     });
@@ -428,7 +428,7 @@ describe('party service', () => {
     for (const node of nodes) {
       const shown = () => node.party.sessions.list().find((one) => one.sessionId === sessionId);
       await until('ended here', () => shown()?.state === 'completed');
-      await until('told', () => (shown()?.events.length ?? 0) > 0);
+      await until('events arrive', () => (shown()?.events.length ?? 0) > 0);
       const own = shown()?.parties.find(({ peerId }) => peerId === node.peerId);
       expect(own?.state).toBe('completed');
       // A host that skipped its `joined` event because the session had ended must skip `completed`

@@ -109,7 +109,7 @@ describe('crash recovery', () => {
     await makeKey(a, 2, 2);
     await until('active', () => statuses().join() === 'active,active');
     cluster.net.tamper = ({ from }) => (from === b.peerId ? 'drop' : 'pass');
-    const signing = sign(a, 'patience');
+    const signing = sign(a, 'delayed');
     await until('b joined', () => b.party.runningSessions === 1);
     await cluster.kill(b);
     cluster.net.tamper = () => 'pass';
@@ -187,7 +187,7 @@ describe('crash recovery', () => {
     cluster.net.tamper = () => 'pass';
     cluster.net.frames.length = 0;
     await cluster.boot(c);
-    await until('told', () => c.log.some((line) => line.includes('SHARE_CORRUPT')));
+    await until('the corrupt share is logged', () => c.log.some((line) => line.includes('SHARE_CORRUPT')));
     expect([...c.disk.keys()].filter((key) => key.startsWith('sessions!r/'))).toEqual([]);
     expect(pendingOnDisk(c)).toBe(1);
     await a.party.sessions.cancel(a.party.sessions.list()[0]!.sessionId);

@@ -219,7 +219,7 @@ export class Checker {
     if (isForged || !isCut || after.link.epoch <= before.link.epoch) return 'ROLLBACK';
     // The genuine link of an agreed reshare arrived without the changes.
     if (after.link.change?.from.id === before.config.id) return 'ROLLBACK_IN_RESHARE';
-    // So many genuine refresh links arrived that the changes no longer fit.
+    // Genuine refresh links have displaced the changes.
     const knownBytes = sizeOf(before.changes.flatMap(({ body, consents }) => [body, ...consents]));
     const isFull = sizeOf(partsOf(certificate).links) + knownBytes > this.#world.version.maxBytes;
     const isRefreshed = known.every(({ to }) => to.spec && sameHolders(to.spec, after.link));

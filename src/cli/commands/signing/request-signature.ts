@@ -51,7 +51,7 @@ export function signTimeouts(context: Context): ReturnType<Context['sessionTimeo
 
 /**
  * Requests a signature of `octets`.
- * @param shown the preimage, if `octets` contains a hash. Holders and operators inspect it before
+ * @param preimage the hashed bytes, if `octets` contains a hash. Holders and operators inspect it before
  * they sign.
  */
 export async function requestSignature(

@@ -58,7 +58,7 @@ interface SignFileJob extends Content {
   readonly publicKey: Uint8Array;
   /**
    * Requests a threshold signature.
-   * @param shown the preimage of the hash in `message`.
+   * @param preimage the input of the hash in `message`.
    */
   readonly sign: (message: Uint8Array, shown?: Uint8Array) => Promise<Uint8Array>;
 }
